@@ -18,19 +18,19 @@ const MODULES: [(&str, &[(&str, &str)]); 4] =
     [("about", &[]), ("prober", &[TYPES]), ("lookup", &[TYPES, TLS, FETCH]), ("filter", &[TYPES])];
 
 /// Writes all modules to `dir`.
-pub(crate) fn write(root: &Path, folder: &Path) -> Result<(), super::Failure> {
-    fs::create_dir_all(folder)?;
+pub(crate) fn write(root: &Path, dir: &Path) -> Result<(), super::BuildError> {
+    fs::create_dir_all(dir)?;
     for (module, with) in MODULES {
-        fs::write(folder.join(format!("{module}.rs")), generated(root, module, with)?)?;
+        fs::write(dir.join(format!("{module}.rs")), generate(root, module, with)?)?;
     }
     Ok(())
 }
 
-fn generated(root: &Path, module: &str, with: &[(&str, &str)]) -> Result<Vec<u8>, super::Failure> {
+fn generate(root: &Path, module: &str, with: &[(&str, &str)]) -> Result<Vec<u8>, super::BuildError> {
     let mut resolve = Resolve::default();
     let mut packages = Vec::new();
-    for folder in ["wit/since_v0.1.4", "sdk/wit"] {
-        packages.push(resolve.push_path(root.join(folder))?.0);
+    for dir in ["wit/since_v0.1.4", "sdk/wit"] {
+        packages.push(resolve.push_path(root.join(dir))?.0);
     }
     let world = resolve.select_world(&packages, Some(&format!("muster:sdk/{module}-part")))?;
     let path = |&(name, path): &(&str, &str)| (name.to_owned(), WithOption::Path(path.to_owned()));

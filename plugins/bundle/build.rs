@@ -19,7 +19,7 @@ const PROFILE: &str = "plugin";
 
 /// Variables that the wasm build must not inherit: native flags, the Clippy wrapper and the outer target
 /// directory.
-const NOT_INHERITED: [&str; 10] = [
+const CLEARED_ENV_VARS: [&str; 10] = [
     "CARGO_BUILD_RUSTFLAGS",
     "CARGO_BUILD_TARGET",
     "CARGO_BUILD_TARGET_DIR",
@@ -32,68 +32,69 @@ const NOT_INHERITED: [&str; 10] = [
     "CARGO_BUILD_RUSTC_WRAPPER",
 ];
 
-struct Plugin {
-    folder: PathBuf,
+struct PluginCrate {
+    dir: PathBuf,
     package: String,
     name: String,
     kind: String,
 }
 
-type Failure = Box<dyn std::error::Error>;
+type BuildError = Box<dyn std::error::Error>;
 
 fn main() {
-    if let Err(failure) = run() {
-        for line in failure.to_string().lines() {
+    if let Err(error) = run() {
+        for line in error.to_string().lines() {
             println!("cargo::error={line}");
         }
         exit(1);
     }
 }
 
-fn run() -> Result<(), Failure> {
-    let here = PathBuf::from(variable("CARGO_MANIFEST_DIR")?);
-    let root = here.join("../..").canonicalize()?;
-    let out = PathBuf::from(variable("OUT_DIR")?);
-    let plugins = find(&root.join("plugins"))?;
-    watch(&root, &plugins);
+fn run() -> Result<(), BuildError> {
+    let crate_dir = PathBuf::from(env_var("CARGO_MANIFEST_DIR")?);
+    let root = crate_dir.join("../..").canonicalize()?;
+    let out = PathBuf::from(env_var("OUT_DIR")?);
+    let plugins = find_plugins(&root.join("plugins"))?;
+    watch_inputs(&root, &plugins);
     bindings::write(&root, &out.join("bindings"))?;
-    have_target()?;
-    let built = target_folder(&out).join("plugins");
-    compile(&root, &built, &plugins)?;
+    ensure_target_installed()?;
+    let build_dir = outer_target_dir(&out).join("plugins");
+    compile(&root, &build_dir, &plugins)?;
     let mut list = String::from("&[\n");
     for plugin in &plugins {
-        list.push_str(&bundle(plugin, &built, &out)?);
+        list.push_str(&bundle(plugin, &build_dir, &out)?);
     }
     list.push_str("]\n");
     Ok(fs::write(out.join("bundled.rs"), list)?)
 }
 
-fn variable(name: &str) -> Result<String, Failure> {
+fn env_var(name: &str) -> Result<String, BuildError> {
     let value = env::var_os(name).ok_or_else(|| format!("{name} is not set"))?;
     value.into_string().map_err(|_| format!("{name} is not UTF-8").into())
 }
 
 /// Returns all plugins, sorted by directory.
-fn find(folder: &Path) -> Result<Vec<Plugin>, Failure> {
+fn find_plugins(dir: &Path) -> Result<Vec<PluginCrate>, BuildError> {
     let mut plugins = Vec::new();
-    for entry in fs::read_dir(folder)? {
-        let folder = entry?.path();
-        let manifest = folder.join("plugin.toml");
+    for entry in fs::read_dir(dir)? {
+        let dir = entry?.path();
+        let manifest = dir.join("plugin.toml");
         if manifest.is_file() {
             let text = fs::read_to_string(&manifest)?;
             let value = |key| {
-                value_of(&text, key).ok_or_else(|| format!("{}: no {key} in [plugin]", manifest.display()))
+                manifest_value(&text, key)
+                    .ok_or_else(|| format!("{}: no {key} in [plugin]", manifest.display()))
             };
-            let package = format!("muster-{}", folder.file_name().unwrap_or_default().to_string_lossy());
-            plugins.push(Plugin { name: value("name")?, kind: value("kind")?, package, folder });
+            let package = format!("muster-{}", dir.file_name().unwrap_or_default().to_string_lossy());
+            plugins.push(PluginCrate { name: value("name")?, kind: value("kind")?, package, dir });
         }
     }
-    plugins.sort_by(|a, b| a.folder.cmp(&b.folder));
+    plugins.sort_by(|a, b| a.dir.cmp(&b.dir));
     Ok(plugins)
 }
 
 /// Returns the string value of `key` in the `[plugin]` table. Only the host parses the manifest in full.
-fn value_of(manifest: &str, key: &str) -> Option<String> {
+fn manifest_value(manifest: &str, key: &str) -> Option<String> {
     let section = manifest.split_once("[plugin]")?.1;
     let section = section.split("\n[").next()?;
     let line = section.lines().find_map(|line| line.trim().strip_prefix(key)?.trim().strip_prefix('='))?;
@@ -101,13 +102,13 @@ fn value_of(manifest: &str, key: &str) -> Option<String> {
 }
 
 /// Tells Cargo to rerun this script when an input of a component changes.
-fn watch(root: &Path, plugins: &[Plugin]) {
+fn watch_inputs(root: &Path, plugins: &[PluginCrate]) {
     for path in ["Cargo.toml", "Cargo.lock", "wit", "sdk/src", "sdk/wit", "sdk/Cargo.toml"] {
         println!("cargo::rerun-if-changed={}", root.join(path).display());
     }
     for plugin in plugins {
         for path in ["src", "Cargo.toml", "plugin.toml"] {
-            println!("cargo::rerun-if-changed={}", plugin.folder.join(path).display());
+            println!("cargo::rerun-if-changed={}", plugin.dir.join(path).display());
         }
     }
     println!("cargo::rerun-if-changed=build.rs");
@@ -115,13 +116,13 @@ fn watch(root: &Path, plugins: &[Plugin]) {
 }
 
 /// Fails with installation instructions if the wasm target is missing.
-fn have_target() -> Result<(), Failure> {
-    let asked = Command::new(variable("RUSTC")?)
+fn ensure_target_installed() -> Result<(), BuildError> {
+    let output = Command::new(env_var("RUSTC")?)
         .args(["--print", "target-libdir", "--target", TARGET])
         .env_remove("CARGO_ENCODED_RUSTFLAGS")
         .output()?;
-    let folder = PathBuf::from(String::from_utf8_lossy(&asked.stdout).trim());
-    let has_std = fs::read_dir(folder).is_ok_and(|entries| {
+    let dir = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
+    let has_std = fs::read_dir(dir).is_ok_and(|entries| {
         entries.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with("libstd-"))
     });
     if has_std {
@@ -135,22 +136,22 @@ fn have_target() -> Result<(), Failure> {
 
 /// Returns the target directory of the outer build: `OUT_DIR` is below `TARGET/PROFILE/build`. All profiles, and clippy, then
 /// share one build of the plugins.
-fn target_folder(out: &Path) -> PathBuf {
-    let build = out.ancestors().find(|folder| folder.ends_with("build"));
+fn outer_target_dir(out: &Path) -> PathBuf {
+    let build = out.ancestors().find(|dir| dir.ends_with("build"));
     build.and_then(|build| build.ancestors().nth(2)).unwrap_or(out).to_owned()
 }
 
 /// Builds the plugins. `--locked` is unnecessary: the outer build has just updated the lock file.
-fn compile(root: &Path, built: &Path, plugins: &[Plugin]) -> Result<(), Failure> {
-    let mut cargo = Command::new(variable("CARGO")?);
+fn compile(root: &Path, build_dir: &Path, plugins: &[PluginCrate]) -> Result<(), BuildError> {
+    let mut cargo = Command::new(env_var("CARGO")?);
     cargo
         .current_dir(root)
         .args(["build", "--profile", PROFILE, "--target", TARGET, "--target-dir"])
-        .arg(built);
+        .arg(build_dir);
     for plugin in plugins {
         cargo.args(["-p", &plugin.package]);
     }
-    for name in NOT_INHERITED {
+    for name in CLEARED_ENV_VARS {
         cargo.env_remove(name);
     }
     // Keeps the builder's home directory out of panic messages. Paths inside the workspace are relative already.
@@ -165,10 +166,10 @@ fn compile(root: &Path, built: &Path, plugins: &[Plugin]) -> Result<(), Failure>
 }
 
 /// Copies the component to `out` and returns its entry in the generated list.
-fn bundle(plugin: &Plugin, built: &Path, out: &Path) -> Result<String, Failure> {
+fn bundle(plugin: &PluginCrate, build_dir: &Path, out: &Path) -> Result<String, BuildError> {
     let file = format!("{}.wasm", plugin.package.replace('-', "_"));
     let component = out.join(&file);
-    let source = built.join(TARGET).join(PROFILE).join(&file);
+    let source = build_dir.join(TARGET).join(PROFILE).join(&file);
     fs::copy(&source, &component).map_err(|error| format!("{}: {error}", source.display()))?;
     let mut line = String::new();
     writeln!(
@@ -177,7 +178,7 @@ fn bundle(plugin: &Plugin, built: &Path, out: &Path) -> Result<String, Failure> 
         plugin.name,
         plugin.kind,
         component,
-        plugin.folder.join("plugin.toml"),
+        plugin.dir.join("plugin.toml"),
     )?;
     Ok(line)
 }

@@ -22,33 +22,33 @@ impl Descriptor {
 }
 
 impl Setting {
-    fn of_kind(key: &str, kind: Kind, summary: &str) -> Self {
+    fn with_kind(key: &str, kind: Kind, summary: &str) -> Self {
         Self { key: key.to_owned(), kind, required: false, default: None, summary: summary.to_owned() }
     }
 
     /// Declares a text setting.
     pub fn text(key: &str, summary: &str) -> Self {
-        Self::of_kind(key, Kind::Text, summary)
+        Self::with_kind(key, Kind::Text, summary)
     }
 
     /// Declares an integer setting with inclusive bounds.
-    pub fn integer(key: &str, low: i32, high: i32, summary: &str) -> Self {
-        Self::of_kind(key, Kind::Integer((low, high)), summary)
+    pub fn integer(key: &str, min: i32, max: i32, summary: &str) -> Self {
+        Self::with_kind(key, Kind::Integer((min, max)), summary)
     }
 
     /// Declares a setting that is `true` or `false`.
     pub fn boolean(key: &str, summary: &str) -> Self {
-        Self::of_kind(key, Kind::Boolean, summary)
+        Self::with_kind(key, Kind::Boolean, summary)
     }
 
     /// Declares a setting whose value is one of `choices`.
-    pub fn choice(key: &str, words: &[&str], summary: &str) -> Self {
-        Self::of_kind(key, Kind::Choice(words.iter().map(|&word| word.to_owned()).collect()), summary)
+    pub fn choice(key: &str, choices: &[&str], summary: &str) -> Self {
+        Self::with_kind(key, Kind::Choice(choices.iter().map(|&choice| choice.to_owned()).collect()), summary)
     }
 
     /// Declares a secret: text that the host never logs or returns.
     pub fn secret(key: &str, summary: &str) -> Self {
-        Self::of_kind(key, Kind::Secret, summary)
+        Self::with_kind(key, Kind::Secret, summary)
     }
 
     /// Marks the setting as required.

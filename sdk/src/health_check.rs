@@ -53,7 +53,7 @@ impl<T: HealthCheck> about::exports::muster::plugin::about::Guest for Plugin<T> 
 
 impl<T: HealthCheck> prober::exports::muster::plugin::prober::Guest for Plugin<T> {
     fn probe() -> Result<Verdict, Fault> {
-        T::check(&Target::of_question(), &Settings::of_question(), &HostNet)
+        T::check(&Target::for_current_probe(), &Settings::for_current_probe(), &HostNet)
     }
 }
 

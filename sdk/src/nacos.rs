@@ -24,15 +24,15 @@ impl fmt::Display for BadEntry {
 
 /// Returns a hint for common mistakes, or an empty string.
 fn hint(entry: &str) -> String {
-    let odd = entry.chars().find(|c| !c.is_ascii_graphic() && *c != ' ');
-    if let Some(odd) = odd {
-        return format!("; it contains the character U+{:04X}", u32::from(odd));
+    let unusual = entry.chars().find(|c| !c.is_ascii_graphic() && *c != ' ');
+    if let Some(unusual) = unusual {
+        return format!("; it contains the character U+{:04X}", u32::from(unusual));
     }
     if let Some((scheme, rest)) = entry.split_once("://") {
         let host = rest.split('/').next().unwrap_or_default();
         return format!("; write it without {scheme}://, as {host}");
     }
-    match v6_and_port(entry) {
+    match split_ipv6_port(entry) {
         Some((address, port)) => {
             format!("; an IPv6 address with a port needs brackets, as in [{address}]:{port}")
         }
@@ -41,7 +41,7 @@ fn hint(entry: &str) -> String {
 }
 
 /// Parses `entry` as an unbracketed IPv6 address followed by a port.
-fn v6_and_port(entry: &str) -> Option<(Ipv6Addr, u16)> {
+fn split_ipv6_port(entry: &str) -> Option<(Ipv6Addr, u16)> {
     let (address, port) = entry.rsplit_once(':')?;
     let port = port.parse().ok().filter(|_| port.bytes().all(|digit| digit.is_ascii_digit()))?;
     Some((address.parse().ok()?, port))
@@ -97,18 +97,18 @@ fn member(entry: &str) -> Option<Member> {
     if let Some(rest) = entry.strip_prefix('[') {
         let (address, port) = rest.split_once(']')?;
         address.parse::<Ipv6Addr>().ok()?;
-        return Some(Member::new(address, after_colon(port)?));
+        return Some(Member::new(address, parse_port_suffix(port)?));
     }
     if let Ok(address) = entry.parse::<Ipv6Addr>() {
-        return (!may_hold_port(entry, address)).then(|| Member::new(entry, None));
+        return (!is_ambiguous_ipv6(entry, address)).then(|| Member::new(entry, None));
     }
     let (host, port) = entry.split_at(entry.find(':').unwrap_or(entry.len()));
     is_host(host).then_some(())?;
-    Some(Member::new(host, after_colon(port)?))
+    Some(Member::new(host, parse_port_suffix(port)?))
 }
 
 /// Parses the text after a host: either nothing or `:port`.
-fn after_colon(text: &str) -> Option<Option<u16>> {
+fn parse_port_suffix(text: &str) -> Option<Option<u16>> {
     if text.is_empty() {
         return Some(None);
     }
@@ -121,19 +121,19 @@ fn after_colon(text: &str) -> Option<Option<u16>> {
 ///
 /// A wrong guess would give an unreachable member, so such entries need brackets. Server ports are assumed to
 /// be at least 1024, and EUI-64 addresses to be complete.
-fn may_hold_port(entry: &str, address: Ipv6Addr) -> bool {
-    let is_made = address.octets()[11..13] == [0xff, 0xfe];
-    !is_made && v6_and_port(entry).is_some_and(|(_, port)| port >= 1024)
+fn is_ambiguous_ipv6(entry: &str, address: Ipv6Addr) -> bool {
+    let is_eui64 = address.octets()[11..13] == [0xff, 0xfe];
+    !is_eui64 && split_ipv6_port(entry).is_some_and(|(_, port)| port >= 1024)
 }
 
 /// Returns whether `host` is a host name or an IPv4 address. Underscores are allowed because container
 /// networks use them. A host with a numeric last label must be a valid address.
 fn is_host(host: &str) -> bool {
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let is_label_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     let bare = host.strip_suffix('.').unwrap_or(host);
     let mut labels = bare.split('.');
     let is_name = (1..=253).contains(&host.len())
-        && labels.clone().all(|label| !label.is_empty() && label.chars().all(fits));
+        && labels.clone().all(|label| !label.is_empty() && label.chars().all(is_label_char));
     let is_number = labels.next_back().is_some_and(|last| last.bytes().all(|digit| digit.is_ascii_digit()));
     is_name && (!is_number || host.parse::<Ipv4Addr>().is_ok())
 }
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn n304_comments_blank_lines_addresses_with_and_without_port_and_comma_lists() {
+    fn n304_parses_comments_blank_lines_ports_and_commas() {
         let text =
             "# it is ip\n\n192.168.1.1\r\n192.168.1.2:8849 # spare\n  a.example:80, b_1 ,192.168.1.1\n,\n";
         let expected =
@@ -164,12 +164,12 @@ mod tests {
     }
 
     #[test]
-    fn n305_a_missing_port_is_left_to_the_node() {
+    fn n305_port_is_optional() {
         assert_eq!(list("10.0.0.1"), [("10.0.0.1".to_owned(), None)]);
     }
 
     #[test]
-    fn ipv6_stands_in_brackets_or_alone() {
+    fn parses_ipv6_with_and_without_brackets() {
         assert_eq!(
             list("[::1]:8848\n[fe80::1]\n2001:db8::2"),
             [("::1".to_owned(), Some(8848)), ("fe80::1".to_owned(), None), ("2001:db8::2".to_owned(), None)]
@@ -177,12 +177,12 @@ mod tests {
     }
 
     #[test]
-    fn the_tail_of_old_files_is_ignored() {
+    fn legacy_query_suffix_is_ignored() {
         assert_eq!(list("10.0.0.1:8848?raft_port=8807"), [("10.0.0.1".to_owned(), Some(8848))]);
     }
 
     #[test]
-    fn one_bad_entry_refuses_the_list_and_says_where() {
+    fn invalid_entry_fails_with_its_line_number() {
         for entry in
             ["10.0.0.1:", "10.0.0.1:0", "10.0.0.1:70000", "a b", "[::1", "[x]:1", ":80", "http://a", "a:1:2"]
         {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_looks_like_an_address_is_one() {
+    fn numeric_host_must_be_a_valid_ipv4_address() {
         for entry in
             ["192.0.2.256", "10.0.0", "10.0.0.1.2", "010.0.0.1", "10.0.0..1", "10.0.0.1.", "10", "a..b", ".a"]
         {
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_read_as_its_byte_order_mark_says() {
+    fn byte_order_mark_selects_the_encoding() {
         let written = "10.0.0.1\r\n10.0.0.2:8850\r\n";
         let expected = [("10.0.0.1".to_owned(), None), ("10.0.0.2".to_owned(), Some(8850))];
         let utf16 = |bytes: fn(u16) -> [u8; 2]| {
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_seen_is_shown() {
+    fn errors_escape_invisible_characters() {
         for (entry, shown) in [
             ("\u{200b}10.0.0.1", "'\\u{200b}10.0.0.1'"),
             ("10.0.0.1\u{ff1a}8848", "U+FF1A"),
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stamp_follows_the_bytes() {
+    fn stamp_depends_on_the_content() {
         assert_eq!(stamp(b"a"), stamp(b"a"));
         assert_ne!(stamp(b"10.0.0.1"), stamp(b"10.0.0.2"));
     }

@@ -11,7 +11,7 @@ pub use dial::DialError;
 pub use fetch::{FetchError, Request, Response};
 
 /// Maximum number of bytes that the host returns from one read.
-const READ_MAX: usize = 64 << 10;
+const MAX_READ_BYTES: usize = 64 << 10;
 
 /// Network access for a health check: its target, and any endpoints that the manifest requests and the
 /// operator grants.
@@ -153,11 +153,11 @@ impl Net for HostNet {
     }
 
     fn fetch_tls(&self, tls: &Tls, request: &Request) -> Result<Result<Response, FetchError>, Problem> {
-        apart(fetch::send_secure(None, request, &tls.wishes()))
+        split_secure_error(fetch::send_secure(None, request, &tls.to_host_options()))
     }
 
     fn status_tls(&self, tls: &Tls, request: &Request) -> Result<Result<u16, FetchError>, Problem> {
-        apart(fetch::status_secure(None, request, &tls.wishes()))
+        split_secure_error(fetch::status_secure(None, request, &tls.to_host_options()))
     }
 
     fn fetch_from(&self, endpoint: &str, request: &Request) -> Result<Response, FetchError> {
@@ -170,7 +170,7 @@ impl Net for HostNet {
         tls: &Tls,
         request: &Request,
     ) -> Result<Result<Response, FetchError>, Problem> {
-        apart(fetch::send_secure(Some(endpoint), request, &tls.wishes()))
+        split_secure_error(fetch::send_secure(Some(endpoint), request, &tls.to_host_options()))
     }
 
     fn remaining(&self) -> Duration {
@@ -179,9 +179,9 @@ impl Net for HostNet {
 }
 
 /// Separates invalid settings (outer error) from network failures (inner error).
-fn apart<T>(answer: Result<T, fetch::SecureError>) -> Result<Result<T, FetchError>, Problem> {
-    match answer {
-        Ok(answer) => Ok(Ok(answer)),
+fn split_secure_error<T>(result: Result<T, fetch::SecureError>) -> Result<Result<T, FetchError>, Problem> {
+    match result {
+        Ok(result) => Ok(Ok(result)),
         Err(fetch::SecureError::Failed(error)) => Ok(Err(error)),
         Err(fetch::SecureError::Settings(problem)) => Err(problem),
     }
@@ -196,7 +196,7 @@ impl Read for HostConnection {
         if buffer.is_empty() {
             return Ok(0);
         }
-        let max = buffer.len().min(READ_MAX);
+        let max = buffer.len().min(MAX_READ_BYTES);
         let bytes = self.0.read(u32::try_from(max).unwrap_or(u32::MAX))?;
         let length = bytes.len().min(max);
         buffer[..length].copy_from_slice(&bytes[..length]);
@@ -221,8 +221,8 @@ impl Connection for HostConnection {
     }
 
     fn secure(&mut self, tls: &Tls) -> Result<Result<Option<String>, DialError>, Problem> {
-        match self.0.secure(&tls.wishes()) {
-            Ok(agreed) => Ok(Ok(agreed)),
+        match self.0.secure(&tls.to_host_options()) {
+            Ok(protocol) => Ok(Ok(protocol)),
             Err(dial::SecureError::Failed(error)) => Ok(Err(error)),
             Err(dial::SecureError::Settings(problem)) => Err(problem),
         }
@@ -285,7 +285,7 @@ impl DialError {
     /// other error counts towards the failure threshold.
     pub fn verdict(&self, plugin: &str) -> Verdict {
         let reason = self.reason();
-        let code = |word: &str| format!("{plugin}.{word}");
+        let code = |suffix: &str| format!("{plugin}.{suffix}");
         match self {
             Self::Refused => Verdict::failed_now(&code("refused"), reason),
             Self::TimedOut => Verdict::failed(&code("timed-out"), reason),
@@ -302,7 +302,7 @@ impl FetchError {
     /// Converts the error to a verdict, by the same rules as [`DialError::verdict`].
     pub fn verdict(&self, plugin: &str) -> Verdict {
         let reason = self.reason();
-        let code = |word: &str| format!("{plugin}.{word}");
+        let code = |suffix: &str| format!("{plugin}.{suffix}");
         match self {
             Self::Refused => Verdict::failed_now(&code("refused"), reason),
             Self::TimedOut => Verdict::failed(&code("timed-out"), reason),
@@ -378,7 +378,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_survives_the_way_through_std_io() {
+    fn dial_error_round_trips_through_io_error() {
         for error in [DialError::Refused, DialError::TimedOut, DialError::Tls("no".to_owned())] {
             assert_eq!(DialError::from(io::Error::from(error.clone())), error);
         }
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_target_did_counts_against_it() {
+    fn only_target_errors_count_as_failures() {
         use crate::health_check::Outcome;
         let outcomes = [DialError::Refused, DialError::TimedOut, DialError::Denied, DialError::Closed]
             .map(|error| error.verdict("x").outcome);
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_is_never_nothing() {
+    fn timeout_is_at_least_one_millisecond() {
         assert_eq!(millis(Duration::ZERO), 1);
         assert_eq!(millis(Duration::from_secs(1)), 1000);
     }

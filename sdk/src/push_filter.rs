@@ -41,8 +41,8 @@ pub trait PushFilter {
     /// all instances or none.
     fn select(
         service: &Service,
-        who: &impl Subscriber,
-        among: &impl View,
+        subscriber: &impl Subscriber,
+        instances: &impl View,
         settings: &Settings,
     ) -> Result<Selection, Fault>;
 }
@@ -137,13 +137,13 @@ impl View for candidates::View {
 /// Returns a uniformly distributed hash of `parts` that is stable across nodes, releases and plugins.
 ///
 /// Use it for traffic splitting and subsetting. It is not cryptographically secure.
-pub fn spread(words: &[&str]) -> u64 {
+pub fn spread(parts: &[&str]) -> u64 {
     // FNV-1a. Lengths are included so that ("ab", "c") differs from ("a", "bc").
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-    let mut eat = |byte: u8| hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    for word in words {
-        word.bytes().for_each(&mut eat);
-        word.len().to_le_bytes().iter().take(4).for_each(|byte| eat(*byte));
+    let mut update = |byte: u8| hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    for part in parts {
+        part.bytes().for_each(&mut update);
+        part.len().to_le_bytes().iter().take(4).for_each(|byte| update(*byte));
     }
     // MurmurHash3's finalizer, because the low bits of FNV-1a are poorly distributed.
     hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
@@ -164,12 +164,12 @@ pub fn any_serves(rows: &[u32], states: &[u8]) -> bool {
 impl Column {
     /// Returns the dictionary code of `value`, or `None` if no instance has that value.
     pub fn code(&self, value: &str) -> Option<u32> {
-        let place = self.values.iter().position(|known| known == value)?;
-        u32::try_from(place + 1).ok()
+        let position = self.values.iter().position(|known| known == value)?;
+        u32::try_from(position + 1).ok()
     }
 
     /// Returns the indices of the instances whose code satisfies `predicate`, in ascending order.
-    pub fn rows(&self, wanted: impl Fn(u32) -> bool) -> Vec<u32> {
+    pub fn rows(&self, predicate: impl Fn(u32) -> bool) -> Vec<u32> {
         /// The host checks for interruption in every loop iteration, so each iteration handles a block.
         const BLOCK: usize = 16;
         let mut rows = Vec::new();
@@ -178,7 +178,7 @@ impl Column {
         for block in blocks {
             let mut found = 0_u32;
             for (bit, code) in block.iter().enumerate() {
-                found |= u32::from(wanted(*code)) << bit;
+                found |= u32::from(predicate(*code)) << bit;
             }
             while found != 0 {
                 rows.push(first + found.trailing_zeros());
@@ -186,7 +186,7 @@ impl Column {
             }
             first += 16;
         }
-        rows.extend((first..).zip(rest).filter(|(_, code)| wanted(**code)).map(|(row, _)| row));
+        rows.extend((first..).zip(rest).filter(|(_, code)| predicate(**code)).map(|(row, _)| row));
         rows
     }
 }
@@ -216,11 +216,11 @@ impl<T: PushFilter> about::exports::muster::plugin::about::Guest for Plugin<T> {
 impl<T: PushFilter> filter::exports::muster::plugin::filter::Guest for Plugin<T> {
     fn select(
         service: Service,
-        who: &candidates::Subscriber,
-        among: &candidates::View,
+        subscriber: &candidates::Subscriber,
+        instances: &candidates::View,
         settings: Vec<(String, String)>,
     ) -> Result<Selection, Fault> {
-        T::select(&service, who, among, &settings.into())
+        T::select(&service, subscriber, instances, &settings.into())
     }
 }
 
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_spread_evenly_and_the_same_for_ever() {
+    fn spread_is_uniform_and_stable() {
         assert_eq!(spread(&[]), 0xefd0_1f60_ba99_2926);
         assert_ne!(spread(&["ab", "c"]), spread(&["a", "bc"]));
         let mut shares = [0_u32; 10];
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_found_in_every_place_of_a_block_and_after_the_last_one() {
+    fn rows_handles_full_and_partial_blocks() {
         for count in [0, 1, 15, 16, 17, 32, 100] {
             let codes: Vec<u32> = (0..count).map(|n| n * 7 % 5).collect();
             let column = Column { values: Vec::new(), codes };
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn one_row_that_serves_is_enough() {
+    fn any_serves_needs_one_serving_row() {
         let states = [HEALTHY, HEALTHY | ENABLED];
         let cases: [(&[u32], bool); 4] = [(&[], false), (&[0], false), (&[0, 1], true), (&[7], false)];
         for (rows, expected) in cases {
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_healthy_and_enabled_serves() {
+    fn serves_requires_healthy_and_enabled() {
         let all = [0, HEALTHY, ENABLED, HEALTHY | ENABLED, EPHEMERAL, HEALTHY | ENABLED | EPHEMERAL];
         assert_eq!(all.map(serves), [false, false, false, true, false, true]);
     }

@@ -26,7 +26,7 @@ pub fn run_ctors_once() {
 /// Guard that frees the memory of lowered call arguments.
 #[derive(Debug)]
 pub struct Cleanup {
-    place: NonNull<u8>,
+    pointer: NonNull<u8>,
     layout: Layout,
 }
 
@@ -43,9 +43,9 @@ impl Cleanup {
             return (ptr::null_mut(), None);
         }
         // SAFETY: the size is not zero
-        let place = unsafe { alloc::alloc(layout) };
-        let Some(place) = NonNull::new(place) else { alloc::handle_alloc_error(layout) };
-        (place.as_ptr(), Some(Self { place, layout }))
+        let pointer = unsafe { alloc::alloc(layout) };
+        let Some(pointer) = NonNull::new(pointer) else { alloc::handle_alloc_error(layout) };
+        (pointer.as_ptr(), Some(Self { pointer, layout }))
     }
 
     /// Releases ownership without freeing the memory.
@@ -57,6 +57,6 @@ impl Cleanup {
 impl Drop for Cleanup {
     fn drop(&mut self) {
         // SAFETY: allocated in `new` with this layout, and freed nowhere else
-        unsafe { alloc::dealloc(self.place.as_ptr(), self.layout) };
+        unsafe { alloc::dealloc(self.pointer.as_ptr(), self.layout) };
     }
 }

@@ -15,27 +15,27 @@ use std::time::Duration;
 pub struct Settings {
     pairs: OnceCell<Pairs>,
     /// Loads the pairs on first use. A function pointer, so that only health checks import the host function.
-    ask: fn() -> Pairs,
+    load: fn() -> Pairs,
 }
 
 type Pairs = Rc<Vec<(String, String)>>;
 
 impl Settings {
     /// Returns the settings of the current probe, loaded from the host on first use.
-    pub(crate) const fn of_question() -> Self {
-        Self { pairs: OnceCell::new(), ask: asked }
+    pub(crate) const fn for_current_probe() -> Self {
+        Self { pairs: OnceCell::new(), load: load_from_host }
     }
 
     fn pairs(&self) -> &[(String, String)] {
-        self.pairs.get_or_init(self.ask)
+        self.pairs.get_or_init(self.load)
     }
 
     /// Creates settings from `pairs` and the descriptor's defaults, as the host would. For tests.
     pub fn with_defaults(descriptor: &Descriptor, pairs: &[(&str, &str)]) -> Self {
-        let given = Self::from(pairs);
-        let missing = descriptor.settings.iter().filter(|setting| given.get(&setting.key).is_none());
+        let explicit = Self::from(pairs);
+        let missing = descriptor.settings.iter().filter(|setting| explicit.get(&setting.key).is_none());
         let defaults = missing.filter_map(|setting| Some((setting.key.clone(), setting.default.clone()?)));
-        given.pairs().iter().cloned().chain(defaults).collect::<Vec<_>>().into()
+        explicit.pairs().iter().cloned().chain(defaults).collect::<Vec<_>>().into()
     }
 
     /// Returns the value of `key`, or `None` if it is unset and has no default.
@@ -85,7 +85,7 @@ impl Settings {
 }
 
 /// Loads the settings of the current probe, reusing those of the previous call if they are unchanged.
-fn asked() -> Pairs {
+fn load_from_host() -> Pairs {
     thread_local! {
         static LAST: RefCell<(u32, Pairs)> = RefCell::default();
     }
@@ -118,7 +118,7 @@ impl PartialEq for Settings {
 
 impl From<Vec<(String, String)>> for Settings {
     fn from(pairs: Vec<(String, String)>) -> Self {
-        Self { pairs: Rc::new(pairs).into(), ask: Rc::default }
+        Self { pairs: Rc::new(pairs).into(), load: Rc::default }
     }
 }
 
@@ -134,7 +134,7 @@ mod tests {
     use crate::bindings::about::muster::plugin::types::Setting;
 
     #[test]
-    fn defaults_fill_what_was_left_out_and_nothing_else() {
+    fn defaults_apply_only_to_omitted_settings() {
         let descriptor = Descriptor::new("X", "1.0.0", "")
             .setting(Setting::text("path", "").default("/"))
             .setting(Setting::integer("n", 0, 9, "").default("3"))
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_names_its_key() {
+    fn invalid_value_reports_its_key() {
         let settings = Settings::from([("wait", "soon"), ("on", "yes")].as_slice());
         assert_eq!(settings.millis("wait").map_err(|p| p.key), Err("wait".to_owned()));
         assert_eq!(settings.flag("on").map_err(|p| p.key), Err("on".to_owned()));

@@ -13,7 +13,7 @@ pub struct Target(OnceCell<question::Target>);
 
 impl Target {
     /// Returns the target of the current probe.
-    pub(crate) const fn of_question() -> Self {
+    pub(crate) const fn for_current_probe() -> Self {
         Self(OnceCell::new())
     }
 

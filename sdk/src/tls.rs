@@ -85,50 +85,51 @@ impl Tls {
         if !settings.flag("tls")? {
             return Ok(None);
         }
-        let wishes = Self::new().authorities("tls-ca").identity("tls-certificate", "tls-key");
-        let wishes = match settings.text("tls-server-name") {
-            "" => wishes,
-            name if name.bytes().all(in_a_name) => wishes.server_name(name),
+        let tls_options = Self::new().authorities("tls-ca").identity("tls-certificate", "tls-key");
+        let tls_options = match settings.text("tls-server-name") {
+            "" => tls_options,
+            name if name.bytes().all(is_server_name_byte) => tls_options.server_name(name),
             _ => {
-                let why = "must be a host name such as api.example.com or an IP address, without a scheme or port";
-                return Err(Problem::new("tls-server-name", why));
+                let reason =
+                    "must be a host name such as api.example.com or an IP address, without a scheme or port";
+                return Err(Problem::new("tls-server-name", reason));
             }
         };
         Ok(Some(match settings.get("tls-verify") {
-            None | Some("true") => wishes,
-            Some("chain") => wishes.any_name(),
-            Some("false") => wishes.any_certificate(),
+            None | Some("true") => tls_options,
+            Some("chain") => tls_options.any_name(),
+            Some("false") => tls_options.any_certificate(),
             Some(_) => return Err(Problem::new("tls-verify", "must be true, chain or false")),
         }))
     }
 
     /// Converts the options to the host's resource type.
-    pub(crate) fn wishes(&self) -> tls::Wishes {
-        let wishes = tls::Wishes::new();
+    pub(crate) fn to_host_options(&self) -> tls::Wishes {
+        let tls_options = tls::Wishes::new();
         if let Some(name) = &self.server_name {
-            wishes.server_name(name);
+            tls_options.server_name(name);
         }
         if self.any_name {
-            wishes.any_name();
+            tls_options.any_name();
         }
         if self.any_certificate {
-            wishes.any_certificate();
+            tls_options.any_certificate();
         }
         if let Some(setting) = &self.authorities {
-            wishes.authorities(setting);
+            tls_options.authorities(setting);
         }
         if let Some((certificate, key)) = &self.identity {
-            wishes.identity(certificate, key);
+            tls_options.identity(certificate, key);
         }
         if !self.protocols.is_empty() {
-            wishes.protocols(&self.protocols);
+            tls_options.protocols(&self.protocols);
         }
-        wishes
+        tls_options
     }
 }
 
 /// Returns whether `byte` may occur in a host name or IP address.
-fn in_a_name(byte: u8) -> bool {
+fn is_server_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b".-_:".contains(&byte)
 }
 
@@ -140,10 +141,7 @@ impl Descriptor {
     #[must_use]
     pub fn with_tls(self) -> Self {
         self.setting(Setting::boolean("tls", "whether to use TLS").default("false"))
-            .setting(Setting::secret(
-                "tls-ca",
-                "CA certificates to trust instead of the public ones",
-            ))
+            .setting(Setting::secret("tls-ca", "CA certificates to trust instead of the public ones"))
             .setting(
                 Setting::choice(
                     "tls-verify",
@@ -156,11 +154,11 @@ impl Descriptor {
                 "tls-server-name",
                 "name to verify the certificate against; defaults to the instance's address",
             ))
+            .setting(Setting::secret("tls-certificate", "client certificate for mutual TLS"))
             .setting(Setting::secret(
-                "tls-certificate",
-                "client certificate for mutual TLS",
+                "tls-key",
+                "private key of the client certificate, unless tls-certificate includes it",
             ))
-            .setting(Setting::secret("tls-key", "private key of the client certificate, unless tls-certificate includes it"))
     }
 }
 
@@ -173,13 +171,13 @@ mod tests {
     }
 
     #[test]
-    fn settings_say_what_is_wished() {
-        let wishes = Tls::new().authorities("tls-ca").identity("tls-certificate", "tls-key");
+    fn options_are_read_from_settings() {
+        let tls_options = Tls::new().authorities("tls-ca").identity("tls-certificate", "tls-key");
         assert_eq!(of(&[]), Ok(None));
-        assert_eq!(of(&[("tls", "true")]), Ok(Some(wishes.clone())));
-        assert_eq!(of(&[("tls", "true"), ("tls-verify", "chain")]), Ok(Some(wishes.clone().any_name())));
+        assert_eq!(of(&[("tls", "true")]), Ok(Some(tls_options.clone())));
+        assert_eq!(of(&[("tls", "true"), ("tls-verify", "chain")]), Ok(Some(tls_options.clone().any_name())));
         let named = [("tls", "true"), ("tls-verify", "false"), ("tls-server-name", "a.example")];
-        assert_eq!(of(&named), Ok(Some(wishes.server_name("a.example").any_certificate())));
+        assert_eq!(of(&named), Ok(Some(tls_options.server_name("a.example").any_certificate())));
         assert_eq!(of(&[("tls", "true"), ("tls-verify", "x")]).unwrap_err().key, "tls-verify");
         let url = [("tls", "true"), ("tls-server-name", "https://a.example/")];
         assert_eq!(of(&url).unwrap_err().key, "tls-server-name");

@@ -3,34 +3,34 @@
 use crate::bindings::prober::exports::muster::plugin::prober::{Outcome, Verdict};
 
 impl Verdict {
-    fn of(outcome: Outcome, code: &str, message: impl Into<String>) -> Self {
+    fn with_outcome(outcome: Outcome, code: &str, message: impl Into<String>) -> Self {
         Self { outcome, code: code.to_owned(), message: message.into(), facts: Vec::new() }
     }
 
     /// Reports that the instance is healthy.
     pub fn passed() -> Self {
-        Self::of(Outcome::Passed, "", "")
+        Self::with_outcome(Outcome::Passed, "", "")
     }
 
     /// Reports that the instance is healthy, with a warning. `code` is a short, stable identifier such as
     /// `disk.nearly-full`.
     pub fn warning(code: &str, message: impl Into<String>) -> Self {
-        Self::of(Outcome::Warning, code, message)
+        Self::with_outcome(Outcome::Warning, code, message)
     }
 
     /// Reports a failure that counts towards the threshold at which the instance becomes unhealthy.
     pub fn failed(code: &str, message: impl Into<String>) -> Self {
-        Self::of(Outcome::Failed, code, message)
+        Self::with_outcome(Outcome::Failed, code, message)
     }
 
     /// Reports a failure that makes the instance unhealthy immediately.
     pub fn failed_now(code: &str, message: impl Into<String>) -> Self {
-        Self::of(Outcome::FailedNow, code, message)
+        Self::with_outcome(Outcome::FailedNow, code, message)
     }
 
     /// Reports that the check could not determine the instance's health, which stays unchanged.
     pub fn inconclusive(code: &str, message: impl Into<String>) -> Self {
-        Self::of(Outcome::Inconclusive, code, message)
+        Self::with_outcome(Outcome::Inconclusive, code, message)
     }
 
     /// Attaches a fact about the instance, such as `role` = `primary`.

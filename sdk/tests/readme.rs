@@ -44,7 +44,7 @@ fn a_replica_is_unhealthy_when_a_master_is_needed() {
 }
 
 #[test]
-fn a_master_passes_and_refusal_is_unhealthy_at_once() {
+fn master_passes_and_connection_refused_fails_immediately() {
     use muster_sdk::fake::{FakeNet, Script};
     let check =
         |net: FakeNet| Redis::check(&Target::at("10.0.0.1", 6379), &Settings::default(), &net).unwrap();
@@ -54,7 +54,7 @@ fn a_master_passes_and_refusal_is_unhealthy_at_once() {
 }
 
 #[test]
-fn the_readme_shows_this_very_code() {
+fn readme_matches_this_file() {
     let readme = include_str!("../README.md");
     let here = include_str!("readme.rs");
     let blocks: Vec<_> =

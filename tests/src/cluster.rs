@@ -4,7 +4,7 @@ use crate::config::Config;
 use crate::node::Node;
 use crate::ports::free_port;
 use crate::proxy::Proxy;
-use crate::wait::{eventually, hold};
+use crate::wait::{ensure, eventually};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 const SECRET: &str = "Marked-Secret of the members";
 /// Timeout for bootstrapping or joining a Raft group on a busy machine.
-const READY_MOST: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A test cluster. Each directed link between two nodes has its own proxy.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Cluster {
     /// `addresses[i][j]` is the address at which node `i` reaches node `j`
     addresses: Vec<Vec<String>>,
     proxies: Vec<(usize, usize, Proxy)>,
-    lists: TempDir,
+    member_lists: TempDir,
 }
 
 impl Cluster {
@@ -34,7 +34,7 @@ impl Cluster {
     /// If a node fails to start.
     #[track_caller]
     pub fn start(count: usize) -> Self {
-        Self::prepare(count, true).started(count)
+        Self::prepare(count, true).start_and_wait(count)
     }
 
     /// Prepares `capacity` nodes and starts the first `count`.
@@ -42,8 +42,8 @@ impl Cluster {
     /// # Panics
     /// If a node fails to start.
     #[track_caller]
-    pub fn start_of(count: usize, most: usize) -> Self {
-        Self::prepare(most, true).started(count)
+    pub fn start_partial(count: usize, capacity: usize) -> Self {
+        Self::prepare(capacity, true).start_and_wait(count)
     }
 
     /// Starts `count` nodes, applying `customize` to the settings of each.
@@ -51,10 +51,10 @@ impl Cluster {
     /// # Panics
     /// If a node fails to start.
     #[track_caller]
-    pub fn start_with(count: usize, more: impl Fn(Config) -> Config) -> Self {
+    pub fn start_with(count: usize, customize: impl Fn(Config) -> Config) -> Self {
         let mut cluster = Self::prepare(count, true);
-        cluster.configs = cluster.configs.into_iter().map(more).collect();
-        cluster.started(count)
+        cluster.configs = cluster.configs.into_iter().map(customize).collect();
+        cluster.start_and_wait(count)
     }
 
     /// Starts `count` nodes without proxies. Links cannot be cut.
@@ -62,8 +62,8 @@ impl Cluster {
     /// # Panics
     /// If a node fails to start.
     #[track_caller]
-    pub fn direct(count: usize) -> Self {
-        Self::prepare(count, false).started(count)
+    pub fn start_direct(count: usize) -> Self {
+        Self::prepare(count, false).start_and_wait(count)
     }
 
     /// Prepares `count` nodes and starts the first as the only member. [`Cluster::grow`] adds the others.
@@ -71,10 +71,10 @@ impl Cluster {
     /// # Panics
     /// If the node fails to start.
     #[track_caller]
-    pub fn first_of(count: usize) -> Self {
+    pub fn start_first_of(count: usize) -> Self {
         let mut cluster = Self::prepare(count, true);
         cluster.configs[0] = cluster.configs[0].clone().set("cluster", "expect", "1");
-        cluster.started(1)
+        cluster.start_and_wait(1)
     }
 
     /// Starts `count` nodes after `prepare` has filled the data directory of the first.
@@ -82,17 +82,17 @@ impl Cluster {
     /// # Panics
     /// If a node fails to start.
     #[track_caller]
-    pub fn start_over(count: usize, prepare: impl FnOnce(&Path)) -> Self {
+    pub fn start_with_data(count: usize, prepare: impl FnOnce(&Path)) -> Self {
         let mut cluster = Self::prepare(count, true);
-        cluster.put_lists(&(0..count).collect::<Vec<_>>());
-        cluster.nodes[0] = Some(Node::over(cluster.configs[0].clone(), prepare));
-        cluster.started(count)
+        cluster.write_member_lists(&(0..count).collect::<Vec<_>>());
+        cluster.nodes[0] = Some(Node::with_data(cluster.configs[0].clone(), prepare));
+        cluster.start_and_wait(count)
     }
 
     #[track_caller]
-    fn started(mut self, count: usize) -> Self {
+    fn start_and_wait(mut self, count: usize) -> Self {
         self.grow(count);
-        self.all_ready();
+        self.wait_all_ready();
         self
     }
 
@@ -102,7 +102,7 @@ impl Cluster {
     /// If a node fails to start.
     #[track_caller]
     pub fn grow(&mut self, count: usize) {
-        self.put_lists(&(0..count).collect::<Vec<_>>());
+        self.write_member_lists(&(0..count).collect::<Vec<_>>());
         self.start_first(count);
     }
 
@@ -111,11 +111,11 @@ impl Cluster {
     /// # Panics
     /// On timeout.
     #[track_caller]
-    pub fn all_ready(&self) {
+    pub fn wait_all_ready(&self) {
         for node in self.all() {
-            eventually(READY_MOST, || {
+            eventually(READY_TIMEOUT, || {
                 let reply = node.get("/nacos/v1/console/health/readiness");
-                hold(reply.status == 200, || format!("{}: {}", node.addr, reply.body))
+                ensure(reply.status == 200, || format!("{}: {}", node.addr, reply.body))
             });
         }
     }
@@ -125,16 +125,16 @@ impl Cluster {
     /// # Panics
     /// If the node fails to start.
     #[track_caller]
-    pub fn replace(&mut self, gone: usize, fresh: usize) {
-        let all: Vec<usize> = self.running().filter(|node| *node != gone).chain([fresh]).collect();
-        self.put_lists(&all);
-        self.nodes[fresh] = Some(Node::with(self.configs[fresh].clone()));
+    pub fn replace(&mut self, removed: usize, added: usize) {
+        let all: Vec<usize> = self.running().filter(|node| *node != removed).chain([added]).collect();
+        self.write_member_lists(&all);
+        self.nodes[added] = Some(Node::with(self.configs[added].clone()));
     }
 
     /// Adds node `added` to every member list and returns its settings. The caller starts and owns the node.
-    pub fn invite(&self, fresh: usize) -> Config {
-        self.put_lists(&self.running().chain([fresh]).collect::<Vec<_>>());
-        self.configs[fresh].clone()
+    pub fn invite(&self, added: usize) -> Config {
+        self.write_member_lists(&self.running().chain([added]).collect::<Vec<_>>());
+        self.configs[added].clone()
     }
 
     /// Returns the main ports of all nodes, running or not.
@@ -152,21 +152,21 @@ impl Cluster {
     }
 
     /// Atomically writes the member list of each of these nodes, listing all of them.
-    fn put_lists(&self, all: &[usize]) {
+    fn write_member_lists(&self, all: &[usize]) {
         for &node in all {
-            let new = self.lists.path().join("new");
+            let new = self.member_lists.path().join("new");
             let list: Vec<&str> = all.iter().map(|other| self.addresses[node][*other].as_str()).collect();
             std::fs::write(&new, list.join("\n")).expect("the list is written");
-            std::fs::rename(new, self.list(node)).expect("the list is put in place");
+            std::fs::rename(new, self.member_list_path(node)).expect("the list is put in place");
         }
     }
 
-    fn list(&self, node: usize) -> PathBuf {
-        self.lists.path().join(format!("{node}.conf"))
+    fn member_list_path(&self, node: usize) -> PathBuf {
+        self.member_lists.path().join(format!("{node}.conf"))
     }
 
-    fn prepare(count: usize, cuttable: bool) -> Self {
-        let lists = TempDir::with_prefix("muster-members-").expect("a temporary folder");
+    fn prepare(count: usize, use_proxies: bool) -> Self {
+        let member_lists = TempDir::with_prefix("muster-members-").expect("a temporary folder");
         let ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let mut cluster = Self {
             nodes: (0..count).map(|_| None).collect(),
@@ -175,23 +175,23 @@ impl Cluster {
             configs: Vec::new(),
             addresses: Vec::new(),
             proxies: Vec::new(),
-            lists,
+            member_lists,
         };
         for from in 0..count {
             let mut addresses = Vec::new();
             for (to, port) in ports.iter().enumerate() {
-                if to == from || !cuttable {
+                if to == from || !use_proxies {
                     addresses.push(format!("127.0.0.1:{port}"));
                     continue;
                 }
-                let proxy = Proxy::before_member(*port);
+                let proxy = Proxy::for_members(*port);
                 addresses.push(format!("127.0.0.1:{}", proxy.port()));
                 cluster.proxies.push((from, to, proxy));
             }
             let config = Config::new()
                 .text("http", "bind", &format!("127.0.0.1:{}", ports[from]))
                 .text("lookup", "type", "file")
-                .text("lookup.settings", "file", &cluster.list(from).to_string_lossy())
+                .text("lookup.settings", "file", &cluster.member_list_path(from).to_string_lossy())
                 .text("cluster", "secret", SECRET);
             cluster.configs.push(config);
             cluster.addresses.push(addresses);
@@ -241,7 +241,7 @@ impl Cluster {
     /// # Panics
     /// If it is not running, or on timeout.
     #[track_caller]
-    pub fn ends(&mut self, index: usize) -> ExitStatus {
+    pub fn wait_exit(&mut self, index: usize) -> ExitStatus {
         let status = self.nodes[index].as_mut().expect("it runs").wait();
         self.killed[index] = true;
         status
@@ -252,8 +252,8 @@ impl Cluster {
     /// # Panics
     /// If it is running or was never started.
     #[track_caller]
-    pub fn empty(&self, index: usize) {
-        self.gone(index).delete_data();
+    pub fn wipe_data(&self, index: usize) {
+        self.stopped_node(index).delete_data();
     }
 
     /// Replaces the data directory of a stopped node with `copy`.
@@ -261,8 +261,8 @@ impl Cluster {
     /// # Panics
     /// If it is running or was never started.
     #[track_caller]
-    pub fn set_back(&self, index: usize, copy: &TempDir) {
-        self.gone(index).set_data_back(copy.path());
+    pub fn restore_data(&self, index: usize, copy: &TempDir) {
+        self.stopped_node(index).restore_data(copy.path());
     }
 
     /// Returns a point-in-time copy of a node's data directory. The node may be running.
@@ -270,9 +270,9 @@ impl Cluster {
     /// # Panics
     /// If it was never started.
     #[track_caller]
-    pub fn copy_of(&self, index: usize) -> TempDir {
+    pub fn copy_data(&self, index: usize) -> TempDir {
         if self.killed[index] {
-            return self.gone(index).copy_data();
+            return self.stopped_node(index).copy_data();
         }
         let mut copy = None;
         self.node(index).pause_while(|| copy = Some(self.node(index).copy_data()));
@@ -280,7 +280,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn gone(&self, index: usize) -> &Node {
+    fn stopped_node(&self, index: usize) -> &Node {
         assert!(self.killed[index], "node {index} runs");
         self.node(index)
     }
@@ -301,7 +301,7 @@ impl Cluster {
     /// If it is not running or fails to start.
     #[track_caller]
     pub fn upgrade(&mut self, index: usize) {
-        self.configs[index] = self.configs[index].clone().run_by(None);
+        self.configs[index] = self.configs[index].clone().with_program(None);
         let node = self.nodes[index].as_mut().expect("it runs");
         node.stop();
         node.start_again_with(self.configs[index].clone());
@@ -322,7 +322,7 @@ impl Cluster {
 
     /// Cuts all connections between `index` and the others.
     pub fn isolate(&self, index: usize) {
-        self.of(index).for_each(|proxy| {
+        self.proxies_of(index).for_each(|proxy| {
             proxy.cut();
         });
     }
@@ -338,20 +338,20 @@ impl Cluster {
 
     /// Stops propagating connection closes between `index` and the others, until [`Cluster::heal`].
     pub fn linger(&self, index: usize) {
-        self.of(index).for_each(Proxy::linger);
+        self.proxies_of(index).for_each(Proxy::linger);
     }
 
     /// Restores all links of `index`.
     pub fn heal(&self, index: usize) {
-        self.of(index).for_each(Proxy::mend);
+        self.proxies_of(index).for_each(Proxy::heal);
     }
 
     /// Limits each link of `index` to `bytes` per second in each direction. `None` removes the limit.
     pub fn throttle(&self, index: usize, bytes: Option<u64>) {
-        self.of(index).for_each(|proxy| proxy.throttle(bytes));
+        self.proxies_of(index).for_each(|proxy| proxy.throttle(bytes));
     }
 
-    fn of(&self, index: usize) -> impl Iterator<Item = &Proxy> {
+    fn proxies_of(&self, index: usize) -> impl Iterator<Item = &Proxy> {
         let touches = move |(from, to, _): &&(usize, usize, Proxy)| *from == index || *to == index;
         self.proxies.iter().filter(touches).map(|(_, _, proxy)| proxy)
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 pub struct Config {
     tables: BTreeMap<String, BTreeMap<String, String>>,
     environment: BTreeMap<String, String>,
-    more: String,
+    append: String,
     program: Option<PathBuf>,
 }
 
@@ -48,14 +48,14 @@ impl Config {
 
     /// Adds TOML text after all tables, for arrays of tables such as `[[filter]]`.
     #[must_use]
-    pub fn more(mut self, text: &str) -> Self {
-        self.more.push_str(text);
+    pub fn append(mut self, text: &str) -> Self {
+        self.append.push_str(text);
         self
     }
 
     /// Runs the node with another binary, such as a previous release. `None` selects the binary under test.
     #[must_use]
-    pub fn run_by(self, program: Option<PathBuf>) -> Self {
+    pub fn with_program(self, program: Option<PathBuf>) -> Self {
         Self { program, ..self }
     }
 
@@ -94,7 +94,7 @@ impl Config {
             }
             file.push('\n');
         }
-        file.push_str(&self.more);
+        file.push_str(&self.append);
         file
     }
 }
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn any_port_becomes_one_that_stays() {
+    fn port_zero_is_replaced_only_once() {
         let render = |config: Config| config.render(Path::new("/d"), Path::new("/c"));
         let any = Config::new().with_port(|| 12_345);
         assert!(render(any.clone()).contains("bind = \"127.0.0.1:12345\"\n"));

@@ -10,7 +10,7 @@ const SRV: u16 = 33;
 /// NXDOMAIN.
 const NAME_ERROR: u8 = 3;
 /// SERVFAIL.
-const FAILURE: u8 = 2;
+const SERVER_FAILURE: u8 = 2;
 
 /// Records by name and type, each in its wire form.
 type Zone = BTreeMap<(String, u16), Vec<Vec<u8>>>;
@@ -21,8 +21,8 @@ pub struct DnsServer {
     /// listening address
     pub address: SocketAddr,
     zone: Arc<Mutex<Zone>>,
-    away: Arc<AtomicBool>,
-    asked: Arc<AtomicUsize>,
+    failing: Arc<AtomicBool>,
+    query_count: Arc<AtomicUsize>,
     stop: Arc<AtomicBool>,
 }
 
@@ -36,23 +36,23 @@ impl DnsServer {
         let server = Self {
             address: socket.local_addr().expect("bound"),
             zone: Arc::default(),
-            away: Arc::default(),
-            asked: Arc::default(),
+            failing: Arc::default(),
+            query_count: Arc::default(),
             stop: Arc::default(),
         };
-        let (zone, away) = (server.zone.clone(), server.away.clone());
-        let (asked, stop) = (server.asked.clone(), server.stop.clone());
+        let (zone, away) = (server.zone.clone(), server.failing.clone());
+        let (query_count, stop) = (server.query_count.clone(), server.stop.clone());
         std::thread::spawn(move || {
-            let mut question = [0; 512];
-            while let Ok((length, from)) = socket.recv_from(&mut question) {
+            let mut query = [0; 512];
+            while let Ok((length, from)) = socket.recv_from(&mut query) {
                 if stop.load(Ordering::SeqCst) {
                     return;
                 }
-                asked.fetch_add(1, Ordering::SeqCst);
+                query_count.fetch_add(1, Ordering::SeqCst);
                 let zone = zone.lock().map(|zone| zone.clone()).unwrap_or_default();
                 let failing = away.load(Ordering::SeqCst);
-                if let Some(answer) = answer(&question[..length], &zone, failing) {
-                    let _ = socket.send_to(&answer, from);
+                if let Some(response) = build_response(&query[..length], &zone, failing) {
+                    let _ = socket.send_to(&response, from);
                 }
             }
         });
@@ -60,16 +60,16 @@ impl DnsServer {
     }
 
     /// Sets the A records of `name`. An empty list removes them.
-    pub fn addresses(&self, name: &str, addresses: &[Ipv4Addr]) {
+    pub fn set_addresses(&self, name: &str, addresses: &[Ipv4Addr]) {
         self.put(name, A, addresses.iter().map(|address| address.octets().to_vec()).collect());
     }
 
     /// Sets the SRV records of `name`, as targets and ports.
-    pub fn services(&self, name: &str, services: &[(&str, u16)]) {
+    pub fn set_services(&self, name: &str, services: &[(&str, u16)]) {
         let record = |(target, port): &(&str, u16)| {
             let (priority, weight) = (0_u16, 1_u16);
             let numbers = [priority, weight, *port].map(u16::to_be_bytes).concat();
-            [numbers, labels(target)].concat()
+            [numbers, encode_name(target)].concat()
         };
         self.put(name, SRV, services.iter().map(record).collect());
     }
@@ -81,13 +81,13 @@ impl DnsServer {
     }
 
     /// Sets whether every query fails with SERVFAIL.
-    pub fn fail(&self, failing: bool) {
-        self.away.store(failing, Ordering::SeqCst);
+    pub fn set_failing(&self, failing: bool) {
+        self.failing.store(failing, Ordering::SeqCst);
     }
 
     /// Returns the number of queries received.
-    pub fn asked(&self) -> usize {
-        self.asked.load(Ordering::SeqCst)
+    pub fn query_count(&self) -> usize {
+        self.query_count.load(Ordering::SeqCst)
     }
 }
 
@@ -101,7 +101,7 @@ impl Drop for DnsServer {
 }
 
 /// Encodes a name as length-prefixed labels.
-fn labels(name: &str) -> Vec<u8> {
+fn encode_name(name: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     for label in name.split('.') {
         bytes.push(u8::try_from(label.len()).unwrap_or(0));
@@ -112,7 +112,7 @@ fn labels(name: &str) -> Vec<u8> {
 }
 
 /// Returns the name, type and end offset of the question section.
-fn question(message: &[u8]) -> Option<(String, u16, usize)> {
+fn parse_question(message: &[u8]) -> Option<(String, u16, usize)> {
     let (mut name, mut at) = (Vec::new(), 12);
     loop {
         let length = usize::from(*message.get(at)?);
@@ -126,12 +126,12 @@ fn question(message: &[u8]) -> Option<(String, u16, usize)> {
     Some((name.join("."), u16::from_be_bytes([kind[0], kind[1]]), at + 5))
 }
 
-fn answer(message: &[u8], zone: &Zone, failing: bool) -> Option<Vec<u8>> {
-    let (name, kind, end) = question(message)?;
+fn build_response(message: &[u8], zone: &Zone, failing: bool) -> Option<Vec<u8>> {
+    let (name, kind, end) = parse_question(message)?;
     let known = zone.iter().any(|((known, _), records)| *known == name && !records.is_empty());
     let records = zone.get(&(name, kind)).cloned().unwrap_or_default();
     let code = if failing {
-        FAILURE
+        SERVER_FAILURE
     } else if known {
         0
     } else {
@@ -160,15 +160,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_is_answered_with_the_records_of_its_type() {
+    fn query_returns_records_of_its_type() {
         let zone = Zone::from([(("a.b".to_owned(), A), vec![vec![127, 0, 0, 1]])]);
-        let ask =
-            |kind: u8| [&[7, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0][..], &labels("a.b"), &[0, kind, 0, 1]].concat();
-        let good = answer(&ask(1), &zone, false).expect("an answer");
+        let query = |kind: u8| {
+            [&[7, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0][..], &encode_name("a.b"), &[0, kind, 0, 1]].concat()
+        };
+        let good = build_response(&query(1), &zone, false).expect("an answer");
         assert!(good.starts_with(&[7, 7, 0x81, 0x80, 0, 1, 0, 1]) && good.ends_with(&[0, 4, 127, 0, 0, 1]));
-        let other = answer(&ask(28), &zone, false).expect("an answer");
+        let other = build_response(&query(28), &zone, false).expect("an answer");
         assert_eq!(other[..8], [7, 7, 0x81, 0x80, 0, 1, 0, 0]);
-        assert_eq!(answer(&ask(1), &zone, true).expect("an answer")[3], 0x82);
-        assert_eq!(answer(&ask(1), &Zone::new(), false).expect("an answer")[3], 0x83);
+        assert_eq!(build_response(&query(1), &zone, true).expect("an answer")[3], 0x82);
+        assert_eq!(build_response(&query(1), &Zone::new(), false).expect("an answer")[3], 0x83);
     }
 }

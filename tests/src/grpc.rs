@@ -6,9 +6,9 @@ mod message;
 mod wire;
 
 pub use message::{Any, Message, Metadata, Payload};
-pub use wire::{Refused, frame};
+pub use wire::{GrpcError, frame};
 
-use crate::wait::{Clock, eventually, hold};
+use crate::wait::{Stopwatch, ensure, eventually};
 use bytes::Bytes;
 use h2::SendStream;
 use h2::client::{Builder, SendRequest};
@@ -23,10 +23,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
-use wire::{check, read_all, read_messages, request};
+use wire::{check_status, read_all, read_messages, request};
 
 /// Timeout for a call on a busy machine.
-const CALL_DEADLINE: Duration = Duration::from_secs(20);
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Connection-level flow control window in bytes. The window of each stream is 65,535.
 const CONNECTION_WINDOW: u32 = 16 << 20;
 /// Setup request of a naming client, as the Go SDK sends it (no ability table).
@@ -44,35 +44,37 @@ pub fn runtime() -> &'static Runtime {
 /// Blocks on a future, with the call timeout.
 #[track_caller]
 pub fn wait<T>(future: impl Future<Output = T>) -> T {
-    let timed = async { tokio::time::timeout(CALL_DEADLINE, future).await };
+    let timed = async { tokio::time::timeout(CALL_TIMEOUT, future).await };
     runtime().block_on(timed).expect("answered in time")
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct ConnectionState {
     received: Mutex<Vec<Message>>,
-    answers: AtomicBool,
-    up: Mutex<Option<SendStream<Bytes>>>,
+    auto_reply: AtomicBool,
+    send_stream: Mutex<Option<SendStream<Bytes>>>,
     freeze: Notify,
-    ended: AtomicBool,
-    stream_ended: AtomicBool,
+    closed: AtomicBool,
+    stream_closed: AtomicBool,
 }
 
-impl Shared {
-    fn say(&self, kind: &str, body: &str) {
-        let mut up = self.up.lock().unwrap_or_else(PoisonError::into_inner);
+impl ConnectionState {
+    fn send(&self, kind: &str, body: &str) {
+        let mut send_stream = self.send_stream.lock().unwrap_or_else(PoisonError::into_inner);
         // Sending fails once the server has closed the stream; tests check `is_closed`.
-        let _ = up.as_mut().map(|up| up.send_data(frame(&Payload::new(kind, body).encode_to_vec()), false));
+        let _ = send_stream.as_mut().map(|send_stream| {
+            send_stream.send_data(frame(&Payload::new(kind, body).encode_to_vec()), false)
+        });
     }
 
-    fn take(&self, message: Message) {
+    fn on_message(&self, message: Message) {
         let id = message.json["requestId"].as_str().map(str::to_owned);
-        let answer = message.kind.strip_suffix("Request").map(|stem| format!("{stem}Response"));
+        let response_kind = message.kind.strip_suffix("Request").map(|stem| format!("{stem}Response"));
         if let Ok(mut received) = self.received.lock() {
             received.push(message);
         }
-        if let (Some(id), Some(kind), true) = (id, answer, self.answers.load(Ordering::Relaxed)) {
-            self.say(
+        if let (Some(id), Some(kind), true) = (id, response_kind, self.auto_reply.load(Ordering::Relaxed)) {
+            self.send(
                 &kind,
                 &format!(r#"{{"resultCode":200,"errorCode":0,"requestId":"{id}","success":true}}"#),
             );
@@ -84,7 +86,7 @@ impl Shared {
 #[derive(Debug)]
 pub struct Grpc {
     sender: SendRequest<Bytes>,
-    shared: Arc<Shared>,
+    shared: Arc<ConnectionState>,
     task: tokio::task::JoinHandle<()>,
     pings: Mutex<Option<h2::PingPong>>,
     /// local address of the connection
@@ -116,7 +118,7 @@ impl Grpc {
             let stream = TcpStream::connect(to).await?;
             stream.set_nodelay(true)?;
             let local = stream.local_addr()?;
-            Self::over(stream, local).await
+            Self::handshake(stream, local).await
         })
     }
 
@@ -124,11 +126,12 @@ impl Grpc {
     ///
     /// # Errors
     /// Fails if the peer does not speak HTTP/2.
-    pub async fn over<I>(io: I, local: SocketAddr) -> io::Result<Self>
+    pub async fn handshake<I>(io: I, local: SocketAddr) -> io::Result<Self>
     where
         I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let shared = Arc::new(Shared { answers: AtomicBool::new(true), ..Shared::default() });
+        let shared =
+            Arc::new(ConnectionState { auto_reply: AtomicBool::new(true), ..ConnectionState::default() });
         // An unread stream must not exhaust the window that unary responses need.
         let mut builder = Builder::new();
         builder.initial_connection_window_size(CONNECTION_WINDOW);
@@ -144,7 +147,7 @@ impl Grpc {
                 // Keep the connection open without polling it.
                 std::future::pending::<()>().await;
             }
-            watcher.ended.store(true, Ordering::Relaxed);
+            watcher.closed.store(true, Ordering::Relaxed);
         });
         Ok(Self { sender, shared, task, pings, local })
     }
@@ -153,7 +156,7 @@ impl Grpc {
     ///
     /// # Errors
     /// Returns the server's error status.
-    pub fn raw(&self, path: &str, message: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn call_raw(&self, path: &str, message: &[u8]) -> Result<Vec<u8>, GrpcError> {
         self.send_frame(path, frame(message))
     }
 
@@ -161,23 +164,24 @@ impl Grpc {
     ///
     /// # Errors
     /// Returns the server's error status.
-    pub fn send_frame(&self, path: &str, bytes: Bytes) -> Result<Vec<u8>, Refused> {
+    pub fn send_frame(&self, path: &str, bytes: Bytes) -> Result<Vec<u8>, GrpcError> {
         let mut sender = self.sender.clone();
         let request = request(path);
         wait(async move {
-            sender = sender.ready().await.map_err(Refused::broken)?;
-            let (response, mut up) = sender.send_request(request, false).map_err(Refused::broken)?;
+            sender = sender.ready().await.map_err(GrpcError::transport)?;
+            let (response, mut send_stream) =
+                sender.send_request(request, false).map_err(GrpcError::transport)?;
             // A server that rejects the request early still responds.
-            let _ = up.send_data(bytes, true);
-            let response = response.await.map_err(Refused::broken)?;
-            check(response.headers())?;
+            let _ = send_stream.send_data(bytes, true);
+            let response = response.await.map_err(GrpcError::transport)?;
+            check_status(response.headers())?;
             let mut body = response.into_body();
-            let whole = read_all(&mut body).await.map_err(Refused::broken)?;
-            let trailers = body.trailers().await.map_err(Refused::broken)?;
-            trailers.as_ref().map_or(Ok(()), check)?;
-            match whole.get(5..) {
+            let message_bytes = read_all(&mut body).await.map_err(GrpcError::transport)?;
+            let trailers = body.trailers().await.map_err(GrpcError::transport)?;
+            trailers.as_ref().map_or(Ok(()), check_status)?;
+            match message_bytes.get(5..) {
                 Some(message) => Ok(message.to_vec()),
-                None => Err(Refused::broken("no message")),
+                None => Err(GrpcError::transport("no message")),
             }
         })
     }
@@ -187,17 +191,17 @@ impl Grpc {
     /// # Panics
     /// If the response is not a payload.
     #[track_caller]
-    pub fn ask(&self, kind: &str, body: &str) -> Message {
-        self.try_ask(kind, body).expect("a payload")
+    pub fn call(&self, kind: &str, body: &str) -> Message {
+        self.try_call(kind, body).expect("a payload")
     }
 
     /// Like [`Grpc::call`], but returns errors.
     ///
     /// # Errors
     /// Returns the server's error status.
-    pub fn try_ask(&self, kind: &str, body: &str) -> Result<Message, Refused> {
+    pub fn try_call(&self, kind: &str, body: &str) -> Result<Message, GrpcError> {
         let message = Payload::new(kind, body).encode_to_vec();
-        self.raw("/Request/request", &message).map(|bytes| Message::read(&bytes))
+        self.call_raw("/Request/request", &message).map(|bytes| Message::read(&bytes))
     }
 
     /// Makes a unary call with an access token.
@@ -205,9 +209,9 @@ impl Grpc {
     /// # Panics
     /// If the response is not a payload.
     #[track_caller]
-    pub fn ask_as(&self, token: &str, kind: &str, body: &str) -> Message {
+    pub fn call_with_token(&self, token: &str, kind: &str, body: &str) -> Message {
         let message = Payload::new(kind, body).header("accessToken", token).encode_to_vec();
-        Message::read(&self.raw("/Request/request", &message).expect("a payload"))
+        Message::read(&self.call_raw("/Request/request", &message).expect("a payload"))
     }
 
     /// Opens the stream and reads it.
@@ -223,11 +227,11 @@ impl Grpc {
         let handler = async move {
             let read = async {
                 let mut body = response.await?.into_body();
-                read_messages(&mut body, |bytes| shared.take(Message::read(bytes))).await
+                read_messages(&mut body, |bytes| shared.on_message(Message::read(bytes))).await
             };
             // Tests check for themselves how the stream ended.
             let _: Result<(), h2::Error> = read.await;
-            shared.stream_ended.store(true, Ordering::Relaxed);
+            shared.stream_closed.store(true, Ordering::Relaxed);
         };
         drop(runtime().spawn(handler));
     }
@@ -239,21 +243,21 @@ impl Grpc {
     }
 
     /// Sends a message on the stream.
-    pub fn say(&self, kind: &str, body: &str) {
-        self.shared.say(kind, body);
+    pub fn send_on_stream(&self, kind: &str, body: &str) {
+        self.shared.send(kind, body);
     }
 
     /// Sends bytes on the stream.
-    pub fn say_raw(&self, bytes: Bytes) {
-        let mut up = self.shared.up.lock().unwrap_or_else(PoisonError::into_inner);
-        let _ = up.as_mut().map(|up| up.send_data(bytes, false));
+    pub fn send_raw_on_stream(&self, bytes: Bytes) {
+        let mut send_stream = self.shared.send_stream.lock().unwrap_or_else(PoisonError::into_inner);
+        let _ = send_stream.as_mut().map(|send_stream| send_stream.send_data(bytes, false));
     }
 
     /// Opens the stream, sends `setup` and waits until the connection is registered.
     #[track_caller]
     pub fn set_up(self, setup: &str) -> Self {
         self.open();
-        self.say("ConnectionSetupRequest", setup);
+        self.send_on_stream("ConnectionSetupRequest", setup);
         self.wait_registered();
         self
     }
@@ -261,20 +265,20 @@ impl Grpc {
     /// Waits until the server has registered this connection.
     #[track_caller]
     pub fn wait_registered(&self) {
-        eventually(CALL_DEADLINE, || {
-            let answer = self.ask("HealthCheckRequest", r#"{"headers":{},"module":"internal"}"#);
-            hold(answer.kind == "HealthCheckResponse", || format!("{answer:?}"))
+        eventually(CALL_TIMEOUT, || {
+            let response = self.call("HealthCheckRequest", r#"{"headers":{},"module":"internal"}"#);
+            ensure(response.kind == "HealthCheckResponse", || format!("{response:?}"))
         });
     }
 
     /// Stops replying to requests on the stream. Unary calls still work.
-    pub fn stop_answering(&self) {
-        self.shared.answers.store(false, Ordering::Relaxed);
+    pub fn stop_replying(&self) {
+        self.shared.auto_reply.store(false, Ordering::Relaxed);
     }
 
     /// Resumes replying to requests on the stream.
-    pub fn answer(&self) {
-        self.shared.answers.store(true, Ordering::Relaxed);
+    pub fn resume_replying(&self) {
+        self.shared.auto_reply.store(true, Ordering::Relaxed);
     }
 
     /// Simulates a power loss: the connection stays open, but nothing responds.
@@ -303,7 +307,7 @@ impl Grpc {
     }
 
     /// Discards the messages received so far.
-    pub fn forget(&self) {
+    pub fn clear_received(&self) {
         if let Ok(mut all) = self.shared.received.lock() {
             all.clear();
         }
@@ -314,17 +318,17 @@ impl Grpc {
     /// # Panics
     /// On timeout.
     #[track_caller]
-    pub fn wait_for(&self, deadline: Duration, wanted: impl Fn(&Message) -> bool) -> Message {
+    pub fn wait_for(&self, deadline: Duration, predicate: impl Fn(&Message) -> bool) -> Message {
         eventually(deadline, || {
             let all = self.received();
-            all.iter().find(|message| wanted(message)).cloned().ok_or_else(|| format!("only {all:#?}"))
+            all.iter().find(|message| predicate(message)).cloned().ok_or_else(|| format!("only {all:#?}"))
         })
     }
 
     /// Waits for a push of `service` with exactly these hosts. Returns it and the time waited.
     #[track_caller]
     pub fn wait_push(&self, deadline: Duration, service: &str, hosts: &[&str]) -> (Message, Duration) {
-        let clock = Clock::start();
+        let clock = Stopwatch::start();
         let push = self.wait_for(deadline, |message| {
             message.json["serviceInfo"]["name"] == service && message.hosts() == hosts
         });
@@ -333,19 +337,19 @@ impl Grpc {
 
     /// Whether the server has closed the transport.
     pub fn is_closed(&self) -> bool {
-        self.shared.ended.load(Ordering::Relaxed)
+        self.shared.closed.load(Ordering::Relaxed)
     }
 
     /// Whether the server has closed the stream or the transport.
     pub fn is_stream_closed(&self) -> bool {
-        self.shared.stream_ended.load(Ordering::Relaxed) || self.is_closed()
+        self.shared.stream_closed.load(Ordering::Relaxed) || self.is_closed()
     }
 }
 
-async fn open_stream(mut sender: SendRequest<Bytes>, shared: &Shared) -> h2::client::ResponseFuture {
+async fn open_stream(mut sender: SendRequest<Bytes>, shared: &ConnectionState) -> h2::client::ResponseFuture {
     sender = sender.ready().await.expect("the transport is open");
-    let (response, up) =
+    let (response, send_stream) =
         sender.send_request(request("/BiRequestStream/requestBiStream"), false).expect("a stream");
-    *shared.up.lock().unwrap_or_else(PoisonError::into_inner) = Some(up);
+    *shared.send_stream.lock().unwrap_or_else(PoisonError::into_inner) = Some(send_stream);
     response
 }

@@ -1,7 +1,7 @@
 //! A minimal HTTP/1.1 client that sends requests exactly as written.
 
 use crate::secrets;
-use crate::wait::Clock;
+use crate::wait::Stopwatch;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::io::{self, Read, Write};
@@ -9,9 +9,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Timeout for a request, from connect to the last byte.
-pub const REQUEST_DEADLINE: Duration = Duration::from_secs(20);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for a long poll: 30 s plus slack for a busy machine.
-const HELD_DEADLINE: Duration = Duration::from_secs(45);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
 
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
@@ -28,7 +28,7 @@ pub struct Request {
     headers: Vec<(String, String)>,
     body: Vec<u8>,
     /// response timeout
-    deadline: Duration,
+    timeout: Duration,
 }
 
 impl Request {
@@ -39,14 +39,14 @@ impl Request {
             target: target.into(),
             headers: Vec::new(),
             body: Vec::new(),
-            deadline: REQUEST_DEADLINE,
+            timeout: REQUEST_TIMEOUT,
         }
     }
 
     /// Extends the timeout for a request that the node holds open.
     #[must_use]
-    pub fn held(self) -> Self {
-        Self { deadline: HELD_DEADLINE, ..self }
+    pub fn long_poll(self) -> Self {
+        Self { timeout: LONG_POLL_TIMEOUT, ..self }
     }
 
     /// Adds a header.
@@ -179,7 +179,7 @@ impl Reply {
     }
 
     fn parse(bytes: &[u8]) -> io::Result<Self> {
-        let split = find(bytes, b"\r\n\r\n").ok_or_else(|| broken("response without a head"))?;
+        let split = find(bytes, b"\r\n\r\n").ok_or_else(|| invalid_data("response without a head"))?;
         let head = String::from_utf8_lossy(&bytes[..split]).into_owned();
         let mut lines = head.split("\r\n");
         let status = lines.next().and_then(|line| line.split(' ').nth(1)).and_then(|s| s.parse().ok());
@@ -190,47 +190,47 @@ impl Reply {
         let chunked = headers.iter().any(|(n, v)| n == "transfer-encoding" && v == "chunked");
         let length = headers.iter().find(|(n, _)| n == "content-length").and_then(|(_, v)| v.parse().ok());
         let body = &bytes[split + 4..];
-        let body = if chunked { unchunk(body)? } else { whole(body, length)? };
+        let body = if chunked { decode_chunked(body)? } else { complete_body(body, length)? };
         let is_file = headers.iter().any(|(name, _)| name == "content-disposition");
         let (body, file) = if is_file { (Vec::new(), body) } else { (body, Vec::new()) };
         Ok(Self {
-            status: status.ok_or_else(|| broken("response without a status"))?,
+            status: status.ok_or_else(|| invalid_data("response without a status"))?,
             headers,
-            body: String::from_utf8(body).map_err(|_| broken("body is not UTF-8"))?,
+            body: String::from_utf8(body).map_err(|_| invalid_data("body is not UTF-8"))?,
             file,
         })
     }
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
-    bytes.windows(wanted.len()).position(|window| window == wanted)
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    bytes.windows(needle.len()).position(|window| window == needle)
 }
 
-fn broken(text: &str) -> io::Error {
+fn invalid_data(text: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
 /// Rejects a truncated body, which must not pass as a shorter response.
-fn whole(body: &[u8], length: Option<usize>) -> io::Result<Vec<u8>> {
+fn complete_body(body: &[u8], length: Option<usize>) -> io::Result<Vec<u8>> {
     match length {
-        Some(length) if body.len() < length => Err(broken("body cut short")),
+        Some(length) if body.len() < length => Err(invalid_data("body cut short")),
         Some(length) => Ok(body[..length].to_vec()),
         None => Ok(body.to_vec()),
     }
 }
 
-fn unchunk(mut rest: &[u8]) -> io::Result<Vec<u8>> {
+fn decode_chunked(mut rest: &[u8]) -> io::Result<Vec<u8>> {
     let mut body = Vec::new();
     loop {
-        let end = find(rest, b"\r\n").ok_or_else(|| broken("chunk without size"))?;
+        let end = find(rest, b"\r\n").ok_or_else(|| invalid_data("chunk without size"))?;
         let size = String::from_utf8_lossy(&rest[..end]);
-        let size = usize::from_str_radix(size.trim(), 16).map_err(|_| broken("bad chunk size"))?;
-        let data = rest.get(end + 2..end + 2 + size).ok_or_else(|| broken("chunk cut short"))?;
+        let size = usize::from_str_radix(size.trim(), 16).map_err(|_| invalid_data("bad chunk size"))?;
+        let data = rest.get(end + 2..end + 2 + size).ok_or_else(|| invalid_data("chunk cut short"))?;
         if size == 0 {
             return Ok(body);
         }
         body.extend_from_slice(data);
-        rest = rest.get(end + 4 + size..).ok_or_else(|| broken("chunk cut short"))?;
+        rest = rest.get(end + 4 + size..).ok_or_else(|| invalid_data("chunk cut short"))?;
     }
 }
 
@@ -247,16 +247,16 @@ impl Http {
     /// # Errors
     /// Fails if the node is unreachable, or the response is missing, late or truncated.
     pub fn try_send(&self, request: &Request) -> io::Result<Reply> {
-        let clock = Clock::start();
-        let mut stream = TcpStream::connect_timeout(&self.addr, REQUEST_DEADLINE)?;
+        let clock = Stopwatch::start();
+        let mut stream = TcpStream::connect_timeout(&self.addr, REQUEST_TIMEOUT)?;
         stream.set_nodelay(true)?;
-        stream.set_write_timeout(Some(REQUEST_DEADLINE))?;
+        stream.set_write_timeout(Some(REQUEST_TIMEOUT))?;
         stream.write_all(&request.bytes(self.addr))?;
         let mut bytes = Vec::new();
         let mut buffer = [0; 16 * 1024];
         loop {
-            let left = request.deadline.checked_sub(clock.elapsed()).ok_or(io::ErrorKind::TimedOut)?;
-            stream.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
+            let remaining = request.timeout.checked_sub(clock.elapsed()).ok_or(io::ErrorKind::TimedOut)?;
+            stream.set_read_timeout(Some(remaining.max(Duration::from_millis(1))))?;
             match stream.read(&mut buffer)? {
                 0 => return Reply::parse(&bytes),
                 n => bytes.extend_from_slice(&buffer[..n]),
@@ -277,8 +277,8 @@ impl Http {
         assert!(reply.is_ok(), "{method} {target} {start} ({} bytes): {reply:?}", body.len());
         let reply = reply.expect("just checked");
         // As in Nacos, creating the first administrator echoes the password.
-        let shown = if target.ends_with("/admin") { None } else { secrets::shown(&reply.body) };
-        assert_eq!(shown, None, "{method} {target} is answered with a secret");
+        let leaked = if target.ends_with("/admin") { None } else { secrets::find_leak(&reply.body) };
+        assert_eq!(leaked, None, "{method} {target} is answered with a secret");
         reply
     }
 
@@ -318,17 +318,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_cut_short_is_an_error_and_a_whole_one_is_read() {
+    fn truncated_body_is_an_error() {
         assert!(Reply::parse(b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok").is_err());
-        let whole = Reply::parse(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").unwrap();
-        whole.ok();
+        let complete = Reply::parse(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").unwrap();
+        complete.ok();
         let chunked = b"HTTP/1.1 404 x\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nno\r\n0\r\n\r\n";
         Reply::parse(chunked).unwrap().is(404, "no");
         assert!(Reply::parse(&chunked[..chunked.len() - 9]).is_err());
     }
 
     #[test]
-    fn encoding_keeps_only_what_needs_no_encoding() {
+    fn encode_escapes_reserved_characters() {
         assert_eq!(encode("a@@b {\"k\":1}"), "a%40%40b%20%7B%22k%22%3A1%7D");
     }
 }

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 /// Behaviour on each connection.
 #[derive(Clone, Debug)]
-pub enum Script {
+pub enum LineScript {
     /// reads a line, sends these chunks and closes
-    Answer(Vec<Vec<u8>>),
+    Respond(Vec<Vec<u8>>),
     /// sends this greeting, then closes when the peer does
     Greet(Vec<u8>),
     /// Reads a line and closes.
@@ -22,10 +22,10 @@ pub enum Script {
     Hang,
 }
 
-impl Script {
+impl LineScript {
     /// Responds with a single chunk.
-    pub fn answer(bytes: impl Into<Vec<u8>>) -> Self {
-        Self::Answer(vec![bytes.into()])
+    pub fn respond(bytes: impl Into<Vec<u8>>) -> Self {
+        Self::Respond(vec![bytes.into()])
     }
 }
 
@@ -34,24 +34,24 @@ impl Script {
 pub struct LineTarget {
     /// Its port on 127.0.0.1.
     pub port: u16,
-    shared: Arc<Shared>,
+    shared: Arc<LineServerState>,
 }
 
 #[derive(Debug)]
-struct Shared {
-    script: Mutex<Script>,
-    heard: Mutex<Vec<String>>,
+struct LineServerState {
+    script: Mutex<LineScript>,
+    received: Mutex<Vec<String>>,
     stop: AtomicBool,
 }
 
 impl LineTarget {
     /// Serves on a free port.
-    pub fn open(script: Script) -> Self {
+    pub fn open(script: LineScript) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = listener.local_addr().expect("bound").port();
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LineServerState {
             script: Mutex::new(script),
-            heard: Mutex::default(),
+            received: Mutex::default(),
             stop: AtomicBool::new(false),
         });
         let serving = shared.clone();
@@ -68,13 +68,13 @@ impl LineTarget {
     }
 
     /// Sets the script for new connections.
-    pub fn change(&self, script: Script) {
+    pub fn set_script(&self, script: LineScript) {
         *self.shared.script.lock().expect("no one panics with it") = script;
     }
 
     /// Returns the lines received, with their terminators.
-    pub fn heard(&self) -> Vec<String> {
-        self.shared.heard.lock().expect("no one panics with it").clone()
+    pub fn received(&self) -> Vec<String> {
+        self.shared.received.lock().expect("no one panics with it").clone()
     }
 }
 
@@ -85,40 +85,40 @@ impl Drop for LineTarget {
     }
 }
 
-impl Shared {
+impl LineServerState {
     /// Ignores I/O errors, since the peer may disconnect at any time.
     fn serve(&self, mut stream: TcpStream) {
         let script = self.script.lock().expect("no one panics with it").clone();
         let _ = stream.set_nodelay(true);
         match script {
-            Script::Answer(pieces) => {
-                self.hear(&stream);
-                for (nth, piece) in pieces.iter().enumerate() {
+            LineScript::Respond(chunks) => {
+                self.read_line(&stream);
+                for (nth, chunk) in chunks.iter().enumerate() {
                     if nth > 0 {
                         // Discourage coalescing of the chunks. The response is the same either way.
                         pause(Duration::from_millis(10));
                     }
-                    let _ = stream.write_all(piece);
+                    let _ = stream.write_all(chunk);
                 }
             }
-            Script::Greet(bytes) => {
+            LineScript::Greet(bytes) => {
                 let _ = stream.write_all(&bytes);
                 let _ = stream.read(&mut [0]);
             }
-            Script::Close => self.hear(&stream),
-            Script::Reset => {
+            LineScript::Close => self.read_line(&stream),
+            LineScript::Reset => {
                 let _ = stream.peek(&mut [0]);
             }
-            Script::Hang => {
+            LineScript::Hang => {
                 let _ = stream.read_to_end(&mut Vec::new());
             }
         }
     }
 
-    fn hear(&self, stream: &TcpStream) {
+    fn read_line(&self, stream: &TcpStream) {
         let mut line = String::new();
         if BufReader::new(stream).read_line(&mut line).is_ok() {
-            self.heard.lock().expect("no one panics with it").push(line);
+            self.received.lock().expect("no one panics with it").push(line);
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::{Config, Node, Reply, Request, encode};
 use serde_json::Value;
 
 /// The password of the first administrator.
-pub fn first_password() -> String {
+pub fn admin_password() -> String {
     format!("{MARKER}-nacos")
 }
 
@@ -14,9 +14,9 @@ pub fn first_password() -> String {
 /// # Panics
 /// If either step fails.
 #[track_caller]
-pub fn closed(config: Config) -> Node {
+pub fn start_with_auth(config: Config) -> Node {
     let node = Node::with(config.text("access", "clients", "login"));
-    administer(&node);
+    bootstrap_admin(&node);
     node
 }
 
@@ -25,10 +25,10 @@ pub fn closed(config: Config) -> Node {
 /// # Panics
 /// If an administrator already exists.
 #[track_caller]
-pub fn administer(node: &Node) {
+pub fn bootstrap_admin(node: &Node) {
     let file = node.data().join("first-administrator.token");
     let token = std::fs::read_to_string(file).expect("the file for the first administrator");
-    let form = format!("password={}&bootstrapToken={}", encode(&first_password()), token.trim());
+    let form = format!("password={}&bootstrapToken={}", encode(&admin_password()), token.trim());
     let reply = node.send(&Request::new("POST", "/nacos/v1/auth/users/admin").form(form));
     assert_eq!(reply.json()["username"], "nacos", "{}", reply.body);
 }
@@ -48,23 +48,23 @@ pub fn token_of(reply: &Reply) -> String {
 
 /// A logged-in user.
 #[derive(Clone, Debug)]
-pub struct Somebody<'n> {
+pub struct UserSession<'n> {
     /// The node.
     pub node: &'n Node,
     /// access token
     pub token: String,
 }
 
-impl<'n> Somebody<'n> {
+impl<'n> UserSession<'n> {
     /// Logs in as the first administrator.
     #[track_caller]
-    pub fn first(node: &'n Node) -> Self {
-        Self { node, token: token_of(&log_in(node, "nacos", &first_password())) }
+    pub fn admin(node: &'n Node) -> Self {
+        Self { node, token: token_of(&log_in(node, "nacos", &admin_password())) }
     }
 
     /// Creates a user with a dedicated role that has `permissions`, and logs in as that user.
     #[track_caller]
-    pub fn create(&self, name: &str, permissions: &[(&str, &str)]) -> Self {
+    pub fn create_user(&self, name: &str, permissions: &[(&str, &str)]) -> Self {
         let (node, password) = (self.node, format!("{MARKER}-{name}"));
         let role = format!("role-of-{name}");
         self.send("POST", &format!("/nacos/v1/auth/users?username={name}&password={password}")).json();

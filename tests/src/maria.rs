@@ -10,11 +10,11 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// Timeout for server startup.
-pub const START_DEADLINE: Duration = Duration::from_secs(60);
+pub const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running server.
 #[derive(Debug)]
-pub struct Maria {
+pub struct MariaDb {
     process: Process,
     folder: TempDir,
     /// Its port on 127.0.0.1.
@@ -23,47 +23,47 @@ pub struct Maria {
 
 /// Locates a MariaDB binary. Debian installs the server in a directory that may not be in `PATH`.
 fn program(name: &str) -> PathBuf {
-    let places = ["/usr/sbin", "/usr/bin", "/usr/local/bin"];
-    let found = places.map(|place| Path::new(place).join(name)).into_iter().find(|path| path.exists());
+    let search_dirs = ["/usr/sbin", "/usr/bin", "/usr/local/bin"];
+    let found = search_dirs.map(|dir| Path::new(dir).join(name)).into_iter().find(|path| path.exists());
     assert!(found.is_some(), "no {name}: install the package mariadb-server (tests/run does)");
     found.unwrap_or_default()
 }
 
 /// Returns `--user=root` when run as root, which the server otherwise refuses.
-fn account() -> Vec<String> {
+fn user_args() -> Vec<String> {
     let id = Command::new("id").arg("-u").output();
     let root = id.is_ok_and(|out| out.stdout.starts_with(b"0"));
     if root { vec!["--user=root".into()] } else { Vec::new() }
 }
 
-impl Maria {
+impl MariaDb {
     /// Starts an empty server with this id and extra options.
     ///
     /// # Panics
     /// If it fails to start.
     #[track_caller]
     pub fn start(id: u32, options: &[&str]) -> Self {
-        let folder = TempDir::with_prefix("muster-maria-").expect("a temporary folder");
-        let data = folder.path().join("data");
-        std::fs::create_dir(folder.path().join("tmp")).expect("a temporary folder");
+        let dir = TempDir::with_prefix("muster-maria-").expect("a temporary folder");
+        let data = dir.path().join("data");
+        std::fs::create_dir(dir.path().join("tmp")).expect("a temporary folder");
         run(
             Command::new(program("mariadb-install-db"))
                 // Servers that share a directory delete each other's temporary tables.
-                .env("TMPDIR", folder.path().join("tmp"))
+                .env("TMPDIR", dir.path().join("tmp"))
                 .args(["--no-defaults", "--auth-root-authentication-method=normal", "--skip-test-db"])
                 .arg(format!("--datadir={}", data.display()))
-                .args(account()),
-            START_DEADLINE,
+                .args(user_args()),
+            START_TIMEOUT,
         );
         let port = free_port();
-        let process = launch(folder.path(), port, id, options);
-        let server = Self { process, folder, port };
-        server.wait();
+        let process = launch(dir.path(), port, id, options);
+        let server = Self { process, folder: dir, port };
+        server.wait_ready();
         server
     }
 
-    fn wait(&self) {
-        eventually(START_DEADLINE, || {
+    fn wait_ready(&self) {
+        eventually(START_TIMEOUT, || {
             self.try_query("select 1").map_err(|e| format!("{e}; {}", self.process.log.text()))
         });
     }
@@ -79,9 +79,9 @@ impl Maria {
     /// If the statement fails.
     #[track_caller]
     pub fn query(&self, sql: &str) -> String {
-        let answer = self.try_query(sql);
-        assert!(answer.is_ok(), "{sql}: {answer:?}");
-        answer.unwrap_or_default()
+        let response = self.try_query(sql);
+        assert!(response.is_ok(), "{sql}: {response:?}");
+        response.unwrap_or_default()
     }
 
     /// Runs SQL as root over the server's socket.
@@ -112,11 +112,11 @@ impl Maria {
     /// Discards this server's binary log and replicates from the current position of `primary`. Both must
     /// have been set up alike.
     #[track_caller]
-    pub fn follow_afresh(&self, primary: &Maria) {
+    pub fn reset_and_replicate_from(&self, primary: &MariaDb) {
         let position = primary.value("select @@gtid_binlog_pos");
         self.query("reset master");
         self.query(&format!("set global gtid_slave_pos='{position}'"));
-        self.follow(primary);
+        self.replicate_from(primary);
     }
 
     /// Starts GTID replication from `primary` and waits until both replication threads run.
@@ -124,7 +124,7 @@ impl Maria {
     /// # Panics
     /// If replication does not start.
     #[track_caller]
-    pub fn follow(&self, primary: &Maria) {
+    pub fn replicate_from(&self, primary: &MariaDb) {
         let port = primary.port;
         self.query("stop slave");
         self.query(&format!(
@@ -145,12 +145,12 @@ impl Maria {
     }
 }
 
-fn launch(folder: &Path, port: u16, id: u32, options: &[&str]) -> Process {
-    let path = |name: &str| folder.join(name).display().to_string();
+fn launch(dir: &Path, port: u16, id: u32, options: &[&str]) -> Process {
+    let path = |name: &str| dir.join(name).display().to_string();
     let mut command = Command::new(program("mariadbd"));
     command
         .arg("--no-defaults")
-        .args(account())
+        .args(user_args())
         .arg(format!("--datadir={}", path("data")))
         .arg(format!("--socket={}", path("socket")))
         .arg(format!("--pid-file={}", path("pid")))
@@ -161,7 +161,7 @@ fn launch(folder: &Path, port: u16, id: u32, options: &[&str]) -> Process {
         .args(["--log-bin=binlog", "--gtid-strict-mode=1", "--skip-name-resolve"])
         .args(["--innodb-buffer-pool-size=32M", "--performance-schema=0"])
         .args(options);
-    Process::start(&mut command, Some(folder))
+    Process::start(&mut command, Some(dir))
 }
 
 #[cfg(test)]
@@ -169,11 +169,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_follows_its_primary_and_they_change_places() {
-        let (one, two) = (Maria::start(1, &[]), Maria::start(2, &["--read-only=1"]));
+    fn replica_follows_its_primary() {
+        let (one, two) = (MariaDb::start(1, &[]), MariaDb::start(2, &["--read-only=1"]));
         one.query("create user 'repl'@'%' identified by 'repl-pass'");
         one.query("grant replication slave on *.* to 'repl'@'%'");
-        two.follow_afresh(&one);
+        two.reset_and_replicate_from(&one);
         one.query("create database shop");
         eventually(Duration::from_secs(10), || two.try_query("use shop"));
         assert_eq!(

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::http::Http;
 use crate::ports::free_port;
-use crate::process::{Process, build_folder, kept_folder, run};
+use crate::process::{Process, build_dir, cache_dir, run};
 use crate::wait::{eventually, pause};
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -41,7 +41,7 @@ impl Deref for Node {
 /// # Panics
 /// When it has not been built.
 pub fn binary() -> PathBuf {
-    let path = std::env::var_os("MUSTER_BIN").map_or_else(|| build_folder().join("muster"), PathBuf::from);
+    let path = std::env::var_os("MUSTER_BIN").map_or_else(|| build_dir().join("muster"), PathBuf::from);
     assert!(path.exists(), "{} does not exist; run `cargo build` first", path.display());
     path
 }
@@ -62,7 +62,7 @@ impl Node {
     /// If it is not ready in time.
     #[track_caller]
     pub fn with(config: Config) -> Self {
-        Self::over(config, |_| ())
+        Self::with_data(config, |_| ())
     }
 
     /// Starts a node after `prepare` has had the chance to create and fill its data directory (see
@@ -71,12 +71,12 @@ impl Node {
     /// # Panics
     /// If it is not ready in time.
     #[track_caller]
-    pub fn over(config: Config, prepare: impl FnOnce(&Path)) -> Self {
-        let folder = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+    pub fn with_data(config: Config, prepare: impl FnOnce(&Path)) -> Self {
+        let dir = TempDir::with_prefix("muster-node-").expect("a temporary folder");
         let config = config.with_port(free_port);
-        prepare(&folder.path().join("data"));
-        let (process, http) = launch(&config, folder.path());
-        Self { process, http, folder, config }
+        prepare(&dir.path().join("data"));
+        let (process, http) = launch(&config, dir.path());
+        Self { process, http, folder: dir, config }
     }
 
     /// Returns an HTTP client that can be moved to another thread.
@@ -113,7 +113,7 @@ impl Node {
     /// If copying fails.
     pub fn copy_data(&self) -> TempDir {
         let to = TempDir::with_prefix("muster-copy-").expect("a temporary folder");
-        copy_folder(&self.data(), to.path());
+        copy_dir(&self.data(), to.path());
         to
     }
 
@@ -121,9 +121,9 @@ impl Node {
     ///
     /// # Panics
     /// If deleting or copying fails.
-    pub fn set_data_back(&self, data: &Path) {
+    pub fn restore_data(&self, data: &Path) {
         self.delete_data();
-        copy_folder(data, &self.data());
+        copy_dir(data, &self.data());
     }
 
     /// Limits the process's file size to the current size of the data file plus `headroom` bytes. `None`
@@ -132,12 +132,14 @@ impl Node {
     /// # Panics
     /// If `prlimit` fails.
     #[track_caller]
-    pub fn limit_growth(&self, more: Option<u64>) {
-        let has = std::fs::metadata(self.data().join("muster.redb")).expect("the durable data").len();
-        let most = more.map_or_else(|| "unlimited".to_owned(), |more| (has + more).to_string());
+    pub fn limit_file_growth(&self, headroom: Option<u64>) {
+        let current_size =
+            std::fs::metadata(self.data().join("muster.redb")).expect("the durable data").len();
+        let limit =
+            headroom.map_or_else(|| "unlimited".to_owned(), |headroom| (current_size + headroom).to_string());
         // Set only the soft limit, so that it can be raised again.
-        let (whom, what) = (format!("--pid={}", self.id()), format!("--fsize={most}:"));
-        run(Command::new("prlimit").args([whom, what]), Duration::from_secs(10));
+        let (pid_arg, limit_arg) = (format!("--pid={}", self.id()), format!("--fsize={limit}:"));
+        run(Command::new("prlimit").args([pid_arg, limit_arg]), Duration::from_secs(10));
     }
 
     /// The port of the HTTP listener.
@@ -172,7 +174,7 @@ impl Node {
     /// # Panics
     /// If the process has exited.
     #[track_caller]
-    pub fn resident(&self) -> u64 {
+    pub fn resident_bytes(&self) -> u64 {
         self.memory("VmRSS:")
     }
 
@@ -180,17 +182,17 @@ impl Node {
     ///
     /// # Panics
     /// If the process has exited.
-    pub fn peak_growth(&self, work: impl FnOnce()) -> u64 {
+    pub fn peak_growth(&self, action: impl FnOnce()) -> u64 {
         // Resets the peak. Source: proc_pid_clear_refs(5).
         std::fs::write(format!("/proc/{}/clear_refs", self.id()), "5").expect("it runs");
-        let before = self.resident();
-        work();
+        let before = self.resident_bytes();
+        action();
         self.memory("VmHWM:").saturating_sub(before)
     }
 
-    fn memory(&self, figure: &str) -> u64 {
+    fn memory(&self, field: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id())).expect("it runs");
-        let line = status.lines().find_map(|line| line.strip_prefix(figure)).expect("a size");
+        let line = status.lines().find_map(|line| line.strip_prefix(field)).expect("a size");
         line.split_whitespace().next().and_then(|text| text.parse::<u64>().ok()).expect("a number") * 1024
     }
 
@@ -220,9 +222,9 @@ impl Node {
     }
 
     /// Suspends the process (`SIGSTOP`) while `action` runs.
-    pub fn pause_while(&self, go: impl FnOnce()) {
+    pub fn pause_while(&self, action: impl FnOnce()) {
         self.process.signal("STOP");
-        go();
+        action();
         self.process.signal("CONT");
     }
 
@@ -284,7 +286,7 @@ impl Node {
 /// # Panics
 /// If copying fails.
 #[track_caller]
-pub fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a folder");
     run(Command::new("cp").arg("-a").arg(from.join(".")).arg(to), Duration::from_secs(60));
 }
@@ -293,31 +295,30 @@ pub fn copy_folder(from: &Path, to: &Path) {
 ///
 /// # Panics
 /// If the file cannot be written.
-pub fn command(config: &Config, folder: &Path) -> Command {
-    let data = folder.join("data");
-    let file = folder.join("muster.toml");
-    std::fs::write(&file, config.render(&data, &kept_folder().join("plugin-cache")))
-        .expect("settings written");
+pub fn command(config: &Config, dir: &Path) -> Command {
+    let data = dir.join("data");
+    let file = dir.join("muster.toml");
+    std::fs::write(&file, config.render(&data, &cache_dir().join("plugin-cache"))).expect("settings written");
     let mut command = Command::new(config.program().map_or_else(binary, Path::to_owned));
     command.arg("serve").arg("--config").arg(&file).envs(config.environment());
     command
 }
 
-fn launch(config: &Config, folder: &Path) -> (Process, Http) {
+fn launch(config: &Config, dir: &Path) -> (Process, Http) {
     // One node fills the shared plugin cache first. Otherwise all that start together would compile the same plugins.
     static CACHE_IS_WARM: OnceLock<()> = OnceLock::new();
     CACHE_IS_WARM.get_or_init(|| {
-        let folder = TempDir::with_prefix("muster-node-").expect("a temporary folder");
-        start_and_wait(&Config::new().with_port(free_port), folder.path());
+        let dir = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+        start_and_wait(&Config::new().with_port(free_port), dir.path());
     });
-    start_and_wait(config, folder)
+    start_and_wait(config, dir)
 }
 
-fn start_and_wait(config: &Config, folder: &Path) -> (Process, Http) {
-    let mut process = Process::start(&mut command(config, folder), Some(folder));
+fn start_and_wait(config: &Config, dir: &Path) -> (Process, Http) {
+    let mut process = Process::start(&mut command(config, dir), Some(dir));
     let log = process.log.clone();
     let line = eventually(START_DEADLINE, || {
-        if let Some(status) = process.ended() {
+        if let Some(status) = process.exit_status() {
             // let the readers of its outputs catch up before they are quoted
             pause(Duration::from_millis(100));
             assert_eq!(None, Some(status), "the node ended: {}", log.text());
@@ -340,7 +341,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ready_line_is_read_by_key() {
+    fn ready_line_fields_are_parsed_by_key() {
         let line = "muster ready http=127.0.0.1:8848 udp=127.0.0.1:1";
         assert_eq!(ready_field(line, "http").as_deref(), Some("127.0.0.1:8848"));
         assert_eq!(ready_field(line, "tcp"), None);

@@ -43,11 +43,11 @@ mod tests {
     use std::sync::atomic::AtomicBool;
 
     #[test]
-    fn a_port_is_free_and_free_again_while_programs_are_started() {
-        let over = AtomicBool::new(false);
+    fn port_can_be_rebound_while_processes_are_spawned() {
+        let done = AtomicBool::new(false);
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                while !over.load(Ordering::Relaxed) {
+                while !done.load(Ordering::Relaxed) {
                     Command::new("true").status().expect("a program starts");
                 }
             });
@@ -56,7 +56,7 @@ mod tests {
                 let port = free_port();
                 listen(port).map(|first| stop_listening(&first)).and_then(|()| listen(port)).err()
             });
-            over.store(true, Ordering::Relaxed);
+            done.store(true, Ordering::Relaxed);
             assert!(failed.is_none(), "{failed:?}");
         });
     }

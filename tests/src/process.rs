@@ -1,7 +1,7 @@
 //! Child processes that cannot outlive the tests.
 
 use crate::secrets;
-use crate::wait::{eventually, hold};
+use crate::wait::{ensure, eventually};
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
@@ -19,25 +19,26 @@ pub const TARGETS: &str = "MUSTER_HEALTH__TARGETS";
 /// If that value allows any other address.
 #[track_caller]
 pub fn keep_to_loopback(command: &mut Command) {
-    let own = command.get_envs().find(|(name, _)| *name == TARGETS).and_then(|(_, value)| value);
-    let Some(own) = own else {
+    let targets = command.get_envs().find(|(name, _)| *name == TARGETS).and_then(|(_, value)| value);
+    let Some(targets) = targets else {
         command.env(TARGETS, "loopback");
         return;
     };
-    let own = own.to_str().unwrap_or("any");
-    let is_here =
-        |part: &str| part == "loopback" || ["!", "127.", "::1"].iter().any(|own| part.starts_with(own));
+    let targets = targets.to_str().unwrap_or("any");
+    let is_loopback = |part: &str| {
+        part == "loopback" || ["!", "127.", "::1"].iter().any(|targets| part.starts_with(targets))
+    };
     assert!(
-        own.split(',').map(str::trim).all(is_here),
-        "a node of a test may dial the loopback only, not {own}"
+        targets.split(',').map(str::trim).all(is_loopback),
+        "a node of a test may dial the loopback only, not {targets}"
     );
 }
 
 /// Everything a process has written so far.
 #[derive(Clone, Debug, Default)]
-pub struct Log(Arc<Mutex<String>>);
+pub struct ProcessLog(Arc<Mutex<String>>);
 
-impl Log {
+impl ProcessLog {
     /// The text so far.
     pub fn text(&self) -> String {
         self.0.lock().map(|text| text.clone()).unwrap_or_default()
@@ -56,15 +57,15 @@ impl Log {
             .map(|l| l.trim_end().into())
     }
 
-    fn follow(&self, source: impl Read + Send + 'static, is_watched: bool) -> JoinHandle<()> {
+    fn follow(&self, source: impl Read + Send + 'static, scan_for_secrets: bool) -> JoinHandle<()> {
         let log = self.clone();
         std::thread::spawn(move || {
             let mut lines = BufReader::new(source);
             let mut line = Vec::new();
             while matches!(lines.read_until(b'\n', &mut line), Ok(n) if n > 0) {
                 let line_as_text = String::from_utf8_lossy(&line);
-                if is_watched {
-                    secrets::watch(&line_as_text);
+                if scan_for_secrets {
+                    secrets::exit_on_leak(&line_as_text);
                 }
                 if let Ok(mut text) = log.0.lock() {
                     text.push_str(&line_as_text);
@@ -85,7 +86,7 @@ pub struct Process {
     _guard_pipe: Option<ChildStdin>,
     readers: [JoinHandle<()>; 2],
     /// combined stdout and stderr
-    pub log: Log,
+    pub log: ProcessLog,
 }
 
 impl Process {
@@ -115,7 +116,7 @@ impl Process {
     pub fn start_unread(command: &mut Command, scratch: Option<&Path>) -> Self {
         let mut child = spawn(command, Stdio::null());
         drop((child.stdout.take(), child.stderr.take()));
-        let log = Log::default();
+        let log = ProcessLog::default();
         let readers = [(), ()].map(|()| log.follow(std::io::empty(), false));
         Self::guarded(child, readers, log, scratch)
     }
@@ -123,14 +124,14 @@ impl Process {
     #[track_caller]
     fn start_reading(command: &mut Command, input: Stdio, scratch: Option<&Path>) -> Self {
         let mut child = spawn(command, input);
-        let log = Log::default();
-        let is_ours = Path::new(command.get_program()).file_name().is_some_and(|name| name == "muster");
-        let out = log.follow(child.stdout.take().expect("stdout is piped"), is_ours);
-        let err = log.follow(child.stderr.take().expect("stderr is piped"), is_ours);
+        let log = ProcessLog::default();
+        let is_muster = Path::new(command.get_program()).file_name().is_some_and(|name| name == "muster");
+        let out = log.follow(child.stdout.take().expect("stdout is piped"), is_muster);
+        let err = log.follow(child.stderr.take().expect("stderr is piped"), is_muster);
         Self::guarded(child, [out, err], log, scratch)
     }
 
-    fn guarded(child: Child, readers: [JoinHandle<()>; 2], log: Log, scratch: Option<&Path>) -> Self {
+    fn guarded(child: Child, readers: [JoinHandle<()>; 2], log: ProcessLog, scratch: Option<&Path>) -> Self {
         let mut guard = guard(child.id(), scratch);
         let pipe = guard.stdin.take();
         Self { child, guard, _guard_pipe: pipe, readers, log }
@@ -187,12 +188,12 @@ impl Process {
     pub fn finish(&mut self, deadline: Duration) -> (ExitStatus, String) {
         let status = self.wait(deadline);
         let is_read = || self.readers.iter().all(JoinHandle::is_finished);
-        eventually(deadline, || hold(is_read(), || "its outputs are open".to_owned()));
+        eventually(deadline, || ensure(is_read(), || "its outputs are open".to_owned()));
         (status, self.log.text())
     }
 
     /// Returns the exit status, or `None` while the process is running.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().ok().flatten()
     }
 }
@@ -233,31 +234,31 @@ fn guard(id: u32, scratch: Option<&Path>) -> Child {
 /// If it fails or times out.
 #[track_caller]
 pub fn run(command: &mut Command, deadline: Duration) -> String {
-    let (status, said) = Process::start(command, None).finish(deadline);
-    assert!(status.success(), "{command:?}: {status}: {said}");
-    said
+    let (status, output) = Process::start(command, None).finish(deadline);
+    assert!(status.success(), "{command:?}: {status}: {output}");
+    output
 }
 
 /// Returns the build directory of this test, such as `target/debug`.
 ///
 /// # Panics
 /// If the test binary is not in cargo's directory layout.
-pub fn build_folder() -> PathBuf {
-    let own = std::env::current_exe().expect("this program has a path");
-    let folder = own.parent().expect("target/<profile>");
+pub fn build_dir() -> PathBuf {
+    let current_exe = std::env::current_exe().expect("this program has a path");
+    let dir = current_exe.parent().expect("target/<profile>");
     // Test binaries are in `deps`, other binaries directly in the build directory.
-    let folder = if folder.ends_with("deps") { folder.parent().expect("target/<profile>") } else { folder };
-    folder.to_path_buf()
+    let dir = if dir.ends_with("deps") { dir.parent().expect("target/<profile>") } else { dir };
+    dir.to_path_buf()
 }
 
 /// Returns `target/tmp/muster`, which persists between runs.
 ///
 /// # Panics
 /// If it cannot be created.
-pub fn kept_folder() -> PathBuf {
-    let folder = build_folder().parent().expect("target/<profile>").join("tmp").join("muster");
-    std::fs::create_dir_all(&folder).expect("target is writable");
-    folder
+pub fn cache_dir() -> PathBuf {
+    let dir = build_dir().parent().expect("target/<profile>").join("tmp").join("muster");
+    std::fs::create_dir_all(&dir).expect("target is writable");
+    dir
 }
 
 /// Waits for a log line that begins with `start`.
@@ -265,7 +266,7 @@ pub fn kept_folder() -> PathBuf {
 /// # Panics
 /// On timeout.
 #[track_caller]
-pub fn line_of(log: &Log, start: &str, deadline: Duration) -> String {
+pub fn wait_for_line(log: &ProcessLog, start: &str, deadline: Duration) -> String {
     eventually(deadline, || log.line(start).ok_or_else(|| format!("no {start:?} in: {}", log.text())))
 }
 
@@ -275,7 +276,7 @@ pub fn line_of(log: &Log, start: &str, deadline: Duration) -> String {
 /// On timeout.
 #[track_caller]
 pub fn wait_for_file(path: &Path, deadline: Duration) {
-    eventually(deadline, || hold(path.exists(), || format!("no {}", path.display())));
+    eventually(deadline, || ensure(path.exists(), || format!("no {}", path.display())));
 }
 
 #[cfg(test)]
@@ -283,19 +284,19 @@ mod tests {
     use super::*;
 
     /// Returns the allow-list that a grandchild process inherits.
-    fn told(own: Option<&str>) -> String {
+    fn inherited_targets(targets: Option<&str>) -> String {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("sh -c 'echo \"${TARGETS}\"'")]);
-        command.envs(own.map(|own| (TARGETS, own)));
+        command.envs(targets.map(|targets| (TARGETS, targets)));
         run(&mut command, Duration::from_secs(20)).trim().to_owned()
     }
 
     #[test]
-    fn whatever_is_started_may_dial_the_loopback_only() {
-        assert_eq!(told(None), "loopback");
-        assert_eq!(told(Some("loopback, !127.0.0.1")), "loopback, !127.0.0.1");
+    fn child_processes_are_restricted_to_loopback() {
+        assert_eq!(inherited_targets(None), "loopback");
+        assert_eq!(inherited_targets(Some("loopback, !127.0.0.1")), "loopback, !127.0.0.1");
         for wider in ["any", "loopback,10.0.0.1", "private", ""] {
-            let refused = std::panic::catch_unwind(|| told(Some(wider)));
+            let refused = std::panic::catch_unwind(|| inherited_targets(Some(wider)));
             assert!(refused.is_err(), "{wider:?}");
         }
     }
@@ -303,15 +304,15 @@ mod tests {
     /// This crate and the benchmarks both restrict their nodes to loopback. Any new way of starting a node
     /// must be added here.
     #[test]
-    fn nodes_are_started_where_they_are_kept_to_the_loopback() {
+    fn every_node_launcher_restricts_targets_to_loopback() {
         let mut starters = Vec::new();
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let mut folders = vec![tests.to_path_buf()];
-        while let Some(folder) = folders.pop() {
-            for entry in std::fs::read_dir(&folder).expect("a folder").filter_map(Result::ok) {
+        let mut dirs = vec![tests.to_path_buf()];
+        while let Some(dir) = dirs.pop() {
+            for entry in std::fs::read_dir(&dir).expect("a folder").filter_map(Result::ok) {
                 let path = entry.path();
                 if path.is_dir() {
-                    folders.push(path);
+                    dirs.push(path);
                 } else if path.extension().is_some_and(|end| end == "rs") {
                     let text = std::fs::read_to_string(&path).expect("a source");
                     if text.contains(concat!("\"ser", "ve\"")) {
@@ -326,8 +327,12 @@ mod tests {
         }
         starters.sort();
         // `distribution.rs` starts a plugin registry.
-        let known =
-            ["bench/src/node.rs", "src/node.rs", "tests/cli/distribution.rs", "tests/cluster/plugin_restarts.rs"];
+        let known = [
+            "bench/src/node.rs",
+            "src/node.rs",
+            "tests/cli/distribution.rs",
+            "tests/cluster/plugin_restarts.rs",
+        ];
         assert_eq!(starters, known.map(|name| (name.to_owned(), true)));
     }
 }

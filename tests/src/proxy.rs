@@ -15,11 +15,11 @@ const CLIENT_OFFSETS: &[u16] = &[0, 1_000];
 const MEMBER_OFFSETS: &[u16] = &[1_001];
 
 #[derive(Debug, Default)]
-struct State {
+struct ProxyState {
     closed: AtomicBool,
     silent: AtomicBool,
     lingers: AtomicBool,
-    ended: AtomicBool,
+    dropped: AtomicBool,
     /// bytes per second per connection and direction; 0 is unlimited
     rate: AtomicU64,
     open: Mutex<Vec<TcpStream>>,
@@ -30,7 +30,7 @@ struct State {
 pub struct Proxy {
     port: u16,
     offsets: &'static [u16],
-    state: Arc<State>,
+    state: Arc<ProxyState>,
 }
 
 impl Proxy {
@@ -38,21 +38,21 @@ impl Proxy {
     ///
     /// # Panics
     /// If no ports are free.
-    pub fn before(node: u16) -> Self {
-        Self::on(node, CLIENT_OFFSETS)
+    pub fn for_clients(node: u16) -> Self {
+        Self::start(node, CLIENT_OFFSETS)
     }
 
     /// Starts a proxy for the node's member port.
     ///
     /// # Panics
     /// If no ports are free.
-    pub fn before_member(node: u16) -> Self {
-        Self::on(node, MEMBER_OFFSETS)
+    pub fn for_members(node: u16) -> Self {
+        Self::start(node, MEMBER_OFFSETS)
     }
 
-    fn on(node: u16, offsets: &'static [u16]) -> Self {
+    fn start(node: u16, offsets: &'static [u16]) -> Self {
         let port = free_port();
-        let state = Arc::<State>::default();
+        let state = Arc::<ProxyState>::default();
         for &offset in offsets {
             let listener = TcpListener::bind(("127.0.0.1", port + offset)).expect("free");
             let to = SocketAddr::from(([127, 0, 0, 1], node + offset));
@@ -71,7 +71,7 @@ impl Proxy {
     /// closed.
     pub fn cut(&self) -> usize {
         self.state.closed.store(true, Ordering::SeqCst);
-        self.state.end_all()
+        self.state.close_all()
     }
 
     /// Stops forwarding data and closes until [`Proxy::heal`], like a network that drops every packet.
@@ -90,7 +90,7 @@ impl Proxy {
     }
 
     /// Accepts connections again and forwards any stalled data.
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         self.state.lingers.store(false, Ordering::SeqCst);
         self.state.silent.store(false, Ordering::SeqCst);
         self.state.closed.store(false, Ordering::SeqCst);
@@ -99,8 +99,8 @@ impl Proxy {
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        self.state.ended.store(true, Ordering::SeqCst);
-        self.mend();
+        self.state.dropped.store(true, Ordering::SeqCst);
+        self.heal();
         self.cut();
         for offset in self.offsets {
             // Wake the accept loop so that it exits.
@@ -109,15 +109,15 @@ impl Drop for Proxy {
     }
 }
 
-impl State {
-    fn end_all(&self) -> usize {
+impl ProxyState {
+    fn close_all(&self) -> usize {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let ended = open.drain(..).filter(|stream| stream.shutdown(Shutdown::Both).is_ok());
         ended.count()
     }
 
     /// Tracks a connection for a later cut. Returns `false` if it must be closed now.
-    fn keep(&self, streams: [&TcpStream; 2]) -> bool {
+    fn track(&self, streams: [&TcpStream; 2]) -> bool {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         for stream in streams {
             open.extend(stream.try_clone());
@@ -127,25 +127,25 @@ impl State {
     }
 }
 
-fn accept(listener: &TcpListener, to: SocketAddr, state: &Arc<State>) {
-    for near in listener.incoming().flatten() {
-        if state.ended.load(Ordering::SeqCst) {
+fn accept(listener: &TcpListener, to: SocketAddr, state: &Arc<ProxyState>) {
+    for client in listener.incoming().flatten() {
+        if state.dropped.load(Ordering::SeqCst) {
             return;
         }
-        let Ok(far) = TcpStream::connect(to) else { continue };
-        if !state.keep([&near, &far]) {
-            state.end_all();
+        let Ok(server) = TcpStream::connect(to) else { continue };
+        if !state.track([&client, &server]) {
+            state.close_all();
             continue;
         }
-        if let (Ok(near_too), Ok(far_too)) = (near.try_clone(), far.try_clone()) {
-            let (there, back) = (state.clone(), state.clone());
-            thread::spawn(move || copy(near, far, &there));
-            thread::spawn(move || copy(far_too, near_too, &back));
+        if let (Ok(client_clone), Ok(server_clone)) = (client.try_clone(), server.try_clone()) {
+            let (upstream_state, downstream_state) = (state.clone(), state.clone());
+            thread::spawn(move || copy(client, server, &upstream_state));
+            thread::spawn(move || copy(server_clone, client_clone, &downstream_state));
         }
     }
 }
 
-fn copy(mut from: TcpStream, mut to: TcpStream, state: &State) {
+fn copy(mut from: TcpStream, mut to: TcpStream, state: &ProxyState) {
     let _ = to.set_nodelay(true);
     let mut buffer = vec![0; 16 * 1024];
     while let Ok(n) = from.read(&mut buffer) {
@@ -172,7 +172,7 @@ fn copy(mut from: TcpStream, mut to: TcpStream, state: &State) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Clock;
+    use crate::Stopwatch;
 
     fn echo_once(listener: TcpListener) {
         thread::spawn(move || {
@@ -184,33 +184,33 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_ends_connections_and_silence_holds_them_until_mended() {
+    fn cut_closes_and_silence_stalls_connections_until_healed() {
         let node = free_port();
         echo_once(TcpListener::bind(("127.0.0.1", node)).expect("free"));
-        let proxy = Proxy::before(node);
-        let says = |stream: &mut TcpStream| {
+        let proxy = Proxy::for_clients(node);
+        let echoes = |stream: &mut TcpStream| {
             let mut byte = [7];
             stream.write_all(&byte).and_then(|()| stream.read_exact(&mut byte)).is_ok()
         };
         let mut first = TcpStream::connect(("127.0.0.1", proxy.port())).expect("listens");
-        assert!(says(&mut first), "passes");
+        assert!(echoes(&mut first), "passes");
         // The second socket may already be closed when it is reached.
         assert!(proxy.cut() > 0, "one connection");
-        assert!(!says(&mut first), "cut");
+        assert!(!echoes(&mut first), "cut");
         let mut second = TcpStream::connect(("127.0.0.1", proxy.port())).expect("listens");
-        assert!(!says(&mut second), "still cut");
-        proxy.mend();
+        assert!(!echoes(&mut second), "still cut");
+        proxy.heal();
         let mut third = TcpStream::connect(("127.0.0.1", proxy.port())).expect("listens");
-        assert!(says(&mut third), "passes again");
+        assert!(echoes(&mut third), "passes again");
         proxy.silence();
         third.set_read_timeout(Some(Duration::from_millis(300))).expect("set");
-        assert!(!says(&mut third), "silent");
-        proxy.mend();
+        assert!(!echoes(&mut third), "silent");
+        proxy.heal();
         third.set_read_timeout(None).expect("set");
         assert!(third.read_exact(&mut [0]).is_ok(), "what was held back");
         proxy.throttle(Some(10));
-        let clock = Clock::start();
-        assert!(says(&mut third) && says(&mut third), "slowly");
+        let clock = Stopwatch::start();
+        assert!(echoes(&mut third) && echoes(&mut third), "slowly");
         assert!(
             clock.elapsed() >= Duration::from_millis(100),
             "a byte of the first answer held the second up"

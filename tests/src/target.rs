@@ -49,11 +49,11 @@ impl TcpTarget {
 
     /// Closes the port: from now on connections are refused.
     pub fn close(mut self) -> u16 {
-        self.shut();
+        self.shutdown();
         self.port
     }
 
-    fn shut(&mut self) {
+    fn shutdown(&mut self) {
         stop_listening(&self.listener);
         if let Some(worker) = self.worker.take() {
             let _ = worker.join();
@@ -63,13 +63,13 @@ impl TcpTarget {
 
 impl Drop for TcpTarget {
     fn drop(&mut self) {
-        self.shut();
+        self.shutdown();
     }
 }
 
 /// A request that an HTTP target received.
 #[derive(Clone, Debug, Default)]
-pub struct Asked {
+pub struct RecordedRequest {
     /// Such as `GET /health HTTP/1.1`.
     pub line: String,
     /// Headers, names in lower case.
@@ -83,7 +83,7 @@ pub struct HttpTarget {
     pub port: u16,
     status: Arc<AtomicU16>,
     script: Arc<Mutex<Vec<u16>>>,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
     location: Arc<Mutex<String>>,
     body: Arc<Mutex<String>>,
     stop: Arc<AtomicBool>,
@@ -97,12 +97,13 @@ impl HttpTarget {
             port: listener.local_addr().expect("bound").port(),
             status: Arc::new(AtomicU16::new(status)),
             script: Arc::default(),
-            asked: Arc::default(),
+            requests: Arc::default(),
             location: Arc::default(),
             body: Arc::new(Mutex::new("x".into())),
             stop: Arc::default(),
         };
-        let (status, script, asked) = (target.status.clone(), target.script.clone(), target.asked.clone());
+        let (status, script, requests) =
+            (target.status.clone(), target.script.clone(), target.requests.clone());
         let (location, stop) = (target.location.clone(), target.stop.clone());
         let body = target.body.clone();
         std::thread::spawn(move || {
@@ -115,10 +116,10 @@ impl HttpTarget {
                 let status = scripted.unwrap_or(status.load(Ordering::SeqCst));
                 let location = location.lock().map(|l| l.clone()).unwrap_or_default();
                 let body = body.lock().map(|b| b.clone()).unwrap_or_default();
-                if let Some(request) = answer(stream, status, &location, &body)
-                    && let Ok(mut asked) = asked.lock()
+                if let Some(request) = serve_request(stream, status, &location, &body)
+                    && let Ok(mut requests) = requests.lock()
                 {
-                    asked.push(request);
+                    requests.push(request);
                 }
             }
         });
@@ -126,12 +127,12 @@ impl HttpTarget {
     }
 
     /// Sets the default response status.
-    pub fn answer(&self, status: u16) {
+    pub fn set_status(&self, status: u16) {
         self.status.store(status, Ordering::SeqCst);
     }
 
     /// Responds with these statuses, one per request, before returning to the default.
-    pub fn answer_first(&self, statuses: &[u16]) {
+    pub fn queue_statuses(&self, statuses: &[u16]) {
         if let Ok(mut script) = self.script.lock() {
             *script = statuses.to_vec();
         }
@@ -143,7 +144,7 @@ impl HttpTarget {
     }
 
     /// Sets the response body.
-    pub fn say(&self, text: &str) {
+    pub fn set_body(&self, text: &str) {
         if let Ok(mut body) = self.body.lock() {
             *body = text.into();
         }
@@ -151,14 +152,14 @@ impl HttpTarget {
 
     /// Sets the `Location` header.
     pub fn redirect_to(&self, location: &str) {
-        if let Ok(mut place) = self.location.lock() {
-            *place = location.into();
+        if let Ok(mut current) = self.location.lock() {
+            *current = location.into();
         }
     }
 
     /// Returns the requests received so far.
-    pub fn asked(&self) -> Vec<Asked> {
-        self.asked.lock().map(|asked| asked.clone()).unwrap_or_default()
+    pub fn requests(&self) -> Vec<RecordedRequest> {
+        self.requests.lock().map(|requests| requests.clone()).unwrap_or_default()
     }
 }
 
@@ -169,13 +170,13 @@ impl Drop for HttpTarget {
     }
 }
 
-fn answer(mut stream: TcpStream, status: u16, location: &str, body: &str) -> Option<Asked> {
+fn serve_request(mut stream: TcpStream, status: u16, location: &str, body: &str) -> Option<RecordedRequest> {
     stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
     let mut lines = BufReader::new(stream.try_clone().ok()?).lines();
-    let mut asked = Asked { line: lines.next()?.ok()?, headers: Vec::new() };
+    let mut request = RecordedRequest { line: lines.next()?.ok()?, headers: Vec::new() };
     while let Some(Ok(line)) = lines.next() {
         match line.split_once(':') {
-            Some((name, value)) => asked.headers.push((name.to_ascii_lowercase(), value.trim().into())),
+            Some((name, value)) => request.headers.push((name.to_ascii_lowercase(), value.trim().into())),
             None => break,
         }
     }
@@ -184,7 +185,7 @@ fn answer(mut stream: TcpStream, status: u16, location: &str, body: &str) -> Opt
     let length = if status == 204 { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
     let head = format!("HTTP/1.1 {status} Scripted\r\n{location}{length}Connection: close\r\n\r\n{body}");
     stream.write_all(head.as_bytes()).ok()?;
-    Some(asked)
+    Some(request)
 }
 
 /// A port that neither accepts nor refuses connections: its accept queue is full, so the OS drops new SYNs.
@@ -228,7 +229,7 @@ impl BlackHole {
     }
 
     /// Turns the port into an ordinary listener.
-    pub fn lighten(&mut self) {
+    pub fn start_accepting(&mut self) {
         if let Some(listener) = self.listener.take() {
             self.runtime.spawn(async move { while listener.accept().await.is_ok() {} });
         }
@@ -241,7 +242,7 @@ mod tests {
     use crate::{Http, Request};
 
     #[test]
-    fn a_target_refuses_when_closed_and_answers_what_it_was_told() {
+    fn closed_target_refuses_and_http_target_follows_its_script() {
         let tcp = TcpTarget::open();
         assert!(TcpStream::connect(("127.0.0.1", tcp.port)).is_ok());
         let port = tcp.close();
@@ -249,17 +250,17 @@ mod tests {
         let http = HttpTarget::open(503);
         let client = Http { addr: SocketAddr::from(([127, 0, 0, 1], http.port)) };
         assert_eq!(client.send(&Request::new("GET", "/x").header("A", "b")).status, 503);
-        http.say("a text");
+        http.set_body("a text");
         client.get("/y").is(503, "a text");
-        assert_eq!(http.asked()[0].line, "GET /x HTTP/1.1");
-        assert!(http.asked()[0].headers.contains(&("a".into(), "b".into())));
+        assert_eq!(http.requests()[0].line, "GET /x HTTP/1.1");
+        assert!(http.requests()[0].headers.contains(&("a".into(), "b".into())));
     }
 
     #[test]
-    fn a_black_hole_swallows_connections_until_it_is_lightened() {
+    fn black_hole_drops_connections_until_it_starts_accepting() {
         let mut hole = BlackHole::open();
         let addr = SocketAddr::from(([127, 0, 0, 1], hole.port));
-        hole.lighten();
+        hole.start_accepting();
         crate::eventually(Duration::from_secs(10), || {
             TcpStream::connect_timeout(&addr, Duration::from_secs(1)).map_err(|e| e.to_string())
         });

@@ -15,7 +15,7 @@ pub type Issuer = CertifiedIssuer<'static, KeyPair>;
 ///
 /// # Panics
 /// If key generation fails.
-pub fn issuer() -> Issuer {
+pub fn new_issuer() -> Issuer {
     let mut params = CertificateParams::new(Vec::new()).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     // OpenSSL treats a certificate as self-signed if its subject equals its issuer.
@@ -36,38 +36,38 @@ pub fn issue(issuer: &Issuer) -> (rcgen::Certificate, KeyPair) {
 }
 
 /// Server and client certificate files, and their CA.
-pub struct Files {
-    folder: TempDir,
+pub struct TlsFiles {
+    dir: TempDir,
     /// the CA
     pub issuer: Issuer,
 }
 
-impl Files {
+impl TlsFiles {
     /// Creates `server.pem`, `server.key`, `client.pem`, `client.key` and `ca.pem` in a temporary directory.
     ///
     /// # Panics
     /// If they cannot be written.
     #[allow(clippy::new_without_default, reason = "it writes files")]
     pub fn new() -> Self {
-        let folder = TempDir::with_prefix("muster-tls-").expect("a temporary folder");
-        let files = Self { folder, issuer: issuer() };
-        for who in ["server", "client"] {
+        let dir = TempDir::with_prefix("muster-tls-").expect("a temporary folder");
+        let files = Self { dir, issuer: new_issuer() };
+        for role in ["server", "client"] {
             let (certificate, key) = issue(&files.issuer);
-            files.write(&format!("{who}.pem"), &certificate.pem());
-            files.write(&format!("{who}.key"), &key.serialize_pem());
+            files.write(&format!("{role}.pem"), &certificate.pem());
+            files.write(&format!("{role}.key"), &key.serialize_pem());
         }
         files.write("ca.pem", &files.issuer.pem());
         files
     }
 
     /// Returns the directory of the files.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     /// Returns the path of a file.
     pub fn path(&self, name: &str) -> String {
-        self.folder.path().join(name).to_string_lossy().into_owned()
+        self.dir.path().join(name).to_string_lossy().into_owned()
     }
 
     /// Adds or replaces a file.
@@ -100,13 +100,13 @@ impl Files {
     ///
     /// # Panics
     /// If the certificate and key do not match.
-    pub fn client(&self, own: Option<(rcgen::Certificate, KeyPair)>, alpn: &[&[u8]]) -> ClientConfig {
+    pub fn client(&self, identity: Option<(rcgen::Certificate, KeyPair)>, alpn: &[&[u8]]) -> ClientConfig {
         let mut roots = RootCertStore::empty();
         roots.add(self.issuer.der().clone()).expect("a root");
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let builder = builder.expect("versions").with_root_certificates(roots);
-        let mut config = match own {
+        let mut config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
                 let chain: Vec<CertificateDer<'static>> = vec![certificate.der().clone()];

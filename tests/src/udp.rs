@@ -1,6 +1,6 @@
 //! A subscriber of the UDP push of Nacos 1.x.
 
-use crate::wait::Clock;
+use crate::wait::Stopwatch;
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use std::io::Read;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// One pushed datagram.
 #[derive(Clone, Debug)]
-pub struct Packet {
+pub struct PushPacket {
     /// As received.
     pub raw: Vec<u8>,
     /// Length of the JSON text.
@@ -24,7 +24,7 @@ pub struct Packet {
     pub from: SocketAddr,
 }
 
-impl Packet {
+impl PushPacket {
     /// The acknowledgement key.
     pub fn key(&self) -> u64 {
         self.json["lastRefTime"].as_u64().unwrap_or_default()
@@ -52,8 +52,10 @@ impl Packet {
 
 /// `ip:port=healthy` of each host of a ServiceInfo, sorted.
 pub fn hosts(info: &Value) -> Vec<String> {
-    let one = |h: &Value| format!("{}:{}={}", h["ip"].as_str().unwrap_or("?"), h["port"], h["healthy"]);
-    let mut hosts: Vec<_> = info["hosts"].as_array().map(|a| a.iter().map(one).collect()).unwrap_or_default();
+    let format_host =
+        |h: &Value| format!("{}:{}={}", h["ip"].as_str().unwrap_or("?"), h["port"], h["healthy"]);
+    let mut hosts: Vec<_> =
+        info["hosts"].as_array().map(|a| a.iter().map(format_host).collect()).unwrap_or_default();
     hosts.sort();
     hosts
 }
@@ -82,14 +84,14 @@ impl Subscriber {
     }
 
     /// Waits for the next packet without acknowledging it.
-    pub fn receive(&self, deadline: Duration) -> Option<Packet> {
-        let clock = Clock::start();
+    pub fn receive(&self, deadline: Duration) -> Option<PushPacket> {
+        let clock = Stopwatch::start();
         let mut buffer = vec![0; 65536];
         loop {
-            let left = deadline.checked_sub(clock.elapsed())?;
-            self.socket.set_read_timeout(Some(left.max(Duration::from_millis(1)))).expect("timeout set");
+            let remaining = deadline.checked_sub(clock.elapsed())?;
+            self.socket.set_read_timeout(Some(remaining.max(Duration::from_millis(1)))).expect("timeout set");
             if let Ok((n, from)) = self.socket.recv_from(&mut buffer) {
-                return Some(Packet::parse(&buffer[..n], from));
+                return Some(PushPacket::parse(&buffer[..n], from));
             }
         }
     }
@@ -99,12 +101,12 @@ impl Subscriber {
     /// # Panics
     /// When none does before the deadline.
     #[track_caller]
-    pub fn wait_for(&self, deadline: Duration, mut wanted: impl FnMut(&Packet) -> bool) -> Packet {
-        let clock = Clock::start();
+    pub fn wait_for(&self, deadline: Duration, mut predicate: impl FnMut(&PushPacket) -> bool) -> PushPacket {
+        let clock = Stopwatch::start();
         let mut seen = Vec::new();
         while let Some(packet) = self.receive(deadline.saturating_sub(clock.elapsed())) {
             self.acknowledge(&packet);
-            if wanted(&packet) {
+            if predicate(&packet) {
                 return packet;
             }
             seen.push(packet.data.to_string());
@@ -124,17 +126,17 @@ impl Subscriber {
     }
 
     /// Acknowledges as Java and Go do: the key as text.
-    pub fn acknowledge(&self, packet: &Packet) {
+    pub fn acknowledge(&self, packet: &PushPacket) {
         self.reply(packet, &format!(r#"{{"type":"push-ack","lastRefTime":"{}","data":""}}"#, packet.key()));
     }
 
     /// Acknowledges as Node does: the key as a number.
-    pub fn acknowledge_with_number(&self, packet: &Packet) {
+    pub fn acknowledge_with_number(&self, packet: &PushPacket) {
         self.reply(packet, &format!(r#"{{"type":"push-ack","lastRefTime":{},"data":""}}"#, packet.key()));
     }
 
     /// Sends `text` to the packet's sender.
-    pub fn reply(&self, packet: &Packet, text: &str) {
+    pub fn reply(&self, packet: &PushPacket, text: &str) {
         self.socket.send_to(text.as_bytes(), packet.from).expect("acknowledgement sent");
     }
 }

@@ -9,8 +9,8 @@ fn next() -> u32 {
 }
 
 /// Returns a unique service, group or namespace name that starts with `prefix`.
-pub fn name(stem: &str) -> String {
-    format!("{stem}-{}", next())
+pub fn name(prefix: &str) -> String {
+    format!("{prefix}-{}", next())
 }
 
 /// Returns a unique loopback address. Later addresses sort after earlier ones as text.

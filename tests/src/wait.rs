@@ -8,15 +8,15 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Backs off to a tenth of the time waited so far, so that long waits do not load the node under test.
-fn poll_interval(clock: &Clock) -> Duration {
+fn poll_interval(clock: &Stopwatch) -> Duration {
     (clock.elapsed() / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
 }
 
 /// Measures real elapsed time.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock(Instant);
+pub struct Stopwatch(Instant);
 
-impl Clock {
+impl Stopwatch {
     /// Starts the stopwatch.
     #[allow(clippy::disallowed_methods, reason = "tests measure a real node in real time")]
     pub fn start() -> Self {
@@ -30,8 +30,8 @@ impl Clock {
 
     /// Sleeps until `offset` after the start. Use it where the specification states a time, not to guess how
     /// long work takes.
-    pub fn until(&self, mark: Duration) {
-        pause(mark.saturating_sub(self.elapsed()));
+    pub fn sleep_until(&self, offset: Duration) {
+        pause(offset.saturating_sub(self.elapsed()));
     }
 }
 
@@ -46,14 +46,14 @@ pub fn pause(time: Duration) {
 /// # Panics
 /// On timeout, with the closure's last error.
 #[track_caller]
-pub fn eventually<T>(deadline: Duration, mut look: impl FnMut() -> Result<T, String>) -> T {
-    let clock = Clock::start();
+pub fn eventually<T>(deadline: Duration, mut poll: impl FnMut() -> Result<T, String>) -> T {
+    let clock = Stopwatch::start();
     loop {
         // Only a poll that started after the deadline may fail the test: this thread can stall, too.
         let is_last = clock.elapsed() >= deadline;
-        match look() {
+        match poll() {
             Ok(value) => return value,
-            Err(complaint) => assert!(!is_last, "not within {deadline:?}: {complaint}"),
+            Err(message) => assert!(!is_last, "not within {deadline:?}: {message}"),
         }
         pause(poll_interval(&clock));
     }
@@ -64,11 +64,11 @@ pub fn eventually<T>(deadline: Duration, mut look: impl FnMut() -> Result<T, Str
 /// # Panics
 /// If the closure returns an error.
 #[track_caller]
-pub fn never(time: Duration, mut look: impl FnMut() -> Result<(), String>) {
-    let clock = Clock::start();
+pub fn never(time: Duration, mut poll: impl FnMut() -> Result<(), String>) {
+    let clock = Stopwatch::start();
     while clock.elapsed() < time {
-        if let Err(complaint) = look() {
-            unreachable!("after {:?}: {complaint}", clock.elapsed());
+        if let Err(message) = poll() {
+            unreachable!("after {:?}: {message}", clock.elapsed());
         }
         pause(poll_interval(&clock));
     }
@@ -95,7 +95,7 @@ pub fn assert_timer(elapsed: Duration, nominal: RangeInclusive<f64>) {
 ///
 /// # Errors
 /// Returns the message otherwise.
-pub fn hold(condition: bool, message: impl FnOnce() -> String) -> Result<(), String> {
+pub fn ensure(condition: bool, message: impl FnOnce() -> String) -> Result<(), String> {
     if condition { Ok(()) } else { Err(message()) }
 }
 

@@ -7,7 +7,7 @@ mod cases;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use cases::{READABLE, UNREADABLE};
-use muster_tests::process::{build_folder, run};
+use muster_tests::process::{build_dir, run};
 use muster_tests::{Config, Node, Reply, Request, encode};
 use std::process::Command;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const JAVA_DEADLINE: Duration = Duration::from_secs(300);
 const EDITED_CONTENTS: usize = 4_000;
 const SEED: u64 = 0x9e37_79b9_7f4a_7c15;
 /// Fragments that random edits insert.
-const PIECES: &[&str] = &[
+const INSERTIONS: &[&str] = &[
     "", "", "", "\n", "\n  ", "\r\n", " ", "\t", ": ", ":", "- ", "? ", "a", "é", "\"", "'", "[", "]", "{",
     "}", ",", "#", "|", ">", "&a ", "*a", "!!str ", "---\n", "\\", "\\u", "%", "@", "${a}", "<", "&", ";",
     "<!--", "//", "/*",
@@ -25,10 +25,10 @@ const PIECES: &[&str] = &[
 
 /// Returns, for each type and content, `ok` or the error of Java's parser.
 fn java_verdicts(contents: &[(&str, String)]) -> Vec<String> {
-    let jars = build_folder().parent().expect("target/<profile>").join("clients/spring-cloud/dependency");
+    let jars = build_dir().parent().expect("target/<profile>").join("clients/spring-cloud/dependency");
     assert!(jars.exists(), "no {}: tests/run installs the clients", jars.display());
-    let folder = TempDir::with_prefix("muster-parsers-").expect("a temporary folder");
-    let (input, output) = (folder.path().join("input"), folder.path().join("output"));
+    let dir = TempDir::with_prefix("muster-parsers-").expect("a temporary folder");
+    let (input, output) = (dir.path().join("input"), dir.path().join("output"));
     let lines = contents.iter().map(|(kind, text)| format!("{kind} {}\n", BASE64_STANDARD.encode(text)));
     std::fs::write(&input, lines.collect::<String>()).expect("written");
     let mut java = Command::new("java");
@@ -86,7 +86,7 @@ fn edited_content_that_java_reads_is_never_refused() {
         let mut text: Vec<char> = text.trim_start_matches('\u{feff}').chars().collect();
         for _ in 0..=below(2) {
             let start = below(text.len() + 1);
-            text.splice(start..text.len().min(start + below(3)), PIECES[below(PIECES.len())].chars());
+            text.splice(start..text.len().min(start + below(3)), INSERTIONS[below(INSERTIONS.len())].chars());
         }
         contents.push((kind, String::from_iter(text)));
     }

@@ -2,7 +2,7 @@
 //! a response.
 
 use muster_tests::wait::{now_ms, pause};
-use muster_tests::{Clock, Http, Node, Request};
+use muster_tests::{Http, Node, Request, Stopwatch};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -15,32 +15,32 @@ const WRITERS: usize = 4;
 
 /// Expected state of an instance after the last request. It is ambiguous if the node died before responding.
 #[derive(Clone, Debug, PartialEq)]
-enum Known {
-    There(u64),
-    Gone,
-    Either(Box<Known>, Box<Known>),
+enum ExpectedState {
+    Present(u64),
+    Absent,
+    Either(Box<ExpectedState>, Box<ExpectedState>),
 }
 
-impl Known {
+impl ExpectedState {
     fn allows(&self, seen: Option<u64>) -> bool {
         match self {
-            Self::There(weight) => seen == Some(*weight),
-            Self::Gone => seen.is_none(),
+            Self::Present(weight) => seen == Some(*weight),
+            Self::Absent => seen.is_none(),
             Self::Either(one, other) => one.allows(seen) || other.allows(seen),
         }
     }
 }
 
 /// A cheap PRNG whose seed a failing run prints.
-struct Dice(u64);
+struct Xorshift(u64);
 
-impl Dice {
-    fn throw(&mut self, sides: u64) -> u64 {
+impl Xorshift {
+    fn below(&mut self, limit: u64) -> u64 {
         // xorshift64*
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
         self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 11) % sides.max(1)
+        (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 11) % limit.max(1)
     }
 }
 
@@ -59,19 +59,27 @@ fn write(http: &Http, port: u16, weight: Option<u64>) -> Option<()> {
 }
 
 /// Writes until the node dies and returns the number of acknowledged writes.
-fn write_until_dead(http: Http, known: &Mutex<BTreeMap<u16, Known>>, writer: usize, seed: u64) -> usize {
-    let mut dice = Dice(seed | 1);
+fn write_until_dead(
+    http: Http,
+    expected: &Mutex<BTreeMap<u16, ExpectedState>>,
+    writer: usize,
+    seed: u64,
+) -> usize {
+    let mut rng = Xorshift(seed | 1);
     for count in 0..100_000 {
         // Each writer has its own ports, so it alone determines their state.
         let port =
-            10_000 + u16::try_from(writer * 100 + usize::try_from(dice.throw(20)).unwrap_or(0)).unwrap_or(0);
-        let weight = (dice.throw(4) > 0).then(|| 1 + dice.throw(9999));
-        let new = weight.map_or(Known::Gone, Known::There);
-        let answered = write(&http, port, weight).is_some();
-        let mut known = known.lock().expect("no writer panicked");
-        let old = known.remove(&port).unwrap_or(Known::Gone);
-        known.insert(port, if answered { new } else { Known::Either(Box::new(old), Box::new(new)) });
-        if !answered {
+            10_000 + u16::try_from(writer * 100 + usize::try_from(rng.below(20)).unwrap_or(0)).unwrap_or(0);
+        let weight = (rng.below(4) > 0).then(|| 1 + rng.below(9999));
+        let new = weight.map_or(ExpectedState::Absent, ExpectedState::Present);
+        let acknowledged = write(&http, port, weight).is_some();
+        let mut expected = expected.lock().expect("no writer panicked");
+        let old = expected.remove(&port).unwrap_or(ExpectedState::Absent);
+        expected.insert(
+            port,
+            if acknowledged { new } else { ExpectedState::Either(Box::new(old), Box::new(new)) },
+        );
+        if !acknowledged {
             return count;
         }
     }
@@ -90,49 +98,53 @@ fn read(node: &Node) -> BTreeMap<u16, u64> {
     all.as_array().into_iter().flatten().map(one).collect()
 }
 
-fn assert_nothing_lost(known: &mut BTreeMap<u16, Known>, seen: &BTreeMap<u16, u64>, when: &str) {
-    for (port, known) in known.iter_mut() {
+fn assert_nothing_lost(
+    expected: &mut BTreeMap<u16, ExpectedState>,
+    seen: &BTreeMap<u16, u64>,
+    context: &str,
+) {
+    for (port, expected) in expected.iter_mut() {
         let now = seen.get(port).copied();
-        assert!(known.allows(now), "{when}: port {port} is {now:?}, but {known:?} was acknowledged");
+        assert!(expected.allows(now), "{context}: port {port} is {now:?}, but {expected:?} was acknowledged");
         // Resolve ambiguous states.
-        *known = now.map_or(Known::Gone, Known::There);
+        *expected = now.map_or(ExpectedState::Absent, ExpectedState::Present);
     }
     for port in seen.keys() {
-        assert!(known.contains_key(port), "{when}: nobody registered port {port}");
+        assert!(expected.contains_key(port), "{context}: nobody registered port {port}");
     }
 }
 
 #[test]
 fn n346_kill_9_loses_no_acknowledged_write() {
     let seed = now_ms();
-    let mut dice = Dice(seed | 1);
+    let mut rng = Xorshift(seed | 1);
     let mut node = Node::start();
     // Nothing listens on the ports, so disable health checks.
     node.post("/nacos/v1/ns/service?serviceName=db").ok();
     let checker = muster_tests::encode(r#"{"type":"NONE"}"#);
     let query = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
     node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
-    let known = Mutex::new(BTreeMap::new());
+    let expected = Mutex::new(BTreeMap::new());
     let mut total = 0;
     for round in 0..ROUNDS {
-        let when = format!("seed {seed}, round {round}");
-        let life = Duration::from_millis(20 + dice.throw(400));
-        let seeds: Vec<u64> = (0..WRITERS).map(|_| dice.throw(u64::MAX)).collect();
-        let (http, known_) = (*node, &known);
+        let context = format!("seed {seed}, round {round}");
+        let uptime = Duration::from_millis(20 + rng.below(400));
+        let seeds: Vec<u64> = (0..WRITERS).map(|_| rng.below(u64::MAX)).collect();
+        let (http, expected_ref) = (*node, &expected);
         let acknowledged: usize = std::thread::scope(|scope| {
             let writers: Vec<_> = seeds
                 .iter()
                 .enumerate()
-                .map(|(i, seed)| scope.spawn(move || write_until_dead(http, known_, i, *seed)))
+                .map(|(i, seed)| scope.spawn(move || write_until_dead(http, expected_ref, i, *seed)))
                 .collect();
-            pause(life);
+            pause(uptime);
             node.kill();
             writers.into_iter().map(|w| w.join().expect("a writer")).sum()
         });
         total += acknowledged;
         node.start_again();
         let seen = read(&node);
-        assert_nothing_lost(&mut known.lock().expect("no writer panicked"), &seen, &when);
+        assert_nothing_lost(&mut expected.lock().expect("no writer panicked"), &seen, &context);
     }
     assert!(total > 100, "only {total} writes in {ROUNDS} rounds");
     println!("{total} acknowledged writes in {ROUNDS} rounds, none lost (seed {seed})");
@@ -140,13 +152,13 @@ fn n346_kill_9_loses_no_acknowledged_write() {
 
 /// After SIGTERM a connection may be refused, but an accepted request gets a response.
 #[test]
-fn a_drain_answers_every_accepted_request() {
+fn graceful_shutdown_completes_every_accepted_request() {
     let mut node = Node::start();
-    let (http, stop, answered) = (*node, AtomicBool::new(false), AtomicUsize::new(0));
+    let (http, stop, acknowledged) = (*node, AtomicBool::new(false), AtomicUsize::new(0));
     let written = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
         for writer in 0..8_u16 {
-            let (stop, answered, written) = (&stop, &answered, &written);
+            let (stop, acknowledged, written) = (&stop, &acknowledged, &written);
             scope.spawn(move || {
                 for i in 0..10_000_u64 {
                     if stop.load(Ordering::SeqCst) {
@@ -163,7 +175,7 @@ fn a_drain_answers_every_accepted_request() {
                             // A draining node may respond with 503.
                             assert!(reply.status == 200 || reply.status == 503, "{reply:?}");
                             if reply.status == 200 {
-                                answered.fetch_add(1, Ordering::SeqCst);
+                                acknowledged.fetch_add(1, Ordering::SeqCst);
                                 written.lock().expect("no writer panicked").insert(port, 1 + i % 9000);
                             }
                         }
@@ -180,8 +192,8 @@ fn a_drain_answers_every_accepted_request() {
                 }
             });
         }
-        let clock = Clock::start();
-        while answered.load(Ordering::SeqCst) < 50 {
+        let clock = Stopwatch::start();
+        while acknowledged.load(Ordering::SeqCst) < 50 {
             assert!(clock.elapsed() < Duration::from_secs(30), "no load");
             pause(Duration::from_millis(5));
         }
@@ -201,11 +213,11 @@ fn a_drain_answers_every_accepted_request() {
 
 /// Open keep-alive connections do not delay shutdown.
 #[test]
-fn an_idle_node_leaves_within_a_second_of_sigterm() {
+fn idle_node_exits_promptly_on_sigterm() {
     let mut node = Node::start();
     node.get("/nacos/v1/ns/operator/metrics").json();
     let idle = std::net::TcpStream::connect(node.addr).expect("connected");
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     node.stop();
     assert!(clock.elapsed() < Duration::from_secs(8), "{:?}", clock.elapsed());
     drop(idle);

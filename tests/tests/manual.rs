@@ -4,7 +4,7 @@ mod pages;
 
 use muster_tests::node::binary;
 use muster_tests::process::run;
-use muster_tests::tls::Files;
+use muster_tests::tls::TlsFiles;
 use pages::{blocks, root, run_page};
 use std::path::PathBuf;
 use std::process::Command;
@@ -95,7 +95,7 @@ fn settings_examples_are_valid() {
     assert!(!settings.is_empty(), "the manual has no settings examples");
 
     // The certificates and secrets that the examples refer to.
-    let files = Files::new();
+    let files = TlsFiles::new();
     for secret in ["cluster.secret", "probe.token", "mysql-probe.password"] {
         files.write(secret, "a secret of more than 16 characters");
     }

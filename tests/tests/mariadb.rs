@@ -1,9 +1,9 @@
 //! The MYSQL check against real MariaDB servers: a primary and its replica, a switch-over, wrong
 //! passwords, and Nacos's own statement with Nacos's own verdict.
 
-use muster_tests::maria::Maria;
-use muster_tests::wait::hold;
-use muster_tests::{Clock, Config, Node, encode, eventually, never, tls};
+use muster_tests::maria::MariaDb;
+use muster_tests::wait::ensure;
+use muster_tests::{Config, Node, Stopwatch, encode, eventually, never, tls};
 use serde_json::{Value, json};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -16,8 +16,8 @@ fn secs(seconds: u64) -> Duration {
 }
 
 /// A server with an account for probes and one for replication.
-fn server(id: u32, options: &[&str]) -> Maria {
-    let server = Maria::start(id, options);
+fn server(id: u32, options: &[&str]) -> MariaDb {
+    let server = MariaDb::start(id, options);
     for sql in [
         format!("create user 'probe'@'%' identified by '{PASSWORD}'"),
         "create user 'repl'@'%' identified by 'repl-pass'".into(),
@@ -41,8 +41,8 @@ fn node() -> &'static Node {
 }
 
 /// Returns the server shared by tests that do not modify it.
-fn shared() -> &'static Maria {
-    static SERVER: OnceLock<Maria> = OnceLock::new();
+fn shared_server() -> &'static MariaDb {
+    static SERVER: OnceLock<MariaDb> = OnceLock::new();
     SERVER.get_or_init(|| server(1, &[]))
 }
 
@@ -67,20 +67,20 @@ fn healthy(service: &str, port: u16) -> bool {
     one.unwrap_or_default()["healthy"] == true
 }
 
-fn wait(service: &str, port: u16, wanted: bool, deadline: Duration) {
+fn wait_health(service: &str, port: u16, expected: bool, deadline: Duration) {
     eventually(deadline, || {
-        hold(healthy(service, port) == wanted, || format!("{service}:{port} is not healthy={wanted}"))
+        ensure(healthy(service, port) == expected, || format!("{service}:{port} is not healthy={expected}"))
     });
 }
 
-fn stays(service: &str, port: u16, wanted: bool, time: Duration) {
+fn assert_health_stays(service: &str, port: u16, expected: bool, time: Duration) {
     never(time, || {
-        hold(healthy(service, port) == wanted, || format!("{service}:{port} turned to {}", !wanted))
+        ensure(healthy(service, port) == expected, || format!("{service}:{port} turned to {}", !expected))
     });
 }
 
 /// Returns the last probe result of an instance: `outcome`, `code`, `facts`.
-fn last(service: &str, port: u16) -> Value {
+fn last_probe(service: &str, port: u16) -> Value {
     let query = format!("serviceName={service}&ip=127.0.0.1&port={port}");
     node().get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"]["last"].clone()
 }
@@ -88,18 +88,18 @@ fn last(service: &str, port: u16) -> Value {
 /// Waits until the last check found this role.
 fn wait_role(service: &str, port: u16, role: &str) {
     eventually(secs(15), || {
-        let last = last(service, port);
-        hold(last["facts"]["role"] == role, || format!("{service}:{port} is not {role}: {last}"))
+        let last = last_probe(service, port);
+        ensure(last["facts"]["role"] == role, || format!("{service}:{port} is not {role}: {last}"))
     });
 }
 
 /// Returns the number of logins that the server has denied.
-fn refused(server: &Maria) -> u64 {
+fn denied_logins(server: &MariaDb) -> u64 {
     counter(server, "Access_denied_errors")
 }
 
 /// Returns a global status counter.
-fn counter(server: &Maria, name: &str) -> u64 {
+fn counter(server: &MariaDb, name: &str) -> u64 {
     let text = server.value(&format!("show global status like '{name}'"));
     text.split_whitespace().last().and_then(|n| n.parse().ok()).unwrap_or_default()
 }
@@ -107,14 +107,14 @@ fn counter(server: &Maria, name: &str) -> u64 {
 #[test]
 fn the_check_follows_a_switch_over() {
     let (one, two) = (server(11, &["--read-only=0"]), server(12, &["--read-only=1"]));
-    two.follow_afresh(&one);
+    two.reset_and_replicate_from(&one);
     one.query("create database shop");
     eventually(secs(10), || two.try_query("use shop"));
     service("shop-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": ""}));
     register("shop-db", one.port, false);
     register("shop-db", two.port, true);
-    wait("shop-db", one.port, true, secs(25));
-    wait("shop-db", two.port, false, secs(25));
+    wait_health("shop-db", one.port, true, secs(25));
+    wait_health("shop-db", two.port, false, secs(25));
     wait_role("shop-db", one.port, "primary");
     wait_role("shop-db", two.port, "replica");
     // switch over: the old primary becomes read-only first, then the replica is promoted
@@ -123,25 +123,25 @@ fn the_check_follows_a_switch_over() {
     two.query(&format!("select master_gtid_wait('{position}', 10)"));
     two.query("stop slave");
     two.query("set global read_only=0");
-    one.follow(&two);
-    wait("shop-db", one.port, false, secs(20));
-    wait("shop-db", two.port, true, secs(20));
+    one.replicate_from(&two);
+    wait_health("shop-db", one.port, false, secs(20));
+    wait_health("shop-db", two.port, true, secs(20));
     wait_role("shop-db", one.port, "replica");
     wait_role("shop-db", two.port, "primary");
-    stays("shop-db", two.port, true, secs(5));
+    assert_health_stays("shop-db", two.port, true, secs(5));
     // and the data follows the new primary
     two.query("create table shop.t (a int)");
     eventually(secs(10), || one.try_query("select a from shop.t"));
 }
 
 #[test]
-fn a_dead_server_is_unhealthy_at_once_and_a_living_one_comes_back() {
+fn running_server_is_healthy_and_killed_server_is_unhealthy() {
     let mut server = server(21, &[]);
     service("mortal-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
     register("mortal-db", server.port, false);
-    wait("mortal-db", server.port, true, secs(25));
+    wait_health("mortal-db", server.port, true, secs(25));
     server.kill();
-    wait("mortal-db", server.port, false, secs(13));
+    wait_health("mortal-db", server.port, false, secs(13));
 }
 
 #[test]
@@ -151,44 +151,51 @@ fn a_wrong_password_is_inconclusive() {
         service(name, &json!({"type": "MYSQL", "user": "probe", "pwd": "wrong-password-f00"}));
         register(name, server.port, healthy);
     }
-    let before = refused(&server);
-    eventually(secs(15), || hold(refused(&server) >= before + 4, || "the check has not tried".into()));
+    let before = denied_logins(&server);
+    eventually(secs(15), || {
+        ensure(denied_logins(&server) >= before + 4, || "the check has not tried".into())
+    });
     for name in ["locked-well", "locked-ill"] {
-        assert_eq!(last(name, server.port)["outcome"], "inconclusive", "{}", last(name, server.port));
+        assert_eq!(
+            last_probe(name, server.port)["outcome"],
+            "inconclusive",
+            "{}",
+            last_probe(name, server.port)
+        );
     }
-    stays("locked-well", server.port, true, secs(6));
-    stays("locked-ill", server.port, false, secs(1));
+    assert_health_stays("locked-well", server.port, true, secs(6));
+    assert_health_stays("locked-ill", server.port, false, secs(1));
     // A corrected password takes effect with the next probe.
-    service_update("locked-ill", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
-    wait("locked-ill", server.port, true, secs(25));
+    update_checker("locked-ill", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
+    wait_health("locked-ill", server.port, true, secs(25));
 }
 
 /// `max_password_errors` blocks the account. The error number then differs, even for the correct password.
 #[test]
-fn an_account_that_wrong_passwords_have_blocked_is_inconclusive() {
+fn blocked_account_is_inconclusive() {
     let server = server(32, &["--max-password-errors=2"]);
     service("blocked-db", &json!({"type": "MYSQL", "user": "probe", "pwd": "wrong-password-f00"}));
     register("blocked-db", server.port, true);
-    let message = || last("blocked-db", server.port)["message"].to_string();
-    eventually(secs(25), || hold(message().contains("error 4150"), message));
-    assert_eq!(last("blocked-db", server.port)["outcome"], "inconclusive");
-    stays("blocked-db", server.port, true, secs(6));
+    let message = || last_probe("blocked-db", server.port)["message"].to_string();
+    eventually(secs(25), || ensure(message().contains("error 4150"), message));
+    assert_eq!(last_probe("blocked-db", server.port)["outcome"], "inconclusive");
+    assert_health_stays("blocked-db", server.port, true, secs(6));
 }
 
 /// `openssl x509 -req` writes certificates of version 1, which rustls does not read.
 #[test]
-fn any_certificate_will_do_without_verification() {
+fn any_certificate_is_accepted_without_verification() {
     let file = |name: &str| format!("{}/../host/wasm/tests/plugins/tls/{name}", env!("CARGO_MANIFEST_DIR"));
     let (certificate, key) = (file("version-1.pem"), file("key.pem"));
     let server = server(44, &[&format!("--ssl-cert={certificate}"), &format!("--ssl-key={key}")]);
     service("old-tls-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "tls": "required"}));
     register("old-tls-db", server.port, false);
-    wait("old-tls-db", server.port, true, secs(25));
+    wait_health("old-tls-db", server.port, true, secs(25));
     wait_role("old-tls-db", server.port, "primary");
     assert!(counter(&server, "Ssl_finished_accepts") > 0, "it was not encrypted");
 }
 
-fn service_update(name: &str, checker: &Value) {
+fn update_checker(name: &str, checker: &Value) {
     let query = format!("serviceName={name}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&checker.to_string()))).ok();
 }
@@ -200,37 +207,38 @@ fn too_many_connections_are_inconclusive() {
     // checks with the same settings would share a connection
     service("late-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "connect-timeout": 400}));
     register("early-db", server.port, false);
-    wait("early-db", server.port, true, secs(25));
+    wait_health("early-db", server.port, true, secs(25));
     // connections that have not logged in count against the limit as well
-    let crowd: Vec<_> = (0..11).map(|_| std::net::TcpStream::connect(("127.0.0.1", server.port))).collect();
+    let idle_connections: Vec<_> =
+        (0..11).map(|_| std::net::TcpStream::connect(("127.0.0.1", server.port))).collect();
     register("late-db", server.port, true);
     eventually(secs(10), || {
-        let last = last("late-db", server.port);
-        hold(last["outcome"] == "inconclusive", || last.to_string())
+        let last = last_probe("late-db", server.port);
+        ensure(last["outcome"] == "inconclusive", || last.to_string())
     });
-    assert_eq!(last("early-db", server.port)["outcome"], "passed", "it has a connection already");
-    stays("late-db", server.port, true, secs(8));
-    drop(crowd);
-    stays("late-db", server.port, true, secs(4));
+    assert_eq!(last_probe("early-db", server.port)["outcome"], "passed", "it has a connection already");
+    assert_health_stays("late-db", server.port, true, secs(8));
+    drop(idle_connections);
+    assert_health_stays("late-db", server.port, true, secs(4));
 }
 
 #[test]
-fn a_check_logs_in_only_when_it_has_to() {
-    keeps_its_session(&server(42, &[]));
+fn check_reuses_its_session() {
+    assert_session_is_reused(&server(42, &[]));
 }
 
 #[test]
-fn a_check_logs_in_over_tls_only_when_it_has_to() {
-    let files = tls::Files::new();
+fn check_reuses_its_tls_session() {
+    let files = tls::TlsFiles::new();
     let option = |name: &str, file: &str| format!("--{name}={}", files.path(file));
     let (certificate, key) = (option("ssl-cert", "server.pem"), option("ssl-key", "server.key"));
     let server = server(43, &[&certificate, &key]);
-    keeps_its_session(&server);
+    assert_session_is_reused(&server);
     assert!(counter(&server, "Ssl_finished_accepts") > 0, "it was not encrypted");
 }
 
 /// Probes reuse one connection. Killing it causes a new login and no failure.
-fn keeps_its_session(server: &Maria) {
+fn assert_session_is_reused(server: &MariaDb) {
     let mut node = Node::with(Config::new().text("secrets", "probe", PASSWORD).set(
         "plugins.grants.MYSQL",
         "secrets",
@@ -246,23 +254,23 @@ fn keeps_its_session(server: &Maria) {
     let sessions =
         "select coalesce(group_concat(id), '') from information_schema.processlist where user = 'probe'";
     let probe = || server.value(sessions);
-    let checked = |times: u64| {
-        let wanted = status("Com_show_variables") + times;
-        eventually(secs(30), || hold(status("Com_show_variables") >= wanted, || "no check".into()));
+    let wait_for_probes = |times: u64| {
+        let expected = status("Com_show_variables") + times;
+        eventually(secs(30), || ensure(status("Com_show_variables") >= expected, || "no check".into()));
     };
-    checked(2);
+    wait_for_probes(2);
     let first = probe();
-    checked(3);
+    wait_for_probes(3);
     assert_eq!(probe(), first, "three checks later it is the same session");
     server.query(&format!("kill {first}"));
-    checked(2);
+    wait_for_probes(2);
     assert!(!probe().is_empty() && probe() != first, "{first}");
     let seen = node.get(format!("/nacos/v3/admin/muster/explain?{at}")).data();
     assert_eq!(seen["probe"]["last"]["outcome"], "passed", "{seen}");
     assert_eq!(seen["probe"]["last"]["facts"]["role"], "primary", "{seen}");
     let aborted = status("Aborted_clients");
     node.stop();
-    eventually(secs(15), || hold(probe().is_empty(), probe));
+    eventually(secs(15), || ensure(probe().is_empty(), probe));
     assert_eq!(status("Aborted_clients"), aborted, "the node has said goodbye");
 }
 
@@ -271,13 +279,13 @@ fn keeps_its_session(server: &Maria) {
 fn n295_nacos_statement_gives_nacos_verdict() {
     let server = server(51, &["--read-only=1"]);
     service("nacos-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": NACOS_STATEMENT}));
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     register("nacos-db", server.port, true);
-    wait("nacos-db", server.port, false, secs(30));
+    wait_health("nacos-db", server.port, false, secs(30));
     // 2 s to the first check and two intervals of at least 2 s
     assert!(clock.elapsed() > Duration::from_millis(5800), "{:?}", clock.elapsed());
     server.query("set global read_only=0");
-    wait("nacos-db", server.port, true, secs(25));
+    wait_health("nacos-db", server.port, true, secs(25));
 }
 
 /// With the Nacos statement, a failed login is immediately unhealthy, as in Nacos. Muster's own primary check
@@ -286,18 +294,18 @@ fn n295_nacos_statement_gives_nacos_verdict() {
 fn n296_a_bad_login_with_nacos_statement_is_unhealthy_at_once() {
     let name = "refused-db";
     service(name, &json!({"type": "MYSQL", "user": "probe", "pwd": "nonsense-1", "cmd": NACOS_STATEMENT}));
-    register(name, shared().port, true);
-    wait(name, shared().port, false, secs(15));
+    register(name, shared_server().port, true);
+    wait_health(name, shared_server().port, false, secs(15));
 }
 
 #[test]
 fn n296_bad_sql_is_unhealthy_at_once() {
     service("bad-sql-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": "selekt 1"}));
-    register("bad-sql-db", shared().port, true);
-    wait("bad-sql-db", shared().port, false, secs(15));
+    register("bad-sql-db", shared_server().port, true);
+    wait_health("bad-sql-db", shared_server().port, false, secs(15));
     service("sql-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": "select 1"}));
-    register("sql-db", shared().port, false);
-    wait("sql-db", shared().port, true, secs(25));
+    register("sql-db", shared_server().port, false);
+    wait_health("sql-db", shared_server().port, true, secs(25));
 }
 
 #[test]
@@ -309,33 +317,35 @@ fn n297_the_instance_port_is_used_whatever_the_check_port() {
     let query =
         format!("serviceName={name}&clusterName=DEFAULT&checkPort={closed}&useInstancePort4Check=false");
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
-    register(name, shared().port, false);
-    wait(name, shared().port, true, secs(25));
+    register(name, shared_server().port, false);
+    wait_health(name, shared_server().port, true, secs(25));
 }
 
 /// The password may refer to a secret in the node's settings, so that the stored checker does not contain it.
 #[test]
-fn a_password_can_be_a_handle() {
+fn password_can_be_a_secret_reference() {
     service("handle-db", &json!({"type": "MYSQL", "user": "probe", "pwd": "secret:probe"}));
-    register("handle-db", shared().port, false);
-    wait("handle-db", shared().port, true, secs(25));
+    register("handle-db", shared_server().port, false);
+    wait_health("handle-db", shared_server().port, true, secs(25));
 }
 
 #[test]
-fn the_password_is_nowhere_to_be_read() {
+fn password_is_never_exposed() {
     let node = Node::with(Config::new().env("MUSTER_LOG", "debug"));
-    let (right, wrong) = (PASSWORD, "Marked-Secret-wrong");
-    for (name, password) in [("right-db", right), ("wrong-db", wrong)] {
+    let (correct, wrong) = (PASSWORD, "Marked-Secret-wrong");
+    for (name, password) in [("right-db", correct), ("wrong-db", wrong)] {
         node.post(format!("/nacos/v1/ns/service?serviceName={name}")).ok();
         let checker = encode(&json!({"type": "MYSQL", "user": "probe", "pwd": password}).to_string());
         let query = format!("serviceName={name}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
         node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
-        let at =
-            format!("serviceName={name}&ip=127.0.0.1&port={}&ephemeral=false&healthy=false", shared().port);
+        let at = format!(
+            "serviceName={name}&ip=127.0.0.1&port={}&ephemeral=false&healthy=false",
+            shared_server().port
+        );
         node.post(format!("/nacos/v1/ns/instance?{at}")).ok();
     }
     let list = || node.get("/nacos/v3/admin/ns/instance/list?serviceName=right-db").data();
-    eventually(secs(25), || hold(list()[0]["healthy"] == true, || list().to_string()));
+    eventually(secs(25), || ensure(list()[0]["healthy"] == true, || list().to_string()));
     for name in ["right-db", "wrong-db"] {
         for path in [
             format!("/nacos/v1/ns/catalog/service?serviceName={name}"),
@@ -351,7 +361,7 @@ fn the_password_is_nowhere_to_be_read() {
             "/nacos/v1/ns/health/checkers".into(),
         ] {
             let reply = node.get(&path);
-            assert!(!reply.body.contains(right) && !reply.body.contains(wrong), "{path}: {}", reply.body);
+            assert!(!reply.body.contains(correct) && !reply.body.contains(wrong), "{path}: {}", reply.body);
         }
     }
     // The response still shows the check type and user.
@@ -359,10 +369,10 @@ fn the_password_is_nowhere_to_be_read() {
     assert_eq!(catalog["clusters"][0]["healthChecker"]["type"], "MYSQL", "{catalog}");
     assert_eq!(catalog["clusters"][0]["healthChecker"]["user"], "probe", "{catalog}");
     // A validation error quotes the rejected input.
-    let checker = encode(&json!({"type": "MYSQL", "user": 7, "pwd": right, "nonsense": wrong}).to_string());
+    let checker = encode(&json!({"type": "MYSQL", "user": 7, "pwd": correct, "nonsense": wrong}).to_string());
     let query = "serviceName=right-db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
     let reply = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}"));
-    assert!(!reply.body.contains(right), "{}", reply.body);
+    assert!(!reply.body.contains(correct), "{}", reply.body);
     let log = node.log();
-    assert!(!log.contains(right) && !log.contains(wrong), "{log}");
+    assert!(!log.contains(correct) && !log.contains(wrong), "{log}");
 }

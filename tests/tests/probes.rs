@@ -8,10 +8,10 @@ mod chaos;
 #[path = "probes/projects.rs"]
 mod projects;
 
-use muster_tests::lines::{LineTarget, Script};
-use muster_tests::process::{build_folder, run};
+use muster_tests::lines::{LineScript, LineTarget};
+use muster_tests::process::{build_dir, run};
 use muster_tests::target::BlackHole;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -26,22 +26,22 @@ const LANGUAGES: [&str; 5] = ["C", "GO", "JAVASCRIPT", "PYTHON", "RUST"];
 const WITHOUT_WASI: [&str; 3] = ["C", "JAVASCRIPT", "PYTHON"];
 
 /// Covers installing all tools and building all probes, which usually takes a quarter of this.
-const BUILD: Duration = Duration::from_secs(900);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// From a change of the target to its effect; two seconds on an idle machine.
-const SEEN: Duration = Duration::from_secs(60);
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("the root of the repository")
 }
 
 /// Builds the probes once and returns the directory of components and manifests.
-fn built() -> &'static Path {
+fn plugin_dir() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
-        let target = build_folder().parent().expect("target/<profile>").to_path_buf();
+        let target = build_dir().parent().expect("target/<profile>").to_path_buf();
         let mut build = Command::new(root().join("examples/probes/build"));
-        run(build.env("CARGO_TARGET_DIR", &target), BUILD);
+        run(build.env("CARGO_TARGET_DIR", &target), BUILD_TIMEOUT);
         target.join("probes/plugins")
     })
 }
@@ -51,7 +51,7 @@ fn node() -> &'static Node {
     static NODE: OnceLock<Node> = OnceLock::new();
     NODE.get_or_init(|| {
         let config = Config::new()
-            .text("plugins", "directory", &built().to_string_lossy())
+            .text("plugins", "directory", &plugin_dir().to_string_lossy())
             .set("health", "rise", "1")
             .set("health", "fall", "1")
             .text("health", "first-delay", "100ms")
@@ -91,7 +91,7 @@ fn healthy(service: &str) -> bool {
 }
 
 /// Returns the last probe result.
-fn last(service: &str, port: u16) -> Value {
+fn last_probe(service: &str, port: u16) -> Value {
     let query = format!("serviceName={service}&ip=127.0.0.1&port={port}");
     node().get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"]["last"].clone()
 }
@@ -107,7 +107,7 @@ fn plugin(language: &str) -> Value {
 
 /// Asserts that no probe has trapped, exceeded its own time limit or returned a fault.
 #[track_caller]
-fn no_faults() {
+fn assert_no_faults() {
     for language in LANGUAGES {
         let plugin = plugin(language);
         assert_eq!((&plugin["state"], &plugin["faults"]), (&json!("ready"), &json!({})), "{plugin}");
@@ -115,19 +115,19 @@ fn no_faults() {
 }
 
 /// A scenario and the verdict expected from every language.
-struct Case {
+struct ProbeCase {
     name: &'static str,
     settings: Value,
-    script: Script,
+    script: LineScript,
     verdict: Value,
 }
 
-fn case(name: &'static str, settings: Value, script: Script, verdict: Value) -> Case {
-    Case { name, settings, script, verdict }
+fn case(name: &'static str, settings: Value, script: LineScript, verdict: Value) -> ProbeCase {
+    ProbeCase { name, settings, script, verdict }
 }
 
-fn passed(answer: &str) -> Value {
-    json!({"outcome": "passed", "code": "", "message": "", "facts": {"answer": answer}})
+fn passed(response: &str) -> Value {
+    json!({"outcome": "passed", "code": "", "message": "", "facts": {"answer": response}})
 }
 
 fn verdict(outcome: &str, code: &str, message: &str) -> Value {
@@ -135,28 +135,28 @@ fn verdict(outcome: &str, code: &str, message: &str) -> Value {
 }
 
 /// Returns the cases in which the target accepts the connection.
-fn cases() -> Vec<Case> {
+fn cases() -> Vec<ProbeCase> {
     let defaults = || json!({});
     let mismatch = |word: &str| json!({ "mismatch": word });
-    let loading = || Script::answer("-LOADING\r\n");
+    let loading = || LineScript::respond("-LOADING\r\n");
     let answered = "answered \"-LOADING\"";
-    let pieces = Script::Answer(vec![b"+PO".to_vec(), b"NG so far\r".to_vec(), b"\nmore\r\n".to_vec()]);
+    let chunked = LineScript::Respond(vec![b"+PO".to_vec(), b"NG so far\r".to_vec(), b"\nmore\r\n".to_vec()]);
     let long = format!("+PONG{}", "x".repeat(10_000));
     vec![
-        case("right", defaults(), Script::answer("+PONG\r\n"), passed("+PONG")),
-        case("in-pieces", defaults(), pieces, passed("+PONG so far")),
-        case("without-end", defaults(), Script::answer("+PONG"), passed("+PONG")),
-        case("long", defaults(), Script::answer(long.clone()), passed(&long[..200])),
+        case("right", defaults(), LineScript::respond("+PONG\r\n"), passed("+PONG")),
+        case("in-pieces", defaults(), chunked, passed("+PONG so far")),
+        case("without-end", defaults(), LineScript::respond("+PONG"), passed("+PONG")),
+        case("long", defaults(), LineScript::respond(long.clone()), passed(&long[..200])),
         case(
             "own-words",
             json!({"send": "HELO x", "expect": "250"}),
-            Script::answer("250 y\n"),
+            LineScript::respond("250 y\n"),
             passed("250 y"),
         ),
         case(
             "greeting",
             json!({"send": "", "expect": "220 "}),
-            Script::Greet(b"220 ready\r\n".to_vec()),
+            LineScript::Greet(b"220 ready\r\n".to_vec()),
             passed("220 ready"),
         ),
         case("wrong", defaults(), loading(), verdict("failed", "line.mismatch", answered)),
@@ -170,28 +170,33 @@ fn cases() -> Vec<Case> {
         case(
             "no-text",
             defaults(),
-            Script::answer(*b"\xff\0\xc3(\r\r\n"),
+            LineScript::respond(*b"\xff\0\xc3(\r\r\n"),
             verdict("failed", "line.mismatch", "answered \"???(?\""),
         ),
         case(
             "silent",
             defaults(),
-            Script::Close,
+            LineScript::Close,
             verdict("failed", "line.silent", "closed without an answer"),
         ),
-        case("reset", defaults(), Script::Reset, verdict("failed", "line.broken", "the connection broke")),
+        case(
+            "reset",
+            defaults(),
+            LineScript::Reset,
+            verdict("failed", "line.broken", "the connection broke"),
+        ),
     ]
 }
 
 /// Waits until the last probe result matches, ignoring its timestamp.
 #[track_caller]
-fn wait_verdict(service: &str, port: u16, wanted: &Value) {
-    eventually(SEEN, || {
-        let mut last = last(service, port);
+fn wait_verdict(service: &str, port: u16, expected: &Value) {
+    eventually(VERDICT_TIMEOUT, || {
+        let mut last = last_probe(service, port);
         if let Some(last) = last.as_object_mut() {
             last.remove("time");
         }
-        hold(last == *wanted, || format!("{service}: {last}, not {wanted}"))
+        ensure(last == *expected, || format!("{service}: {last}, not {expected}"))
     });
 }
 
@@ -199,80 +204,83 @@ fn wait_verdict(service: &str, port: u16, wanted: &Value) {
 fn every_language_gives_the_same_verdicts() {
     let targets: Vec<_> =
         cases().into_iter().map(|case| (LineTarget::open(case.script.clone()), case)).collect();
-    let named = |language: &str, case: &Case| format!("{}-{}", case.name, language.to_lowercase());
+    let service_name =
+        |language: &str, case: &ProbeCase| format!("{}-{}", case.name, language.to_lowercase());
     for language in LANGUAGES {
         for (target, case) in &targets {
-            service(&named(language, case), language, &case.settings);
-            register(&named(language, case), target.port);
+            service(&service_name(language, case), language, &case.settings);
+            register(&service_name(language, case), target.port);
         }
     }
     for language in LANGUAGES {
         for (target, case) in &targets {
-            wait_verdict(&named(language, case), target.port, &case.verdict);
+            wait_verdict(&service_name(language, case), target.port, &case.verdict);
         }
     }
     for (target, case) in &targets {
         let sent = case.settings["send"].as_str().unwrap_or("PING");
-        let heard = target.heard();
-        assert!(heard.iter().all(|line| *line == format!("{sent}\r\n")), "{}: {heard:?}", case.name);
+        let received = target.received();
+        assert!(received.iter().all(|line| *line == format!("{sent}\r\n")), "{}: {received:?}", case.name);
     }
-    no_faults();
+    assert_no_faults();
 }
 
 #[test]
-fn every_language_tells_apart_why_there_is_no_connection() {
+fn every_language_distinguishes_connection_failures() {
     let hole = BlackHole::open();
     // Bound but not listening, so that the port cannot be reassigned.
     let closed = TcpSocket::new_v4().expect("a socket");
     closed.bind("127.0.0.1:0".parse().expect("an address")).expect("a free port");
     let closed_port = closed.local_addr().expect("bound").port();
-    let hung = LineTarget::open(Script::Hang);
+    let hung = LineTarget::open(LineScript::Hang);
     for language in LANGUAGES {
-        let named = |what: &str| format!("{what}-{}", language.to_lowercase());
-        for (what, port) in [("refused", closed_port), ("hole", hole.port), ("hung", hung.port)] {
-            let settings = if what == "hole" { json!({"connect-timeout": 300}) } else { json!({}) };
-            service(&named(what), language, &settings);
-            register(&named(what), port);
+        let service_name = |scenario: &str| format!("{scenario}-{}", language.to_lowercase());
+        for (scenario, port) in [("refused", closed_port), ("hole", hole.port), ("hung", hung.port)] {
+            let settings = if scenario == "hole" { json!({"connect-timeout": 300}) } else { json!({}) };
+            service(&service_name(scenario), language, &settings);
+            register(&service_name(scenario), port);
         }
     }
     for language in LANGUAGES {
-        let named = |what: &str| format!("{what}-{}", language.to_lowercase());
+        let service_name = |scenario: &str| format!("{scenario}-{}", language.to_lowercase());
         let refused = verdict("failed-now", "line.refused", "connection refused");
-        wait_verdict(&named("refused"), closed_port, &refused);
+        wait_verdict(&service_name("refused"), closed_port, &refused);
         wait_verdict(
-            &named("hole"),
+            &service_name("hole"),
             hole.port,
             &verdict("failed", "line.timed-out", "no connection in time"),
         );
         // The node times the probe out, so the plugin needs no timer of its own.
-        eventually(SEEN, || {
-            let last = last(&named("hung"), hung.port);
-            hold(last["outcome"] == "failed" && last["code"] == "timed-out", || format!("{language}: {last}"))
+        eventually(VERDICT_TIMEOUT, || {
+            let last = last_probe(&service_name("hung"), hung.port);
+            ensure(last["outcome"] == "failed" && last["code"] == "timed-out", || {
+                format!("{language}: {last}")
+            })
         });
     }
-    no_faults();
+    assert_no_faults();
 }
 
 #[test]
-fn an_instance_turns_with_the_answers_of_its_target() {
-    let target = LineTarget::open(Script::answer("+PONG\r\n"));
-    let named = |language: &str| format!("turning-{}", language.to_lowercase());
-    let all_become = |wanted: bool| {
+fn instance_health_follows_the_target_response() {
+    let target = LineTarget::open(LineScript::respond("+PONG\r\n"));
+    let service_name = |language: &str| format!("turning-{}", language.to_lowercase());
+    let wait_all_health = |expected: bool| {
         for language in LANGUAGES {
-            let state = || format!("{language}: {}", last(&named(language), target.port));
-            eventually(SEEN, || hold(healthy(&named(language)) == wanted, state));
+            let state = || format!("{language}: {}", last_probe(&service_name(language), target.port));
+            eventually(VERDICT_TIMEOUT, || ensure(healthy(&service_name(language)) == expected, state));
         }
     };
     for language in LANGUAGES {
-        service(&named(language), language, &json!({}));
-        register(&named(language), target.port);
+        service(&service_name(language), language, &json!({}));
+        register(&service_name(language), target.port);
     }
-    all_become(true);
-    target.change(Script::answer("-MASTERDOWN\r\n"));
-    all_become(false);
-    target.change(Script::answer("+PONG\r\n"));
-    all_become(true);
-    no_faults();
+    wait_all_health(true);
+    target.set_script(LineScript::respond("-MASTERDOWN\r\n"));
+    wait_all_health(false);
+    target.set_script(LineScript::respond("+PONG\r\n"));
+    wait_all_health(true);
+    assert_no_faults();
 }
 
 #[test]
@@ -280,7 +288,7 @@ fn every_language_validates_its_settings() {
     for language in LANGUAGES {
         let name = format!("strict-{}", language.to_lowercase());
         service(&name, language, &json!({}));
-        for (settings, complaint) in [
+        for (settings, message) in [
             // Rejected by the probe.
             (json!({"expect": ""}), "must not be empty"),
             (json!({"send": "two\nlines"}), "must be one line of printable ASCII"),
@@ -291,14 +299,14 @@ fn every_language_validates_its_settings() {
             (json!({"exepct": "x"}), "exepct"),
         ] {
             let reply = put_checker(&name, language, &settings);
-            let refused = reply.status == 400 && reply.body.contains(complaint);
+            let refused = reply.status == 400 && reply.body.contains(message);
             assert!(refused, "{language} {settings}: {} {}", reply.status, reply.body);
         }
     }
 }
 
 #[test]
-fn components_import_what_the_readme_says() {
+fn component_imports_match_the_documentation() {
     for language in LANGUAGES {
         let plugin = plugin(language);
         let imports = plugin["inspection"]["imports"].as_array().cloned().unwrap_or_default();

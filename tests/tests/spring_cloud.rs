@@ -2,27 +2,27 @@
 //! `clients/spring-cloud` contain nothing specific to Muster.
 
 use muster_tests::ports::free_port;
-use muster_tests::process::{Process, build_folder};
+use muster_tests::process::{Process, build_dir};
 use muster_tests::udp::hosts;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Http, Node, Request, encode, eventually};
 use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
 use std::time::Duration;
 
 /// From application start to its first request on a busy machine.
-const START: Duration = Duration::from_secs(180);
+const START_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// From a registry change until the consumer is notified; half a second when idle.
-const HEARD: Duration = Duration::from_secs(20);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// From the restart of the node until both have registered again; about 3 s when idle.
-const SOON_BACK: Duration = Duration::from_secs(60);
+const REREGISTER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts an application as a client of `node`, on an OS-assigned port.
 #[track_caller]
 fn start(node: &Node, class: &str, name: &str, configurations: &str) -> Process {
-    let built = build_folder().parent().expect("target/<profile>").join("clients/spring-cloud");
+    let built = build_dir().parent().expect("target/<profile>").join("clients/spring-cloud");
     let (classes, jars) = (built.join("classes"), built.join("dependency"));
     assert!(jars.exists(), "no {}: tests/run installs the clients", jars.display());
     let mut command = Command::new("java");
@@ -58,8 +58,8 @@ fn listed(node: &Node, service: &str) -> Vec<String> {
 /// Waits until the application has registered, and returns its address.
 #[track_caller]
 fn wait_registered(node: &Node, application: &mut Process, service: &str) -> SocketAddr {
-    eventually(START, || {
-        assert!(application.ended().is_none(), "{}", application.log.text());
+    eventually(START_TIMEOUT, || {
+        assert!(application.exit_status().is_none(), "{}", application.log.text());
         let listed = listed(node, service);
         let [one] = listed.as_slice() else {
             return Err(format!("{service} at {listed:?}; {}", application.log.text()));
@@ -70,32 +70,32 @@ fn wait_registered(node: &Node, application: &mut Process, service: &str) -> Soc
 
 /// Waits until the consumer returns exactly this response.
 #[track_caller]
-fn wait_answer(consumer: &Http, target: &str, wanted: &str) {
-    eventually(HEARD, || {
+fn wait_response(consumer: &Http, target: &str, expected: &str) {
+    eventually(NOTIFY_TIMEOUT, || {
         let reply = consumer.try_send(&Request::new("GET", target)).map_err(|error| error.to_string())?;
-        hold((reply.status, reply.body.as_str()) == (200, wanted), || {
-            format!("{target}: {} {}, not {wanted}", reply.status, reply.body)
+        ensure((reply.status, reply.body.as_str()) == (200, expected), || {
+            format!("{target}: {} {}, not {expected}", reply.status, reply.body)
         })
     });
 }
 
 #[track_caller]
-fn wait_status(consumer: &Http, target: &str, wanted: u16) {
-    eventually(HEARD, || {
+fn wait_status(consumer: &Http, target: &str, expected: u16) {
+    eventually(NOTIFY_TIMEOUT, || {
         let reply = consumer.try_send(&Request::new("GET", target)).map_err(|error| error.to_string())?;
-        hold(reply.status == wanted, || format!("{target}: {reply:?}, not {wanted}"))
+        ensure(reply.status == expected, || format!("{target}: {reply:?}, not {expected}"))
     });
 }
 
 /// Waits until the consumer lists the provider and can call it.
 #[track_caller]
 fn wait_calls(consumer: &Http, provider: SocketAddr) {
-    wait_answer(consumer, "/providers/greeting", &format!("[\"{provider}\"]"));
-    wait_answer(consumer, "/call/greeting", &format!("hello from {}", provider.port()));
+    wait_response(consumer, "/providers/greeting", &format!("[\"{provider}\"]"));
+    wait_response(consumer, "/call/greeting", &format!("hello from {}", provider.port()));
 }
 
 #[test]
-fn a_consumer_finds_its_provider_through_a_restart_sees_it_go_and_finds_it_elsewhere() {
+fn consumer_tracks_its_provider_across_node_restart_and_provider_move() {
     let bind = format!("127.0.0.1:{}", free_port());
     // Long enough that last-known instances are only replaced by registration, never expired.
     let config = Config::new().text("http", "bind", &bind).text("naming", "restart-hold", "10m");
@@ -109,19 +109,19 @@ fn a_consumer_finds_its_provider_through_a_restart_sees_it_go_and_finds_it_elsew
     // Both register and subscribe again, and no list lacks the provider meanwhile.
     node.stop();
     node.start_again();
-    eventually(SOON_BACK, || {
+    eventually(REREGISTER_TIMEOUT, || {
         assert_eq!(listed(&node, "greeting"), [first.to_string()]);
         let reply = consumer.try_send(&Request::new("GET", "/providers/greeting"));
         let reply = reply.map_err(|error| error.to_string())?;
         assert!(reply.status != 200 || reply.body == format!("[\"{first}\"]"), "{reply:?}");
-        let waiting = node.metric("muster_remembered_instances");
-        hold(waiting < 0.5, || format!("{waiting} instances are only remembered"))
+        let last_known = node.metric("muster_remembered_instances");
+        ensure(last_known < 0.5, || format!("{last_known} instances are only remembered"))
     });
     assert_eq!(wait_registered(&node, &mut caller, "caller"), consumer.addr);
     wait_calls(&consumer, first);
 
     greeting.kill();
-    wait_answer(&consumer, "/providers/greeting", "[]");
+    wait_response(&consumer, "/providers/greeting", "[]");
     wait_status(&consumer, "/call/greeting", 500);
 
     // Occupy the port, so that the next provider gets a different one.
@@ -146,9 +146,9 @@ fn e191_e194_an_application_is_configured_and_refreshed() {
     let mut application = start(&node, "muster.provider.Provider", "configured", import);
     let address = wait_registered(&node, &mut application, "configured");
     let application = Http { addr: address };
-    wait_answer(&application, "/configured", "first, none");
+    wait_response(&application, "/configured", "first, none");
     publish("greeting.yaml", "greeting:\n  text: second\n");
-    wait_answer(&application, "/configured", "second, none");
+    wait_response(&application, "/configured", "second, none");
     publish("shared.yaml", "shared:\n  text: for all\n");
-    wait_answer(&application, "/configured", "second, for all");
+    wait_response(&application, "/configured", "second, for all");
 }

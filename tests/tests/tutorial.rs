@@ -2,7 +2,7 @@
 //! registry cannot be reached and nothing of it is kept.
 
 use muster_tests::ports::free_port;
-use muster_tests::process::{Process, build_folder};
+use muster_tests::process::{Process, build_dir};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -39,14 +39,14 @@ fn toolchain() -> String {
 }
 
 /// Returns a command with an empty cargo home and no network.
-pub fn newcomer(program: &str, folder: &Path) -> Command {
+pub fn offline_command(program: &str, dir: &Path) -> Command {
     let mut command = Command::new(program);
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let own = std::iter::once(build_folder()).chain(std::env::split_paths(&path));
+    let search_path = std::iter::once(build_dir()).chain(std::env::split_paths(&path));
     command
-        .current_dir(folder)
-        .env("PATH", std::env::join_paths(own).expect("a path"))
-        .env("CARGO_HOME", folder.join("cargo-home"))
+        .current_dir(dir)
+        .env("PATH", std::env::join_paths(search_path).expect("a path"))
+        .env("CARGO_HOME", dir.join("cargo-home"))
         .env("CARGO_NET_OFFLINE", "true")
         .env("RUSTUP_TOOLCHAIN", toolchain())
         .env_remove("CARGO_TARGET_DIR")
@@ -57,24 +57,24 @@ pub fn newcomer(program: &str, folder: &Path) -> Command {
 
 /// Runs a bash script to completion and returns its output.
 #[track_caller]
-fn bash(folder: &Path, script: &str, environment: &[(&str, String)]) -> String {
-    let mut command = newcomer("bash", folder);
+fn bash(dir: &Path, script: &str, environment: &[(&str, String)]) -> String {
+    let mut command = offline_command("bash", dir);
     // Kill background jobs on exit.
     let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}");
     command
         .args(["-euo", "pipefail", "-c", &script])
         .envs(environment.iter().map(|(key, value)| (*key, value)));
-    let (status, said) = Process::start(&mut command, Some(folder)).finish(DEADLINE);
-    assert!(status.success(), "{status}: {said}");
-    said
+    let (status, output) = Process::start(&mut command, Some(dir)).finish(DEADLINE);
+    assert!(status.success(), "{status}: {output}");
+    output
 }
 
 #[test]
-fn the_tutorial_works_from_an_empty_folder() {
-    let folder = TempDir::with_prefix("muster-tutorial-").expect("a temporary folder");
+fn tutorial_works_from_an_empty_directory() {
+    let dir = TempDir::with_prefix("muster-tutorial-").expect("a temporary folder");
     let (port, node) = (free_port(), free_port());
     let environment = [("PORT", port.to_string()), ("MUSTER_HTTP__BIND", format!("127.0.0.1:{node}"))];
-    let said = bash(folder.path(), &blocks().concat(), &environment);
+    let output = bash(dir.path(), &blocks().concat(), &environment);
     for line in [
         "test result: ok. 3 passed",
         "muster:plugin/health-probe@0.1.4",
@@ -90,24 +90,24 @@ fn the_tutorial_works_from_an_empty_folder() {
         "does not match these files",
         "refused, it was changed after it was signed",
     ] {
-        assert!(said.contains(line), "no {line:?} in {said}");
+        assert!(output.contains(line), "no {line:?} in {output}");
     }
 }
 
 #[test]
-fn the_tutorial_stops_where_its_port_is_taken() {
-    let folder = TempDir::with_prefix("muster-taken-").expect("a temporary folder");
+fn tutorial_stops_if_its_port_is_in_use() {
+    let dir = TempDir::with_prefix("muster-taken-").expect("a temporary folder");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("its address").port();
     let step = blocks().into_iter().find(|block| block.contains("python3 pong.py")).expect("the stand-in");
     let environment = [("PORT", port.to_string()), ("STEP", step)];
-    let said = bash(folder.path(), r#"! bash -euo pipefail -c "$STEP""#, &environment);
-    assert!(said.contains(&format!("port {port} is taken?")), "{said}");
+    let output = bash(dir.path(), r#"! bash -euo pipefail -c "$STEP""#, &environment);
+    assert!(output.contains(&format!("port {port} is taken?")), "{output}");
 }
 
 #[test]
 fn the_other_kinds_build_pass_their_tests_and_conform() {
-    let folder = TempDir::with_prefix("muster-kinds-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-kinds-").expect("a temporary folder");
     let script = r#"
         for kind in member-lookup push-filter; do
             muster plugin new "own-$kind" --kind $kind
@@ -118,19 +118,19 @@ fn the_other_kinds_build_pass_their_tests_and_conform() {
         muster plugin replay own-push-filter filter.trace
         ! muster plugin new own-push-filter --kind push-filter
     "#;
-    let said = bash(folder.path(), script, &[]);
+    let output = bash(dir.path(), script, &[]);
     for line in
         ["own-member-lookup: conforms", "own-push-filter: conforms", r#"{"only":[1]}"#, "already exists"]
     {
-        assert!(said.contains(line), "no {line:?} in {said}");
+        assert!(output.contains(line), "no {line:?} in {output}");
     }
 }
 
 #[test]
-fn a_missing_target_is_named_with_the_way_to_get_it() {
-    let folder = TempDir::with_prefix("muster-target-").expect("a temporary folder");
+fn missing_target_error_has_an_install_hint() {
+    let dir = TempDir::with_prefix("muster-target-").expect("a temporary folder");
     // a toolchain without the target
-    let fake = folder.path().join("bin");
+    let fake = dir.path().join("bin");
     std::fs::create_dir(&fake).expect("made");
     std::fs::write(fake.join("rustc"), "#!/bin/sh\necho /nowhere\n").expect("written");
     let script = r#"
@@ -138,6 +138,6 @@ fn a_missing_target_is_named_with_the_way_to_get_it() {
         muster plugin new probe --kind health-check
         ! PATH=$PWD/bin:$PATH muster plugin build probe
     "#;
-    let said = bash(folder.path(), script, &[]);
-    assert!(said.contains("rustup target add wasm32-wasip2"), "{said}");
+    let output = bash(dir.path(), script, &[]);
+    assert!(output.contains("rustup target add wasm32-wasip2"), "{output}");
 }

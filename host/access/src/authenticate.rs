@@ -1,32 +1,32 @@
 //! Password authentication: the caches, the throttle and the verification, in the order that gives a guesser nothing for free.
 
-use super::Access;
-use super::guesses::Attempt;
-use super::known::KnownUser;
-use muster_protocols::access::Denied;
+use super::AccessControl;
+use super::accounts::UserEntry;
+use super::throttle::Attempt;
+use muster_protocols::access::AccessDenied;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Charges an attempt when dropped, so that a client cannot avoid the charge by closing its connection.
 struct PendingCharge<'a> {
-    access: &'a Access,
+    access: &'a AccessControl,
     attempt: Option<Attempt>,
 }
 
 impl Drop for PendingCharge<'_> {
     fn drop(&mut self) {
         if let Some(attempt) = &self.attempt {
-            self.access.0.guesses.charge(attempt, self.access.0.clock.now());
+            self.access.0.throttle.charge(attempt, self.access.0.clock.now());
         }
     }
 }
 
-impl Access {
-    fn attempt(&self, name: &str, password: &str, from: IpAddr) -> (Option<Arc<KnownUser>>, Attempt) {
-        let known = self.0.known.user(name);
+impl AccessControl {
+    fn attempt(&self, name: &str, password: &str, from: IpAddr) -> (Option<Arc<UserEntry>>, Attempt) {
+        let known = self.0.accounts.user(name);
         let digest =
             self.0.passwords.digest(name, password, known.as_ref().map_or(0, |known| known.user.epoch));
-        (known, self.0.guesses.attempt(name, digest, from))
+        (known, self.0.throttle.attempt(name, digest, from))
     }
 
     /// Returns the earlier result if this address has sent this name and password before.
@@ -35,26 +35,26 @@ impl Access {
         name: &str,
         password: &str,
         from: IpAddr,
-    ) -> Option<Result<Arc<KnownUser>, Denied>> {
-        let own = &*self.0;
+    ) -> Option<Result<Arc<UserEntry>, AccessDenied>> {
+        let inner = &*self.0;
         let (known, attempt) = self.attempt(name, password, from);
-        if own.guesses.was_rejected(&attempt) {
-            own.monitor.login_failed(own.clock.now(), name, from);
-            return Some(Err(Denied::Unknown));
+        if inner.throttle.was_rejected(&attempt) {
+            inner.monitor.login_failed(inner.clock.now(), name, from);
+            return Some(Err(AccessDenied::Unauthenticated));
         }
-        known.filter(|_| own.guesses.is_trusted(&attempt, own.clock.now())).map(Ok)
+        known.filter(|_| inner.throttle.is_trusted(&attempt, inner.clock.now())).map(Ok)
     }
 
     /// Returns the user with this name and password.
     ///
     /// # Errors
-    /// [`Denied::Unknown`] if either is wrong, and [`Denied::Slowed`] after too many wrong ones.
+    /// [`AccessDenied::Unauthenticated`] if either is wrong, and [`AccessDenied::LoginThrottled`] after too many wrong ones.
     pub(crate) async fn user_of(
         &self,
         name: &str,
         password: &str,
         from: IpAddr,
-    ) -> Result<Arc<KnownUser>, Denied> {
+    ) -> Result<Arc<UserEntry>, AccessDenied> {
         if let Some(recalled) = self.recall(name, password, from) {
             return recalled;
         }
@@ -71,25 +71,28 @@ impl Access {
         name: &str,
         password: &str,
         from: IpAddr,
-    ) -> Result<Arc<KnownUser>, Denied> {
-        let own = &*self.0;
+    ) -> Result<Arc<UserEntry>, AccessDenied> {
+        let inner = &*self.0;
         let (known, attempt) = self.attempt(name, password, from);
         let check = || {
-            if own.guesses.was_rejected(&attempt) {
-                return Err(Denied::Unknown);
+            if inner.throttle.was_rejected(&attempt) {
+                return Err(AccessDenied::Unauthenticated);
             }
-            own.guesses.wait(&attempt, own.clock.now()).map_or(Ok(()), |wait| Err(Denied::Slowed(wait)))
+            inner
+                .throttle
+                .retry_after(&attempt, inner.clock.now())
+                .map_or(Ok(()), |wait| Err(AccessDenied::LoginThrottled(wait)))
         };
         check()?;
         // Checked again when its turn comes: guesses sent in parallel all pass the first check.
         let admit = || check().map(|()| PendingCharge { access: self, attempt: Some(attempt) });
         let hash = known.as_ref().map(|known| known.user.password.0.as_str());
-        let (is_right, mut charge) = own.passwords.verify(attempt.digest, password, hash, admit).await?;
+        let (is_right, mut charge) = inner.passwords.verify(attempt.digest, password, hash, admit).await?;
         // Clients that sent the same wrong password at the same time count once.
-        if is_right || own.guesses.was_rejected(&attempt) {
+        if is_right || inner.throttle.was_rejected(&attempt) {
             charge.attempt = None;
         }
-        own.guesses.verified(attempt, is_right);
-        known.filter(|_| is_right).ok_or(Denied::Unknown)
+        inner.throttle.verified(attempt, is_right);
+        known.filter(|_| is_right).ok_or(AccessDenied::Unauthenticated)
     }
 }

@@ -1,13 +1,13 @@
 //! Reports failed logins, and the clients that would be refused if logins were required.
 
-use super::Access;
+use super::AccessControl;
 use super::failures::LoginFailures;
-use super::passwords::LONGEST;
+use super::passwords::MAX_PASSWORD_BYTES;
 use muster_base::tasks::TaskResult;
 use muster_core::Millis;
-use muster_core::access::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Who};
-use muster_core::audit::By;
-use muster_raft::Behalf;
+use muster_core::access::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Principal};
+use muster_core::audit::AuditActor;
+use muster_raft::AuditContext;
 use serde_json::{Value, json};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
@@ -88,7 +88,7 @@ impl Monitor {
     }
 
     pub(crate) fn verify_later(&self, now: Millis, name: &str, password: &str, address: IpAddr) {
-        if shortened(name) != name || password.len() > LONGEST {
+        if shortened(name) != name || password.len() > MAX_PASSWORD_BYTES {
             self.login_failed(now, name, address);
         } else if let Ok(slot) = self.unverified.try_reserve() {
             slot.send((name.to_owned(), password.to_owned(), address));
@@ -96,7 +96,7 @@ impl Monitor {
     }
 }
 
-impl Access {
+impl AccessControl {
     /// Verifies the passwords of requests that were answered without waiting for that, to learn which of them are wrong.
     pub(crate) async fn verify_in_background(self, stop: CancellationToken) -> TaskResult {
         let verify = async {
@@ -112,20 +112,24 @@ impl Access {
 
     /// Writes summaries of failed logins, and removes clients from the list that were not seen for a while.
     pub(crate) async fn summarize_failures(self, stop: CancellationToken) -> TaskResult {
-        let own = &*self.0;
+        let inner = &*self.0;
         loop {
             let is_stopping = stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_none();
-            let now = own.clock.now();
-            lock(&own.monitor.lockouts).expire(now);
+            let now = inner.clock.now();
+            lock(&inner.monitor.lockouts).expire(now);
             let summary = {
-                let mut failures = lock(&own.monitor.failures);
+                let mut failures = lock(&inner.monitor.failures);
                 (is_stopping || failures.is_due(now)).then(|| failures.take_summary(now)).flatten()
             };
             if let Some(summary) = summary {
                 tracing::warn!(target: "muster::audit", summary, "logins failed");
-                let behalf =
-                    Behalf::of(By { name: Some("authentication".into()), from: "".into() }, own.clock.date());
-                if let Some(Err(error)) = stop.run_until_cancelled(own.store.note(behalf, &summary)).await {
+                let behalf = AuditContext::new(
+                    AuditActor { name: Some("authentication".into()), from: "".into() },
+                    inner.clock.date(),
+                );
+                if let Some(Err(error)) =
+                    stop.run_until_cancelled(inner.store.audit_note(behalf, &summary)).await
+                {
                     tracing::warn!(%error, "failed to write failed logins to the audit log");
                 }
             }
@@ -144,7 +148,7 @@ impl Access {
         };
         entries.retain(|entry| !self.is_granted_by_now(&entry.reason));
         json!({
-            "clients": if self.asks_clients() { "login" } else { "open" },
+            "clients": if self.requires_client_login() { "login" } else { "open" },
             "observedSeconds": now.since(monitor.started).min(LOCKOUT_RETENTION).0 / 1_000,
             "lockedOut": entries.iter().take(MAX_LISTED).map(|entry| entry_json(entry, now)).collect::<Vec<_>>(),
             "lockedOutCount": entries.len(),
@@ -154,8 +158,8 @@ impl Access {
 
     fn is_granted_by_now(&self, reason: &Lockout) -> bool {
         let Lockout::Forbidden(missing) = reason else { return false };
-        let account = self.0.known.account(&missing.user, self.0.clock.date());
-        Who { account, ..Who::default() }.may(missing.action, &missing.place())
+        let account = self.0.accounts.account(&missing.user, self.0.clock.date());
+        Principal { account, ..Principal::default() }.allows(missing.action, &missing.sort_key())
     }
 }
 
@@ -170,8 +174,8 @@ fn entry_json(entry: &LockoutEntry, now: Millis) -> Value {
         }
         Lockout::Forbidden(missing) => {
             shown["user"] = json!(&*missing.user);
-            shown["action"] = missing.action.word().into();
-            shown["resource"] = missing.place().to_string().into();
+            shown["action"] = missing.action.as_str().into();
+            shown["resource"] = missing.sort_key().to_string().into();
             "no-permission"
         }
     }

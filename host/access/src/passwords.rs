@@ -1,6 +1,6 @@
 //! Password hashing with bcrypt, and a cache of verified passwords as keyed digests.
 
-use muster_base::secret::is_sample;
+use muster_base::secret::is_well_known;
 use quick_cache::sync::Cache;
 use rand::random;
 use ring::hmac;
@@ -8,10 +8,10 @@ use std::sync::Arc;
 use tokio::sync::{OnceCell, Semaphore};
 
 /// Base-2 logarithm of the number of rounds. Source: Nacos `PasswordEncoderUtil`, Spring's default.
-const COST: u32 = 10;
+const BCRYPT_COST: u32 = 10;
 /// Maximum password length. bcrypt ignores further bytes (A-039, CVE-2025-22228).
-pub const LONGEST: usize = 72;
-const MOST: usize = 65_536;
+pub const MAX_PASSWORD_BYTES: usize = 72;
+const MAX_CACHED_PASSWORDS: usize = 65_536;
 /// Why a password is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PasswordError {
@@ -19,13 +19,11 @@ pub enum PasswordError {
     #[error("password is blank")]
     Blank,
     /// bcrypt would truncate the password.
-    #[error("Password length must not exceed {LONGEST} characters, counted in bytes of UTF-8")]
-    Long,
+    #[error("Password length must not exceed {MAX_PASSWORD_BYTES} characters, counted in bytes of UTF-8")]
+    TooLong,
     /// The password is a well-known default or equals the user name.
-    #[error(
-        "the password is a well-known default or equals the user name: choose another"
-    )]
-    Sample,
+    #[error("the password is a well-known default or equals the user name: choose another")]
+    WellKnown,
     /// bcrypt failed.
     #[error("failed to hash the password")]
     Hash,
@@ -38,34 +36,34 @@ pub enum PasswordError {
 pub fn check(name: &str, password: &str) -> Result<(), PasswordError> {
     if password.trim().is_empty() {
         Err(PasswordError::Blank)
-    } else if is_sample(password) || password == name {
-        Err(PasswordError::Sample)
-    } else if password.len() > LONGEST {
-        Err(PasswordError::Long)
+    } else if is_well_known(password) || password == name {
+        Err(PasswordError::WellKnown)
+    } else if password.len() > MAX_PASSWORD_BYTES {
+        Err(PasswordError::TooLong)
     } else {
         Ok(())
     }
 }
 
 /// Hashes and verifies passwords, and caches successful verifications.
-pub(crate) struct Passwords {
+pub(crate) struct PasswordVerifier {
     /// Random key, generated per process.
     key: hmac::Key,
-    right: Cache<[u8; 32], ()>,
+    verified: Cache<[u8; 32], ()>,
     /// Limits concurrent bcrypt runs to the number of processors.
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Compared against for unknown users, so that timing does not reveal which users exist.
-    nobody: OnceCell<String>,
+    dummy_hash: OnceCell<String>,
 }
 
-impl Passwords {
+impl PasswordVerifier {
     pub(crate) fn new() -> Self {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             key: hmac::Key::new(hmac::HMAC_SHA256, &random::<[u8; 32]>()),
-            right: Cache::new(MOST),
-            turns: Arc::new(Semaphore::new(processors)),
-            nobody: OnceCell::new(),
+            verified: Cache::new(MAX_CACHED_PASSWORDS),
+            permits: Arc::new(Semaphore::new(processors)),
+            dummy_hash: OnceCell::new(),
         }
     }
 
@@ -96,42 +94,44 @@ impl Passwords {
         hash: Option<&str>,
         admit: impl FnOnce() -> Result<T, E>,
     ) -> Result<(bool, T), E> {
-        let cached = self.right.get_value_or_guard_async(&digest).await;
-        let _turn = self.turns.acquire().await;
+        let cached = self.verified.get_value_or_guard_async(&digest).await;
+        let _turn = self.permits.acquire().await;
         let admitted = admit()?;
-        let Err(place) = cached else { return Ok((true, admitted)) };
-        let is_right = match hash {
+        let Err(placeholder) = cached else { return Ok((true, admitted)) };
+        let is_valid = match hash {
             Some(hash) => compare(password, hash).await,
             None => {
                 compare(password, self.hash_of_nobody().await).await;
                 false
             }
         };
-        if is_right {
+        if is_valid {
             // If the entry was evicted meanwhile, the password is just verified again.
-            let _ = place.insert(());
+            let _ = placeholder.insert(());
         }
-        Ok((is_right, admitted))
+        Ok((is_valid, admitted))
     }
 
     async fn hash_of_nobody(&self) -> &str {
-        let drawn = || bcrypt::hash(random::<[u8; 16]>(), COST).unwrap_or_default();
-        self.nobody.get_or_init(async || tokio::task::spawn_blocking(drawn).await.unwrap_or_default()).await
+        let hash_random = || bcrypt::hash(random::<[u8; 16]>(), BCRYPT_COST).unwrap_or_default();
+        self.dummy_hash
+            .get_or_init(async || tokio::task::spawn_blocking(hash_random).await.unwrap_or_default())
+            .await
     }
 
     /// Validates and hashes a new password.
     pub(crate) async fn hash(&self, name: &str, password: &str) -> Result<String, PasswordError> {
         check(name, password)?;
-        let Ok(_turn) = self.turns.acquire().await else { return Err(PasswordError::Hash) };
+        let Ok(_turn) = self.permits.acquire().await else { return Err(PasswordError::Hash) };
         let password = password.to_owned();
-        let hashed = tokio::task::spawn_blocking(move || bcrypt::hash(password, COST)).await;
+        let hashed = tokio::task::spawn_blocking(move || bcrypt::hash(password, BCRYPT_COST)).await;
         hashed.ok().and_then(Result::ok).ok_or(PasswordError::Hash)
     }
 }
 
 async fn compare(password: &str, hash: &str) -> bool {
     // bcrypt would silently truncate a longer password.
-    if password.len() > LONGEST {
+    if password.len() > MAX_PASSWORD_BYTES {
         return false;
     }
     let (password, hash) = (password.to_owned(), hash.to_owned());
@@ -145,30 +145,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a039_what_bcrypt_does_not_look_at_and_what_manuals_print_is_no_password() {
-        assert_eq!(check("dana", &"p".repeat(LONGEST)), Ok(()));
-        assert_eq!(check("dana", &"p".repeat(LONGEST + 1)), Err(PasswordError::Long));
-        assert_eq!(check("dana", &"é".repeat(37)), Err(PasswordError::Long));
+    fn a039_overlong_and_well_known_passwords_are_rejected() {
+        assert_eq!(check("dana", &"p".repeat(MAX_PASSWORD_BYTES)), Ok(()));
+        assert_eq!(check("dana", &"p".repeat(MAX_PASSWORD_BYTES + 1)), Err(PasswordError::TooLong));
+        assert_eq!(check("dana", &"é".repeat(37)), Err(PasswordError::TooLong));
         assert_eq!(check("dana", " "), Err(PasswordError::Blank));
         for sample in ["nacos", "Nacos", "dana"] {
-            assert_eq!(check("dana", sample), Err(PasswordError::Sample), "{sample}");
+            assert_eq!(check("dana", sample), Err(PasswordError::WellKnown), "{sample}");
         }
     }
 
     #[tokio::test]
-    async fn a047_a_pair_is_verified_once_however_many_ask() {
-        let passwords = Passwords::new();
+    async fn a047_concurrent_logins_share_one_verification() {
+        let passwords = PasswordVerifier::new();
         let hash = passwords.hash("dana", "right one").await.unwrap();
-        let ask = async |password: &str, hash: &str, epoch| {
+        let verify = async |password: &str, hash: &str, epoch| {
             let digest = passwords.digest("dana", password, epoch);
             passwords.verify(digest, password, Some(hash), || Ok::<_, ()>(())).await.unwrap().0
         };
         // Only the first caller has the hash, so the others succeed only by sharing its result.
-        let asked = (0..200).map(|caller| ask("right one", if caller == 0 { &hash } else { "" }, 1));
-        assert!(futures_util::future::join_all(asked).await.into_iter().all(|is_right| is_right));
+        let results = (0..200).map(|caller| verify("right one", if caller == 0 { &hash } else { "" }, 1));
+        assert!(futures_util::future::join_all(results).await.into_iter().all(|is_valid| is_valid));
         // Changing the password changes the epoch.
-        assert!(!ask("right one", "", 2).await);
-        assert!(!ask("wrong one", &hash, 1).await);
+        assert!(!verify("right one", "", 2).await);
+        assert!(!verify("wrong one", &hash, 1).await);
         let digest = passwords.digest("dana", "right one", 1);
         assert_eq!(
             passwords.verify(digest, "right one", Some(&hash), || Err::<(), _>("wait")).await,

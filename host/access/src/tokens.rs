@@ -4,14 +4,14 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use muster_core::Millis;
 use muster_core::access::{Account, Login};
-use muster_protocols::access::Denied;
+use muster_protocols::access::AccessDenied;
 use quick_cache::sync::Cache;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// `{"alg":"HS256"}`, the only accepted algorithm. Source: Nacos `NacosSignatureAlgorithm` (A-008).
-const HEAD: &str = "eyJhbGciOiJIUzI1NiJ9";
+const JWT_HEADER: &str = "eyJhbGciOiJIUzI1NiJ9";
 
 /// JWT claims. Times are in seconds since the Unix epoch.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,25 +29,28 @@ pub(crate) struct Claims {
 pub(crate) fn issue(key: &hmac::Key, claims: &Claims) -> String {
     // Serializing strings and numbers cannot fail.
     let payload = serde_json::to_vec(claims).unwrap_or_default();
-    let signed = format!("{HEAD}.{}", URL_SAFE_NO_PAD.encode(payload));
+    let signed = format!("{JWT_HEADER}.{}", URL_SAFE_NO_PAD.encode(payload));
     let signature = URL_SAFE_NO_PAD.encode(hmac::sign(key, signed.as_bytes()));
     format!("{signed}.{signature}")
 }
 
 /// Verifies the format, signature and expiry of a token, and returns its claims (A-009, A-010, A-011).
-pub(crate) fn read(key: &hmac::Key, token: &str, seconds: u64) -> Result<Claims, Denied> {
-    let (signed, signature) = token.rsplit_once('.').ok_or(Denied::NoToken)?;
-    let payload = signed.strip_prefix(HEAD).and_then(|rest| rest.strip_prefix('.')).ok_or(Denied::NoToken)?;
-    let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| Denied::Signature)?;
-    hmac::verify(key, signed.as_bytes(), &signature).map_err(|_| Denied::Signature)?;
-    let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| Denied::NoToken)?;
-    let claims: Claims = serde_json::from_slice(&payload).map_err(|_| Denied::NoToken)?;
-    if claims.exp <= seconds { Err(Denied::Expired) } else { Ok(claims) }
+pub(crate) fn verify(key: &hmac::Key, token: &str, seconds: u64) -> Result<Claims, AccessDenied> {
+    let (signed, signature) = token.rsplit_once('.').ok_or(AccessDenied::InvalidToken)?;
+    let payload = signed
+        .strip_prefix(JWT_HEADER)
+        .and_then(|rest| rest.strip_prefix('.'))
+        .ok_or(AccessDenied::InvalidToken)?;
+    let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| AccessDenied::InvalidSignature)?;
+    hmac::verify(key, signed.as_bytes(), &signature).map_err(|_| AccessDenied::InvalidSignature)?;
+    let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| AccessDenied::InvalidToken)?;
+    let claims: Claims = serde_json::from_slice(&payload).map_err(|_| AccessDenied::InvalidToken)?;
+    if claims.exp <= seconds { Err(AccessDenied::Expired) } else { Ok(claims) }
 }
 
 /// The account that a token belongs to.
 #[derive(Clone)]
-pub(crate) struct Holder {
+pub(crate) struct TokenOwner {
     pub(crate) account: Arc<Account>,
     pub(crate) login: Arc<Login>,
 }
@@ -58,7 +61,7 @@ const MAX_CACHED_TOKENS: usize = 16_384;
 /// Cache of verified tokens: clients send the same one with every request.
 ///
 /// Each entry records how many changes to users, roles and keys preceded its lookup. Any later change invalidates it.
-pub(crate) struct TokenCache(Cache<Box<str>, (u64, Holder)>);
+pub(crate) struct TokenCache(Cache<Box<str>, (u64, TokenOwner)>);
 
 impl TokenCache {
     pub(crate) fn new() -> Self {
@@ -68,26 +71,26 @@ impl TokenCache {
     /// Returns the holder of `token` at `date`, after the given number of `changes`. Calls `look_up` on a cache miss.
     ///
     /// # Errors
-    /// Those of `look_up`, and [`Denied::Expired`].
-    pub(crate) fn holder(
+    /// Those of `look_up`, and [`AccessDenied::Expired`].
+    pub(crate) fn authenticate(
         &self,
         token: &str,
         date: Millis,
         changes: u64,
-        look_up: impl FnOnce() -> Result<Holder, Denied>,
-    ) -> Result<Holder, Denied> {
-        let holder = match self.0.get(token) {
-            Some((cached_at, holder)) if cached_at == changes => holder,
+        look_up: impl FnOnce() -> Result<TokenOwner, AccessDenied>,
+    ) -> Result<TokenOwner, AccessDenied> {
+        let owner = match self.0.get(token) {
+            Some((cached_at, owner)) if cached_at == changes => owner,
             _ => {
-                let holder = look_up()?;
-                self.0.insert(token.into(), (changes, holder.clone()));
-                holder
+                let owner = look_up()?;
+                self.0.insert(token.into(), (changes, owner.clone()));
+                owner
             }
         };
-        if holder.login.expires.is_some_and(|expires| expires <= date) {
-            Err(Denied::Expired)
+        if owner.login.expires.is_some_and(|expires| expires <= date) {
+            Err(AccessDenied::Expired)
         } else {
-            Ok(holder)
+            Ok(owner)
         }
     }
 }
@@ -95,7 +98,7 @@ impl TokenCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::access::{Credential, Rights};
+    use muster_core::access::{Credential, PermissionSet};
     use std::cell::Cell;
 
     fn key(byte: u8) -> hmac::Key {
@@ -107,37 +110,38 @@ mod tests {
     }
 
     #[test]
-    fn a011_a_token_is_looked_up_once_until_something_changes_and_ends_in_time() {
-        let (cache, looked) = (TokenCache::new(), Cell::new(0));
-        let holder = |date, changes| {
-            cache.holder("token", Millis(date), changes, || {
-                looked.set(looked.get() + 1);
-                let account = Account { name: "nacos".into(), all: true, rights: Rights::default() };
+    fn a011_token_is_cached_until_a_change_or_expiry() {
+        let (cache, lookups) = (TokenCache::new(), Cell::new(0));
+        let owner = |date, changes| {
+            cache.authenticate("token", Millis(date), changes, || {
+                lookups.set(lookups.get() + 1);
+                let account =
+                    Account { name: "nacos".into(), is_admin: true, permissions: PermissionSet::default() };
                 let login = Login { credential: Credential::Key("".into()), expires: Some(Millis(100)) };
-                Ok(Holder { account: account.into(), login: login.into() })
+                Ok(TokenOwner { account: account.into(), login: login.into() })
             })
         };
-        assert!(holder(1, 7).is_ok() && holder(99, 7).is_ok());
-        assert_eq!((holder(100, 7).err(), looked.get()), (Some(Denied::Expired), 1));
-        assert!(holder(99, 8).is_ok());
-        assert_eq!(looked.get(), 2);
-        let gone = cache.holder("token", Millis(1), 9, || Err(Denied::NoToken));
-        assert_eq!(gone.err(), Some(Denied::NoToken));
+        assert!(owner(1, 7).is_ok() && owner(99, 7).is_ok());
+        assert_eq!((owner(100, 7).err(), lookups.get()), (Some(AccessDenied::Expired), 1));
+        assert!(owner(99, 8).is_ok());
+        assert_eq!(lookups.get(), 2);
+        let deleted = cache.authenticate("token", Millis(1), 9, || Err(AccessDenied::InvalidToken));
+        assert_eq!(deleted.err(), Some(AccessDenied::InvalidToken));
     }
 
     #[test]
-    fn a008_a009_a010_a011_only_a_whole_token_of_this_cluster_counts_while_it_lasts() {
-        assert_eq!(read(&key(1), &token(), 99).map(|claims| claims.sub), Ok("nacos".into()));
-        assert_eq!(read(&key(1), &token(), 100), Err(Denied::Expired));
-        assert_eq!(read(&key(2), &token(), 1), Err(Denied::Signature));
+    fn a008_a009_a010_a011_expired_foreign_and_tampered_tokens_are_rejected() {
+        assert_eq!(verify(&key(1), &token(), 99).map(|claims| claims.sub), Ok("nacos".into()));
+        assert_eq!(verify(&key(1), &token(), 100), Err(AccessDenied::Expired));
+        assert_eq!(verify(&key(2), &token(), 1), Err(AccessDenied::InvalidSignature));
         let none = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
-        let unsigned = token().replace(HEAD, &none);
+        let unsigned = token().replace(JWT_HEADER, &none);
         let payload = URL_SAFE_NO_PAD.encode(r#"{"sub":"nacos","exp":9999,"iat":1,"epoch":7}"#);
         let parts: Vec<String> = token().split('.').map(str::to_owned).collect();
-        let altered = format!("{HEAD}.{payload}.{}", parts[2]);
-        assert_eq!(read(&key(1), &altered, 1), Err(Denied::Signature));
-        for wrong in ["", "abc", "a.b", "a.b.c", &unsigned, &format!("{}.{}.", parts[0], parts[1])] {
-            assert!(read(&key(1), wrong, 1).is_err(), "{wrong}");
+        let altered = format!("{JWT_HEADER}.{payload}.{}", parts[2]);
+        assert_eq!(verify(&key(1), &altered, 1), Err(AccessDenied::InvalidSignature));
+        for invalid in ["", "abc", "a.b", "a.b.c", &unsigned, &format!("{}.{}.", parts[0], parts[1])] {
+            assert!(verify(&key(1), invalid, 1).is_err(), "{invalid}");
         }
     }
 }

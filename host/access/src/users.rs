@@ -1,22 +1,27 @@
 //! Replicated changes to users, roles and API keys, and initialization of the group's access control state.
 
-use super::known::KnownUser;
+use super::accounts::UserEntry;
 use super::monitor::Monitor;
 use super::passwords::PasswordError;
 use super::renewals::{Renewal, Renewals};
-use super::{Access, FIRST, Guesses, Inner, Known, Options, Passwords, files, tokens};
+use super::{
+    AccessControl, AccessControlInner, AccessOptions, AccountIndex, DEFAULT_ADMIN, LoginThrottle,
+    PasswordVerifier, files, tokens,
+};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
-use muster_core::access::{ADMINISTRATOR, Act, Hidden, MachineKey, NoPermission, Permission, Policy, User};
-use muster_core::audit::By;
+use muster_core::access::{
+    ADMINISTRATOR, AccessCommand, ApiKey, AuthPolicy, InvalidPermission, Permission, RedactedString, User,
+};
+use muster_core::audit::AuditActor;
 use muster_core::persist::Command;
 use muster_core::persist::outcome::{
     AssignRoleOutcome, CommandOutcome, CreateAdminOutcome, CreateOutcome, DeleteUserOutcome,
     UnassignRoleOutcome, UpdateOutcome,
 };
-use muster_raft::{Behalf, ProposeError, Standing, Store};
+use muster_raft::{AuditContext, JoinState, ProposeError, Store};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -25,11 +30,11 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum length of a user, role or key name. Source: Nacos, columns of `users` and `roles`.
-const LONGEST_NAME: usize = 50;
+const MAX_NAME_CHARS: usize = 50;
 /// Interval between initialization attempts.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time that startup waits for a group that this node bootstraps.
-const FOUNDED_MOST: Duration = Duration::from_secs(5);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Error from changing a user, role or API key.
 #[derive(Debug, thiserror::Error)]
@@ -38,17 +43,17 @@ pub enum AccessError {
     #[error("{0} is blank")]
     Blank(&'static str),
     /// The name is too long or has a forbidden character.
-    #[error("a name must have at most {LONGEST_NAME} characters and no spaces, commas or colons")]
-    Name,
+    #[error("a name must have at most {MAX_NAME_CHARS} characters and no spaces, commas or colons")]
+    InvalidName,
     /// The password is invalid.
     #[error(transparent)]
     Password(#[from] PasswordError),
     /// The permission is invalid.
     #[error(transparent)]
-    Permission(#[from] NoPermission),
+    Permission(#[from] InvalidPermission),
     /// The change conflicts with the stored state.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The change could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
@@ -56,7 +61,7 @@ pub enum AccessError {
 
 /// Parameters of a new API key.
 #[derive(Clone, Debug)]
-pub struct NewKey {
+pub struct NewApiKey {
     /// Name of the key.
     pub name: String,
     /// Permissions granted to the key.
@@ -65,39 +70,45 @@ pub struct NewKey {
     pub until: Option<muster_core::Millis>,
 }
 
-fn named(name: &str, what: &'static str) -> Result<String, AccessError> {
+fn validate_name(name: &str, field: &'static str) -> Result<String, AccessError> {
     let name = name.trim();
     if name.is_empty() {
-        return Err(AccessError::Blank(what));
+        return Err(AccessError::Blank(field));
     }
-    let is_odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, ':' | ',');
-    if name.chars().count() > LONGEST_NAME || name.chars().any(is_odd) {
-        return Err(AccessError::Name);
+    let is_forbidden = |c: char| c.is_whitespace() || c.is_control() || matches!(c, ':' | ',');
+    if name.chars().count() > MAX_NAME_CHARS || name.chars().any(is_forbidden) {
+        return Err(AccessError::InvalidName);
     }
     Ok(name.to_owned())
 }
 
-impl Access {
+impl AccessControl {
     /// Creates the handle and writes the CLI key file. `accounts` must observe `store`.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub fn new(known: Arc<Known>, store: Store, clock: Clock, options: Options) -> io::Result<Self> {
-        let command_line = files::begin(&options.folder)?;
-        let (passwords, guesses, tokens) = (Passwords::new(), Guesses::new(), tokens::TokenCache::new());
+    pub fn new(
+        accounts: Arc<AccountIndex>,
+        store: Store,
+        clock: Clock,
+        options: AccessOptions,
+    ) -> io::Result<Self> {
+        let cli_key = files::create_cli_key(&options.directory)?;
+        let (passwords, throttle, tokens) =
+            (PasswordVerifier::new(), LoginThrottle::new(), tokens::TokenCache::new());
         let requests = OnceLock::new();
-        Ok(Self(Arc::new(Inner {
+        Ok(Self(Arc::new(AccessControlInner {
             monitor: Monitor::new(clock.now()),
             renewals: Renewals::new(),
-            known,
+            accounts,
             store,
             clock,
             options,
             passwords,
-            guesses,
+            throttle,
             tokens,
-            command_line,
-            requests,
+            cli_key,
+            grpc_requests: requests,
         })))
     }
 
@@ -105,7 +116,7 @@ impl Access {
     /// `is_new` means that the node started without data.
     pub fn start(&self, tasks: &Tasks, is_new: bool) {
         let access = self.clone();
-        tasks.spawn("access", move |stop| access.keep(is_new, stop));
+        tasks.spawn("access", move |stop| access.maintain(is_new, stop));
         let access = self.clone();
         tasks.spawn("login-failures", |stop| access.summarize_failures(stop));
         let access = self.clone();
@@ -114,59 +125,61 @@ impl Access {
 
     /// If this node bootstraps the group, waits until the policy is stored and the configured administrator
     /// can log in.
-    pub async fn settled(&self) {
-        let own = &*self.0;
-        if own.store.is_founder() {
-            let is_settled = || {
-                own.known.policy().is_some()
-                    && (own.options.first_password.is_none() || own.known.is_administrated())
+    pub async fn wait_initialized(&self) {
+        let inner = &*self.0;
+        if inner.store.bootstrapped_group() {
+            let is_initialized = || {
+                inner.accounts.policy().is_some()
+                    && (inner.options.bootstrap_password.is_none() || inner.accounts.has_administrator())
             };
-            let known = async {
-                while !is_settled() {
+            let initialized = async {
+                while !is_initialized() {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             };
             // A missing quorum is reported elsewhere.
-            let _ = tokio::time::timeout(FOUNDED_MOST, known).await;
+            let _ = tokio::time::timeout(BOOTSTRAP_TIMEOUT, initialized).await;
         }
     }
 
-    async fn keep(self, is_new: bool, stop: CancellationToken) -> TaskResult {
-        let (mut is_told, mut is_upgrade) = (false, false);
+    async fn maintain(self, is_new: bool, stop: CancellationToken) -> TaskResult {
+        let (mut is_announced, mut is_upgrade) = (false, false);
         loop {
-            let own = &*self.0;
-            let is_current = matches!(*own.store.standing().borrow(), Standing::Current);
-            let lacks = own.known.policy().is_none() || own.known.tokens().is_none();
-            if is_current && lacks && (own.store.is_founder() || is_upgrade) {
-                self.begin().await;
+            let inner = &*self.0;
+            let is_current = matches!(*inner.store.join_state().borrow(), JoinState::CaughtUp);
+            let is_uninitialized = inner.accounts.policy().is_none() || inner.accounts.token_key().is_none();
+            if is_current && is_uninitialized && (inner.store.bootstrapped_group() || is_upgrade) {
+                self.initialize().await;
             }
-            if !lacks {
-                self.look_after_first(&mut is_told).await;
+            if !is_uninitialized {
+                self.maintain_bootstrap(&mut is_announced).await;
             }
-            let again = if is_current { AGAIN } else { Duration::from_millis(50) };
+            let delay = if is_current { RETRY_INTERVAL } else { Duration::from_millis(50) };
             tokio::select! {
-                () = own.known.turned.notified() => {}
-                () = tokio::time::sleep(again) => is_upgrade = is_current && !is_new,
+                () = inner.accounts.updated.notified() => {}
+                () = tokio::time::sleep(delay) => is_upgrade = is_current && !is_new,
                 () = stop.cancelled() => return Ok(()),
             }
         }
     }
 
     /// Stores the token secret and the policy. Idempotent, so several members may call it.
-    async fn begin(&self) {
-        let tokens = Hidden(STANDARD.encode(rand::random::<[u8; 32]>()));
-        let policy = Policy { login: self.0.store.is_founder() };
-        if let Err(error) = self.act::<()>(Act::Begin { tokens, policy }).await {
+    async fn initialize(&self) {
+        let tokens = RedactedString(STANDARD.encode(rand::random::<[u8; 32]>()));
+        let policy = AuthPolicy { login_required: self.0.store.bootstrapped_group() };
+        if let Err(error) =
+            self.propose::<()>(AccessCommand::Initialize { token_secret: tokens, policy }).await
+        {
             tracing::debug!(%error, "failed to initialize access control; logins are not possible yet");
         }
     }
 
     /// Creates the configured first administrator, or keeps the bootstrap token file until an administrator
     /// exists.
-    async fn look_after_first(&self, is_told: &mut bool) {
-        let own = &*self.0;
-        let path = own.options.folder.join(files::FIRST);
-        if own.known.is_administrated() {
+    async fn maintain_bootstrap(&self, is_announced: &mut bool) {
+        let inner = &*self.0;
+        let path = inner.options.directory.join(files::BOOTSTRAP_TOKEN_FILE);
+        if inner.accounts.has_administrator() {
             if let Err(error) = std::fs::remove_file(&path)
                 && error.kind() != io::ErrorKind::NotFound
             {
@@ -174,29 +187,38 @@ impl Access {
             }
             return;
         }
-        if let Some(password) = &own.options.first_password {
-            let by = By { name: Some("settings".into()), from: "".into() };
-            match self.create_first(FIRST, password.reveal(), by).await {
+        if let Some(password) = &inner.options.bootstrap_password {
+            let actor = AuditActor { name: Some("settings".into()), from: "".into() };
+            match self.bootstrap_admin(DEFAULT_ADMIN, password.reveal(), actor).await {
                 Ok(()) => {
-                    tracing::info!(user = FIRST, "created the first administrator with the configured password")
+                    tracing::info!(
+                        user = DEFAULT_ADMIN,
+                        "created the first administrator with the configured password"
+                    )
                 }
                 Err(error) => tracing::warn!(%error, "failed to create the first administrator"),
             }
             return;
         }
-        if std::mem::replace(is_told, true) {
+        if std::mem::replace(is_announced, true) {
             return;
         }
-        let Some(tokens) = own.known.tokens() else { return };
-        match files::write(&own.options.folder, files::FIRST, &files::first(&tokens)) {
+        let Some(tokens) = inner.accounts.token_key() else { return };
+        match files::write(
+            &inner.options.directory,
+            files::BOOTSTRAP_TOKEN_FILE,
+            &files::bootstrap_token(&tokens),
+        ) {
             Ok(path) => tracing::info!(
                 token = %std::path::absolute(&path).unwrap_or(path).display(),
                 "no administrator exists yet: run `muster access bootstrap` on this machine, or use \
                  the token in this file from another"
             ),
-            Err(error) => tracing::warn!(%error, path = %path.display(), "failed to write the bootstrap token file"),
+            Err(error) => {
+                tracing::warn!(%error, path = %path.display(), "failed to write the bootstrap token file")
+            }
         }
-        if self.is_open() {
+        if self.is_admin_open() {
             tracing::warn!(
                 "anyone who can reach this node can administer the cluster: create an administrator \
                  with `muster access bootstrap`"
@@ -205,10 +227,10 @@ impl Access {
     }
 
     /// Returns whether `text` is the cluster's bootstrap token.
-    pub fn is_first_token(&self, text: &str) -> bool {
-        let own = self.0.known.tokens().map(|tokens| files::first(&tokens));
-        own.is_some_and(|own| {
-            ring::digest::digest(&ring::digest::SHA256, own.as_bytes()).as_ref()
+    pub fn is_bootstrap_token(&self, text: &str) -> bool {
+        let expected = self.0.accounts.token_key().map(|tokens| files::bootstrap_token(&tokens));
+        expected.is_some_and(|expected| {
+            ring::digest::digest(&ring::digest::SHA256, expected.as_bytes()).as_ref()
                 == ring::digest::digest(&ring::digest::SHA256, text.trim().as_bytes()).as_ref()
         })
     }
@@ -219,31 +241,36 @@ impl Access {
     /// Fails while the group cannot commit the token secret.
     pub(crate) async fn issue(
         &self,
-        known: &KnownUser,
+        user: &UserEntry,
         address: IpAddr,
     ) -> Result<(String, u64), AccessError> {
-        let own = &*self.0;
-        if own.known.tokens().is_none() {
-            self.begin().await;
+        let inner = &*self.0;
+        if inner.accounts.token_key().is_none() {
+            self.initialize().await;
         }
-        let tokens = own.known.tokens().ok_or(ProposeError::NoLeader)?;
-        let life = own.options.token_life.as_secs();
-        let iat = own.clock.date().0 / 1_000;
-        let (sub, epoch) = (known.account.name.to_string(), known.user.epoch);
-        let claims = tokens::Claims { sub, exp: iat + life, iat, epoch };
-        if self.asks_clients() {
+        let tokens = inner.accounts.token_key().ok_or(ProposeError::NoLeader)?;
+        let ttl = inner.options.token_ttl.as_secs();
+        let iat = inner.clock.date().0 / 1_000;
+        let (sub, epoch) = (user.account.name.to_string(), user.user.epoch);
+        let claims = tokens::Claims { sub, exp: iat + ttl, iat, epoch };
+        if self.requires_client_login() {
             let expires = muster_core::Millis(claims.exp.saturating_mul(1_000));
-            own.renewals.issued(Renewal { user: claims.sub.clone(), epoch, address, expires });
+            inner.renewals.issued(Renewal { user: claims.sub.clone(), epoch, address, expires });
         }
-        Ok((tokens::issue(&tokens, &claims), life))
+        Ok((tokens::issue(&tokens, &claims), ttl))
     }
 
-    async fn act<O: CommandOutcome>(&self, act: Act) -> Result<O, AccessError> {
-        Ok(self.0.store.execute(Command::Access(Box::new(act))).await?)
+    async fn propose<O: CommandOutcome>(&self, command: AccessCommand) -> Result<O, AccessError> {
+        Ok(self.0.store.execute(Command::Access(Box::new(command))).await?)
     }
 
-    async fn user(&self, name: &str, password: &str, roles: BTreeSet<String>) -> Result<User, AccessError> {
-        let password = Hidden(self.0.passwords.hash(name, password).await?);
+    async fn new_user(
+        &self,
+        name: &str,
+        password: &str,
+        roles: BTreeSet<String>,
+    ) -> Result<User, AccessError> {
+        let password = RedactedString(self.0.passwords.hash(name, password).await?);
         Ok(User { password, epoch: rand::random(), roles, created: self.0.clock.date() })
     }
 
@@ -251,14 +278,19 @@ impl Access {
     ///
     /// # Errors
     /// Fails if an administrator already exists; see also [`AccessError`].
-    pub async fn create_first(&self, name: &str, password: &str, by: By) -> Result<(), AccessError> {
-        let name = named(name, "username")?;
-        let user = self.user(&name, password, [ADMINISTRATOR.to_owned()].into()).await?;
-        let create = self.act(Act::CreateUser { name: name.clone(), user });
-        match Behalf::of(by, self.0.clock.date()).cover(create).await? {
-            CreateAdminOutcome::Exists => Err(AccessError::Refused(format!("user '{name}' already exist!"))),
+    pub async fn bootstrap_admin(
+        &self,
+        name: &str,
+        password: &str,
+        actor: AuditActor,
+    ) -> Result<(), AccessError> {
+        let name = validate_name(name, "username")?;
+        let user = self.new_user(&name, password, [ADMINISTRATOR.to_owned()].into()).await?;
+        let create = self.propose(AccessCommand::CreateUser { name: name.clone(), user });
+        match AuditContext::new(actor, self.0.clock.date()).scope(create).await? {
+            CreateAdminOutcome::Exists => Err(AccessError::Rejected(format!("user '{name}' already exist!"))),
             CreateAdminOutcome::Forbidden => {
-                Err(AccessError::Refused("have admin user cannot use it".into()))
+                Err(AccessError::Rejected("have admin user cannot use it".into()))
             }
             CreateAdminOutcome::Done => Ok(()),
         }
@@ -269,10 +301,10 @@ impl Access {
     /// # Errors
     /// [`AccessError`]
     pub async fn create_user(&self, name: &str, password: &str) -> Result<(), AccessError> {
-        let name = named(name, "username")?;
-        let user = self.user(&name, password, BTreeSet::new()).await?;
-        match self.act(Act::CreateUser { name: name.clone(), user }).await? {
-            CreateOutcome::Exists => Err(AccessError::Refused(format!("user '{name}' already exist!"))),
+        let name = validate_name(name, "username")?;
+        let user = self.new_user(&name, password, BTreeSet::new()).await?;
+        match self.propose(AccessCommand::CreateUser { name: name.clone(), user }).await? {
+            CreateOutcome::Exists => Err(AccessError::Rejected(format!("user '{name}' already exist!"))),
             CreateOutcome::Done => Ok(()),
         }
     }
@@ -282,10 +314,10 @@ impl Access {
     /// # Errors
     /// See [`AccessError`].
     pub async fn set_password(&self, name: &str, password: &str) -> Result<(), AccessError> {
-        let password = Hidden(self.0.passwords.hash(name, password).await?);
-        let act = Act::SetPassword { name: name.to_owned(), password, epoch: rand::random() };
-        match self.act(act).await? {
-            UpdateOutcome::Missing => Err(AccessError::Refused(format!("user {name} not exist!"))),
+        let password = RedactedString(self.0.passwords.hash(name, password).await?);
+        let command = AccessCommand::SetPassword { name: name.to_owned(), password, epoch: rand::random() };
+        match self.propose(command).await? {
+            UpdateOutcome::Missing => Err(AccessError::Rejected(format!("user {name} not exist!"))),
             UpdateOutcome::Done => Ok(()),
         }
     }
@@ -295,8 +327,10 @@ impl Access {
     /// # Errors
     /// Fails for an administrator; see also [`AccessError`].
     pub async fn delete_user(&self, name: &str) -> Result<(), AccessError> {
-        match self.act(Act::DeleteUser { name: name.to_owned() }).await? {
-            DeleteUserOutcome::Forbidden => Err(AccessError::Refused(format!("cannot delete admin: {name}"))),
+        match self.propose(AccessCommand::DeleteUser { name: name.to_owned() }).await? {
+            DeleteUserOutcome::Forbidden => {
+                Err(AccessError::Rejected(format!("cannot delete admin: {name}")))
+            }
             DeleteUserOutcome::Done | DeleteUserOutcome::Missing => Ok(()),
         }
     }
@@ -305,12 +339,12 @@ impl Access {
     ///
     /// # Errors
     /// See [`AccessError`].
-    pub async fn bind(&self, role: &str, user: &str) -> Result<(), AccessError> {
-        let role = named(role, "role")?;
-        match self.act(Act::Bind { role: role.clone(), user: user.to_owned() }).await? {
-            AssignRoleOutcome::Missing => Err(AccessError::Refused(format!("user '{user}' not found!"))),
+    pub async fn assign_role(&self, role: &str, user: &str) -> Result<(), AccessError> {
+        let role = validate_name(role, "role")?;
+        match self.propose(AccessCommand::AssignRole { role: role.clone(), user: user.to_owned() }).await? {
+            AssignRoleOutcome::Missing => Err(AccessError::Rejected(format!("user '{user}' not found!"))),
             AssignRoleOutcome::Exists => {
-                Err(AccessError::Refused(format!("user '{user}' already bound to the role '{role}'!")))
+                Err(AccessError::Rejected(format!("user '{user}' already bound to the role '{role}'!")))
             }
             AssignRoleOutcome::Done => Ok(()),
         }
@@ -320,9 +354,12 @@ impl Access {
     ///
     /// # Errors
     /// Fails if no administrator would remain; see also [`AccessError`].
-    pub async fn unbind(&self, role: &str, user: Option<&str>) -> Result<(), AccessError> {
-        match self.act(Act::Unbind { role: role.to_owned(), user: user.map(str::to_owned) }).await? {
-            UnassignRoleOutcome::Forbidden => Err(AccessError::Refused(
+    pub async fn unassign_role(&self, role: &str, user: Option<&str>) -> Result<(), AccessError> {
+        match self
+            .propose(AccessCommand::UnassignRole { role: role.to_owned(), user: user.map(str::to_owned) })
+            .await?
+        {
+            UnassignRoleOutcome::Forbidden => Err(AccessError::Rejected(
                 "cannot demote the last administrator: promote another user first".into(),
             )),
             UnassignRoleOutcome::Done => Ok(()),
@@ -333,21 +370,21 @@ impl Access {
     ///
     /// # Errors
     /// See [`AccessError`].
-    pub async fn permit(
+    pub async fn set_permission(
         &self,
         role: &str,
         permission: Permission,
-        is_allowed: bool,
+        grant: bool,
     ) -> Result<(), AccessError> {
         let role = role.to_owned();
-        if !is_allowed {
-            return match self.act(Act::Deny { role, permission }).await? {
+        if !grant {
+            return match self.propose(AccessCommand::Revoke { role, permission }).await? {
                 UpdateOutcome::Done | UpdateOutcome::Missing => Ok(()),
             };
         }
         permission.check_grantable()?;
-        match self.act(Act::Allow { role: role.clone(), permission }).await? {
-            UpdateOutcome::Missing => Err(AccessError::Refused(format!("role {role} not found!"))),
+        match self.propose(AccessCommand::Grant { role: role.clone(), permission }).await? {
+            UpdateOutcome::Missing => Err(AccessError::Rejected(format!("role {role} not found!"))),
             UpdateOutcome::Done => Ok(()),
         }
     }
@@ -356,14 +393,14 @@ impl Access {
     ///
     /// # Errors
     /// See [`AccessError`].
-    pub async fn create_key(&self, new: NewKey) -> Result<String, AccessError> {
-        let NewKey { name, permissions, until } = new;
-        let name = named(&name, "name")?;
+    pub async fn create_key(&self, new: NewApiKey) -> Result<String, AccessError> {
+        let NewApiKey { name, permissions, until } = new;
+        let name = validate_name(&name, "name")?;
         permissions.iter().try_for_each(Permission::check_grantable)?;
-        let (text, digest) = files::new_key();
-        let key = MachineKey { digest, permissions, until, created: self.0.clock.date() };
-        match self.act(Act::CreateKey { name: name.clone(), key }).await? {
-            CreateOutcome::Exists => Err(AccessError::Refused(format!("API key {name} already exists"))),
+        let (text, digest) = files::generate_api_key();
+        let key = ApiKey { digest, permissions, expires_at: until, created: self.0.clock.date() };
+        match self.propose(AccessCommand::CreateKey { name: name.clone(), key }).await? {
+            CreateOutcome::Exists => Err(AccessError::Rejected(format!("API key {name} already exists"))),
             CreateOutcome::Done => Ok(text),
         }
     }
@@ -373,8 +410,8 @@ impl Access {
     /// # Errors
     /// See [`AccessError`].
     pub async fn delete_key(&self, name: &str) -> Result<(), AccessError> {
-        match self.act(Act::DeleteKey { name: name.to_owned() }).await? {
-            UpdateOutcome::Missing => Err(AccessError::Refused(format!("API key {name} not found"))),
+        match self.propose(AccessCommand::DeleteKey { name: name.to_owned() }).await? {
+            UpdateOutcome::Missing => Err(AccessError::Rejected(format!("API key {name} not found"))),
             UpdateOutcome::Done => Ok(()),
         }
     }

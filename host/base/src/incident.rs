@@ -14,7 +14,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_client_reads_a_number_and_not_the_error() {
+    fn client_message_has_an_id_and_hides_the_error() {
         let [first, second] = [0, 1].map(|_| incident(&"/var/lib/muster: broken"));
         assert!(!first.contains("muster") && first != second, "{first}, {second}");
     }

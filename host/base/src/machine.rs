@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 
 /// Load values that Nacos reports in its metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Load {
+pub struct SystemLoad {
     /// Utilization of the available CPUs, 0 to 1: over the last minute, or in a container since the previous
     /// sample.
     pub cpu: f64,
@@ -20,62 +20,62 @@ pub struct Load {
 }
 
 /// Minimum interval between samples of a container's CPU time. Earlier calls return the previous value.
-const LEAST: Millis = Millis::from_secs(1);
+const MIN_SAMPLE_INTERVAL: Millis = Millis::from_secs(1);
 
 /// Samples the system load. Keeps the previous sample, because a cgroup reports only cumulative CPU time.
 #[derive(Debug, Default)]
-pub struct Machine(Mutex<Used>);
+pub struct LoadSampler(Mutex<CpuSample>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Used {
+struct CpuSample {
     at: Millis,
     /// CPU time in microseconds.
     time: u64,
-    share: f64,
+    utilization: f64,
 }
 
-impl Machine {
+impl LoadSampler {
     /// Returns the current load.
-    pub fn load(&self, now: Millis) -> Load {
+    pub fn load(&self, now: Millis) -> SystemLoad {
         let text = |path| fs::read_to_string(path).unwrap_or_default();
         // Accounts for both CPU quotas and CPU sets.
-        let ours = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let all = processors(&text("/proc/stat")).max(ours);
-        let group = Group::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
+        let available = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let all = processors(&text("/proc/stat")).max(available);
+        let group = Cgroup::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
         let load = load_average(&text("/proc/loadavg"));
-        let cpu = match group.processor_time() {
-            Some(time) if ours < all => self.share(now, time, ours),
-            _ => (load / count(all)).min(1.0),
+        let cpu = match group.cpu_time() {
+            Some(time) if available < all => self.cpu_utilization(now, time, available),
+            _ => (load / to_f64(all)).min(1.0),
         };
-        Load { cpu, load, memory: group.memory().unwrap_or_else(|| memory(&text("/proc/meminfo"))) }
+        SystemLoad { cpu, load, memory: group.memory().unwrap_or_else(|| memory(&text("/proc/meminfo"))) }
     }
 
-    fn share(&self, now: Millis, time: u64, processors: usize) -> f64 {
+    fn cpu_utilization(&self, now: Millis, time: u64, processors: usize) -> f64 {
         let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let passed = now.since(used.at);
-        if passed >= LEAST {
+        let elapsed = now.since(used.at);
+        if elapsed >= MIN_SAMPLE_INTERVAL {
             let first = used.at == Millis::default();
-            let busy = count(time.saturating_sub(used.time)) / 1_000.0;
-            let share = if first { 0.0 } else { (busy / count(passed.0) / count(processors)).min(1.0) };
-            *used = Used { at: now, time, share };
+            let busy = to_f64(time.saturating_sub(used.time)) / 1_000.0;
+            let share = if first { 0.0 } else { (busy / to_f64(elapsed.0) / to_f64(processors)).min(1.0) };
+            *used = CpuSample { at: now, time, utilization: share };
         }
-        used.share
+        used.utilization
     }
 }
 
 #[allow(clippy::cast_precision_loss, reason = "counts of processors, bytes and microseconds are below 2^52")]
-fn count(number: impl TryInto<u64>) -> f64 {
+fn to_f64(number: impl TryInto<u64>) -> f64 {
     number.try_into().unwrap_or_default() as f64
 }
 
 /// Candidate directories of this process's cgroup. Inside a container it is often the root.
-struct Group([PathBuf; 4]);
+struct Cgroup([PathBuf; 4]);
 
-impl Group {
+impl Cgroup {
     /// `membership` is the content of `/proc/self/cgroup`.
-    fn new(root: &Path, mine: &str) -> Self {
+    fn new(root: &Path, membership: &str) -> Self {
         let of = |names: &str| {
-            let mut groups = mine.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+            let mut groups = membership.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
             let path = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == names));
             path.map_or("", |(_, path)| path.trim_matches('/')).to_owned()
         };
@@ -84,7 +84,7 @@ impl Group {
     }
 
     fn read(&self, file: &str) -> Option<String> {
-        self.0.iter().find_map(|folder| fs::read_to_string(folder.join(file)).ok())
+        self.0.iter().find_map(|directory| fs::read_to_string(directory.join(file)).ok())
     }
 
     fn number(&self, file: &str) -> Option<u64> {
@@ -92,7 +92,7 @@ impl Group {
     }
 
     /// Returns the CPU time used, in microseconds.
-    fn processor_time(&self) -> Option<u64> {
+    fn cpu_time(&self) -> Option<u64> {
         let new = || field(&self.read("cpu.stat")?, "usage_usec");
         new().or_else(|| Some(self.number("cpuacct.usage")? / 1_000))
     }
@@ -100,13 +100,14 @@ impl Group {
     /// Returns memory usage as a fraction of the limit, excluding reclaimable page cache, or `None` without a
     /// limit.
     fn memory(&self) -> Option<f64> {
-        let most = self.number("memory.max").or_else(|| self.number("memory.limit_in_bytes"))?;
+        let max = self.number("memory.max").or_else(|| self.number("memory.limit_in_bytes"))?;
         let used = self.number("memory.current").or_else(|| self.number("memory.usage_in_bytes"))?;
         let stat = self.read("memory.stat").unwrap_or_default();
-        let kept = field(&stat, "total_inactive_file").or_else(|| field(&stat, "inactive_file"));
+        let reclaimable = field(&stat, "total_inactive_file").or_else(|| field(&stat, "inactive_file"));
         // cgroup v1 reports "unlimited" as a huge number.
-        let is_bound = (1..1 << 60).contains(&most);
-        is_bound.then(|| (count(used.saturating_sub(kept.unwrap_or_default())) / count(most)).min(1.0))
+        let is_limited = (1..1 << 60).contains(&max);
+        is_limited
+            .then(|| (to_f64(used.saturating_sub(reclaimable.unwrap_or_default())) / to_f64(max)).min(1.0))
     }
 }
 
@@ -117,8 +118,8 @@ fn field(text: &str, name: &str) -> Option<u64> {
 }
 
 fn processors(stat: &str) -> usize {
-    let is_one = |line: &&str| line.strip_prefix("cpu").is_some_and(|rest| !rest.starts_with(' '));
-    stat.lines().filter(is_one).count()
+    let is_cpu_line = |line: &&str| line.strip_prefix("cpu").is_some_and(|rest| !rest.starts_with(' '));
+    stat.lines().filter(is_cpu_line).count()
 }
 
 fn load_average(text: &str) -> f64 {
@@ -127,39 +128,39 @@ fn load_average(text: &str) -> f64 {
 
 fn memory(text: &str) -> f64 {
     match (field(text, "MemTotal"), field(text, "MemAvailable")) {
-        (Some(total), Some(available)) if total > 0 => 1.0 - count(available) / count(total),
+        (Some(total), Some(available)) if total > 0 => 1.0 - to_f64(available) / to_f64(total),
         _ => 0.0,
     }
 }
 
 /// Resource usage of this process. Unavailable values are `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Process {
+pub struct ProcessStats {
     /// Resident memory in bytes.
     pub resident: Option<u64>,
     /// Virtual memory in bytes.
-    pub reserved: Option<u64>,
+    pub virtual_memory: Option<u64>,
     /// CPU time in seconds.
     pub cpu: Option<f64>,
     /// Number of open file descriptors.
-    pub files: Option<usize>,
+    pub open_files: Option<usize>,
     /// File descriptor limit.
-    pub most_files: Option<u64>,
+    pub max_open_files: Option<u64>,
     /// Start time in seconds since the Unix epoch.
-    pub started: Option<f64>,
+    pub start_time: Option<f64>,
 }
 
 /// Returns the current resource usage. Lists all open descriptors, so avoid it on latency-sensitive threads.
-pub fn process() -> Process {
+pub fn process() -> ProcessStats {
     let text = |path| fs::read_to_string(path).unwrap_or_default();
     let used = used(&text("/proc/self/stat"), &text("/proc/stat"));
     // Exclude the descriptor of the directory being read.
     let files = fs::read_dir("/proc/self/fd").ok().map(|files| files.count().saturating_sub(1));
-    Process { files, most_files: getrlimit(Resource::Nofile).current, ..used }
+    ProcessStats { open_files: files, max_open_files: getrlimit(Resource::Nofile).current, ..used }
 }
 
 /// Parses proc_pid_stat(5). Fields are counted from the end of the command name, which may contain spaces.
-fn used(own: &str, machine: &str) -> Process {
+fn used(own: &str, machine: &str) -> ProcessStats {
     let fields: Vec<&str> = own.rsplit_once(") ").map_or("", |(_, rest)| rest).split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
     let boot = machine.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<u64>().ok());
@@ -167,12 +168,12 @@ fn used(own: &str, machine: &str) -> Process {
     let seconds = |ticks: u64| ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
     #[allow(clippy::cast_precision_loss, reason = "Unix time in seconds is below 2^52")]
     let started = boot.zip(field(22)).map(|(boot, ticks)| boot as f64 + seconds(ticks));
-    Process {
+    ProcessStats {
         resident: field(24).map(|pages| pages.saturating_mul(rustix::param::page_size() as u64)),
-        reserved: field(23),
+        virtual_memory: field(23),
         cpu: field(14).zip(field(15)).map(|(user, system)| seconds(user.saturating_add(system))),
-        started,
-        ..Process::default()
+        start_time: started,
+        ..ProcessStats::default()
     }
 }
 
@@ -181,68 +182,71 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_kernel_says_of_a_process_is_understood() {
+    fn parses_proc_pid_stat() {
         let own = "17 (a (b) c) S 1 17 17 0 -1 4194560 9 0 0 0 250 150 0 0 20 0 8 0 1000 8192000 3 18446744073709551615";
-        let seen = used(own, "cpu 1 2\nbtime 1700000000\n");
+        let stats = used(own, "cpu 1 2\nbtime 1700000000\n");
         let (ticks, page) =
             (rustix::param::clock_ticks_per_second() as f64, rustix::param::page_size() as u64);
-        assert_eq!((seen.resident, seen.reserved), (Some(3 * page), Some(8_192_000)));
-        assert_eq!((seen.cpu, seen.started), (Some(400.0 / ticks), Some(1_700_000_000.0 + 1000.0 / ticks)));
-        assert_eq!(used("", ""), Process::default());
+        assert_eq!((stats.resident, stats.virtual_memory), (Some(3 * page), Some(8_192_000)));
+        assert_eq!(
+            (stats.cpu, stats.start_time),
+            (Some(400.0 / ticks), Some(1_700_000_000.0 + 1000.0 / ticks))
+        );
+        assert_eq!(used("", ""), ProcessStats::default());
     }
 
     #[test]
     fn this_process_has_memory_and_open_files() {
         let process = process();
-        assert!(process.resident > Some(1 << 20) && process.files > Some(0), "{process:?}");
+        assert!(process.resident > Some(1 << 20) && process.open_files > Some(0), "{process:?}");
     }
 
     #[test]
-    fn the_files_of_the_kernel_are_understood() {
+    fn parses_loadavg_meminfo_and_stat() {
         assert_eq!(load_average("0.52 0.58 0.59 1/467 12345\n"), 0.52);
         assert_eq!(memory("MemTotal:   1000 kB\nMemFree: 1 kB\nMemAvailable:    250 kB\n"), 0.75);
         assert_eq!((load_average(""), memory("")), (0.0, 0.0));
         assert_eq!(processors("cpu  9 9\ncpu0 4 4\ncpu1 5 5\nintr 1\n"), 2);
     }
 
-    fn group(mine: &str, files: &[(&str, &str)]) -> (Option<u64>, Option<f64>) {
+    fn group(membership: &str, files: &[(&str, &str)]) -> (Option<u64>, Option<f64>) {
         let root = tempfile::tempdir().unwrap();
         for (name, text) in files {
             let path = root.path().join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let group = Group::new(root.path(), mine);
-        (group.processor_time(), group.memory())
+        let group = Cgroup::new(root.path(), membership);
+        (group.cpu_time(), group.memory())
     }
 
     #[test]
-    fn a_container_knows_its_own_use_and_bounds() {
+    fn reads_cgroup_usage_and_limits() {
         let files = [
             ("cpu.stat", "usage_usec 5000\nuser_usec 1\n"),
             ("memory.max", "1000\n"),
             ("memory.current", "600\n"),
             ("memory.stat", "anon 1\ninactive_file 100\n"),
         ];
-        let known = (Some(5_000), Some(0.5));
-        assert_eq!(group("0::/\n", &files), known);
-        assert_eq!(group("0::/not/mounted\n", &files), known);
+        let expected = (Some(5_000), Some(0.5));
+        assert_eq!(group("0::/\n", &files), expected);
+        assert_eq!(group("0::/not/mounted\n", &files), expected);
         let inner = files.map(|(name, text)| (format!("a/b/{name}"), text));
         let inner: Vec<_> = inner.iter().map(|(name, text)| (name.as_str(), *text)).collect();
-        assert_eq!(group("0::/a/b\n", &inner), known);
+        assert_eq!(group("0::/a/b\n", &inner), expected);
         let old = [
             ("cpuacct/x/cpuacct.usage", "5000000\n"),
             ("memory/x/memory.limit_in_bytes", "1000\n"),
             ("memory/x/memory.usage_in_bytes", "500\n"),
         ];
-        assert_eq!(group("5:cpu,cpuacct:/x\n4:memory:/x\n0::/\n", &old), known);
+        assert_eq!(group("5:cpu,cpuacct:/x\n4:memory:/x\n0::/\n", &old), expected);
         assert_eq!(group("0::/\n", &[("memory.max", "max\n"), ("memory.current", "5\n")]), (None, None));
     }
 
     #[test]
-    fn a_share_is_of_the_time_since_it_was_last_asked_for() {
-        let machine = Machine::default();
-        let share = |at, time| machine.share(Millis(at), time, 2);
+    fn cpu_utilization_covers_the_time_since_the_last_sample() {
+        let machine = LoadSampler::default();
+        let share = |at, time| machine.cpu_utilization(Millis(at), time, 2);
         assert_eq!(share(10_000, 50_000_000), 0.0);
         assert_eq!(share(12_000, 51_000_000), 0.25);
         assert_eq!(share(12_500, 51_900_000), 0.25, "too soon");

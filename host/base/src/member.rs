@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_written_as_nacos_writes_it() {
+    fn member_serializes_in_nacos_format() {
         let json = serde_json::to_value(Member::new("10.0.0.1", 8848, MemberState::Up)).unwrap();
         assert_eq!((&json["state"], &json["address"]), (&"UP".into(), &"10.0.0.1:8848".into()));
         for field in ["ip", "port", "extendInfo", "failAccessCnt", "abilities", "grpcReportEnabled"] {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn n321_the_raft_port_is_a_thousand_below_as_text() {
+    fn n321_raft_port_is_a_string_1000_below_the_main_port() {
         let raft = |port| Member::new("h", port, MemberState::Up).extend_info.get("raftPort").cloned();
         assert_eq!((raft(8848), raft(1_000)), (Some("7848".into()), None));
     }

@@ -33,7 +33,7 @@ impl fmt::Display for Secret {
 }
 
 /// Secrets that appear in manuals, images and commonly copied settings.
-const SAMPLES: [&str; 10] = [
+const WELL_KNOWN_SECRETS: [&str; 10] = [
     "nacos",
     "admin",
     "administrator",
@@ -47,11 +47,12 @@ const SAMPLES: [&str; 10] = [
     "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=",
 ];
 /// Prefix of the default secret that Nacos shipped until 2.2.0, and of its variations.
-const SHIPPED: &str = "SecretKey0123456789";
+const NACOS_DEFAULT_PREFIX: &str = "SecretKey0123456789";
 
 /// Returns whether `text` is a publicly known secret.
-pub fn is_sample(text: &str) -> bool {
-    text.starts_with(SHIPPED) || SAMPLES.iter().any(|sample| text.eq_ignore_ascii_case(sample))
+pub fn is_well_known(text: &str) -> bool {
+    text.starts_with(NACOS_DEFAULT_PREFIX)
+        || WELL_KNOWN_SECRETS.iter().any(|sample| text.eq_ignore_ascii_case(sample))
 }
 
 /// Source of a secret. Its `Debug` output never contains the value.
@@ -66,7 +67,7 @@ pub enum SecretSource {
 }
 
 /// Returns an environment variable, if it is set and valid UTF-8.
-pub fn variable(name: &str) -> Option<String> {
+pub fn env_var(name: &str) -> Option<String> {
     std::env::var_os(name)?.into_string().ok()
 }
 
@@ -75,9 +76,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_manuals_print_is_no_secret() {
+    fn documented_secrets_are_well_known() {
         let shipped = "SecretKey012345678901234567890123456789012345678901234567890123456789";
-        assert!(["Nacos", SAMPLES[9], shipped].into_iter().all(is_sample));
-        assert!(!is_sample("kept by the members"));
+        assert!(["Nacos", WELL_KNOWN_SECRETS[9], shipped].into_iter().all(is_well_known));
+        assert!(!is_well_known("kept by the members"));
     }
 }

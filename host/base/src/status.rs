@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 /// The status of a node. Source: Nacos `ServerStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
+pub enum ServerStatus {
     /// Still loading.
     Starting,
     /// Serving.
@@ -27,12 +27,18 @@ pub enum Status {
     ReadOnly,
 }
 
-const ALL: [Status; 6] =
-    [Status::Starting, Status::Up, Status::Down, Status::Paused, Status::WriteOnly, Status::ReadOnly];
+const ALL: [ServerStatus; 6] = [
+    ServerStatus::Starting,
+    ServerStatus::Up,
+    ServerStatus::Down,
+    ServerStatus::Paused,
+    ServerStatus::WriteOnly,
+    ServerStatus::ReadOnly,
+];
 
-impl Status {
+impl ServerStatus {
     /// Returns the name that Nacos uses.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Starting => "STARTING",
             Self::Up => "UP",
@@ -43,26 +49,26 @@ impl Status {
         }
     }
 
-    fn of_word(word: &str) -> Option<Self> {
-        ALL.into_iter().find(|status| status.word() == word)
+    fn from_name(name: &str) -> Option<Self> {
+        ALL.into_iter().find(|status| status.as_str() == name)
     }
 }
 
 /// Source: Nacos `NamingReadinessCheck`.
-const UNREADY: &str = "naming not in readiness";
+const NOT_READY_MESSAGE: &str = "naming not in readiness";
 
 /// A condition that is either met (the default) or failed with a reason.
 #[derive(Debug, Default)]
-pub struct Fact(ArcSwapOption<String>);
+pub struct StatusCondition(ArcSwapOption<String>);
 
-impl Fact {
+impl StatusCondition {
     /// Marks the condition as met.
-    pub fn holds(&self) {
+    pub fn set_ok(&self) {
         self.0.store(None);
     }
 
     /// Marks the condition as failed. `reason` is shown to operators.
-    pub fn fails(&self, reason: impl Into<String>) {
+    pub fn set_failed(&self, reason: impl Into<String>) {
         self.0.store(Some(Arc::new(reason.into())));
     }
 
@@ -79,30 +85,30 @@ pub struct NodeStatus {
     reason: ArcSwapOption<String>,
     /// The durable data are complete and intact, though possibly stale. Otherwise the front ends reject
     /// requests that need them.
-    pub data_loaded: Fact,
+    pub data_loaded: StatusCondition,
     /// The durable data have been up to date at least once since startup.
-    pub data_current: Fact,
+    pub data_current: StatusCondition,
     /// Durable writes are possible now.
-    pub writes_possible: Fact,
+    pub writes_possible: StatusCondition,
 }
 
 impl NodeStatus {
     /// Sets the computed status, with the `reason` for not serving.
-    pub fn set(&self, status: Status, reason: Option<String>) {
+    pub fn set(&self, status: ServerStatus, reason: Option<String>) {
         let index = ALL.iter().position(|one| *one == status).unwrap_or_default();
         self.reason.store(reason.map(Arc::new));
         self.computed.store(u8::try_from(index).unwrap_or_default(), Ordering::Release);
     }
 
     /// Returns the computed status, initially `STARTING` (N188).
-    pub fn computed(&self) -> Status {
+    pub fn computed(&self) -> ServerStatus {
         ALL[usize::from(self.computed.load(Ordering::Acquire))]
     }
 
     /// Returns the operator's override if there is one, otherwise the computed status.
-    pub fn effective(&self, switches: &Switches) -> Status {
-        let given = switches.overridden_server_status.as_deref().and_then(Status::of_word);
-        given.unwrap_or_else(|| self.computed())
+    pub fn effective(&self, switches: &Switches) -> ServerStatus {
+        let overridden = switches.overridden_server_status.as_deref().and_then(ServerStatus::from_name);
+        overridden.unwrap_or_else(|| self.computed())
     }
 
     /// Returns the reason for not serving, if known.
@@ -111,28 +117,29 @@ impl NodeStatus {
     }
 
     /// Returns the readiness error, or `None` if the node is ready for clients.
-    pub fn unready(&self) -> Option<String> {
-        if self.computed() != Status::Up {
-            return Some(UNREADY.to_owned());
+    pub fn readiness_error(&self) -> Option<String> {
+        if self.computed() != ServerStatus::Up {
+            return Some(NOT_READY_MESSAGE.to_owned());
         }
-        self.data_current.failure().map(|why| format!("{UNREADY}: {why}"))
+        self.data_current.failure().map(|reason| format!("{NOT_READY_MESSAGE}: {reason}"))
     }
 
     /// Returns the error for requests that need durable data, or `None` if the data are loaded.
-    pub fn not_loaded(&self) -> Option<String> {
-        let why = self.data_loaded.failure()?;
-        Some(format!("the durable data of this node are not loaded: {why}. Ask another member"))
+    pub fn not_loaded_error(&self) -> Option<String> {
+        let reason = self.data_loaded.failure()?;
+        Some(format!("the durable data of this node are not loaded: {reason}. Ask another member"))
     }
 
     /// Returns the status for operators, with each condition as `{"ok":BOOL,"reason":TEXT}`.
-    pub fn shown(&self) -> Value {
-        let fact = |failure: Option<&str>| json!({"ok": failure.is_none(), "reason": failure});
-        let of = |one: &Fact| fact(one.failure().as_deref().map(String::as_str));
-        let (unready, reason) = (self.unready(), self.reason());
-        let unready = unready.as_deref().map(|text| reason.as_deref().map_or(text, String::as_str));
+    pub fn to_json(&self) -> Value {
+        let condition = |failure: Option<&str>| json!({"ok": failure.is_none(), "reason": failure});
+        let of = |one: &StatusCondition| condition(one.failure().as_deref().map(String::as_str));
+        let (readiness_error, reason) = (self.readiness_error(), self.reason());
+        let readiness_error =
+            readiness_error.as_deref().map(|text| reason.as_deref().map_or(text, String::as_str));
         json!({
-            "status": self.computed().word(),
-            "ready": fact(unready),
+            "status": self.computed().as_str(),
+            "ready": condition(readiness_error),
             "dataLoaded": of(&self.data_loaded),
             "dataCurrent": of(&self.data_current),
             "writesPossible": of(&self.writes_possible),
@@ -145,33 +152,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn n187_n188_a_node_is_starting_until_it_says_otherwise_and_an_operator_overrides_it() {
+    fn n187_n188_status_defaults_to_starting_and_can_be_overridden() {
         let status = NodeStatus::default();
         let mut switches = Switches::default();
-        assert_eq!(status.effective(&switches), Status::Starting);
-        status.set(Status::Up, None);
-        assert_eq!(status.effective(&switches), Status::Up);
+        assert_eq!(status.effective(&switches), ServerStatus::Starting);
+        status.set(ServerStatus::Up, None);
+        assert_eq!(status.effective(&switches), ServerStatus::Up);
         switches.set("overriddenServerStatus", "READ_ONLY").unwrap();
-        assert_eq!(status.effective(&switches), Status::ReadOnly);
+        assert_eq!(status.effective(&switches), ServerStatus::ReadOnly);
         switches.set("overriddenServerStatus", "null").unwrap();
-        assert_eq!(status.effective(&switches), Status::Up);
+        assert_eq!(status.effective(&switches), ServerStatus::Up);
     }
 
     #[test]
-    fn what_is_shown_are_separate_facts_with_their_reasons() {
+    fn json_reports_each_condition_with_its_reason() {
         let status = NodeStatus::default();
         let (yes, no) =
-            (json!({"ok": true, "reason": null}), |why: &str| json!({"ok": false, "reason": why}));
-        let shown = status.shown();
+            (json!({"ok": true, "reason": null}), |reason: &str| json!({"ok": false, "reason": reason}));
+        let shown = status.to_json();
         assert_eq!((&shown["status"], &shown["ready"]), (&"STARTING".into(), &no("naming not in readiness")));
         assert_eq!((&shown["dataCurrent"], &shown["writesPossible"]), (&yes, &yes));
-        status.set(Status::Up, None);
-        status.writes_possible.fails("nobody leads");
-        let shown = status.shown();
+        status.set(ServerStatus::Up, None);
+        status.writes_possible.set_failed("nobody leads");
+        let shown = status.to_json();
         assert_eq!((&shown["ready"], &shown["writesPossible"]), (&yes, &no("nobody leads")));
-        status.writes_possible.holds();
-        status.set(Status::Down, Some("no data".into()));
-        assert_eq!(status.shown()["ready"], no("no data"));
-        assert_eq!(status.unready().as_deref(), Some("naming not in readiness"));
+        status.writes_possible.set_ok();
+        status.set(ServerStatus::Down, Some("no data".into()));
+        assert_eq!(status.to_json()["ready"], no("no data"));
+        assert_eq!(status.readiness_error().as_deref(), Some("naming not in readiness"));
     }
 }

@@ -23,7 +23,7 @@ pub type TaskResult = Result<(), TaskError>;
 /// The failure of a task.
 #[derive(Debug, thiserror::Error)]
 #[error("task {name} failed: {source}")]
-pub struct Failed {
+pub struct TaskFailure {
     /// Name of the task.
     pub name: &'static str,
     /// The returned error or the panic message.
@@ -33,7 +33,7 @@ pub struct Failed {
 /// Tasks that did not stop before the shutdown deadline.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("tasks still running after the shutdown timeout: {0}")]
-pub struct Unfinished(pub String);
+pub struct UnfinishedTasks(pub String);
 
 /// Spawns the tasks of one stage. Cheap to clone.
 #[derive(Clone)]
@@ -42,14 +42,14 @@ pub struct Tasks {
     stop: CancellationToken,
     abort: CancellationToken,
     running: Arc<Mutex<BTreeMap<&'static str, usize>>>,
-    node: Arc<NodeFate>,
+    node: Arc<FailureState>,
 }
 
 /// State shared by all stages.
 #[derive(Default)]
-struct NodeFate {
+struct FailureState {
     failed: CancellationToken,
-    first: Mutex<Option<Failed>>,
+    first_failure: Mutex<Option<TaskFailure>>,
 }
 
 impl fmt::Debug for Tasks {
@@ -75,7 +75,7 @@ impl Tasks {
         Self::with(Arc::clone(&self.node))
     }
 
-    fn with(node: Arc<NodeFate>) -> Self {
+    fn with(node: Arc<FailureState>) -> Self {
         Self {
             tracker: TaskTracker::new(),
             stop: CancellationToken::new(),
@@ -107,15 +107,15 @@ impl Tasks {
     fn spawn_boxed(&self, name: &'static str, runtime: &Handle, task: BoxFuture<'static, TaskResult>) {
         let future = AssertUnwindSafe(task).catch_unwind();
         let (abort, node) = (self.abort.clone(), Arc::clone(&self.node));
-        let counted = Counted::new(name, &self.running);
+        let guard = RunningGuard::new(name, &self.running);
         let run = async move {
-            let _counted = counted;
+            let _counted = guard;
             let result = tokio::select! {
                 result = future => result.unwrap_or_else(|panic| Err(panic_text(&*panic).into())),
                 () = abort.cancelled() => Ok(()),
             };
             if let Err(source) = result {
-                node.fail(Failed { name, source });
+                node.fail(TaskFailure { name, source });
             }
         };
         let span = tracing::info_span!(parent: None, "task", name);
@@ -133,15 +133,15 @@ impl Tasks {
     }
 
     /// Takes the first failure.
-    pub fn take_failure(&self) -> Option<Failed> {
-        lock(&self.node.first).take()
+    pub fn take_failure(&self) -> Option<TaskFailure> {
+        lock(&self.node.first_failure).take()
     }
 
     /// Stops the tasks of this stage, waits for them until `deadline`, then aborts the rest.
     ///
     /// # Errors
     /// Returns the names of the aborted tasks.
-    pub async fn drain(&self, deadline: Instant) -> Result<(), Unfinished> {
+    pub async fn drain(&self, deadline: Instant) -> Result<(), UnfinishedTasks> {
         self.stop.cancel();
         self.tracker.close();
         if tokio::time::timeout_at(deadline, self.tracker.wait()).await.is_ok() {
@@ -149,7 +149,7 @@ impl Tasks {
         }
         let names = self.names();
         self.abort.cancel();
-        Err(Unfinished(names))
+        Err(UnfinishedTasks(names))
     }
 
     fn names(&self) -> String {
@@ -159,25 +159,25 @@ impl Tasks {
     }
 }
 
-impl NodeFate {
-    fn fail(&self, failed: Failed) {
+impl FailureState {
+    fn fail(&self, failed: TaskFailure) {
         tracing::error!(task = failed.name, error = %failed.source, "task failed; shutting down");
-        lock(&self.first).get_or_insert(failed);
+        lock(&self.first_failure).get_or_insert(failed);
         self.failed.cancel();
     }
 }
 
 /// Counts a task as running until dropped.
-struct Counted(&'static str, Arc<Mutex<BTreeMap<&'static str, usize>>>);
+struct RunningGuard(&'static str, Arc<Mutex<BTreeMap<&'static str, usize>>>);
 
-impl Counted {
+impl RunningGuard {
     fn new(name: &'static str, running: &Arc<Mutex<BTreeMap<&'static str, usize>>>) -> Self {
         *lock(running).entry(name).or_default() += 1;
         Self(name, Arc::clone(running))
     }
 }
 
-impl Drop for Counted {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
         let mut running = lock(&self.1);
         if let Some(count) = running.get_mut(self.0) {
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_error_in_any_stage_ends_the_node() {
+    async fn error_in_any_stage_shuts_down_the_node() {
         let tasks = Tasks::new();
         tasks.stage().spawn("broken", |_| async { Err("no disk".into()) });
         tasks.failed().await;
@@ -242,13 +242,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_does_not_stop_is_named_and_dropped() {
+    async fn tasks_that_ignore_shutdown_are_reported_and_aborted() {
         let tasks = Tasks::new();
         for _ in 0..2 {
             tasks.spawn("deaf", |_| std::future::pending());
         }
         let result = tasks.drain(Instant::now() + Duration::from_millis(20)).await;
-        assert_eq!(result, Err(Unfinished("deaf x 2".into())));
+        assert_eq!(result, Err(UnfinishedTasks("deaf x 2".into())));
         tasks.tracker.wait().await;
     }
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 /// Converts `bytes` to UTF-8 without a byte-order mark if they start with one. Other input, including
 /// malformed UTF-16, is returned unchanged.
-pub fn unmarked(bytes: &[u8]) -> Cow<'_, [u8]> {
+pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, []) = rest.as_chunks() else { return None };
         let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marked_text_is_read_and_all_else_stays() {
+    fn text_with_bom_is_decoded_and_other_input_is_unchanged() {
         let units = |unit: fn(u16) -> [u8; 2]| {
             "\u{feff}a=\u{5f20}\u{1f600}".encode_utf16().flat_map(unit).collect::<Vec<u8>>()
         };
@@ -32,10 +32,10 @@ mod tests {
         for marked in
             [&["\u{feff}".as_bytes(), text].concat(), &units(u16::to_le_bytes), &units(u16::to_be_bytes)]
         {
-            assert_eq!(*unmarked(marked), *text);
+            assert_eq!(*decode_bom(marked), *text);
         }
         for other in [text, b"", b"\xEF\xBB", b"\xFF\xFEa", b"\xFF\xFE\x00\xD8a\x00", b"\xD5\xC5"] {
-            assert_eq!(*unmarked(other), *other);
+            assert_eq!(*decode_bom(other), *other);
         }
     }
 }

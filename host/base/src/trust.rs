@@ -7,11 +7,11 @@ use std::str::FromStr;
 
 /// Prefix of every public key, including those in signatures.
 const SCHEME: &str = "ed25519:";
-const MAX_NAME: usize = 64;
+const MAX_NAME_CHARS: usize = 64;
 
 /// Policy for plugins without a trusted signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unsigned {
+pub enum UnsignedPolicy {
     /// Reject the plugin.
     Deny,
     /// Accept it and log a warning.
@@ -68,7 +68,7 @@ impl FromStr for TrustKey {
         let text = text.trim();
         let (key, name) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
         let name = name.trim();
-        if name.chars().count() > MAX_NAME || name.chars().any(char::is_control) {
+        if name.chars().count() > MAX_NAME_CHARS || name.chars().any(char::is_control) {
             return Err(KeyError);
         }
         Ok(Self { key: key.parse()?, name: name.to_owned() })

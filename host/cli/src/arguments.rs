@@ -1,12 +1,14 @@
 //! Argument parsers shared by several commands.
 
 use muster_core::plugin;
-use muster_settings::duration;
+use muster_settings::parse_duration;
 use serde_json::Value;
 use std::time::Duration;
 
 pub(super) fn deadline(text: &str) -> Result<Duration, String> {
-    duration(text).filter(|time| !time.is_zero()).ok_or_else(|| "expected a duration such as 500ms or 3s".into())
+    parse_duration(text)
+        .filter(|time| !time.is_zero())
+        .ok_or_else(|| "expected a duration such as 500ms or 3s".into())
 }
 
 pub(super) fn target(text: &str) -> Option<(String, u16)> {
@@ -17,7 +19,7 @@ pub(super) fn target(text: &str) -> Option<(String, u16)> {
 }
 
 /// Flattens a JSON object into plugin settings. Values other than strings become compact JSON.
-pub(super) fn flattened(text: &str) -> Result<plugin::Settings, String> {
+pub(super) fn parse_plugin_settings(text: &str) -> Result<plugin::Settings, String> {
     let value: Value =
         serde_json::from_str(text).map_err(|error| format!("--settings is not valid JSON: {error}"))?;
     let Value::Object(object) = value else { return Err("--settings must be a JSON object".into()) };
@@ -33,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn targets_have_a_host_and_a_port() {
+    fn target_requires_host_and_port() {
         assert_eq!(target("10.0.0.1:3306"), Some(("10.0.0.1".into(), 3306)));
         assert_eq!(target("[::1]:80"), Some(("::1".into(), 80)));
         assert_eq!(target("db.example:80"), Some(("db.example".into(), 80)));
@@ -43,10 +45,10 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_flattened_as_the_api_does() {
-        let flat = flattened(r#"{"type":"X","a":"b","n":1,"t":true,"o":{"k":[1]}}"#).unwrap();
+    fn settings_are_flattened_like_the_api() {
+        let flat = parse_plugin_settings(r#"{"type":"X","a":"b","n":1,"t":true,"o":{"k":[1]}}"#).unwrap();
         let pairs: Vec<_> = flat.iter().map(|(key, value)| format!("{key}={value}")).collect();
         assert_eq!(pairs, ["a=b", "n=1", r#"o={"k":[1]}"#, "t=true"]);
-        assert!(flattened("[]").is_err() && flattened("{").is_err());
+        assert!(parse_plugin_settings("[]").is_err() && parse_plugin_settings("{").is_err());
     }
 }

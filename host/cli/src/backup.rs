@@ -1,63 +1,67 @@
 //! `muster backup`.
 
-use super::node_api::Server;
+use super::node_api::NodeClient;
 use super::{Failure, eprint_line, exit, runtime};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_base::date::format_utc;
 use muster_core::Millis;
-use muster_raft::backup::{Follower, Head, Proof};
+use muster_raft::backup::{BackupHeader, BackupVerifier, VerifiedBackup};
 use std::fs;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 /// Bytes between progress messages.
-const TELL_EVERY: u64 = 256 << 20;
+const PROGRESS_INTERVAL_BYTES: u64 = 256 << 20;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Backup {
+pub(super) struct BackupArgs {
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
     /// Output file, replaced only when the new backup is complete. `-` is standard output (the default when
     /// it is not a terminal); check the exit code to see whether the backup is complete
     #[arg(long, value_name = "FILE|-")]
     out: Option<PathBuf>,
 }
 
-pub(super) fn run(backup: &Backup) -> Result<u8, Failure> {
-    let failed = |why: String| Failure::new(exit::FAILED, why);
+pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
+    let failed = |reason: String| Failure::new(exit::FAILED, reason);
     let proof = match &backup.out {
         None if io::stdout().is_terminal() => {
-            return Err(Failure::new(exit::USAGE, "no output given: pass --out FILE, or --out - for standard output"));
+            return Err(Failure::new(
+                exit::USAGE,
+                "no output given: pass --out FILE, or --out - for standard output",
+            ));
         }
         Some(path) if path != Path::new("-") => {
-            let mut out = create(path).map_err(|error| Failure::new(exit::USAGE, of(path, &error)))?;
-            let proof = fetch(&backup.server, &mut out).map_err(failed)?;
-            out.commit(Fsync::FileAndDirectory).map_err(|error| failed(of(path, &error)))?;
+            let mut out =
+                create(path).map_err(|error| Failure::new(exit::USAGE, path_error(path, &error)))?;
+            let proof = download(&backup.server, &mut out).map_err(failed)?;
+            out.commit(Fsync::FileAndDirectory).map_err(|error| failed(path_error(path, &error)))?;
             proof
         }
-        _ => fetch(&backup.server, &mut io::stdout().lock()).map_err(failed)?,
+        _ => download(&backup.server, &mut io::stdout().lock()).map_err(failed)?,
     };
-    let Proof { head, rows, bytes } = proof;
-    eprint_line(&format!("{rows} rows, {bytes} bytes, {}", position(&head)));
+    let VerifiedBackup { head, rows, bytes } = proof;
+    eprint_line(&format!("{rows} rows, {bytes} bytes, {}", describe_backup(&head)));
     Ok(exit::OK)
 }
 
 /// Streams the backup to `out` and verifies that it is complete.
-fn fetch(server: &Server, out: &mut dyn Write) -> Result<Proof, String> {
-    let (mut follower, mut bytes) = (Follower::default(), 0);
-    let mut take = |portion: &[u8]| {
-        out.write_all(portion).map_err(|error| format!("cannot write: {error}"))?;
-        let before = bytes / TELL_EVERY;
-        bytes += portion.len() as u64;
-        if bytes / TELL_EVERY > before {
+fn download(server: &NodeClient, out: &mut dyn Write) -> Result<VerifiedBackup, String> {
+    let (mut verifier, mut bytes) = (BackupVerifier::default(), 0);
+    let mut on_chunk = |chunk: &[u8]| {
+        out.write_all(chunk).map_err(|error| format!("cannot write: {error}"))?;
+        let before = bytes / PROGRESS_INTERVAL_BYTES;
+        bytes += chunk.len() as u64;
+        if bytes / PROGRESS_INTERVAL_BYTES > before {
             eprint_line(&format!("{} MiB …", bytes >> 20));
         }
-        follower.take(portion).map_err(|error| format!("the backup {error}"))
+        verifier.feed(chunk).map_err(|error| format!("the backup {error}"))
     };
-    let fetched = server.stream("/v3/admin/muster/backup", &mut take);
+    let fetched = server.stream("/v3/admin/muster/backup", &mut on_chunk);
     runtime().map_err(|failure| failure.message().to_owned())?.block_on(fetched)?;
     out.flush().map_err(|error| format!("cannot write: {error}"))?;
-    follower.end().map_err(|error| format!("the backup {error}"))
+    verifier.finish().map_err(|error| format!("the backup {error}"))
 }
 
 /// Starts the file that replaces `path`. A symbolic link is followed, and a device is never replaced.
@@ -69,13 +73,13 @@ fn create(path: &Path) -> io::Result<AtomicFile> {
     }
 }
 
-pub(super) fn of(path: &Path, error: &io::Error) -> String {
+pub(super) fn path_error(path: &Path, error: &io::Error) -> String {
     format!("{}: {error}", path.display())
 }
 
 /// Describes the log position and origin of a backup.
-pub(super) fn position(head: &Head) -> String {
-    let Head { taken, node, group, index, .. } = head;
+pub(super) fn describe_backup(head: &BackupHeader) -> String {
+    let BackupHeader { created_at: taken, node, group, index, .. } = head;
     let index = index
         .map_or_else(|| "without log entries".into(), |index| format!("with all log entries up to {index}"));
     let group = group.as_deref().unwrap_or("none");
@@ -92,14 +96,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_those_of_the_calendar() {
+    fn date_is_formatted_in_utc() {
         assert_eq!(date(951_782_399_000), "2000-02-28 23:59:59 UTC");
     }
 
     #[test]
-    fn a_file_is_replaced_when_the_new_one_is_complete_and_a_device_never() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("backup");
+    fn file_is_replaced_atomically_and_devices_are_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("backup");
         fs::write(&path, "old").unwrap();
         drop(create(&path).unwrap());
         assert_eq!(fs::read(&path).unwrap(), b"old");
@@ -109,7 +113,7 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"new");
         let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&path).unwrap().permissions());
         assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
         assert!(create(Path::new("/dev/null")).is_err());
     }
 }

@@ -4,9 +4,9 @@ use http::{Method, Uri};
 use muster_access::files;
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_base::clock::Clock;
-use muster_base::secret::{Secret, variable};
-use muster_base::text::unmarked;
-use muster_protocols::access::Signed;
+use muster_base::secret::{Secret, env_var};
+use muster_base::text::decode_bom;
+use muster_protocols::access::SignedRequest;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -16,46 +16,49 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 /// API route that returns the path of the node's key file.
-pub(super) const FILE: &str = "/v3/admin/muster/access/file";
+pub(super) const KEY_FILE_PATH: &str = "/v3/admin/muster/access/file";
 
 /// The credentials that the CLI presents to a node.
-pub(super) enum Identity {
-    Nobody,
+pub(super) enum CliIdentity {
+    Anonymous,
     /// A login token or API key.
     Token(Secret),
     /// The node's local key, used to sign each request.
     File(hmac::Key),
 }
 
-impl Identity {
+impl CliIdentity {
     /// Returns `MUSTER_TOKEN`, or else the token that `muster login` stored for this node.
-    pub(super) fn of(server: &Uri) -> Self {
-        let given = variable("MUSTER_TOKEN").filter(|token| !token.trim().is_empty());
-        let kept = || Logins::read().ok()?.0.remove(&place(server)).map(|login| login.token);
-        given.or_else(kept).map_or(Self::Nobody, |token| Self::Token(Secret::new(token.trim())))
+    pub(super) fn for_server(server: &Uri) -> Self {
+        let from_env = env_var("MUSTER_TOKEN").filter(|token| !token.trim().is_empty());
+        let stored = || LoginStore::read().ok()?.0.remove(&login_key(server)).map(|login| login.token);
+        from_env.or_else(stored).map_or(Self::Anonymous, |token| Self::Token(Secret::new(token.trim())))
     }
 
     /// Reads the key file named in the node's response.
-    pub(super) fn of_file(answer: &Value) -> Result<Self, String> {
-        let path = Path::new(answer["key"].as_str().ok_or("the node returned no key file path")?);
+    pub(super) fn from_key_file(response: &Value) -> Result<Self, String> {
+        let path = Path::new(response["key"].as_str().ok_or("the node returned no key file path")?);
         let key = files::key(path);
-        let why = |error: io::Error| {
-            format!("{}: {error}; run this command as the user that runs the node, or use `muster login`", path.display())
+        let reason = |error: io::Error| {
+            format!(
+                "{}: {error}; run this command as the user that runs the node, or use `muster login`",
+                path.display()
+            )
         };
-        key.map(Self::File).map_err(why)
+        key.map(Self::File).map_err(reason)
     }
 
-    pub(super) const fn is_known(&self) -> bool {
-        !matches!(self, Self::Nobody)
+    pub(super) const fn has_credentials(&self) -> bool {
+        !matches!(self, Self::Anonymous)
     }
 
     /// Returns the value of the `Authorization` header.
     pub(super) fn authorization(&self, method: &Method, target: &str, body: &[u8]) -> Option<String> {
         match self {
-            Self::Nobody => None,
+            Self::Anonymous => None,
             Self::Token(token) => Some(format!("Bearer {}", token.reveal())),
             Self::File(key) => {
-                let signed = Signed { method: method.as_str(), target, body };
+                let signed = SignedRequest { method: method.as_str(), target, body };
                 Some(files::sign(key, &signed, Clock::system().date()))
             }
         }
@@ -69,25 +72,25 @@ pub(super) fn is_local(server: &Uri) -> bool {
 }
 
 /// Returns the key under which a login for `server` is stored.
-fn place(server: &Uri) -> String {
+fn login_key(server: &Uri) -> String {
     let scheme = server.scheme_str().unwrap_or("http");
     format!("{scheme}://{}", server.authority().map_or("", |authority| authority.as_str())).to_lowercase()
 }
 
 #[derive(Serialize, Deserialize)]
-struct Login {
+struct StoredLogin {
     user: String,
     token: String,
 }
 
 /// Stored logins by node. Only its owner can read the file.
 #[derive(Default, Serialize, Deserialize)]
-struct Logins(BTreeMap<String, Login>);
+struct LoginStore(BTreeMap<String, StoredLogin>);
 
-impl Logins {
+impl LoginStore {
     fn path() -> io::Result<PathBuf> {
-        let base = variable("XDG_CONFIG_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
-        let home = || Some(PathBuf::from(variable("HOME")?).join(".config"));
+        let base = env_var("XDG_CONFIG_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
+        let home = || Some(PathBuf::from(env_var("HOME")?).join(".config"));
         let base =
             base.or_else(home).ok_or_else(|| io::Error::other("neither XDG_CONFIG_HOME nor HOME is set"))?;
         Ok(base.join("muster").join("logins.json"))
@@ -103,30 +106,30 @@ impl Logins {
 
     fn write(&self) -> io::Result<PathBuf> {
         let path = Self::path()?;
-        let folder = path.parent().unwrap_or(Path::new("."));
-        std::fs::create_dir_all(folder)?;
+        let directory = path.parent().unwrap_or(Path::new("."));
+        std::fs::create_dir_all(directory)?;
         atomic_file::write(&path, &serde_json::to_vec_pretty(self)?, PRIVATE, Fsync::Never)?;
         Ok(path)
     }
 }
 
 /// Stores a login for later commands and returns the file's path.
-pub(super) fn keep(server: &Uri, user: &str, token: &str) -> Result<PathBuf, String> {
-    let kept = Logins::read().and_then(|mut logins| {
-        logins.0.insert(place(server), Login { user: user.to_owned(), token: token.to_owned() });
+pub(super) fn store_login(server: &Uri, user: &str, token: &str) -> Result<PathBuf, String> {
+    let stored = LoginStore::read().and_then(|mut logins| {
+        logins.0.insert(login_key(server), StoredLogin { user: user.to_owned(), token: token.to_owned() });
         logins.write()
     });
-    kept.map_err(|error| format!("cannot store the login: {error}"))
+    stored.map_err(|error| format!("cannot store the login: {error}"))
 }
 
 /// Removes the stored login and returns its user.
-pub(super) fn forget(server: &Uri) -> Result<Option<String>, String> {
-    let forgotten = Logins::read().and_then(|mut logins| {
-        let login = logins.0.remove(&place(server));
+pub(super) fn remove_login(server: &Uri) -> Result<Option<String>, String> {
+    let removed = LoginStore::read().and_then(|mut logins| {
+        let login = logins.0.remove(&login_key(server));
         logins.write()?;
         Ok(login.map(|login| login.user))
     });
-    forgotten.map_err(|error| format!("cannot remove the login: {error}"))
+    removed.map_err(|error| format!("cannot remove the login: {error}"))
 }
 
 /// Prompts for a password on a terminal, or reads the first line of standard input. Passwords are never
@@ -151,7 +154,7 @@ fn first_line(mut input: impl BufRead) -> io::Result<String> {
         // In UTF-16 that byte is only half of a character.
         input.read_to_end(&mut bytes)?;
     }
-    let text = String::from_utf8(unmarked(&bytes).into_owned()).map_err(io::Error::other)?;
+    let text = String::from_utf8(decode_bom(&bytes).into_owned()).map_err(io::Error::other)?;
     Ok(text.lines().next().unwrap_or_default().to_owned())
 }
 
@@ -160,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_byte_order_mark_is_not_part_of_a_password() {
+    fn byte_order_mark_is_stripped_from_password() {
         let text = "\u{feff}pass \u{4e0a}\r\nmore\n";
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [text.as_bytes(), &text.as_bytes()[3..], &utf16] {

@@ -40,7 +40,7 @@ pub mod exit {
     /// `probe run`: the verdict is inconclusive.
     pub const PROBE_INCONCLUSIVE: u8 = 4;
     /// A second stop signal forced an immediate exit.
-    pub const CUT_OFF: u8 = 130;
+    pub const INTERRUPTED: u8 = 130;
 }
 
 const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
@@ -83,7 +83,7 @@ enum Command {
     /// Queries all members through one node. Prints a row per member, then any problems and how to fix them.
     /// LAG is the number of log entries that a member is behind; WRITES is whether it can register persistent
     /// instances. Exits with 0 if the cluster is healthy, and 1 if it is not or the node does not respond.
-    Status(status::Status),
+    Status(status::ClusterStatusArgs),
     /// Explain an instance's health, a subscriber's list or a client's configuration
     Explain {
         #[command(subcommand)]
@@ -99,9 +99,9 @@ enum Command {
     /// Prompts for the password or reads it from standard input. The token is stored in
     /// ~/.config/muster/logins.json, which only you can read. On a node's machine, the user that runs the
     /// node needs no login.
-    Login(access::Login),
+    Login(access::LoginArgs),
     /// Remove the stored login for a node
-    Logout(access::Logout),
+    Logout(access::LogoutArgs),
     /// Manage users, roles, permissions and API keys
     Access {
         #[command(subcommand)]
@@ -112,7 +112,7 @@ enum Command {
     /// What people change is recorded, in the cluster itself, without secrets; beyond 45,000 entries, the user with the most
     /// loses the oldest. Configurations
     /// have a history of their own, too, with their texts: `muster config history`.
-    Audit(access::Audit),
+    Audit(access::AuditArgs),
     /// Run a health check manually
     Probe {
         #[command(subcommand)]
@@ -139,7 +139,7 @@ enum Command {
     ///
     /// Once there is an administrator, the command needs a login or a key in MUSTER_TOKEN with the permission
     /// backups/*=r, unless the node's own user runs it on the node's machine.
-    Backup(backup::Backup),
+    Backup(backup::BackupArgs),
     /// Restore a backup into the data directory of a new node or cluster
     ///
     /// Reads the output of `muster backup` or `muster raft export`. The directory must be empty or missing.
@@ -151,7 +151,7 @@ enum Command {
     ///
     /// A corrupt or incomplete backup is rejected and leaves the directory empty. Run this command as the
     /// user that runs the node.
-    Restore(restore::Restore),
+    Restore(restore::RestoreArgs),
     /// Inspect and repair the Raft group and its durable data
     Raft {
         #[command(subcommand)]
@@ -182,13 +182,13 @@ impl Failure {
 
 /// Runs the command. While a node runs, `release_memory` is called every second to return unused memory to
 /// the system.
-pub fn run(cli: Cli, give_back: fn()) -> ExitCode {
+pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
     if matches!(cli.command, Command::Serve { .. } | Command::Restore(_) | Command::Raft { .. }) {
         // Every file that these commands create may hold users' data.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
     }
-    let done = match cli.command {
-        Command::Serve { config } => serve::run(&config, give_back),
+    let result = match cli.command {
+        Command::Serve { config } => serve::run(&config, release_memory),
         Command::CheckConfig { file } => check_config::run(&file),
         Command::Status(status) => status::run(&status),
         Command::Explain { command } => explain::run(command),
@@ -203,7 +203,7 @@ pub fn run(cli: Cli, give_back: fn()) -> ExitCode {
         Command::Restore(restore) => restore::run(&restore),
         Command::Raft { command } => raft::run(command),
     };
-    match done {
+    match result {
         Ok(code) => ExitCode::from(code),
         Err(Failure { code, message }) => {
             eprint_line(&format!("muster: {message}"));
@@ -257,7 +257,7 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn clap_definition_is_valid() {
         Cli::command().debug_assert();
     }
 

@@ -4,8 +4,8 @@ mod escaping;
 
 use super::{Failure, exit};
 use escaping::{EscapedFields, EscapedJson};
-use muster_base::logs::Quiet;
-use muster_settings::{Log, LogFormat};
+use muster_base::log_dedup::LogDedupLayer;
+use muster_settings::{LogFormat, LogSettings};
 use std::io::{IsTerminal, stderr};
 use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::layer::SubscriberExt;
@@ -13,7 +13,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
 /// Keeps libraries at `warn` when `log.level` is a plain level. Explicit directives can enable them.
-const QUIET: &str = "openraft=warn,wasmtime=warn,cranelift_codegen=warn,h2=warn,hyper=warn";
+const LIBRARY_DIRECTIVES: &str = "openraft=warn,wasmtime=warn,cranelift_codegen=warn,h2=warn,hyper=warn";
 
 /// Handle for changing the log level at runtime.
 pub(super) struct LogControl {
@@ -23,9 +23,9 @@ pub(super) struct LogControl {
 
 impl LogControl {
     /// Installs the global subscriber.
-    pub(super) fn start(settings: &Log) -> Result<Self, Failure> {
-        let wrong = |error| Failure::new(exit::USAGE, format!("log.level: {error}"));
-        let (filter, handle) = reload::Layer::new(filter(&settings.level).map_err(wrong)?);
+    pub(super) fn start(settings: &LogSettings) -> Result<Self, Failure> {
+        let invalid = |error| Failure::new(exit::USAGE, format!("log.level: {error}"));
+        let (filter, handle) = reload::Layer::new(filter(&settings.level).map_err(invalid)?);
         // If the reader has gone away, drop the lines and keep running.
         let lines =
             fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal()).log_internal_errors(false);
@@ -33,13 +33,13 @@ impl LogControl {
             LogFormat::Text => lines.fmt_fields(EscapedFields).boxed(),
             LogFormat::Json => lines.json().flatten_event(true).with_writer(|| EscapedJson(stderr())).boxed(),
         };
-        let set = tracing_subscriber::registry().with(filter).with(Quiet).with(lines).try_init();
+        let set = tracing_subscriber::registry().with(filter).with(LogDedupLayer).with(lines).try_init();
         set.map_err(|error| Failure::new(exit::FAILED, format!("cannot initialize logging: {error}")))?;
         Ok(Self { filter: handle, format: settings.format })
     }
 
     /// Applies a new level. A new format needs a restart.
-    pub(super) fn set(&self, settings: &Log) {
+    pub(super) fn set(&self, settings: &LogSettings) {
         let set = filter(&settings.level).map_err(|error| error.to_string());
         let set = set.and_then(|filter| self.filter.reload(filter).map_err(|error| error.to_string()));
         if let Err(error) = set {
@@ -52,9 +52,9 @@ impl LogControl {
 }
 
 fn filter(level: &str) -> Result<EnvFilter, ParseError> {
-    Quiet::follow(level);
+    LogDedupLayer::set_directives(level);
     if ["warn", "info", "debug", "trace"].contains(&level) {
-        EnvFilter::try_new(format!("{level},{QUIET}"))
+        EnvFilter::try_new(format!("{level},{LIBRARY_DIRECTIVES}"))
     } else {
         EnvFilter::try_new(level)
     }

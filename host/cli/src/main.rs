@@ -9,12 +9,12 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    muster_cli::run(muster_cli::Cli::parse(), give_back)
+    muster_cli::run(muster_cli::Cli::parse(), release_memory)
 }
 
 /// Returns memory that has been unused for a second to the system. mimalloc only does this while allocating,
 /// so an idle node would keep its peak usage.
-fn give_back() {
+fn release_memory() {
     #[expect(unsafe_code, reason = "mi_collect has no documented preconditions")]
     unsafe {
         libmimalloc_sys::mi_collect(false);

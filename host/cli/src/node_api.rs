@@ -1,6 +1,6 @@
 //! Client for a node's admin API.
 
-use super::identity::{self, Identity};
+use super::identity::{self, CliIdentity};
 use super::print_line;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Method, Request, Response, StatusCode, Uri};
@@ -17,19 +17,19 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Timeout for a request.
-const MOST: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a request that the node may hold, such as a long poll.
-const LONGEST: Duration = Duration::from_secs(45);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
 /// Timeout for a file upload.
-const OF_A_FILE: Duration = Duration::from_secs(660);
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(660);
 /// Maximum response size.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// Context path used when the URL has none.
-const CONTEXT: &str = "/nacos";
+const DEFAULT_CONTEXT_PATH: &str = "/nacos";
 
 /// Connection options for a node.
 #[derive(Clone, Debug, clap::Args)]
-pub(super) struct Server {
+pub(super) struct NodeClient {
     /// URL of the node: http://HOST:PORT or https://HOST:PORT, plus its http.context-path if that is not
     /// /nacos
     #[arg(
@@ -47,9 +47,9 @@ pub(super) struct Server {
     cert: Option<PathBuf>,
 }
 
-impl Server {
+impl NodeClient {
     /// Returns a client for another node with the same TLS options.
-    pub(super) fn at(&self, url: Uri) -> Self {
+    pub(super) fn with_url(&self, url: Uri) -> Self {
         Self { url, ..self.clone() }
     }
 
@@ -58,24 +58,35 @@ impl Server {
     ///
     /// # Errors
     /// Returns a user-facing message if the request fails or the node reports an error.
-    pub(super) async fn ask(&self, method: Method, path: &str, body: Bytes) -> Result<Value, String> {
-        let sent = Sent { body, kind: "application/wasm".into(), ..Sent::default() };
-        self.send(method, path, sent).await
+    pub(super) async fn request(&self, method: Method, path: &str, body: Bytes) -> Result<Value, String> {
+        let payload =
+            RequestPayload { body, content_type: "application/wasm".into(), ..RequestPayload::default() };
+        self.send(method, path, payload).await
     }
 
     /// Uploads a file and returns the response's `data`. This may take minutes.
     ///
     /// # Errors
-    /// See [`Server::ask`].
-    pub(super) async fn post_file(&self, path: &str, kind: &str, body: Bytes) -> Result<Value, String> {
-        let sent = Sent { body, kind: kind.to_owned(), headers: Vec::new(), is_file: true };
-        self.send(Method::POST, path, sent).await
+    /// See [`NodeClient::request`].
+    pub(super) async fn post_file(
+        &self,
+        path: &str,
+        content_type: &str,
+        body: Bytes,
+    ) -> Result<Value, String> {
+        let payload = RequestPayload {
+            body,
+            content_type: content_type.to_owned(),
+            headers: Vec::new(),
+            is_file: true,
+        };
+        self.send(Method::POST, path, payload).await
     }
 
     /// Posts a form and passes the response to `read`. Reading the body has no timeout of its own.
     ///
     /// # Errors
-    /// See [`Server::ask`]. Also returns the errors of `read`.
+    /// See [`NodeClient::request`]. Also returns the errors of `read`.
     pub(super) async fn post_form<T>(
         &self,
         path: &str,
@@ -83,36 +94,43 @@ impl Server {
         headers: Headers,
         read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, String>,
     ) -> Result<T, String> {
-        let sent = Sent {
+        let payload = RequestPayload {
             body: form.into(),
-            kind: "application/x-www-form-urlencoded".into(),
+            content_type: "application/x-www-form-urlencoded".into(),
             headers,
             is_file: false,
         };
-        exchange(self, Method::POST, path, sent, read).await.map_err(|why| format!("{}: {why}", self.url))
+        exchange(self, Method::POST, path, payload, read)
+            .await
+            .map_err(|reason| format!("{}: {reason}", self.url))
     }
 
     /// Sends a form with any method and returns the response's `data`.
     ///
     /// # Errors
-    /// See [`Server::ask`].
+    /// See [`NodeClient::request`].
     pub(super) async fn send_form(&self, method: Method, path: &str, form: String) -> Result<Value, String> {
         if method == Method::GET {
-            return self.send(method, &format!("{path}?{form}"), Sent::default()).await;
+            return self.send(method, &format!("{path}?{form}"), RequestPayload::default()).await;
         }
-        let kind = "application/x-www-form-urlencoded".into();
-        self.send(method, path, Sent { body: form.into(), kind, ..Sent::default() }).await
+        let content_type = "application/x-www-form-urlencoded".into();
+        self.send(
+            method,
+            path,
+            RequestPayload { body: form.into(), content_type, ..RequestPayload::default() },
+        )
+        .await
     }
 
     /// Logs in and returns the response, which has no envelope.
     ///
     /// # Errors
-    /// See [`Server::ask`].
+    /// See [`NodeClient::request`].
     pub(super) async fn log_in(&self, path: &str, fields: &[(&str, &str)]) -> Result<Value, String> {
         let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-        let read = async |reply: Response<Incoming>| {
-            let status = reply.status();
-            let body = Limited::new(reply.into_body(), MOST_BYTES).collect().await;
+        let read = async |response: Response<Incoming>| {
+            let status = response.status();
+            let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
             let body = body.map_err(|error| error.to_string())?.to_bytes();
             if status.is_success() {
                 return serde_json::from_slice(&body).map_err(|error| error.to_string());
@@ -124,37 +142,44 @@ impl Server {
         self.post_form(path, form, headers, read).await
     }
 
-    async fn send(&self, method: Method, path: &str, sent: Sent) -> Result<Value, String> {
-        let most = if sent.is_file { OF_A_FILE } else { MOST };
-        let asked = tokio::time::timeout(most, exchange(self, method, path, sent, whole)).await;
-        let answer = asked.unwrap_or_else(|_| Err(format!("no response within {most:?}")));
-        answer.map_err(|why| format!("{}: {why}", self.url))
+    async fn send(&self, method: Method, path: &str, payload: RequestPayload) -> Result<Value, String> {
+        let timeout = if payload.is_file { UPLOAD_TIMEOUT } else { REQUEST_TIMEOUT };
+        let pending =
+            tokio::time::timeout(timeout, exchange(self, method, path, payload, read_envelope)).await;
+        let response = pending.unwrap_or_else(|_| Err(format!("no response within {timeout:?}")));
+        response.map_err(|reason| format!("{}: {reason}", self.url))
     }
 
     /// Sends a `GET` and streams the response body to `on_chunk`.
     ///
     /// # Errors
-    /// See [`Server::ask`]. Also returns the errors of `on_chunk`.
+    /// See [`NodeClient::request`]. Also returns the errors of `on_chunk`.
     pub(super) async fn stream(
         &self,
         path: &str,
-        take: &mut dyn FnMut(&[u8]) -> Result<(), String>,
+        on_chunk: &mut dyn FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
-        let answer = exchange(self, Method::GET, path, Sent::default(), async |reply: Response<Incoming>| {
-            if !reply.status().is_success() {
-                return whole(reply).await.map(drop);
-            }
-            let mut body = reply.into_body();
-            loop {
-                let next = tokio::time::timeout(MOST, body.frame()).await;
-                match next.map_err(|_| format!("no data received within {MOST:?}"))? {
-                    Some(Ok(frame)) => frame.data_ref().map_or(Ok(()), |data| take(data))?,
-                    Some(Err(error)) => return Err(format!("connection lost: {error}")),
-                    None => return Ok(()),
+        let response = exchange(
+            self,
+            Method::GET,
+            path,
+            RequestPayload::default(),
+            async |reply: Response<Incoming>| {
+                if !reply.status().is_success() {
+                    return read_envelope(reply).await.map(drop);
                 }
-            }
-        });
-        answer.await.map_err(|why| format!("{}: {why}", self.url))
+                let mut body = reply.into_body();
+                loop {
+                    let next = tokio::time::timeout(REQUEST_TIMEOUT, body.frame()).await;
+                    match next.map_err(|_| format!("no data received within {REQUEST_TIMEOUT:?}"))? {
+                        Some(Ok(frame)) => frame.data_ref().map_or(Ok(()), |data| on_chunk(data))?,
+                        Some(Err(error)) => return Err(format!("connection lost: {error}")),
+                        None => return Ok(()),
+                    }
+                }
+            },
+        );
+        response.await.map_err(|reason| format!("{}: {reason}", self.url))
     }
 
     /// Prints `text` after the node's URL, so that a forgotten `--server` is noticed.
@@ -165,9 +190,9 @@ impl Server {
 
 /// Body and headers of a request.
 #[derive(Clone, Default)]
-struct Sent {
+struct RequestPayload {
     body: Bytes,
-    kind: String,
+    content_type: String,
     headers: Headers,
     is_file: bool,
 }
@@ -178,55 +203,58 @@ pub(super) type Headers = Vec<(&'static str, String)>;
 /// Sends a request and passes the response to `read`. If a local node requires authentication, retries with
 /// its key file.
 async fn exchange<T>(
-    server: &Server,
+    server: &NodeClient,
     method: Method,
     path: &str,
-    sent: Sent,
+    payload: RequestPayload,
     read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, String>,
 ) -> Result<T, String> {
     let context = match server.url.path().trim_end_matches('/') {
-        "" => CONTEXT,
+        "" => DEFAULT_CONTEXT_PATH,
         given => given,
     };
-    let asked = Asked { method, target: format!("{context}{path}"), sent };
-    let who = Identity::of(&server.url);
-    let has_said =
-        who.is_known() || asked.sent.headers.iter().any(|(name, _)| *name == AUTHORIZATION.as_str());
-    let (reply, connection) = send(server, &asked, &who).await?;
-    if reply.status() != StatusCode::FORBIDDEN || has_said || !identity::is_local(&server.url) {
-        return read_over(reply, connection, read).await;
+    let request = AdminRequest { method, target: format!("{context}{path}"), payload };
+    let identity = CliIdentity::for_server(&server.url);
+    let has_credentials = identity.has_credentials()
+        || request.payload.headers.iter().any(|(name, _)| *name == AUTHORIZATION.as_str());
+    let (response, connection) = send(server, &request, &identity).await?;
+    if response.status() != StatusCode::FORBIDDEN || has_credentials || !identity::is_local(&server.url) {
+        return read_response(response, connection, read).await;
     }
     drop(connection);
-    let refused = whole(reply).await.err().unwrap_or_default();
-    let file =
-        Asked { method: Method::GET, target: format!("{context}{}", identity::FILE), sent: Sent::default() };
-    let (reply, connection) = send(server, &file, &who).await?;
-    let file = read_over(reply, connection, whole).await.map_err(|_| refused.clone())?;
-    let who = Identity::of_file(&file).map_err(|why| format!("{refused} ({why})"))?;
-    let (reply, connection) = send(server, &asked, &who).await?;
-    read_over(reply, connection, read).await
+    let refused = read_envelope(response).await.err().unwrap_or_default();
+    let file = AdminRequest {
+        method: Method::GET,
+        target: format!("{context}{}", identity::KEY_FILE_PATH),
+        payload: RequestPayload::default(),
+    };
+    let (response, connection) = send(server, &file, &identity).await?;
+    let file = read_response(response, connection, read_envelope).await.map_err(|_| refused.clone())?;
+    let identity = CliIdentity::from_key_file(&file).map_err(|reason| format!("{refused} ({reason})"))?;
+    let (response, connection) = send(server, &request, &identity).await?;
+    read_response(response, connection, read).await
 }
 
 /// A request that can be sent again.
-struct Asked {
+struct AdminRequest {
     method: Method,
     /// Path and query.
     target: String,
-    sent: Sent,
+    payload: RequestPayload,
 }
 
 /// Drives a connection until its sender is dropped.
-type Driven = std::pin::Pin<Box<dyn Future<Output = ()>>>;
+type ConnectionDriver = std::pin::Pin<Box<dyn Future<Output = ()>>>;
 /// A connection whose response body has not been read yet.
-type Open = (SendRequest<Full<Bytes>>, Driven);
+type OpenConnection = (SendRequest<Full<Bytes>>, ConnectionDriver);
 
-async fn read_over<T>(
-    reply: Response<Incoming>,
-    (sender, connection): Open,
+async fn read_response<T>(
+    response: Response<Incoming>,
+    (sender, connection): OpenConnection,
     read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, String>,
 ) -> Result<T, String> {
     let reading = async move {
-        let value = read(reply).await;
+        let value = read(response).await;
         drop(sender);
         value
     };
@@ -234,94 +262,99 @@ async fn read_over<T>(
     value
 }
 
-async fn send(server: &Server, asked: &Asked, who: &Identity) -> Result<(Response<Incoming>, Open), String> {
+async fn send(
+    server: &NodeClient,
+    pending: &AdminRequest,
+    identity: &CliIdentity,
+) -> Result<(Response<Incoming>, OpenConnection), String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let host = server.url.host().ok_or("the URL has no host")?;
-    let (is_tls, usual) = match server.url.scheme_str() {
+    let (is_tls, default_port) = match server.url.scheme_str() {
         Some("http") => (false, 80),
         Some("https") => (true, 443),
         _ => return Err("the URL must begin with http:// or https://".into()),
     };
-    let port = server.url.port_u16().unwrap_or(usual);
+    let port = server.url.port_u16().unwrap_or(default_port);
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let stream = TcpStream::connect((bare, port)).await.map_err(|error| text(&error))?;
-    let Asked { method, target, sent: Sent { body, kind, headers, is_file } } = asked;
-    let most = if *is_file { OF_A_FILE } else { LONGEST };
+    let AdminRequest { method, target, payload: RequestPayload { body, content_type, headers, is_file } } =
+        pending;
+    let timeout = if *is_file { UPLOAD_TIMEOUT } else { LONG_POLL_TIMEOUT };
     let mut request = Request::builder().method(method).uri(target).header(HOST, format!("{host}:{port}"));
     if !body.is_empty() {
-        request = request.header(CONTENT_TYPE, kind);
+        request = request.header(CONTENT_TYPE, content_type);
     }
     for (name, value) in headers {
         request = request.header(*name, value);
     }
-    if let Some(value) = who.authorization(method, target, body) {
+    if let Some(value) = identity.authorization(method, target, body) {
         request = request.header(AUTHORIZATION, value);
     }
     let request = request.body(Full::new(body.clone())).map_err(|error| text(&error))?;
     if !is_tls {
-        return converse(TokioIo::new(stream), request, most).await;
+        return send_over(TokioIo::new(stream), request, timeout).await;
     }
     let connector = connector(server.ca.as_deref(), server.cert.as_deref()).map_err(|error| text(&error))?;
     let name = ServerName::try_from(bare.to_owned()).map_err(|error| text(&error))?;
     let stream = connector.connect(name, stream).await.map_err(|error| {
         format!("{error}{}", if server.ca.is_none() { "; pass the CA certificate with --ca" } else { "" })
     })?;
-    converse(TokioIo::new(stream), request, most).await
+    send_over(TokioIo::new(stream), request, timeout).await
 }
 
 /// Sends a request and returns the response with its connection.
-async fn converse<I: Read + Write + Unpin + 'static>(
+async fn send_over<I: Read + Write + Unpin + 'static>(
     io: I,
     request: Request<Full<Bytes>>,
-    most: Duration,
-) -> Result<(Response<Incoming>, Open), String> {
+    timeout: Duration,
+) -> Result<(Response<Incoming>, OpenConnection), String> {
     let (mut sender, connection) = http_client().handshake(io).await.map_err(|error| error.to_string())?;
-    let mut connection: Driven = Box::pin(async move {
+    let mut connection: ConnectionDriver = Box::pin(async move {
         // The response does not depend on how the connection ends.
         let _ = connection.await;
     });
-    let exchange = tokio::time::timeout(most, async {
+    let exchange = tokio::time::timeout(timeout, async {
         tokio::select! {
             biased;
-            reply = sender.send_request(request) => reply.map_err(|error| error.to_string()),
+            response = sender.send_request(request) => response.map_err(|error| error.to_string()),
             () = &mut connection => Err("connection lost".to_owned()),
         }
     });
-    let reply = exchange.await.map_err(|_| format!("no response within {most:?}"))??;
-    Ok((reply, (sender, connection)))
+    let response = exchange.await.map_err(|_| format!("no response within {timeout:?}"))??;
+    Ok((response, (sender, connection)))
 }
 
 /// Reads a response and returns the `data` of its envelope.
-pub(super) async fn whole(reply: Response<Incoming>) -> Result<Value, String> {
-    let status = reply.status();
-    let body = Limited::new(reply.into_body(), MOST_BYTES).collect().await;
+pub(super) async fn read_envelope(response: Response<Incoming>) -> Result<Value, String> {
+    let status = response.status();
+    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
     let body = body.map_err(|error| error.to_string())?.to_bytes();
-    let answer = serde_json::from_slice::<Value>(&body).ok();
+    let response = serde_json::from_slice::<Value>(&body).ok();
     // Nacos refuses some requests with HTTP status 200.
-    if let Some(answer) =
-        answer.as_ref().filter(|answer| answer["code"].as_u64().is_some_and(|code| code != 0))
+    if let Some(response) =
+        response.as_ref().filter(|response| response["code"].as_u64().is_some_and(|code| code != 0))
         && status.is_success()
     {
-        return Err(answer["data"]
+        return Err(response["data"]
             .as_str()
-            .or(answer["message"].as_str())
+            .or(response["message"].as_str())
             .unwrap_or("request rejected")
             .to_owned());
     }
-    if let Some(why) = refusal(status, answer.as_ref()) {
-        return Err(why);
+    if let Some(reason) = forbidden_message(status, response.as_ref()) {
+        return Err(reason);
     }
-    match answer.as_ref().and_then(|answer| answer.get("data")) {
+    match response.as_ref().and_then(|response| response.get("data")) {
         Some(data) if status.is_success() => Ok(data.clone()),
-        Some(Value::String(why)) if status.is_client_error() => Err(why.clone()),
+        Some(Value::String(reason)) if status.is_client_error() => Err(reason.clone()),
         _ => Err(format!("unexpected response {status}: {}", excerpt(&body))),
     }
 }
 
 /// Returns the message of a 403 response, with a hint on how to authenticate.
-fn refusal(status: StatusCode, answer: Option<&Value>) -> Option<String> {
-    let message = answer?.get("message")?.as_str()?;
-    let is_refused = status == StatusCode::FORBIDDEN && answer?.get("path").is_some();
+fn forbidden_message(status: StatusCode, response: Option<&Value>) -> Option<String> {
+    let message = response?.get("message")?.as_str()?;
+    let is_forbidden = status == StatusCode::FORBIDDEN && response?.get("path").is_some();
     let help = if message.contains("user not found") || message.contains("User not found") {
         ": run `muster login`, or set MUSTER_TOKEN"
     } else if message.contains("expired") {
@@ -329,7 +362,7 @@ fn refusal(status: StatusCode, answer: Option<&Value>) -> Option<String> {
     } else {
         ""
     };
-    is_refused.then(|| format!("{message}{help}"))
+    is_forbidden.then(|| format!("{message}{help}"))
 }
 
 fn excerpt(body: &[u8]) -> String {

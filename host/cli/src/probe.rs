@@ -1,11 +1,11 @@
 //! `muster probe run`: runs one probe from this machine.
 
-use super::arguments::{deadline, flattened, target};
+use super::arguments::{deadline, parse_plugin_settings, target};
 use super::plugin::{load, pretty};
 use super::{Failure, exit, print_line, runtime};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Outcome, Target, Verdict};
-use muster_registry::secrets::Secrets;
+use muster_registry::secrets::SecretStore;
 use muster_settings::Settings;
 use muster_wasm::{CheckCall, CheckRun, HealthCheck, HostCall};
 use serde_json::{Value, json};
@@ -18,11 +18,11 @@ pub(super) enum Command {
     /// Probe a target once and print the verdict, facts, duration and host calls
     ///
     /// Example: muster probe run MYSQL --target 10.0.0.7:3306 --settings '{"user":"probe","pwd":"secret:db"}'
-    Run(Run),
+    Run(ProbeRunArgs),
 }
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Run {
+pub(super) struct ProbeRunArgs {
     /// Bundled health check name or component file
     plugin: String,
     /// Target to probe
@@ -45,29 +45,31 @@ pub(super) struct Run {
 pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
     let usage = |error: &dyn std::fmt::Display| Failure::new(exit::USAGE, error);
     let (address, port) = target(&run.target).ok_or_else(|| usage(&"--target must be HOST:PORT"))?;
-    let told = flattened(&run.settings).map_err(|error| usage(&error))?;
+    let plugin_settings = parse_plugin_settings(&run.settings).map_err(|error| usage(&error))?;
     let secrets = match &run.config {
-        None => Secrets::default(),
+        None => SecretStore::default(),
         Some(file) => {
             let settings = Settings::load(file).map_err(|error| usage(&error))?;
-            Secrets::load(&settings.secrets).map_err(|error| usage(&error))?
+            SecretStore::load(&settings.secrets).map_err(|error| usage(&error))?
         }
     };
-    let ended = runtime()?.block_on(async {
+    let check_run = runtime()?.block_on(async {
         let (host, info) = load(&run.plugin).await?;
         let Some(check) = host.health_check(&info.name) else {
             return Err(usage(&format!("{} is a {}, not a health check", run.plugin, info.kind.world())));
         };
-        accepted(&check, &told).await?;
-        let settings = secrets.resolve(&check.descriptor(), &told).map_err(|error| usage(&error))?;
-        Ok(once(&check, &address, port, settings, run.deadline).await)
+        validate_settings(&check, &plugin_settings).await?;
+        let settings =
+            secrets.resolve(&check.descriptor(), &plugin_settings).map_err(|error| usage(&error))?;
+        Ok(probe_once(&check, &address, port, settings, run.deadline).await)
     })?;
-    print_line(&if run.json { pretty(&as_json(&ended)) } else { as_text(&ended) });
-    ended.result.map(|verdict| code(verdict.outcome)).map_err(|error| Failure::new(exit::FAILED, error))
+    print_line(&if run.json { pretty(&as_json(&check_run)) } else { as_text(&check_run) });
+    check_run.result.map(|verdict| code(verdict.outcome)).map_err(|error| Failure::new(exit::FAILED, error))
 }
 
-async fn accepted(check: &HealthCheck, told: &plugin::Settings) -> Result<(), Failure> {
-    let problems = check.validate(told).await.map_err(|error| Failure::new(exit::FAILED, error))?;
+async fn validate_settings(check: &HealthCheck, plugin_settings: &plugin::Settings) -> Result<(), Failure> {
+    let problems =
+        check.validate(plugin_settings).await.map_err(|error| Failure::new(exit::FAILED, error))?;
     if problems.is_empty() {
         return Ok(());
     }
@@ -75,14 +77,14 @@ async fn accepted(check: &HealthCheck, told: &plugin::Settings) -> Result<(), Fa
     Err(Failure::new(exit::USAGE, format!("--settings: {}", lines.join("; "))))
 }
 
-async fn once(
+async fn probe_once(
     check: &HealthCheck,
     address: &str,
     port: u16,
     settings: plugin::Settings,
     deadline: Duration,
 ) -> CheckRun {
-    let reach = match muster_registry::probe::reach(address, port, deadline, None).await {
+    let reach = match muster_registry::probe::resolve_target(address, port, deadline, None).await {
         Ok(reach) => reach,
         Err(verdict) => return CheckRun { result: Ok(verdict), took: Duration::ZERO, trace: Vec::new() },
     };
@@ -98,7 +100,7 @@ async fn once(
     check
         .check(CheckCall {
             target: Arc::new(target),
-            reach,
+            address: reach,
             settings: Arc::new(settings),
             deadline,
             trace: true,
@@ -117,9 +119,9 @@ fn code(outcome: Outcome) -> u8 {
 fn as_text(run: &CheckRun) -> String {
     let mut lines = Vec::new();
     if let Ok(Verdict { outcome, code, message, facts }) = &run.result {
-        lines.push(format!("verdict   {}", outcome.word()));
-        let said = [("code", code), ("message", message)].into_iter().filter(|(_, text)| !text.is_empty());
-        lines.extend(said.map(|(title, text)| format!("{title:<9} {text}")));
+        lines.push(format!("verdict   {}", outcome.as_str()));
+        let details = [("code", code), ("message", message)].into_iter().filter(|(_, text)| !text.is_empty());
+        lines.extend(details.map(|(title, text)| format!("{title:<9} {text}")));
         lines.extend(titled("facts", facts.iter().map(|(key, value)| format!("{key} = {value}"))));
     }
     lines.push(format!("time      {}", millis(run.took)));
@@ -150,7 +152,7 @@ fn as_json(run: &CheckRun) -> Value {
         Ok(Verdict { outcome, code, message, facts }) => {
             let facts: serde_json::Map<String, Value> =
                 facts.iter().map(|(key, value)| (key.clone(), value.clone().into())).collect();
-            value["verdict"] = outcome.word().into();
+            value["verdict"] = outcome.as_str().into();
             value["code"] = code.as_str().into();
             value["message"] = message.as_str().into();
             value["facts"] = facts.into();

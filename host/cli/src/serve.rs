@@ -3,8 +3,8 @@
 use super::log::LogControl;
 use super::signals::Signals;
 use super::{Failure, exit, print_line};
-use muster_base::logs;
-use muster_registry::secrets::Secrets;
+use muster_base::log_dedup;
+use muster_registry::secrets::SecretStore;
 use muster_server::node::{Node, PortsTls};
 use muster_settings::Settings;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -13,33 +13,38 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Interval between releases of unused memory.
-const GIVE_BACK_EVERY: Duration = Duration::from_secs(1);
+const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) fn run(config: &Path, give_back: fn()) -> Result<u8, Failure> {
+pub(super) fn run(config: &Path, release_memory: fn()) -> Result<u8, Failure> {
     let settings = Settings::load(config).map_err(|error| Failure::new(exit::USAGE, error))?;
     let log = LogControl::start(&settings.log)?;
     for hint in &settings.hints {
         tracing::warn!("{hint}");
     }
-    open_many_files();
+    raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().thread_name("muster").enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(exit::FAILED, format!("cannot start: {error}")))?;
-    let ended = runtime.block_on(serve(config, settings, log, give_back));
+    let result = runtime.block_on(serve(config, settings, log, release_memory));
     // Everything important has been drained, so do not wait for stuck tasks.
     runtime.shutdown_background();
-    ended
+    result
 }
 
 /// Raises the soft limit on open files to the hard limit. Every connection needs a descriptor, and the usual
 /// 1,024 is too few.
-fn open_many_files() {
+fn raise_open_file_limit() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
         tracing::warn!(%error, "failed to raise the open file limit");
     }
 }
 
-async fn serve(file: &Path, settings: Settings, log: LogControl, give_back: fn()) -> Result<u8, Failure> {
+async fn serve(
+    file: &Path,
+    settings: Settings,
+    log: LogControl,
+    release_memory: fn(),
+) -> Result<u8, Failure> {
     let failed = |error: &dyn std::error::Error| Failure::new(exit::FAILED, error);
     let mut signals = Signals::new().map_err(|error| failed(&error))?;
     let started = tokio::select! {
@@ -47,50 +52,50 @@ async fn serve(file: &Path, settings: Settings, log: LogControl, give_back: fn()
         () = signals.stop() => return Err(Failure::new(exit::FAILED, "received a stop signal before the node was ready")),
     };
     let node = started.map_err(|error| {
-        let code = if error.is_of_settings() { exit::USAGE } else { exit::FAILED };
+        let code = if error.is_caused_by_settings() { exit::USAGE } else { exit::FAILED };
         Failure::new(code, error)
     })?;
     print_line(node.ready_line());
-    let mut reread = Reread { file, settings, log, tls: node.tls(), secrets: node.secrets() };
-    let (told, tell) = tokio::sync::oneshot::channel();
+    let mut reloader = Reloader { file, settings, log, tls: node.tls(), secrets: node.secrets() };
+    let (stop_tx, stop_rx) = tokio::sync::oneshot::channel();
     let running = node.run(async {
         // A dropped sender also stops the node.
-        let _ = tell.await;
+        let _ = stop_rx.await;
     });
     let signalled = async {
-        signals.stop_or(|| reread.all()).await;
+        signals.stop_or(|| reloader.reload()).await;
         // The node may have stopped already.
-        let _ = told.send(());
+        let _ = stop_tx.send(());
         signals.stop_again().await;
     };
     tokio::select! {
-        ended = running => ended.map(|()| exit::OK).map_err(|error| failed(&error)),
-        () = signalled => Err(Failure::new(exit::CUT_OFF, "received a second stop signal; exiting immediately")),
-        never = logs::tell() => match never {},
-        never = keep_small(give_back) => match never {},
+        result = running => result.map(|()| exit::OK).map_err(|error| failed(&error)),
+        () = signalled => Err(Failure::new(exit::INTERRUPTED, "received a second stop signal; exiting immediately")),
+        never = log_dedup::report_suppressed() => match never {},
+        never = release_memory_periodically(release_memory) => match never {},
     }
 }
 
-async fn keep_small(give_back: fn()) -> Infallible {
+async fn release_memory_periodically(release_memory: fn()) -> Infallible {
     loop {
-        give_back();
-        tokio::time::sleep(GIVE_BACK_EVERY).await;
+        release_memory();
+        tokio::time::sleep(MEMORY_RELEASE_INTERVAL).await;
     }
 }
 
 /// State that is reloaded on SIGHUP.
-struct Reread<'f> {
+struct Reloader<'f> {
     file: &'f Path,
     /// The settings as last read. Other sections take effect only after a restart.
     settings: Settings,
     log: LogControl,
     tls: PortsTls,
-    secrets: Secrets,
+    secrets: SecretStore,
 }
 
-impl Reread<'_> {
+impl Reloader<'_> {
     /// Reloads the log settings, certificates and secrets. Whatever fails to load keeps its previous value.
-    fn all(&mut self) {
+    fn reload(&mut self) {
         match Settings::load(self.file) {
             Ok(settings) => self.settings = settings,
             Err(error) => tracing::error!(%error, "failed to reload settings; keeping the previous values"),
@@ -106,14 +111,11 @@ impl Reread<'_> {
                 }
             }
         }
-        if let Err(error) = self.secrets.read_again(&self.settings.secrets) {
+        if let Err(error) = self.secrets.reload(&self.settings.secrets) {
             tracing::error!(%error, "failed to reload secrets; keeping the previous values");
         }
         // Log before the level changes, so that the old level applies.
-        tracing::info!(
-            log = self.settings.log.level,
-            "reloaded log settings, certificates and secrets"
-        );
+        tracing::info!(log = self.settings.log.level, "reloaded log settings, certificates and secrets");
         self.log.set(&self.settings.log);
     }
 }

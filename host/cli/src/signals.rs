@@ -15,7 +15,7 @@ pub(super) struct Signals {
     /// Also sent when the controlling terminal closes.
     hangup: Signal,
     /// Caught and ignored. Other servers use these for log rotation or thread dumps, so operators send them.
-    others: [(&'static str, Signal); 3],
+    ignored: [(&'static str, Signal); 3],
 }
 
 impl Signals {
@@ -24,7 +24,7 @@ impl Signals {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
             hangup: signal(SignalKind::hangup())?,
-            others: [
+            ignored: [
                 ("SIGQUIT", signal(SignalKind::quit())?),
                 ("SIGUSR1", signal(SignalKind::user_defined1())?),
                 ("SIGUSR2", signal(SignalKind::user_defined2())?),
@@ -57,7 +57,7 @@ impl Signals {
     /// Like [`Signals::stop`], but calls `hangup` for every SIGHUP.
     pub(super) async fn stop_or(&mut self, mut hangup: impl FnMut()) {
         loop {
-            let [quit, first, second] = &mut self.others;
+            let [quit, first, second] = &mut self.ignored;
             let other = tokio::select! {
                 _ = self.terminate.recv() => return,
                 _ = self.interrupt.recv() => return,

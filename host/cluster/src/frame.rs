@@ -1,8 +1,8 @@
 //! Frames exchanged between members.
 
-use super::subject::Body;
-use muster_core::cluster::{Message, NodeId};
-use muster_raft::{Group, Refusal};
+use super::subject::CallBody;
+use muster_core::cluster::{DistroMessage, NodeId};
+use muster_raft::{IdentityRejection, RaftGroupId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CStr;
@@ -10,28 +10,30 @@ use std::ffi::CStr;
 /// A message between two members.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Frame {
+pub(super) enum MemberFrame {
     /// Sent on an idle connection.
-    Alive,
+    #[serde(rename = "alive")]
+    KeepAlive,
     /// The sender rejects the receiver's identity claim and closes the connection.
-    Refused(Refusal),
+    Refused(IdentityRejection),
     /// Replication of ephemeral data.
-    Distro(Box<Message>),
+    Distro(Box<DistroMessage>),
     /// A request.
     Call {
         /// Request id, echoed in the response.
         call: u64,
-        body: Body,
+        body: CallBody,
     },
     /// The response to a call.
-    Answer {
+    #[serde(rename = "answer")]
+    Response {
         /// Id of the request.
         call: u64,
-        body: Body,
+        body: CallBody,
     },
 }
 
-impl Frame {
+impl MemberFrame {
     /// Encodes the frame as JSON, followed by a zero byte and the attachment if the call has one. JSON
     /// contains no zero bytes.
     pub(super) fn encode(&self) -> serde_json::Result<Vec<u8>> {
@@ -45,7 +47,7 @@ impl Frame {
         Ok(message)
     }
 
-    /// The inverse of [`Frame::encode`].
+    /// The inverse of [`MemberFrame::encode`].
     pub(super) fn decode(message: &[u8]) -> serde_json::Result<Self> {
         let json = CStr::from_bytes_until_nul(message).map_or(message, CStr::to_bytes);
         let mut frame = serde_json::from_slice(json)?;
@@ -70,15 +72,16 @@ pub(super) mod own {
 
 /// Status report of a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Report {
+pub(super) struct StatusReport {
     /// Its `ip:port` in the member list.
     pub(super) address: String,
     /// Whether it is not serving yet.
     pub(super) starting: bool,
     /// Its Raft group, once it has joined one.
-    pub(super) group: Option<Group>,
+    pub(super) group: Option<RaftGroupId>,
     /// The member itself and those it has reached.
-    pub(super) sees: BTreeSet<NodeId>,
+    #[serde(rename = "sees")]
+    pub(super) reached_members: BTreeSet<NodeId>,
     /// Index of the last applied log entry. `None` from older releases.
     #[serde(default)]
     pub(super) applied: Option<u64>,
@@ -86,10 +89,12 @@ pub(super) struct Report {
     pub(super) info: BTreeMap<String, serde_json::Value>,
     /// Whether it responds to unknown calls. Older releases close the connection instead.
     #[serde(default)]
-    pub(super) answers_any: bool,
+    #[serde(rename = "answers_any")]
+    pub(super) accepts_unknown_calls: bool,
     /// Whether it accepts calls with an attachment. Older releases close the connection instead.
     #[serde(default)]
-    pub(super) takes_attachments: bool,
+    #[serde(rename = "takes_attachments")]
+    pub(super) accepts_attachments: bool,
 }
 
 #[cfg(test)]
@@ -97,36 +102,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_of_a_newer_release_is_read_and_anything_else_unknown_is_an_error() {
-        let read = Frame::decode;
+    fn unknown_calls_decode_but_unknown_frames_do_not() {
+        let read = MemberFrame::decode;
         let newer = br#"{"call":{"call":7,"body":{"sing":{"song":[1,2]}}}}"#;
-        assert!(matches!(read(newer), Ok(Frame::Call { call: 7, body }) if body.name == "sing"));
+        assert!(matches!(read(newer), Ok(MemberFrame::Call { call: 7, body }) if body.name == "sing"));
         let status = br#"{"call":{"call":8,"body":"status"}}"#;
-        assert!(matches!(read(status), Ok(Frame::Call { call: 8, body }) if body.content.is_none()));
-        for wrong in [&br#"{"sing":{"call":7}}"#[..], br#"{"answer":{"call":7,"body":7}}"#, b"{"] {
-            assert!(read(wrong).is_err());
+        assert!(matches!(read(status), Ok(MemberFrame::Call { call: 8, body }) if body.content.is_none()));
+        for invalid in [&br#"{"sing":{"call":7}}"#[..], br#"{"answer":{"call":7,"body":7}}"#, b"{"] {
+            assert!(read(invalid).is_err());
         }
     }
 
     #[test]
-    fn an_attachment_travels_as_it_is() {
-        let call = |attachment| Frame::Call {
+    fn attachment_round_trips_unencoded() {
+        let call = |attachment| MemberFrame::Call {
             call: 7,
-            body: Body { attachment, ..Body::new("raft", &"\0").unwrap() },
+            body: CallBody { attachment, ..CallBody::new("raft", &"\0").unwrap() },
         };
         let plain = call(Vec::new()).encode().unwrap();
         assert_eq!(plain, br#"{"call":{"call":7,"body":{"raft":"\u0000"}}}"#, "as older releases read it");
         let bytes: Vec<u8> = (0..=255).collect();
         let message = call(bytes.clone()).encode().unwrap();
         assert_eq!(message.len(), plain.len() + 1 + bytes.len());
-        assert!(matches!(Frame::decode(&message), Ok(Frame::Call { body, .. }) if body.attachment == bytes));
-        assert!(Frame::decode(b"\"alive\"\0more").is_err());
+        assert!(
+            matches!(MemberFrame::decode(&message), Ok(MemberFrame::Call { body, .. }) if body.attachment == bytes)
+        );
+        assert!(MemberFrame::decode(b"\"alive\"\0more").is_err());
     }
 
     #[test]
-    fn a_report_of_an_older_release_says_that_it_does_not_answer_any_call() {
+    fn report_of_older_release_has_no_capabilities() {
         let older = r#"{"address":"127.0.0.1:1","starting":false,"group":null,"sees":[],"info":{}}"#;
-        let report: Report = serde_json::from_str(older).unwrap();
-        assert!(!report.answers_any && !report.takes_attachments);
+        let report: StatusReport = serde_json::from_str(older).unwrap();
+        assert!(!report.accepts_unknown_calls && !report.accepts_attachments);
     }
 }

@@ -6,17 +6,17 @@
 //! that member. Otherwise only an operator removes members: an absent member may return, and a group that
 //! shrinks automatically can split in two.
 
-use super::frame::Report;
-use super::hub::Hub;
+use super::frame::StatusReport;
+use super::hub::ClusterHub;
 use muster_core::cluster::{MemberState, NodeId};
-use muster_raft::{Group, MembersError, RaftStatus, Role};
+use muster_raft::{MembershipError, RaftGroupId, RaftRole, RaftStatus};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// Interval between membership checks.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Offset from the main port down to the Raft port that Nacos displays. Source: Nacos `MemberUtil`.
 const RAFT_OFFSET: u16 = 1_000;
 /// Nacos's Raft group names, shown in its console. Muster has one log for all of them. Source: Nacos naming
@@ -48,118 +48,126 @@ pub fn raft_info(status: &RaftStatus) -> serde_json::Value {
 
 /// The next membership change to make.
 #[derive(Debug, PartialEq, Eq)]
-enum Step {
+enum MembershipAction {
     Nothing,
     /// Bootstrap the group with these members (id to address).
-    Found(BTreeMap<u64, String>),
+    Bootstrap(BTreeMap<u64, String>),
     Admit(NodeId, String),
     /// A listed member belongs to another group.
-    Stranger(NodeId, Group),
+    ForeignGroup(NodeId, RaftGroupId),
 }
 
 /// The last known state of another member.
 #[derive(Debug)]
-struct Seen {
+struct PeerObservation {
     id: NodeId,
     linked: bool,
     up: bool,
-    report: Report,
+    report: StatusReport,
 }
 
 /// This node's view of the group.
-struct Outlook<'a> {
+struct MembershipSnapshot<'a> {
     this: NodeId,
     address: String,
-    group: Option<Group>,
-    sees: BTreeSet<NodeId>,
+    group: Option<RaftGroupId>,
+    reached_members: BTreeSet<NodeId>,
     /// One entry for every other listed member; `None` if it has never reported.
-    others: Vec<Option<Seen>>,
-    expect: Option<usize>,
+    others: Vec<Option<PeerObservation>>,
+    bootstrap_expect: Option<usize>,
     /// Connected members.
     linked: BTreeSet<u64>,
     status: &'a RaftStatus,
 }
 
-impl Outlook<'_> {
-    fn step(&self) -> Step {
+impl MembershipSnapshot<'_> {
+    fn next_action(&self) -> MembershipAction {
         match self.group {
-            None => self.founding(),
-            Some(group) if self.status.role == Role::Leader => self.admission(group),
-            Some(group) => self.stranger(group).unwrap_or(Step::Nothing),
+            None => self.bootstrap_action(),
+            Some(group) if self.status.role == RaftRole::Leader => self.admission_action(group),
+            Some(group) => self.find_foreign_group(group).unwrap_or(MembershipAction::Nothing),
         }
     }
 
-    fn founding(&self) -> Step {
-        let enough = self.others.len() + 1 >= self.expect.unwrap_or(2).max(1);
-        let agrees =
-            |seen: &Seen| seen.linked && seen.report.group.is_none() && seen.report.sees == self.sees;
+    fn bootstrap_action(&self) -> MembershipAction {
+        let enough = self.others.len() + 1 >= self.bootstrap_expect.unwrap_or(2).max(1);
+        let agrees = |peer: &PeerObservation| {
+            peer.linked && peer.report.group.is_none() && peer.report.reached_members == self.reached_members
+        };
         let mut members = BTreeMap::from([(self.this.0, self.address.clone())]);
         for other in &self.others {
-            let Some(seen) = other.as_ref().filter(|seen| agrees(seen)) else { return Step::Nothing };
-            members.insert(seen.id.0, shown(&seen.report.address));
+            let Some(peer) = other.as_ref().filter(|peer| agrees(peer)) else {
+                return MembershipAction::Nothing;
+            };
+            members.insert(peer.id.0, to_raft_address(&peer.report.address));
         }
-        let all = self.sees.iter().map(|id| id.0).eq(members.keys().copied());
+        let all = self.reached_members.iter().map(|id| id.0).eq(members.keys().copied());
         let lowest = members.keys().next() == Some(&self.this.0);
-        if enough && all && lowest { Step::Found(members) } else { Step::Nothing }
+        if enough && all && lowest { MembershipAction::Bootstrap(members) } else { MembershipAction::Nothing }
     }
 
-    fn admission(&self, group: Group) -> Step {
-        for seen in self.others.iter().flatten() {
-            let address = shown(&seen.report.address);
-            let known = self.status.members.iter().find(|member| member.id == seen.id.0);
-            let mut former =
-                self.status.members.iter().filter(|one| one.address == address && one.id != seen.id.0);
-            let settled = known.is_some_and(|member| member.voter && member.address == address);
-            let fits = seen.report.group.is_none_or(|theirs| theirs == group);
+    fn admission_action(&self, group: RaftGroupId) -> MembershipAction {
+        for peer in self.others.iter().flatten() {
+            let address = to_raft_address(&peer.report.address);
+            let known = self.status.members.iter().find(|member| member.id == peer.id.0);
+            let mut previous =
+                self.status.members.iter().filter(|item| item.address == address && item.id != peer.id.0);
+            let is_voter = known.is_some_and(|member| member.voter && member.address == address);
+            let compatible = peer.report.group.is_none_or(|theirs| theirs == group);
             // A previous member that is still connected has moved and will report its new address soon.
-            let free = former.clone().all(|former| !self.linked.contains(&former.id));
-            if seen.linked && seen.up && fits && free && (!settled || former.next().is_some()) {
-                return Step::Admit(seen.id, address);
+            let address_is_free = previous.clone().all(|previous| !self.linked.contains(&previous.id));
+            if peer.linked
+                && peer.up
+                && compatible
+                && address_is_free
+                && (!is_voter || previous.next().is_some())
+            {
+                return MembershipAction::Admit(peer.id, address);
             }
         }
-        self.stranger(group).unwrap_or(Step::Nothing)
+        self.find_foreign_group(group).unwrap_or(MembershipAction::Nothing)
     }
 
-    fn stranger(&self, group: Group) -> Option<Step> {
+    fn find_foreign_group(&self, group: RaftGroupId) -> Option<MembershipAction> {
         let mut others = self.others.iter().flatten();
-        others.find_map(|seen| {
-            let theirs = seen.report.group.filter(|theirs| *theirs != group)?;
-            Some(Step::Stranger(seen.id, theirs))
+        others.find_map(|peer| {
+            let theirs = peer.report.group.filter(|theirs| *theirs != group)?;
+            Some(MembershipAction::ForeignGroup(peer.id, theirs))
         })
     }
 }
 
 /// Converts a member's main address to its displayed Raft address.
-fn shown(address: &str) -> String {
+fn to_raft_address(address: &str) -> String {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     parts.map_or_else(|| address.to_owned(), |(host, port)| raft_address(host, port))
 }
 
-impl Hub {
+impl ClusterHub {
     /// Bootstraps the group and admits members until shutdown.
-    pub(super) async fn keep_group(self: &Arc<Self>) {
-        let mut last = Step::Nothing;
+    pub(super) async fn maintain_group(self: &Arc<Self>) {
+        let mut last = MembershipAction::Nothing;
         loop {
             let status = self.store().status();
-            self.options().members.tell("raftMetaData", raft_info(&status));
-            let step = self.outlook(&status).step();
+            self.options().members.set_info("raftMetaData", raft_info(&status));
+            let step = self.membership_snapshot(&status).next_action();
             match &step {
-                Step::Nothing => {}
-                Step::Found(members) => match self.store().found(members.clone()).await {
+                MembershipAction::Nothing => {}
+                MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {
                     Ok(group) => tracing::info!(%group, ?members, "bootstrapped raft group"),
                     Err(error) => tracing::error!(%error, "failed to bootstrap raft group"),
                 },
-                Step::Admit(id, address) => match self.store().admit(id.0, address).await {
+                MembershipAction::Admit(id, address) => match self.store().add_member(id.0, address).await {
                     Ok(None) => {
                         tracing::info!(member = id.0, address, "member joined the raft group as a voter")
                     }
-                    Ok(Some(former)) => tracing::warn!(
+                    Ok(Some(previous)) => tracing::warn!(
                         member = id.0,
                         address,
-                        former,
+                        previous,
                         "member returned with an empty data directory and replaced its previous id"
                     ),
-                    Err(MembersError::CatchingUp { .. }) => {
+                    Err(MembershipError::CatchingUp { .. }) => {
                         tracing::info!(
                             member = id.0,
                             address,
@@ -170,7 +178,7 @@ impl Hub {
                         tracing::warn!(member = id.0, %error, "failed to add member as a voter; retrying")
                     }
                 },
-                Step::Stranger(id, group) if step != last => {
+                MembershipAction::ForeignGroup(id, group) if step != last => {
                     tracing::error!(
                         member = id.0, theirs = %group, ours = ?self.store().group(),
                         "a listed member belongs to another raft group: it holds different durable \
@@ -178,35 +186,35 @@ impl Hub {
                          data with `muster raft export` before you give it an empty data directory"
                     );
                 }
-                Step::Stranger(..) => {}
+                MembershipAction::ForeignGroup(..) => {}
             }
             last = step;
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn outlook<'a>(&self, status: &'a RaftStatus) -> Outlook<'a> {
+    fn membership_snapshot<'a>(&self, status: &'a RaftStatus) -> MembershipSnapshot<'a> {
         let options = self.options();
-        let sees = self.sees();
+        let reached = self.reached_members();
         let state = self.state();
         let peers = state.members.peers().iter();
         let others = peers.map(|(address, peer)| {
             let (id, report) = (peer.id?, state.reports.get(address)?.clone());
             let linked = options.links.get(id).is_some();
-            Some(Seen {
+            Some(PeerObservation {
                 id,
                 linked,
                 up: matches!(peer.state, MemberState::Up | MemberState::Starting),
                 report,
             })
         });
-        Outlook {
+        MembershipSnapshot {
             this: options.id,
-            address: shown(&options.address),
+            address: to_raft_address(&options.address),
             group: self.store().group(),
-            sees,
+            reached_members: reached,
             others: others.collect(),
-            expect: options.expect,
+            bootstrap_expect: options.bootstrap_expect,
             linked: options.links.connected(),
             status,
         }
@@ -218,7 +226,7 @@ mod tests {
     use super::*;
     use muster_raft::Member;
 
-    fn status(role: Role, voters: &[u64]) -> RaftStatus {
+    fn status(role: RaftRole, voters: &[u64]) -> RaftStatus {
         let member = |id: &u64| Member { id: *id, address: format!("10.0.0.{id}:7848"), voter: true };
         RaftStatus {
             node_id: 1,
@@ -233,100 +241,126 @@ mod tests {
         }
     }
 
-    fn seen(id: u64, group: Option<Group>, sees: &[u64]) -> Option<Seen> {
-        let report = Report {
+    fn peer(id: u64, group: Option<RaftGroupId>, reached: &[u64]) -> Option<PeerObservation> {
+        let report = StatusReport {
             address: format!("10.0.0.{id}:8848"),
             starting: false,
             group,
-            sees: sees.iter().copied().map(NodeId).collect(),
+            reached_members: reached.iter().copied().map(NodeId).collect(),
             applied: None,
             info: BTreeMap::new(),
-            answers_any: true,
-            takes_attachments: true,
+            accepts_unknown_calls: true,
+            accepts_attachments: true,
         };
-        Some(Seen { id: NodeId(id), linked: true, up: true, report })
+        Some(PeerObservation { id: NodeId(id), linked: true, up: true, report })
     }
 
-    fn outlook(group: Option<Group>, others: Vec<Option<Seen>>, status: &RaftStatus) -> Outlook<'_> {
-        let known = others.iter().flatten().map(|seen| seen.id);
-        let sees = known.chain([NodeId(1)]).collect();
-        Outlook {
+    fn membership_snapshot(
+        group: Option<RaftGroupId>,
+        others: Vec<Option<PeerObservation>>,
+        status: &RaftStatus,
+    ) -> MembershipSnapshot<'_> {
+        let known = others.iter().flatten().map(|peer| peer.id);
+        let reached = known.chain([NodeId(1)]).collect();
+        MembershipSnapshot {
             this: NodeId(1),
             address: "10.0.0.1:7848".into(),
             group,
-            sees,
+            reached_members: reached,
             others,
-            expect: None,
+            bootstrap_expect: None,
             linked: BTreeSet::new(),
             status,
         }
     }
 
     #[test]
-    fn the_lowest_founds_when_all_are_there_and_agree() {
-        let status = status(Role::Learner, &[]);
-        let three = || vec![seen(2, None, &[1, 2, 3]), seen(3, None, &[1, 2, 3])];
-        let all = outlook(None, three(), &status).step();
-        let Step::Found(members) = all else { panic!("{all:?}") };
+    fn lowest_id_bootstraps_when_all_members_agree() {
+        let status = status(RaftRole::Learner, &[]);
+        let three = || vec![peer(2, None, &[1, 2, 3]), peer(3, None, &[1, 2, 3])];
+        let all = membership_snapshot(None, three(), &status).next_action();
+        let MembershipAction::Bootstrap(members) = all else { panic!("{all:?}") };
         assert_eq!(members.into_keys().collect::<Vec<_>>(), [1, 2, 3]);
 
-        let higher = Outlook { this: NodeId(9), ..outlook(None, three(), &status) };
-        assert_eq!(higher.step(), Step::Nothing);
-        let missing = vec![seen(2, None, &[1, 2]), None];
-        assert_eq!(outlook(None, missing, &status).step(), Step::Nothing);
-        let other_list = vec![seen(2, None, &[1, 2]), seen(3, None, &[1, 2, 3])];
-        assert_eq!(outlook(None, other_list, &status).step(), Step::Nothing);
-        let of_a_group = vec![seen(2, Group::new(7), &[1, 2])];
-        assert_eq!(outlook(None, of_a_group, &status).step(), Step::Nothing);
+        let higher = MembershipSnapshot { this: NodeId(9), ..membership_snapshot(None, three(), &status) };
+        assert_eq!(higher.next_action(), MembershipAction::Nothing);
+        let missing = vec![peer(2, None, &[1, 2]), None];
+        assert_eq!(membership_snapshot(None, missing, &status).next_action(), MembershipAction::Nothing);
+        let other_list = vec![peer(2, None, &[1, 2]), peer(3, None, &[1, 2, 3])];
+        assert_eq!(membership_snapshot(None, other_list, &status).next_action(), MembershipAction::Nothing);
+        let of_a_group = vec![peer(2, RaftGroupId::new(7), &[1, 2])];
+        assert_eq!(membership_snapshot(None, of_a_group, &status).next_action(), MembershipAction::Nothing);
     }
 
     #[test]
-    fn a_node_founds_alone_only_where_that_is_said() {
-        let status = status(Role::Learner, &[]);
-        assert_eq!(outlook(None, vec![], &status).step(), Step::Nothing);
-        let said = Outlook { expect: Some(1), ..outlook(None, vec![], &status) };
-        assert!(matches!(said.step(), Step::Found(_)));
-        let two_of_three = vec![seen(2, None, &[1, 2])];
-        let waiting = Outlook { expect: Some(3), ..outlook(None, two_of_three, &status) };
-        assert_eq!(waiting.step(), Step::Nothing);
+    fn single_node_bootstraps_only_if_configured() {
+        let status = status(RaftRole::Learner, &[]);
+        assert_eq!(membership_snapshot(None, vec![], &status).next_action(), MembershipAction::Nothing);
+        let explicit =
+            MembershipSnapshot { bootstrap_expect: Some(1), ..membership_snapshot(None, vec![], &status) };
+        assert!(matches!(explicit.next_action(), MembershipAction::Bootstrap(_)));
+        let two_of_three = vec![peer(2, None, &[1, 2])];
+        let waiting = MembershipSnapshot {
+            bootstrap_expect: Some(3),
+            ..membership_snapshot(None, two_of_three, &status)
+        };
+        assert_eq!(waiting.next_action(), MembershipAction::Nothing);
     }
 
     #[test]
-    fn the_leader_lets_in_who_has_no_group_or_moved_and_nobody_else_does() {
-        let ours = Group::new(5);
-        let led = status(Role::Leader, &[1, 2]);
-        let others = || vec![seen(2, ours, &[]), seen(3, None, &[])];
-        let wanted = Step::Admit(NodeId(3), "10.0.0.3:7848".into());
-        assert_eq!(outlook(ours, others(), &led).step(), wanted);
-        assert_eq!(outlook(ours, others(), &status(Role::Follower, &[1, 2])).step(), Step::Nothing);
-        let mut moved = seen(2, ours, &[]);
+    fn only_the_leader_admits_new_and_moved_members() {
+        let ours = RaftGroupId::new(5);
+        let leader_status = status(RaftRole::Leader, &[1, 2]);
+        let others = || vec![peer(2, ours, &[]), peer(3, None, &[])];
+        let expected = MembershipAction::Admit(NodeId(3), "10.0.0.3:7848".into());
+        assert_eq!(membership_snapshot(ours, others(), &leader_status).next_action(), expected);
+        assert_eq!(
+            membership_snapshot(ours, others(), &status(RaftRole::Follower, &[1, 2])).next_action(),
+            MembershipAction::Nothing
+        );
+        let mut moved = peer(2, ours, &[]);
         moved.as_mut().unwrap().report.address = "10.0.7.2:8848".into();
-        assert_eq!(outlook(ours, vec![moved], &led).step(), Step::Admit(NodeId(2), "10.0.7.2:7848".into()));
-        let stranger = vec![seen(4, Group::new(6), &[])];
-        assert_eq!(outlook(ours, stranger, &led).step(), Step::Stranger(NodeId(4), Group::new(6).unwrap()));
+        assert_eq!(
+            membership_snapshot(ours, vec![moved], &leader_status).next_action(),
+            MembershipAction::Admit(NodeId(2), "10.0.7.2:7848".into())
+        );
+        let foreign = vec![peer(4, RaftGroupId::new(6), &[])];
+        assert_eq!(
+            membership_snapshot(ours, foreign, &leader_status).next_action(),
+            MembershipAction::ForeignGroup(NodeId(4), RaftGroupId::new(6).unwrap())
+        );
     }
 
     #[test]
-    fn whoever_comes_empty_to_the_address_of_a_member_that_is_gone_takes_its_place() {
-        let ours = Group::new(5);
-        let led = status(Role::Leader, &[1, 2, 3]);
+    fn empty_node_replaces_disconnected_member_at_same_address() {
+        let ours = RaftGroupId::new(5);
+        let leader_status = status(RaftRole::Leader, &[1, 2, 3]);
         let fresh = || {
-            let mut seen = seen(9, None, &[]);
+            let mut seen = peer(9, None, &[]);
             seen.as_mut().unwrap().report.address = "10.0.0.3:8848".into();
             vec![seen]
         };
-        assert_eq!(outlook(ours, fresh(), &led).step(), Step::Admit(NodeId(9), "10.0.0.3:7848".into()));
-        let still_there = Outlook { linked: BTreeSet::from([3]), ..outlook(ours, fresh(), &led) };
-        assert_eq!(still_there.step(), Step::Nothing);
+        assert_eq!(
+            membership_snapshot(ours, fresh(), &leader_status).next_action(),
+            MembershipAction::Admit(NodeId(9), "10.0.0.3:7848".into())
+        );
+        let still_there = MembershipSnapshot {
+            linked: BTreeSet::from([3]),
+            ..membership_snapshot(ours, fresh(), &leader_status)
+        };
+        assert_eq!(still_there.next_action(), MembershipAction::Nothing);
         // An interrupted replacement: both nodes are in the group.
-        let mut both = status(Role::Leader, &[1, 2, 3, 9]);
+        let mut both = status(RaftRole::Leader, &[1, 2, 3, 9]);
         both.members[3].address = "10.0.0.3:7848".into();
-        assert_eq!(outlook(ours, fresh(), &both).step(), Step::Admit(NodeId(9), "10.0.0.3:7848".into()));
+        assert_eq!(
+            membership_snapshot(ours, fresh(), &both).next_action(),
+            MembershipAction::Admit(NodeId(9), "10.0.0.3:7848".into())
+        );
     }
 
     #[test]
-    fn n353_raft_metadata_has_the_names_of_nacos() {
-        let info = raft_info(&status(Role::Follower, &[1, 2]));
+    fn n353_raft_metadata_uses_nacos_group_names() {
+        let info = raft_info(&status(RaftRole::Follower, &[1, 2]));
         for name in ["naming_persistent_service_v2", "naming_service_metadata", "naming_instance_metadata"] {
             let group = &info["metaDataMap"][name];
             assert_eq!(group["leader"], "10.0.0.1:7848");
@@ -334,7 +368,9 @@ mod tests {
             assert_eq!(group["term"], 4);
         }
         assert!(
-            raft_info(&status(Role::Candidate, &[]))["metaDataMap"][NACOS_GROUPS[0]].get("leader").is_none()
+            raft_info(&status(RaftRole::Candidate, &[]))["metaDataMap"][NACOS_GROUPS[0]]
+                .get("leader")
+                .is_none()
         );
     }
 }

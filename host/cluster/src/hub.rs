@@ -1,16 +1,16 @@
 //! Maintains a connection to every member, exchanges status reports, and notifies the naming loop of
 //! membership changes.
 
-use super::frame::{Frame, Report, own};
-use super::links::{Link, Links};
+use super::frame::{MemberFrame, StatusReport, own};
+use super::links::{MemberLink, MemberLinks};
 use super::list;
-use super::rules::{Rules, Untold};
-use super::secure::{Hello, Psk};
-use super::subject::{Answers, Body};
+use super::replication::{DeliveryError, ReplicationHandler};
+use super::secure::{PeerHello, Psk};
+use super::subject::{CallBody, RequestHandlers};
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
-use muster_core::cluster::{Members, NodeId, View};
-use muster_raft::{Standing, Store};
+use muster_core::cluster::{MemberList, MemberView, NodeId};
+use muster_raft::{JoinState, Store};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,26 +20,26 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Timeout for connecting, including the handshake.
-pub(super) const CONNECT_MOST: Duration = Duration::from_secs(3);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for a status report. Source: Nacos's default request timeout.
-const REPORT_MOST: Duration = Duration::from_secs(3);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between checks of the member list.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum wait for the other members' ephemeral data at startup.
-const LOAD_MOST: Duration = Duration::from_secs(300);
+const INITIAL_LOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Maximum wait for unresponsive members before this node takes part in the Raft group.
-const MEET_MOST: Duration = Duration::from_secs(1);
+const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum wait at startup for the group's durable data. The node then serves without it.
-const JOIN_MOST: Duration = Duration::from_secs(30);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Error returned when a node fails to join the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum HubError {
     /// The node is shutting down.
     #[error(transparent)]
-    Rules(#[from] Untold),
+    Replication(#[from] DeliveryError),
     /// The node is the only voter, and its store does not allow it to become leader.
     #[error(transparent)]
     Store(#[from] muster_raft::OpenError),
@@ -55,21 +55,21 @@ pub struct HubOptions {
     /// Pre-shared key for sessions.
     pub psk: Psk,
     /// Connections to the other members.
-    pub links: Links,
+    pub links: MemberLinks,
     /// The published member list.
-    pub members: list::Members,
+    pub members: list::MemberList,
     /// The durable store.
     pub store: Store,
     /// Number of members needed to bootstrap the Raft group. `None` means all listed members, and at least
     /// two.
-    pub expect: Option<usize>,
+    pub bootstrap_expect: Option<usize>,
     /// Handlers for other requests from members.
-    pub answers: Answers,
+    pub handlers: RequestHandlers,
 }
 
 /// State of the connection attempts to one address.
 #[derive(Default)]
-pub(super) struct Attempt {
+pub(super) struct DialState {
     /// The member found at the address.
     pub(super) id: Option<NodeId>,
     /// Error of the last failed attempt.
@@ -79,56 +79,61 @@ pub(super) struct Attempt {
 }
 
 /// Manages this node's connections to the other members.
-pub struct Hub {
+pub struct ClusterHub {
     options: HubOptions,
-    life: u64,
-    rules: Arc<dyn Rules>,
+    incarnation: u64,
+    replication: Arc<dyn ReplicationHandler>,
     clock: Clock,
     tasks: Tasks,
-    state: Mutex<State>,
+    state: Mutex<HubState>,
     changed: Notify,
     ready: AtomicBool,
     /// Held from reading the members until the naming loop is notified. Otherwise an older view could be
     /// delivered last, and the loop would miss a member that needs a full sync.
-    following: tokio::sync::Mutex<()>,
+    sync_lock: tokio::sync::Mutex<()>,
 }
 
-pub(super) struct State {
-    pub(super) members: Members,
-    pub(super) attempts: BTreeMap<String, Attempt>,
+pub(super) struct HubState {
+    pub(super) members: MemberList,
+    pub(super) attempts: BTreeMap<String, DialState>,
     pub(super) dialing: HashSet<String>,
     /// The latest report of each member.
-    pub(super) reports: BTreeMap<String, Report>,
+    pub(super) reports: BTreeMap<String, StatusReport>,
     /// The view last delivered to the naming loop.
-    view: Option<View>,
+    view: Option<MemberView>,
 }
 
-impl std::fmt::Debug for Hub {
+impl std::fmt::Debug for ClusterHub {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Hub").field("id", &self.options.id).finish_non_exhaustive()
     }
 }
 
-impl Hub {
+impl ClusterHub {
     /// Creates the hub. It is idle until [`ClusterHub::start`].
-    pub fn new(options: HubOptions, rules: Arc<dyn Rules>, clock: Clock, tasks: Tasks) -> Arc<Self> {
-        let state = State {
-            members: Members::new(options.id, &options.address),
+    pub fn new(
+        options: HubOptions,
+        replication: Arc<dyn ReplicationHandler>,
+        clock: Clock,
+        tasks: Tasks,
+    ) -> Arc<Self> {
+        let state = HubState {
+            members: MemberList::new(options.id, &options.address),
             attempts: BTreeMap::new(),
             dialing: HashSet::new(),
             reports: BTreeMap::new(),
             view: None,
         };
         Arc::new(Self {
-            life: rand::random(),
+            incarnation: rand::random(),
             options,
-            rules,
+            replication,
             clock,
             tasks,
             state: Mutex::new(state),
             changed: Notify::new(),
             ready: AtomicBool::new(false),
-            following: tokio::sync::Mutex::new(()),
+            sync_lock: tokio::sync::Mutex::new(()),
         })
     }
 
@@ -147,21 +152,21 @@ impl Hub {
         let hub = self.clone();
         self.tasks.spawn("members", |stop| async move {
             tokio::select! {
-                () = hub.keep() => Ok(()),
+                () = hub.maintain_members() => Ok(()),
                 () = stop.cancelled() => Ok(()),
             }
         });
         let hub = self.clone();
         self.tasks.spawn("raft group", |stop| async move {
             tokio::select! {
-                () = hub.keep_group() => Ok(()),
+                () = hub.maintain_group() => Ok(()),
                 () = stop.cancelled() => Ok(()),
             }
         });
-        self.introduce().await?;
-        self.follow().await?;
-        self.rules.load().await?;
-        if timeout(LOAD_MOST, self.options.links.until_loaded()).await.is_err() {
+        self.verify_identity().await?;
+        self.sync_members().await?;
+        self.replication.load().await?;
+        if timeout(INITIAL_LOAD_TIMEOUT, self.options.links.until_loaded()).await.is_err() {
             tracing::error!("timed out loading data from the other members; serving without it");
         }
         Ok(())
@@ -169,39 +174,39 @@ impl Hub {
 
     /// Waits until the durable data has caught up with the group. Gives up if no group is reachable; the node
     /// then serves what does not need one.
-    pub async fn until_current(&self) {
-        let mut standing = self.options.store.standing();
-        let began = Instant::now();
-        while began.elapsed() < JOIN_MOST && self.may_join() {
-            let settled = |standing: &Standing| matches!(standing, Standing::Current | Standing::Refused(_));
-            if timeout(LOOK_EVERY, standing.wait_for(settled)).await.is_ok() {
+    pub async fn wait_until_current(&self) {
+        let mut sync_state = self.options.store.join_state();
+        let started = Instant::now();
+        while started.elapsed() < JOIN_TIMEOUT && self.can_join() {
+            let settled =
+                |sync_state: &JoinState| matches!(sync_state, JoinState::CaughtUp | JoinState::Refused(_));
+            if timeout(POLL_INTERVAL, sync_state.wait_for(settled)).await.is_ok() {
                 return;
             }
         }
-        tracing::warn!(
-            "serving without the group's durable data; check readiness and `muster raft status`"
-        );
+        tracing::warn!("serving without the group's durable data; check readiness and `muster raft status`");
     }
 
     /// Returns whether a quorum is connected, or a member that can admit this node.
-    fn may_join(&self) -> bool {
+    fn can_join(&self) -> bool {
         let linked = self.options.links.connected();
         if self.options.store.group().is_none() {
             let state = self.state();
-            let silent = state.reports.len() < linked.len();
-            return silent || state.reports.values().any(|report| report.group.is_some());
+            let report_pending = state.reports.len() < linked.len();
+            return report_pending || state.reports.values().any(|report| report.group.is_some());
         }
         let status = self.options.store.status();
-        let voters: Vec<u64> = status.members.iter().filter(|one| one.voter).map(|one| one.id).collect();
-        let here = voters.iter().filter(|id| **id == status.node_id || linked.contains(id)).count();
-        here * 2 > voters.len()
+        let voters: Vec<u64> = status.members.iter().filter(|item| item.voter).map(|item| item.id).collect();
+        let connected_voters =
+            voters.iter().filter(|id| **id == status.node_id || linked.contains(id)).count();
+        connected_voters * 2 > voters.len()
     }
 
     /// Marks this node as serving and notifies the other members.
     pub fn ready(self: &Arc<Self>) {
         self.ready.store(true, Ordering::Release);
         let now = self.clock.now();
-        self.state().members.ready(now);
+        self.state().members.start_reports(now);
         self.report_to_all();
         self.changed.notify_one();
     }
@@ -211,12 +216,12 @@ impl Hub {
         all.into_iter().for_each(|address| self.report(address));
     }
 
-    pub(super) fn links(&self) -> &Links {
+    pub(super) fn links(&self) -> &MemberLinks {
         &self.options.links
     }
 
-    pub(super) fn rules(&self) -> &dyn Rules {
-        &*self.rules
+    pub(super) fn replication(&self) -> &dyn ReplicationHandler {
+        &*self.replication
     }
 
     pub(super) fn store(&self) -> &Store {
@@ -231,39 +236,39 @@ impl Hub {
         &self.options
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, HubState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the incarnation, a random number that changes at every start.
-    pub(super) fn life(&self) -> u64 {
-        self.life
+    pub(super) fn incarnation(&self) -> u64 {
+        self.incarnation
     }
 
-    pub(super) async fn hello(&self) -> Result<Hello, String> {
+    pub(super) async fn hello(&self) -> Result<PeerHello, String> {
         let claim = self.store().claim().await.map_err(|error| error.to_string())?;
         let address = self.options.address.clone();
-        Ok(Hello { id: self.options.id.0, life: self.life, address, claim: Some(claim) })
+        Ok(PeerHello { id: self.options.id.0, incarnation: self.incarnation, address, claim: Some(claim) })
     }
 
-    pub(super) fn own_report(&self) -> Report {
+    pub(super) fn own_report(&self) -> StatusReport {
         let list = self.options.members.list().load_full();
         let info = list.first().map(|member| member.extend_info.clone()).unwrap_or_default();
         let starting = !self.ready.load(Ordering::Acquire);
-        Report {
+        StatusReport {
             address: self.options.address.clone(),
             starting,
             group: self.options.store.group(),
-            sees: self.sees(),
+            reached_members: self.reached_members(),
             applied: self.options.store.status().last_applied,
             info,
-            answers_any: true,
-            takes_attachments: true,
+            accepts_unknown_calls: true,
+            accepts_attachments: true,
         }
     }
 
     /// Returns this node and the members it has reached.
-    pub(super) fn sees(&self) -> BTreeSet<NodeId> {
+    pub(super) fn reached_members(&self) -> BTreeSet<NodeId> {
         let others = self.state().members.view().others.into_keys();
         others.chain([self.options.id]).collect()
     }
@@ -271,36 +276,36 @@ impl Hub {
     // Membership.
 
     /// Tracks the member list and sends due reports until shutdown.
-    async fn keep(self: &Arc<Self>) {
+    async fn maintain_members(self: &Arc<Self>) {
         loop {
             let due = self.state().members.next_deadline();
             tokio::select! {
                 () = self.changed.notified() => {}
                 () = self.options.links.changed() => {}
-                () = self.clock.reach(due) => {
+                () = self.clock.sleep_until(due) => {
                     let due = self.state().members.tick(self.clock.now());
                     due.into_iter().for_each(|address| self.report(address));
                 }
-                () = sleep(LOOK_EVERY) => {}
+                () = sleep(POLL_INTERVAL) => {}
             }
-            match self.follow().await {
+            match self.sync_members().await {
                 Ok(()) => {}
-                Err(Untold::Stopped) => return,
+                Err(DeliveryError::Stopped) => return,
                 // The view was not delivered; clearing it makes the next iteration retry.
-                Err(Untold::Overloaded) => self.state().view = None,
+                Err(DeliveryError::Overloaded) => self.state().view = None,
             }
             self.dial();
         }
     }
 
     /// Adopts the latest member list, publishes the members' states and notifies the naming loop.
-    async fn follow(self: &Arc<Self>) -> Result<(), Untold> {
-        let _in_order = self.following.lock().await;
+    async fn sync_members(self: &Arc<Self>) -> Result<(), DeliveryError> {
+        let _in_order = self.sync_lock.lock().await;
         let list = self.options.members.list().load_full();
         let addresses: Vec<String> = list.iter().map(|member| member.address.clone()).collect();
         let view = {
             let mut state = self.state();
-            state.members.found(&addresses);
+            state.members.set_addresses(&addresses);
             state.attempts.retain(|address, _| addresses.contains(address));
             state.reports.retain(|address, _| addresses.contains(address));
             let info = state.reports.iter().map(|(address, report)| (address.as_str(), &report.info));
@@ -317,22 +322,22 @@ impl Hub {
             // Bootstrap requires that all members know of each other.
             self.report_to_all();
         }
-        self.rules.see(view).await
+        self.replication.update_view(view).await
     }
 
     /// Lets the other members reject this node's identity before it votes or acknowledges entries.
-    async fn introduce(&self) -> Result<(), HubError> {
-        let mut contact = std::pin::pin!(self.first_contact());
-        let met = timeout(MEET_MOST, &mut contact).await.is_ok();
-        self.options.store.introduced().await?;
-        if !met {
+    async fn verify_identity(&self) -> Result<(), HubError> {
+        let mut contact = std::pin::pin!(self.await_first_contact());
+        let contacted = timeout(FIRST_CONTACT_TIMEOUT, &mut contact).await.is_ok();
+        self.options.store.finish_introduction().await?;
+        if !contacted {
             contact.await;
         }
         Ok(())
     }
 
     /// Waits until every member has been reached or has failed once.
-    async fn first_contact(&self) {
+    async fn await_first_contact(&self) {
         let all_tried = async {
             loop {
                 {
@@ -352,7 +357,7 @@ impl Hub {
             }
         };
         // Members that have not responded by then are handled like any failing member.
-        let _ = timeout(CONNECT_MOST + REPORT_MOST, all_tried).await;
+        let _ = timeout(CONNECT_TIMEOUT + REPORT_TIMEOUT, all_tried).await;
     }
 
     /// Exchanges status reports with the member at `address`.
@@ -360,18 +365,18 @@ impl Hub {
         let hub = self.clone();
         self.tasks.spawn("member report", |stop| async move {
             let outcome = tokio::select! {
-                outcome = hub.ask(&address) => outcome,
+                outcome = hub.request_report(&address) => outcome,
                 () = stop.cancelled() => return Ok(()),
             };
             match outcome {
-                Ok((id, report)) => hub.reached(&address, id, report),
-                Err(reason) => hub.failed(&address, &reason),
+                Ok((id, report)) => hub.mark_reached(&address, id, report),
+                Err(reason) => hub.mark_failed(&address, &reason),
             }
             Ok(())
         });
     }
 
-    async fn ask(&self, address: &str) -> Result<(NodeId, Report), String> {
+    async fn request_report(&self, address: &str) -> Result<(NodeId, StatusReport), String> {
         let (id, error) = {
             let state = self.state();
             let attempt = state.attempts.get(address);
@@ -380,28 +385,28 @@ impl Hub {
         let Some(id) = id.filter(|id| self.options.links.get(*id).is_some()) else {
             return Err(error.unwrap_or_else(|| "not connected".into()));
         };
-        let body = Body::new(own::REPORT, &self.own_report()).map_err(|error| error.to_string())?;
-        let answer = self.options.links.call(id, body, REPORT_MOST).await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        let report = answer.read().map_err(|_| "unexpected response")?;
+        let body = CallBody::new(own::REPORT, &self.own_report()).map_err(|error| error.to_string())?;
+        let response = self.options.links.call(id, body, REPORT_TIMEOUT).await;
+        let response = response.map_err(|error| error.to_string())?;
+        let report = response.read().map_err(|_| "unexpected response")?;
         Ok((id, report))
     }
 
     /// Sends this node's report without waiting for a response.
-    pub(super) fn report_to(&self, link: &Link) {
+    pub(super) fn send_report(&self, link: &MemberLink) {
         // The response is not needed: the peer sends its own report.
-        if let Ok(body) = Body::new(own::REPORT, &self.own_report()) {
+        if let Ok(body) = CallBody::new(own::REPORT, &self.own_report()) {
             // If the queue is full, the next report follows soon.
-            let _ = link.frames.try_send(Frame::Call { call: u64::MAX, body });
+            let _ = link.frames.try_send(MemberFrame::Call { call: u64::MAX, body });
         }
     }
 
     /// Handles a report from a member.
-    pub(super) fn reported(&self, id: NodeId, report: Report) {
+    pub(super) fn on_report(&self, id: NodeId, report: StatusReport) {
         let address = {
             let state = self.state();
-            let here = |(_, attempt): &(&String, &Attempt)| attempt.id == Some(id);
-            let known = state.attempts.iter().find(here).map(|(address, _)| address.clone());
+            let has_id = |(_, attempt): &(&String, &DialState)| attempt.id == Some(id);
+            let known = state.attempts.iter().find(has_id).map(|(address, _)| address.clone());
             if state.members.peers().contains_key(&report.address) {
                 report.address.clone()
             } else {
@@ -416,24 +421,24 @@ impl Hub {
             );
             return;
         }
-        self.reached(&address, id, report);
+        self.mark_reached(&address, id, report);
     }
 
-    fn reached(&self, address: &str, id: NodeId, report: Report) {
+    fn mark_reached(&self, address: &str, id: NodeId, report: StatusReport) {
         let mut state = self.state();
-        let changed = state.members.reached(address, id, report.starting);
+        let changed = state.members.record_success(address, id, report.starting);
         let new = state.reports.get(address) != Some(&report);
         state.reports.insert(address.to_owned(), report);
         state.attempts.entry(address.to_owned()).or_default().id = Some(id);
         drop(state);
-        self.options.members.refreshed(address, self.clock.date());
+        self.options.members.record_report(address, self.clock.date());
         if changed || new {
             self.changed.notify_one();
         }
     }
 
-    pub(super) fn failed(&self, address: &str, reason: &str) {
-        let changed = self.state().members.failed(address, reason);
+    pub(super) fn mark_failed(&self, address: &str, reason: &str) {
+        let changed = self.state().members.record_failure(address, reason);
         if changed {
             tracing::warn!(member = address, error = reason, "member is not responding");
             self.changed.notify_one();

@@ -1,13 +1,13 @@
 //! The read and write tasks of one member connection.
 
-use super::frame::{Frame, Report, own};
-use super::hub::Hub;
-use super::links::{Link, Links, QUEUE};
-use super::rules::Untold;
-use super::secure::{Reader, Writer};
-use super::subject::Body;
+use super::frame::{MemberFrame, StatusReport, own};
+use super::hub::ClusterHub;
+use super::links::{MemberLink, MemberLinks, SEND_QUEUE_CAPACITY};
+use super::replication::DeliveryError;
+use super::secure::{SessionReader, SessionWriter};
+use super::subject::CallBody;
 use muster_base::tasks::Tasks;
-use muster_core::cluster::{Message, NodeId};
+use muster_core::cluster::{DistroMessage, NodeId};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,132 +15,134 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 /// Idle time after which a keepalive is sent.
-const ALIVE_EVERY: Duration = Duration::from_secs(2);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time without a message after which the peer is considered lost.
-const SILENCE_MOST: Duration = Duration::from_secs(8);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout for writing one message.
-const WRITE_MOST: Duration = Duration::from_secs(5);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Spawns the tasks of a connection. They run until either direction ends.
 pub(super) fn start(
     tasks: &Tasks,
-    hub: &Arc<Hub>,
-    link: &Link,
-    waiting: mpsc::Receiver<Frame>,
-    reader: Reader,
-    writer: Writer,
+    hub: &Arc<ClusterHub>,
+    link: &MemberLink,
+    outbound: mpsc::Receiver<MemberFrame>,
+    reader: SessionReader,
+    writer: SessionWriter,
 ) {
-    let (data, received) = mpsc::channel(QUEUE);
-    let (from, own) = (link.id, hub.clone());
+    let (data, received) = mpsc::channel(SEND_QUEUE_CAPACITY);
+    let (from, task_hub) = (link.id, hub.clone());
     tasks.spawn("member link, data", |_| async move {
-        hand_on(&own, from, received).await; // Ends with the read task below.
+        forward_distro(&task_hub, from, received).await; // Ends with the read task below.
         Ok(())
     });
-    let (ours, own) = (link.clone(), hub.clone());
+    let (task_link, task_hub) = (link.clone(), hub.clone());
     tasks.spawn("member link, in", |stop| async move {
-        let ended = tokio::select! {
-            ended = incoming(&own, &ours, reader, data) => ended.err(),
-            () = ours.closed.cancelled() => None,
+        let result = tokio::select! {
+            result = read_loop(&task_hub, &task_link, reader, data) => result.err(),
+            () = task_link.closed.cancelled() => None,
             () = stop.cancelled() => None,
         };
-        if let Some(error) = ended {
-            tracing::info!(member = ours.id.0, %error, "member connection closed");
+        if let Some(error) = result {
+            tracing::info!(member = task_link.id.0, %error, "member connection closed");
         }
-        own.links().remove(&ours);
+        task_hub.links().remove(&task_link);
         Ok(())
     });
-    let (ours, own) = (link.clone(), hub.clone());
+    let (task_link, task_hub) = (link.clone(), hub.clone());
     tasks.spawn("member link, out", |stop| async move {
         tokio::select! {
-            ended = outgoing(own.links(), writer, waiting) => {
-                if let Err(error) = ended {
-                    tracing::debug!(member = ours.id.0, %error, "failed to send message to member");
+            result = write_loop(task_hub.links(), writer, outbound) => {
+                if let Err(error) = result {
+                    tracing::debug!(member = task_link.id.0, %error, "failed to send message to member");
                 }
             }
-            () = ours.closed.cancelled() => {}
+            () = task_link.closed.cancelled() => {}
             () = stop.cancelled() => {}
         }
-        own.links().remove(&ours);
+        task_hub.links().remove(&task_link);
         Ok(())
     });
 }
 
 /// Forwards ephemeral data to the naming loop, in order. Runs in its own task so that a slow loop does not
 /// block other messages.
-async fn hand_on(hub: &Hub, from: NodeId, mut data: mpsc::Receiver<Box<Message>>) {
+async fn forward_distro(hub: &ClusterHub, from: NodeId, mut data: mpsc::Receiver<Box<DistroMessage>>) {
     while let Some(message) = data.recv().await {
-        match hub.rules().receive(from, message).await {
+        match hub.replication().receive(from, message).await {
             Ok(()) => {}
-            Err(Untold::Overloaded) => tracing::debug!("naming loop is overloaded; dropped member message"),
-            Err(Untold::Stopped) => return,
+            Err(DeliveryError::Overloaded) => {
+                tracing::debug!("naming loop is overloaded; dropped member message")
+            }
+            Err(DeliveryError::Stopped) => return,
         }
     }
 }
 
-async fn incoming(
-    hub: &Arc<Hub>,
-    link: &Link,
-    mut reader: Reader,
-    data: mpsc::Sender<Box<Message>>,
+async fn read_loop(
+    hub: &Arc<ClusterHub>,
+    link: &MemberLink,
+    mut reader: SessionReader,
+    data: mpsc::Sender<Box<DistroMessage>>,
 ) -> io::Result<()> {
     loop {
-        let message = timeout(SILENCE_MOST, reader.read()).await.map_err(|_| io::ErrorKind::TimedOut)??;
-        hub.links().received(message.len());
-        let frame = Frame::decode(&message).map_err(io::Error::other)?;
+        let message = timeout(IDLE_TIMEOUT, reader.read()).await.map_err(|_| io::ErrorKind::TimedOut)??;
+        hub.links().record_received(message.len());
+        let frame = MemberFrame::decode(&message).map_err(io::Error::other)?;
         match frame {
-            Frame::Alive => {}
-            Frame::Refused(refusal) => {
-                hub.store().refused(link.id.0, refusal);
+            MemberFrame::KeepAlive => {}
+            MemberFrame::Refused(refusal) => {
+                hub.store().on_rejected(link.id.0, refusal);
                 return Err(io::Error::other("the peer rejected this node's identity claim"));
             }
             // Dropped if the naming loop is behind; the sender retransmits what is needed.
-            Frame::Distro(message) => drop(data.try_send(message)),
-            Frame::Call { call, body } if body.name == own::REPORT => {
-                let report: Report = body.read().map_err(io::Error::other)?;
-                link.presence.iter().for_each(|presence| presence.has_applied(report.applied));
-                link.says(&report);
-                let answer = Body::new(own::REPORT, &hub.own_report()).map_err(io::Error::other)?;
-                hub.reported(link.id, report);
+            MemberFrame::Distro(message) => drop(data.try_send(message)),
+            MemberFrame::Call { call, body } if body.name == own::REPORT => {
+                let report: StatusReport = body.read().map_err(io::Error::other)?;
+                link.presence.iter().for_each(|presence| presence.record_applied(report.applied));
+                link.record_capabilities(&report);
+                let response = CallBody::new(own::REPORT, &hub.own_report()).map_err(io::Error::other)?;
+                hub.on_report(link.id, report);
                 // If the queue is full, the peer rightly counts the report as failed.
-                let _ = link.frames.try_send(Frame::Answer { call, body: answer });
+                let _ = link.frames.try_send(MemberFrame::Response { call, body: response });
             }
-            Frame::Call { call, body } => answer(hub, link, call, body),
-            Frame::Answer { call, body } => hub.links().answered(link.id, call, body),
+            MemberFrame::Call { call, body } => spawn_call_handler(hub, link, call, body),
+            MemberFrame::Response { call, body } => hub.links().complete_call(link.id, call, body),
         }
     }
 }
 
 /// Handles a call in its own task, so that the connection keeps reading.
-fn answer(hub: &Arc<Hub>, link: &Link, call: u64, question: Body) {
-    let Ok(room) = link.calls.clone().try_acquire_owned() else {
+fn spawn_call_handler(hub: &Arc<ClusterHub>, link: &MemberLink, call: u64, request: CallBody) {
+    let Ok(permit) = link.calls.clone().try_acquire_owned() else {
         tracing::debug!(member = link.id.0, "too many concurrent calls from member; dropping one");
         return;
     };
-    let (own, link) = (hub.clone(), link.clone());
+    let (task_hub, link) = (hub.clone(), link.clone());
     hub.tasks().spawn("member call", |stop| async move {
-        let _room = room;
-        let answer = tokio::select! {
-            answer = answered(&own, &link, question) => answer,
+        let _room = permit;
+        let response = tokio::select! {
+            response = handle_call(&task_hub, &link, request) => response,
             () = link.closed.cancelled() => return Ok(()),
             () = stop.cancelled() => return Ok(()),
         };
-        if let Some(body) = answer {
+        if let Some(body) = response {
             // The caller has a timeout.
-            drop(link.frames.try_send(Frame::Answer { call, body }));
+            drop(link.frames.try_send(MemberFrame::Response { call, body }));
         }
         Ok(())
     });
 }
 
-async fn answered(hub: &Hub, link: &Link, question: Body) -> Option<Body> {
-    if question.name != own::RAFT {
-        return match hub.options().answers.to(&question.name) {
-            Some(answers) => answers(question).await,
-            None => Some(Body::bare(own::UNKNOWN)),
+async fn handle_call(hub: &ClusterHub, link: &MemberLink, request: CallBody) -> Option<CallBody> {
+    if request.name != own::RAFT {
+        return match hub.options().handlers.get(&request.name) {
+            Some(handler) => handler(request).await,
+            None => Some(CallBody::bare(own::UNKNOWN)),
         };
     }
-    match hub.store().serve_attached(question.content.as_deref()?, question.attachment).await {
-        Ok(answer) => Some(Body::raw(own::RAFT, answer)),
+    match hub.store().serve_attached(request.content.as_deref()?, request.attachment).await {
+        Ok(response) => Some(CallBody::raw(own::RAFT, response)),
         Err(error) => {
             tracing::warn!(member = link.id.0, %error, "failed to handle call from member");
             None
@@ -148,15 +150,19 @@ async fn answered(hub: &Hub, link: &Link, question: Body) -> Option<Body> {
     }
 }
 
-async fn outgoing(links: &Links, mut writer: Writer, mut waiting: mpsc::Receiver<Frame>) -> io::Result<()> {
+async fn write_loop(
+    links: &MemberLinks,
+    mut writer: SessionWriter,
+    mut outbound: mpsc::Receiver<MemberFrame>,
+) -> io::Result<()> {
     loop {
         let frame = tokio::select! {
-            frame = waiting.recv() => frame,
-            () = sleep(ALIVE_EVERY) => Some(Frame::Alive),
+            frame = outbound.recv() => frame,
+            () = sleep(KEEPALIVE_INTERVAL) => Some(MemberFrame::KeepAlive),
         };
         let Some(frame) = frame else { return Ok(()) };
         let message = frame.encode().map_err(io::Error::other)?;
-        links.sent(message.len());
-        timeout(WRITE_MOST, writer.write(&message)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+        links.record_sent(message.len());
+        timeout(WRITE_TIMEOUT, writer.write(&message)).await.map_err(|_| io::ErrorKind::TimedOut)??;
     }
 }

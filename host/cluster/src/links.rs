@@ -1,9 +1,9 @@
 //! The open connections, by member.
 
-use super::frame::{Frame, Report, own};
-use super::subject::{Body, Subject};
-use muster_core::cluster::{Message, NodeId};
-use muster_raft::{CallError, Carried, Presence, Transport};
+use super::frame::{MemberFrame, StatusReport, own};
+use super::subject::{CallBody, RequestKind};
+use muster_core::cluster::{DistroMessage, NodeId};
+use muster_raft::{CallError, CallFuture, PeerGuard, Transport};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -17,54 +17,54 @@ use tokio_util::sync::CancellationToken;
 
 /// Maximum number of messages queued for one member. Further ones are dropped; the protocol retransmits what
 /// is needed.
-pub(super) const QUEUE: usize = 256;
+pub(super) const SEND_QUEUE_CAPACITY: usize = 256;
 /// Maximum number of concurrent calls from one member. Further ones get no response.
-const CALLS: usize = 4_096;
+const MAX_CONCURRENT_CALLS: usize = 4_096;
 
 /// A connection to a member.
 #[derive(Clone, Debug)]
-pub(super) struct Link {
+pub(super) struct MemberLink {
     pub(super) id: NodeId,
     /// The peer's incarnation.
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     /// The node that opened the connection.
     pub(super) initiator: NodeId,
-    pub(super) frames: mpsc::Sender<Frame>,
+    pub(super) frames: mpsc::Sender<MemberFrame>,
     pub(super) closed: CancellationToken,
     /// Permits for inbound calls.
     pub(super) calls: Arc<Semaphore>,
     /// The peer's verified identity, held while the connection lasts. `None` for older releases.
-    pub(super) presence: Option<Presence>,
+    pub(super) presence: Option<PeerGuard>,
     /// [`StatusReport::accepts_unknown_calls`] of the peer, once it has reported.
-    answers_any: Arc<OnceLock<bool>>,
+    accepts_unknown_calls: Arc<OnceLock<bool>>,
     /// [`StatusReport::accepts_attachments`] of the peer, once it has reported.
-    takes_attachments: Arc<OnceLock<bool>>,
+    accepts_attachments: Arc<OnceLock<bool>>,
 }
 
-impl Link {
+impl MemberLink {
     /// Records the peer's capabilities. They cannot change during a connection.
-    pub(super) fn says(&self, report: &Report) {
-        self.answers_any.get_or_init(|| report.answers_any);
-        self.takes_attachments.get_or_init(|| report.takes_attachments);
+    pub(super) fn record_capabilities(&self, report: &StatusReport) {
+        self.accepts_unknown_calls.get_or_init(|| report.accepts_unknown_calls);
+        self.accepts_attachments.get_or_init(|| report.accepts_attachments);
     }
 
-    fn takes_attachments(&self) -> bool {
-        self.takes_attachments.get() == Some(&true)
+    fn accepts_attachments(&self) -> bool {
+        self.accepts_attachments.get() == Some(&true)
     }
 }
 
 /// Error returned when a request to another member fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Silent {
+pub enum PeerRequestError {
     /// The member has never been reached.
     #[error("not reached since this node started")]
-    NotMet,
+    NeverReached,
     /// The member is currently unreachable or did not respond.
     #[error("unreachable or not responding")]
-    NoAnswer,
+    NoResponse,
     /// The member's release does not support the request.
     #[error("runs an older release that does not support this request")]
-    Older,
+    Unsupported,
 }
 
 /// Traffic counters of all member connections.
@@ -82,13 +82,13 @@ pub struct LinkCounters {
 
 /// The open connections to other members. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Links(Arc<Inner>);
+pub struct MemberLinks(Arc<LinksInner>);
 
 #[derive(Debug, Default)]
-struct Inner {
-    links: Mutex<HashMap<NodeId, Link>>,
+struct LinksInner {
+    links: Mutex<HashMap<NodeId, MemberLink>>,
     /// Outbound calls that await a response, with their targets.
-    waiting: Mutex<HashMap<u64, (NodeId, oneshot::Sender<Body>)>>,
+    pending: Mutex<HashMap<u64, (NodeId, oneshot::Sender<CallBody>)>>,
     calls: AtomicU64,
     dropped: AtomicU64,
     sent: AtomicU64,
@@ -97,10 +97,11 @@ struct Inner {
     changed: Notify,
 }
 
-impl Links {
+impl MemberLinks {
     /// Queues a message without waiting.
-    pub fn send(&self, to: NodeId, message: Box<Message>) {
-        let sent = self.get(to).is_some_and(|link| link.frames.try_send(Frame::Distro(message)).is_ok());
+    pub fn send(&self, to: NodeId, message: Box<DistroMessage>) {
+        let sent =
+            self.get(to).is_some_and(|link| link.frames.try_send(MemberFrame::Distro(message)).is_ok());
         if !sent {
             self.0.dropped.fetch_add(1, Ordering::Relaxed);
         }
@@ -109,7 +110,7 @@ impl Links {
     /// Returns the counters for metrics.
     pub fn counters(&self) -> LinkCounters {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let Inner { dropped, sent, received, .. } = &*self.0;
+        let LinksInner { dropped, sent, received, .. } = &*self.0;
         LinkCounters {
             connected: self.map().len(),
             sent_bytes: read(sent),
@@ -118,16 +119,16 @@ impl Links {
         }
     }
 
-    pub(super) fn sent(&self, bytes: usize) {
+    pub(super) fn record_sent(&self, bytes: usize) {
         self.0.sent.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    pub(super) fn received(&self, bytes: usize) {
+    pub(super) fn record_received(&self, bytes: usize) {
         self.0.received.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Signals that the initial load has finished.
-    pub fn loaded(&self) {
+    pub fn notify_loaded(&self) {
         self.0.loaded.notify_one();
     }
 
@@ -137,17 +138,22 @@ impl Links {
     }
 
     /// Calls another member. Cancel safe.
-    pub(super) async fn call(&self, to: NodeId, body: Body, within: Duration) -> Result<Body, CallError> {
-        let link = self.get(to).filter(|link| body.attachment.is_empty() || link.takes_attachments());
+    pub(super) async fn call(
+        &self,
+        to: NodeId,
+        body: CallBody,
+        time_limit: Duration,
+    ) -> Result<CallBody, CallError> {
+        let link = self.get(to).filter(|link| body.attachment.is_empty() || link.accepts_attachments());
         let link = link.ok_or(CallError::NotSent)?;
         let call = self.0.calls.fetch_add(1, Ordering::Relaxed);
-        let (sender, answer) = oneshot::channel();
-        self.waiting().insert(call, (to, sender));
-        let _waits = Waits { links: self, call };
-        link.frames.try_send(Frame::Call { call, body }).map_err(|_| CallError::NotSent)?;
-        match timeout(within, answer).await {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(_)) | Err(_) => Err(CallError::NoAnswer),
+        let (sender, response) = oneshot::channel();
+        self.pending().insert(call, (to, sender));
+        let _waits = PendingCallGuard { links: self, call };
+        link.frames.try_send(MemberFrame::Call { call, body }).map_err(|_| CallError::NotSent)?;
+        match timeout(time_limit, response).await {
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(_)) | Err(_) => Err(CallError::NoResponse),
         }
     }
 
@@ -155,29 +161,29 @@ impl Links {
     ///
     /// # Errors
     /// See [`PeerRequestError`].
-    pub async fn ask<A: DeserializeOwned>(
+    pub async fn request<A: DeserializeOwned>(
         &self,
         to: NodeId,
-        subject: Subject,
-        question: &impl Serialize,
-        within: Duration,
-    ) -> Result<A, Silent> {
-        let link = self.get(to).ok_or(Silent::NoAnswer)?;
-        if !subject.is_old {
-            match link.answers_any.get() {
+        subject: RequestKind,
+        request: &impl Serialize,
+        time_limit: Duration,
+    ) -> Result<A, PeerRequestError> {
+        let link = self.get(to).ok_or(PeerRequestError::NoResponse)?;
+        if !subject.supported_by_all {
+            match link.accepts_unknown_calls.get() {
                 Some(true) => {}
-                Some(false) => return Err(Silent::Older),
-                None => return Err(Silent::NoAnswer),
+                Some(false) => return Err(PeerRequestError::Unsupported),
+                None => return Err(PeerRequestError::NoResponse),
             }
         }
-        let mut body = Body::new(subject.name, question).map_err(|_| Silent::NoAnswer)?;
+        let mut body = CallBody::new(subject.name, request).map_err(|_| PeerRequestError::NoResponse)?;
         // A request without content is encoded as its name alone.
         body.content = body.content.filter(|content| content.get() != "null");
-        let answer = self.call(to, body, within).await.map_err(|_| Silent::NoAnswer)?;
-        match answer.name.as_str() {
-            own::UNKNOWN => Err(Silent::Older),
-            name if name == subject.name => answer.read().map_err(|_| Silent::NoAnswer),
-            _ => Err(Silent::NoAnswer),
+        let response = self.call(to, body, time_limit).await.map_err(|_| PeerRequestError::NoResponse)?;
+        match response.name.as_str() {
+            own::UNKNOWN => Err(PeerRequestError::Unsupported),
+            name if name == subject.name => response.read().map_err(|_| PeerRequestError::NoResponse),
+            _ => Err(PeerRequestError::NoResponse),
         }
     }
 
@@ -187,13 +193,13 @@ impl Links {
     }
 
     /// Delivers a response to its caller.
-    pub(super) fn answered(&self, from: NodeId, call: u64, answer: Body) {
-        let mut waiting = self.waiting();
-        if waiting.get(&call).is_some_and(|(asked, _)| *asked == from)
-            && let Some((_, sender)) = waiting.remove(&call)
+    pub(super) fn complete_call(&self, from: NodeId, call: u64, response: CallBody) {
+        let mut pending = self.pending();
+        if pending.get(&call).is_some_and(|(target, _)| *target == from)
+            && let Some((_, sender)) = pending.remove(&call)
         {
             // The caller may have timed out.
-            let _ = sender.send(answer);
+            let _ = sender.send(response);
         }
     }
 
@@ -202,7 +208,7 @@ impl Links {
         self.0.changed.notified().await;
     }
 
-    pub(super) fn get(&self, id: NodeId) -> Option<Link> {
+    pub(super) fn get(&self, id: NodeId) -> Option<MemberLink> {
         self.map().get(&id).cloned()
     }
 
@@ -214,60 +220,70 @@ impl Links {
         &self,
         this: NodeId,
         id: NodeId,
-        life: u64,
+        incarnation: u64,
         initiator: NodeId,
-        presence: Option<Presence>,
-    ) -> Option<(Link, mpsc::Receiver<Frame>)> {
+        presence: Option<PeerGuard>,
+    ) -> Option<(MemberLink, mpsc::Receiver<MemberFrame>)> {
         let mut links = self.map();
-        if let Some(known) = links.get(&id) {
-            let better =
-                known.life == life && known.initiator == this.min(id) && !known.closed.is_cancelled();
-            if better && known.initiator != initiator {
+        if let Some(existing) = links.get(&id) {
+            let better = existing.incarnation == incarnation
+                && existing.initiator == this.min(id)
+                && !existing.closed.is_cancelled();
+            if better && existing.initiator != initiator {
                 return None;
             }
-            known.closed.cancel();
+            existing.closed.cancel();
         }
-        let (frames, waiting) = mpsc::channel(QUEUE);
-        let calls = Arc::new(Semaphore::new(CALLS));
+        let (frames, outbound) = mpsc::channel(SEND_QUEUE_CAPACITY);
+        let calls = Arc::new(Semaphore::new(MAX_CONCURRENT_CALLS));
         let closed = CancellationToken::new();
-        let (answers_any, takes_attachments) = Default::default();
-        let link =
-            Link { id, life, initiator, frames, closed, calls, presence, answers_any, takes_attachments };
+        let (accepts_unknown_calls, accepts_attachments) = Default::default();
+        let link = MemberLink {
+            id,
+            incarnation,
+            initiator,
+            frames,
+            closed,
+            calls,
+            presence,
+            accepts_unknown_calls,
+            accepts_attachments,
+        };
         links.insert(id, link.clone());
         drop(links);
         self.0.changed.notify_one();
-        Some((link, waiting))
+        Some((link, outbound))
     }
 
     /// Closes and unregisters a connection.
-    pub(super) fn remove(&self, link: &Link) {
+    pub(super) fn remove(&self, link: &MemberLink) {
         link.closed.cancel();
         let mut links = self.map();
-        if links.get(&link.id).is_some_and(|known| known.closed.is_cancelled()) {
+        if links.get(&link.id).is_some_and(|existing| existing.closed.is_cancelled()) {
             links.remove(&link.id);
         }
         drop(links);
         // Fail the pending calls to this member.
-        self.waiting().retain(|_, (asked, _)| *asked != link.id);
+        self.pending().retain(|_, (target, _)| *target != link.id);
         self.0.changed.notify_one();
     }
 
-    fn waiting(&self) -> std::sync::MutexGuard<'_, HashMap<u64, (NodeId, oneshot::Sender<Body>)>> {
-        self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> std::sync::MutexGuard<'_, HashMap<u64, (NodeId, oneshot::Sender<CallBody>)>> {
+        self.0.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn map(&self) -> std::sync::MutexGuard<'_, HashMap<NodeId, Link>> {
+    fn map(&self) -> std::sync::MutexGuard<'_, HashMap<NodeId, MemberLink>> {
         self.0.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Transport for Links {
-    fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> Carried {
-        self.call_attached(target, request, Vec::new(), within)
+impl Transport for MemberLinks {
+    fn call(&self, target: u64, request: Box<RawValue>, time_limit: Duration) -> CallFuture {
+        self.call_attached(target, request, Vec::new(), time_limit)
     }
 
-    fn takes_attachments(&self, target: u64) -> bool {
-        self.get(NodeId(target)).is_some_and(|link| link.takes_attachments())
+    fn supports_attachments(&self, target: u64) -> bool {
+        self.get(NodeId(target)).is_some_and(|link| link.accepts_attachments())
     }
 
     fn call_attached(
@@ -275,26 +291,26 @@ impl Transport for Links {
         target: u64,
         request: Box<RawValue>,
         attachment: Vec<u8>,
-        within: Duration,
-    ) -> Carried {
+        time_limit: Duration,
+    ) -> CallFuture {
         let links = self.clone();
         Box::pin(async move {
-            let question = Body { attachment, ..Body::raw(own::RAFT, request) };
-            let answer = links.call(NodeId(target), question, within).await?;
-            answer.content.filter(|_| answer.name == own::RAFT).ok_or(CallError::NoAnswer)
+            let question = CallBody { attachment, ..CallBody::raw(own::RAFT, request) };
+            let response = links.call(NodeId(target), question, time_limit).await?;
+            response.content.filter(|_| response.name == own::RAFT).ok_or(CallError::NoResponse)
         })
     }
 }
 
 /// Removes a pending call when dropped.
-struct Waits<'a> {
-    links: &'a Links,
+struct PendingCallGuard<'a> {
+    links: &'a MemberLinks,
     call: u64,
 }
 
-impl Drop for Waits<'_> {
+impl Drop for PendingCallGuard<'_> {
     fn drop(&mut self) {
-        self.links.waiting().remove(&self.call);
+        self.links.pending().remove(&self.call);
     }
 }
 
@@ -306,8 +322,8 @@ mod tests {
     const THIS: NodeId = NodeId(5);
 
     #[test]
-    fn of_two_connections_the_one_of_the_lower_id_stays() {
-        let links = Links::default();
+    fn connection_opened_by_lower_id_wins() {
+        let links = MemberLinks::default();
         let (theirs, _) = links.admit(THIS, NodeId(3), 1, NodeId(3), None).unwrap();
         assert!(links.admit(THIS, NodeId(3), 1, THIS, None).is_none());
         assert!(!theirs.closed.is_cancelled());
@@ -321,81 +337,87 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_of_a_new_life_replaces_any_of_the_former() {
-        let links = Links::default();
-        let (former, _) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
+    fn new_incarnation_replaces_existing_connection() {
+        let links = MemberLinks::default();
+        let (previous, _) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
         assert!(links.admit(THIS, NodeId(9), 2, NodeId(9), None).is_some());
-        assert!(former.closed.is_cancelled());
+        assert!(previous.closed.is_cancelled());
     }
 
     #[test]
-    fn a_full_queue_drops_and_counts() {
-        let links = Links::default();
+    fn full_queue_drops_and_counts_messages() {
+        let links = MemberLinks::default();
         let _queue = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
-        for seq in 0..=QUEUE as u64 {
-            links.send(NodeId(9), Box::new(Message::Ack { seq }));
+        for seq in 0..=SEND_QUEUE_CAPACITY as u64 {
+            links.send(NodeId(9), Box::new(DistroMessage::Ack { seq }));
         }
-        links.send(NodeId(8), Box::new(Message::Ack { seq: 0 }));
+        links.send(NodeId(8), Box::new(DistroMessage::Ack { seq: 0 }));
         assert_eq!(links.counters().dropped, 2);
     }
 
     #[tokio::test]
-    async fn a_call_is_answered_by_whom_it_was_sent_to_or_not_at_all() {
-        let links = Links::default();
+    async fn only_the_target_can_complete_a_call() {
+        let links = MemberLinks::default();
         let raw = || RawValue::from_string("1".into()).unwrap();
-        let most = Duration::from_secs(30);
-        assert_eq!(Transport::call(&links, 9, raw(), most).await.unwrap_err(), CallError::NotSent);
+        let time_limit = Duration::from_secs(30);
+        assert_eq!(Transport::call(&links, 9, raw(), time_limit).await.unwrap_err(), CallError::NotSent);
         let (link, mut queue) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
-        let answer = |call, from| links.answered(NodeId(from), call, Body::raw(own::RAFT, raw()));
-        let (answered, ()) = tokio::join!(Transport::call(&links, 9, raw(), most), async {
-            let Some(Frame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
-            answer(call, 8);
-            answer(call, 9);
+        let response = |call, from| links.complete_call(NodeId(from), call, CallBody::raw(own::RAFT, raw()));
+        let (answered, ()) = tokio::join!(Transport::call(&links, 9, raw(), time_limit), async {
+            let Some(MemberFrame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
+            response(call, 8);
+            response(call, 9);
         });
         assert_eq!(answered.unwrap().get(), "1");
         // Closing the connection fails the call before its timeout.
-        let (lost, ()) = tokio::join!(Transport::call(&links, 9, raw(), most), async {
+        let (lost, ()) = tokio::join!(Transport::call(&links, 9, raw(), time_limit), async {
             queue.recv().await.unwrap();
             links.remove(&link);
         });
-        assert_eq!(lost.unwrap_err(), CallError::NoAnswer);
-        assert!(links.waiting().is_empty());
+        assert_eq!(lost.unwrap_err(), CallError::NoResponse);
+        assert!(links.pending().is_empty());
     }
 
     #[tokio::test]
-    async fn a_member_of_an_older_release_is_not_asked_what_would_end_its_connection() {
-        const STATUS: Subject = Subject { name: "status", is_old: false };
-        let links = Links::default();
-        let most = Duration::from_secs(30);
-        assert_eq!(links.ask::<String>(NodeId(9), STATUS, &(), most).await, Err(Silent::NoAnswer));
+    async fn unsupported_calls_are_not_sent_to_older_releases() {
+        const STATUS: RequestKind = RequestKind { name: "status", supported_by_all: false };
+        let links = MemberLinks::default();
+        let time_limit = Duration::from_secs(30);
+        assert_eq!(
+            links.request::<String>(NodeId(9), STATUS, &(), time_limit).await,
+            Err(PeerRequestError::NoResponse)
+        );
         let (link, mut queue) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
         assert_eq!(
-            links.ask::<String>(NodeId(9), STATUS, &(), most).await,
-            Err(Silent::NoAnswer),
+            links.request::<String>(NodeId(9), STATUS, &(), time_limit).await,
+            Err(PeerRequestError::NoResponse),
             "it has not reported yet"
         );
-        let report = |answers_any| Report {
+        let report = |accepts_unknown_calls| StatusReport {
             address: "127.0.0.1:8848".into(),
             starting: false,
             group: None,
-            sees: BTreeSet::new(),
+            reached_members: BTreeSet::new(),
             info: BTreeMap::new(),
             applied: None,
-            answers_any,
-            takes_attachments: answers_any,
+            accepts_unknown_calls,
+            accepts_attachments: accepts_unknown_calls,
         };
-        link.says(&report(false));
-        assert_eq!(links.ask::<String>(NodeId(9), STATUS, &(), most).await, Err(Silent::Older));
-        let attached = links.call_attached(9, RawValue::NULL.to_owned(), vec![1], most).await;
+        link.record_capabilities(&report(false));
+        assert_eq!(
+            links.request::<String>(NodeId(9), STATUS, &(), time_limit).await,
+            Err(PeerRequestError::Unsupported)
+        );
+        let attached = links.call_attached(9, RawValue::NULL.to_owned(), vec![1], time_limit).await;
         assert_eq!(attached.unwrap_err(), CallError::NotSent);
         assert!(queue.try_recv().is_err(), "nothing was sent");
 
         let (link, mut queue) = links.admit(THIS, NodeId(9), 2, THIS, None).unwrap();
-        link.says(&report(true));
-        let (status, ()) = tokio::join!(links.ask(NodeId(9), STATUS, &(), most), async {
-            let Some(Frame::Call { call, body }) = queue.recv().await else { panic!("a call") };
+        link.record_capabilities(&report(true));
+        let (status, ()) = tokio::join!(links.request(NodeId(9), STATUS, &(), time_limit), async {
+            let Some(MemberFrame::Call { call, body }) = queue.recv().await else { panic!("a call") };
             assert_eq!(serde_json::to_string(&body).unwrap(), r#""status""#, "as earlier releases read it");
-            links.answered(NodeId(9), call, Body::new("status", &"well").unwrap());
+            links.complete_call(NodeId(9), call, CallBody::new("status", &"well").unwrap());
         });
         assert_eq!(status, Ok("well".to_owned()));
     }

@@ -14,19 +14,19 @@ pub(super) const LAST_REFRESH_TIME: &str = "lastRefreshTime";
 
 /// The member list. Cheap to clone; readers of [`MemberList::list`] see every change.
 #[derive(Clone, Debug)]
-pub struct Members {
+pub struct MemberList {
     list: Arc<ArcSwap<Vec<Member>>>,
     writer: Arc<Mutex<Member>>,
     /// Other addresses under which this node has been listed.
-    also: Arc<Mutex<BTreeSet<String>>>,
+    aliases: Arc<Mutex<BTreeSet<String>>>,
 }
 
-impl Members {
+impl MemberList {
     /// Creates a list with only this node, in the starting state.
     pub fn new(host: &str, port: u16) -> Self {
         let this = Member::new(host, port, MemberState::Starting);
         let list = Arc::new(ArcSwap::from_pointee(vec![this.clone()]));
-        Self { list, writer: Arc::new(Mutex::new(this)), also: Arc::default() }
+        Self { list, writer: Arc::new(Mutex::new(this)), aliases: Arc::default() }
     }
 
     /// Returns the shared list for readers.
@@ -35,7 +35,7 @@ impl Members {
     }
 
     /// Marks this node as serving.
-    pub fn ready(&self) {
+    pub fn mark_ready(&self) {
         let mut this = self.this();
         this.state = MemberState::Up;
         let mut members = Vec::clone(&self.list.load());
@@ -44,7 +44,7 @@ impl Members {
     }
 
     /// Sets an `extendInfo` entry of this node.
-    pub fn tell(&self, key: &str, value: serde_json::Value) {
+    pub fn set_info(&self, key: &str, value: serde_json::Value) {
         let mut this = self.this();
         if this.extend_info.get(key) == Some(&value) {
             return;
@@ -56,7 +56,7 @@ impl Members {
     }
 
     /// Sets the id of this node.
-    pub fn identify(&self, id: NodeId) {
+    pub fn set_id(&self, id: NodeId) {
         let mut this = self.this();
         this.id = Some(id);
         let mut members = Vec::clone(&self.list.load());
@@ -65,9 +65,9 @@ impl Members {
     }
 
     /// Records that `address` refers to this node, and removes it from the other members.
-    pub fn is_also(&self, address: &str) {
+    pub fn add_alias(&self, address: &str) {
         let _writing = self.this();
-        self.also().insert(address.to_owned());
+        self.aliases().insert(address.to_owned());
         let mut members = Vec::clone(&self.list.load());
         let this = members.remove(0);
         members.retain(|member| member.address != address);
@@ -78,18 +78,18 @@ impl Members {
     /// Replaces the list with a lookup result. Remaining members keep their state.
     ///
     /// Returns whether the result included this node, which stays a member either way.
-    pub fn found(&self, found: &[FoundMember]) -> bool {
+    pub fn replace_from_lookup(&self, found: &[FoundMember]) -> bool {
         let this = self.this();
         let known: BTreeMap<String, Member> =
             self.list.load().iter().map(|member| (member.address.clone(), member.clone())).collect();
-        let mut seen = self.also().clone();
+        let mut seen = self.aliases().clone();
         seen.insert(this.address.clone());
         let own = seen.clone();
         let mut members = vec![this.clone()];
-        let mut named = false;
-        for one in found {
-            let member = member_of(one, this.port);
-            named |= own.contains(&member.address);
+        let mut includes_self = false;
+        for item in found {
+            let member = to_member(item, this.port);
+            includes_self |= own.contains(&member.address);
             if seen.insert(member.address.clone()) {
                 let known = known.get(&member.address);
                 members.push(known.cloned().unwrap_or(member));
@@ -99,18 +99,18 @@ impl Members {
         if *self.list.load().as_slice() != members {
             self.list.store(Arc::new(members));
         }
-        named
+        includes_self
     }
 
     /// Returns the number of members in `found` other than this node.
-    pub fn others_in(&self, found: &[FoundMember]) -> usize {
+    pub fn count_others(&self, found: &[FoundMember]) -> usize {
         let (own, port) = {
             let this = self.this();
             (this.address.clone(), this.port)
         };
-        let named: BTreeSet<String> = found.iter().map(|one| member_of(one, port).address).collect();
-        let also = self.also();
-        named.iter().filter(|address| **address != own && !also.contains(*address)).count()
+        let named: BTreeSet<String> = found.iter().map(|item| to_member(item, port).address).collect();
+        let aliases = self.aliases();
+        named.iter().filter(|address| **address != own && !aliases.contains(*address)).count()
     }
 
     /// Publishes the other members' states and reported metadata.
@@ -137,7 +137,7 @@ impl Members {
     }
 
     /// Records that a report of the member at `address` arrived at `date`.
-    pub(super) fn refreshed(&self, address: &str, date: Millis) {
+    pub(super) fn record_report(&self, address: &str, date: Millis) {
         let _writing = self.this();
         let mut members = Vec::clone(&self.list.load());
         if let Some(member) = members[1..].iter_mut().find(|member| member.address == address) {
@@ -146,8 +146,8 @@ impl Members {
         }
     }
 
-    fn also(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
-        self.also.lock().unwrap_or_else(PoisonError::into_inner)
+    fn aliases(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
+        self.aliases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn this(&self) -> std::sync::MutexGuard<'_, Member> {
@@ -155,7 +155,7 @@ impl Members {
     }
 }
 
-fn member_of(found: &FoundMember, main_port: u16) -> Member {
+fn to_member(found: &FoundMember, main_port: u16) -> Member {
     let mut member = Member::new(&found.address, found.port.unwrap_or(main_port), MemberState::Up);
     let extra = found.metadata.iter().map(|(key, value)| (key.clone(), value.clone().into()));
     member.extend_info.extend(extra);
@@ -170,38 +170,42 @@ mod tests {
         FoundMember { address: address.into(), port, metadata: vec![("site".into(), "a".into())] }
     }
 
-    fn addresses(members: &Members) -> Vec<String> {
+    fn addresses(members: &MemberList) -> Vec<String> {
         members.list().load().iter().map(|member| member.address.clone()).collect()
     }
 
     #[test]
-    fn this_node_comes_first_and_is_a_member_in_any_case() {
-        let members = Members::new("10.0.0.2", 8848);
-        assert!(!members.found(&[one("10.0.0.3", None), one("10.0.0.1", Some(9000)), one("10.0.0.3", None)]));
+    fn this_node_is_always_listed_first() {
+        let members = MemberList::new("10.0.0.2", 8848);
+        assert!(!members.replace_from_lookup(&[
+            one("10.0.0.3", None),
+            one("10.0.0.1", Some(9000)),
+            one("10.0.0.3", None)
+        ]));
         assert_eq!(addresses(&members), ["10.0.0.2:8848", "10.0.0.1:9000", "10.0.0.3:8848"]);
-        assert!(members.found(&[one("10.0.0.2", None)]));
+        assert!(members.replace_from_lookup(&[one("10.0.0.2", None)]));
         assert_eq!(addresses(&members), ["10.0.0.2:8848"]);
     }
 
     #[test]
-    fn a_name_that_leads_back_is_this_node() {
-        let members = Members::new("127.0.0.1", 8848);
+    fn alias_is_not_listed_as_another_member() {
+        let members = MemberList::new("127.0.0.1", 8848);
         let named = [one("localhost", Some(8848)), one("localhost", Some(8849))];
-        assert!(!members.found(&named));
+        assert!(!members.replace_from_lookup(&named));
         assert_eq!(addresses(&members).len(), 3);
-        members.is_also("localhost:8848");
+        members.add_alias("localhost:8848");
         assert_eq!(addresses(&members), ["127.0.0.1:8848", "localhost:8849"]);
-        assert!(members.found(&named));
-        assert_eq!((addresses(&members).len(), members.others_in(&named)), (2, 1));
+        assert!(members.replace_from_lookup(&named));
+        assert_eq!((addresses(&members).len(), members.count_others(&named)), (2, 1));
     }
 
     #[test]
-    fn only_this_node_starts_and_the_list_follows_when_it_is_ready() {
-        let members = Members::new("10.0.0.2", 8848);
-        members.found(&[one("10.0.0.3", None)]);
+    fn this_node_is_starting_until_marked_ready() {
+        let members = MemberList::new("10.0.0.2", 8848);
+        members.replace_from_lookup(&[one("10.0.0.3", None)]);
         let states = || members.list().load().iter().map(|member| member.state).collect::<Vec<_>>();
         assert_eq!(states(), [MemberState::Starting, MemberState::Up]);
-        members.ready();
+        members.mark_ready();
         assert_eq!(states(), [MemberState::Up, MemberState::Up]);
         assert_eq!(members.list().load()[1].extend_info["site"], "a");
     }

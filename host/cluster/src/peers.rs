@@ -1,8 +1,8 @@
 //! Requests to the other members on behalf of an operator, with a record of those that did not respond.
 
-use crate::links::{Links, Silent};
-use crate::roster::Roster;
-use crate::subject::Subject;
+use crate::links::{MemberLinks, PeerRequestError};
+use crate::roster::MemberRoster;
+use crate::subject::RequestKind;
 use futures_util::future::join_all;
 use muster_core::cluster::NodeId;
 use serde::de::DeserializeOwned;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// Timeout for a member's response. Source: Nacos's default request timeout.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a response whose length depends on the data. It shares its connection with Raft's heartbeats.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// Maximum number of queries in flight, which bounds the memory of their responses. Further queries wait.
@@ -106,16 +106,16 @@ fn encoded_len(value: &impl Serialize) -> usize {
 ///
 /// Members trust each other: the caller checks the operator's permissions.
 #[derive(Clone, Debug)]
-pub struct Peers {
+pub struct MemberClient {
     own_id: NodeId,
-    roster: Roster,
-    links: Option<Links>,
+    roster: MemberRoster,
+    links: Option<MemberLinks>,
     permits: Arc<Semaphore>,
 }
 
-impl Peers {
+impl MemberClient {
     /// Creates the handle. A standalone node has no `links`.
-    pub fn new(own_id: NodeId, roster: Roster, links: Option<Links>) -> Self {
+    pub fn new(own_id: NodeId, roster: MemberRoster, links: Option<MemberLinks>) -> Self {
         Self { own_id, roster, links, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_QUERIES)) }
     }
 
@@ -139,10 +139,10 @@ impl Peers {
     ///
     /// # Errors
     /// The member is unreachable, times out, or runs a release that does not support `subject`.
-    pub async fn ask<A: DeserializeOwned>(
+    pub async fn request_one<A: DeserializeOwned>(
         &self,
         id: NodeId,
-        subject: Subject,
+        subject: RequestKind,
         request: &impl Serialize,
     ) -> Result<A, MissingMember> {
         let _permit = self.permits.acquire().await;
@@ -150,9 +150,9 @@ impl Peers {
     }
 
     /// Sends a request to all other members at once. Each of them is either among the responses or missing.
-    pub async fn ask_all<A: DeserializeOwned>(
+    pub async fn request_all<A: DeserializeOwned>(
         &self,
-        subject: Subject,
+        subject: RequestKind,
         request: &impl Serialize,
     ) -> Aggregated<Vec<PeerResponse<A>>> {
         let _permit = self.permits.acquire().await;
@@ -162,7 +162,7 @@ impl Peers {
         members.retain(|member| member.id.is_none_or(|id| seen.insert(id)));
         let requests = members.into_iter().map(|member| async move {
             let missing = |error| MissingMember::new(&member.address, error);
-            let id = member.id.ok_or(Silent::NotMet).map_err(missing)?;
+            let id = member.id.ok_or(PeerRequestError::NeverReached).map_err(missing)?;
             let value = self.send(id, subject, request).await.map_err(missing)?;
             Ok(PeerResponse { id, member: member.address, value })
         });
@@ -179,25 +179,29 @@ impl Peers {
     async fn send<A: DeserializeOwned>(
         &self,
         id: NodeId,
-        subject: Subject,
+        subject: RequestKind,
         request: &impl Serialize,
-    ) -> Result<A, Silent> {
-        self.links.as_ref().ok_or(Silent::NotMet)?.ask(id, subject, request, TIMEOUT).await
+    ) -> Result<A, PeerRequestError> {
+        self.links
+            .as_ref()
+            .ok_or(PeerRequestError::NeverReached)?
+            .request(id, subject, request, REQUEST_TIMEOUT)
+            .await
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::frame::{Frame, own};
-    use crate::subject::Body;
+    use crate::frame::{MemberFrame, own};
+    use crate::subject::CallBody;
     use arc_swap::ArcSwap;
     use muster_base::clock::Clock;
     use muster_base::member::{Member, MemberState};
     use serde_json::json;
 
     #[tokio::test]
-    async fn every_other_member_answers_once_or_is_missing() {
+    async fn every_other_member_responds_once_or_is_missing() {
         let member = |(port, id): (u16, Option<u64>)| Member {
             id: id.map(NodeId),
             ..Member::new("127.0.0.1", port, MemberState::Up)
@@ -205,26 +209,26 @@ mod tests {
         // This node, a member with two addresses, an older release, an unreachable member, and one never reached.
         let list = [(1, Some(1)), (2, Some(2)), (22, Some(2)), (3, Some(3)), (4, Some(4)), (5, None)];
         let list = Arc::new(ArcSwap::from_pointee(list.map(member).to_vec()));
-        let links = Links::default();
-        let roster = Roster::new(list, Arc::default(), Clock::system());
-        let peers = Peers::new(NodeId(1), roster, Some(links.clone()));
+        let links = MemberLinks::default();
+        let roster = MemberRoster::new(list, Arc::default(), Clock::system());
+        let peers = MemberClient::new(NodeId(1), roster, Some(links.clone()));
         let mut queues = [2, 3].map(|id| links.admit(NodeId(1), NodeId(id), 1, NodeId(1), None).unwrap().1);
         let respond = async {
-            let bodies = [(2, Body::new("count", &7).unwrap()), (3, Body::bare(own::UNKNOWN))];
+            let bodies = [(2, CallBody::new("count", &7).unwrap()), (3, CallBody::bare(own::UNKNOWN))];
             for (queue, (id, body)) in queues.iter_mut().zip(bodies) {
-                let Some(Frame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
-                links.answered(NodeId(id), call, body);
+                let Some(MemberFrame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
+                links.complete_call(NodeId(id), call, body);
             }
         };
-        let subject = Subject { name: "count", is_old: true };
-        let (all, ()) = tokio::join!(peers.ask_all::<u32>(subject, &()), respond);
+        let subject = RequestKind { name: "count", supported_by_all: true };
+        let (all, ()) = tokio::join!(peers.request_all::<u32>(subject, &()), respond);
 
-        let responses: Vec<_> = all.value.iter().map(|one| (one.member.as_str(), one.value)).collect();
+        let responses: Vec<_> = all.value.iter().map(|item| (item.member.as_str(), item.value)).collect();
         assert_eq!(responses, [("127.0.0.1:2", 7)]);
         let missing = [
-            MissingMember::new("127.0.0.1:3", Silent::Older),
-            MissingMember::new("127.0.0.1:4", Silent::NoAnswer),
-            MissingMember::new("127.0.0.1:5", Silent::NotMet),
+            MissingMember::new("127.0.0.1:3", PeerRequestError::Unsupported),
+            MissingMember::new("127.0.0.1:4", PeerRequestError::NoResponse),
+            MissingMember::new("127.0.0.1:5", PeerRequestError::NeverReached),
         ];
         assert_eq!(all.missing, missing);
     }

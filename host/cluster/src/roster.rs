@@ -4,25 +4,25 @@ use crate::list::LAST_REFRESH_TIME;
 use arc_swap::ArcSwap;
 use muster_base::clock::Clock;
 use muster_base::member::{Member, MemberState};
-use muster_base::status::{NodeStatus, Status};
+use muster_base::status::{NodeStatus, ServerStatus};
 use serde_json::Value;
 use std::sync::Arc;
 
 /// Read-only view of the member list, with this node's current status. Cheap to clone.
 #[derive(Clone)]
-pub struct Roster {
+pub struct MemberRoster {
     list: Arc<ArcSwap<Vec<Member>>>,
     status: Arc<NodeStatus>,
     clock: Clock,
 }
 
-impl std::fmt::Debug for Roster {
+impl std::fmt::Debug for MemberRoster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Roster").field("list", &self.list).finish_non_exhaustive()
     }
 }
 
-impl Roster {
+impl MemberRoster {
     /// Creates a view of `list`, whose first member is this node.
     pub fn new(list: Arc<ArcSwap<Vec<Member>>>, status: Arc<NodeStatus>, clock: Clock) -> Self {
         Self { list, status, clock }
@@ -45,24 +45,24 @@ impl Roster {
 
     /// Returns this node.
     pub fn own(&self) -> Option<Member> {
-        self.list.load().first().cloned().map(|member| self.refreshed(member))
+        self.list.load().first().cloned().map(|member| self.with_current_status(member))
     }
 
     /// Returns the members that match `predicate`, this node first.
-    pub fn members(&self, wanted: impl Fn(&Member) -> bool) -> Vec<Member> {
+    pub fn members(&self, predicate: impl Fn(&Member) -> bool) -> Vec<Member> {
         let list = self.list.load();
-        let fresh = list.iter().enumerate().map(|(at, member)| match at {
-            0 => self.refreshed(member.clone()),
+        let fresh = list.iter().enumerate().map(|(index, member)| match index {
+            0 => self.with_current_status(member.clone()),
             _ => without_stale_leader(member.clone()),
         });
-        fresh.filter(wanted).collect()
+        fresh.filter(predicate).collect()
     }
 
-    fn refreshed(&self, mut member: Member) -> Member {
+    fn with_current_status(&self, mut member: Member) -> Member {
         member.state = match self.status.computed() {
-            Status::Starting => MemberState::Starting,
-            Status::Up | Status::WriteOnly | Status::ReadOnly => MemberState::Up,
-            Status::Down | Status::Paused => MemberState::Down,
+            ServerStatus::Starting => MemberState::Starting,
+            ServerStatus::Up | ServerStatus::WriteOnly | ServerStatus::ReadOnly => MemberState::Up,
+            ServerStatus::Down | ServerStatus::Paused => MemberState::Down,
         };
         member.extend_info.insert(LAST_REFRESH_TIME.into(), self.clock.date().0.into());
         member

@@ -4,8 +4,8 @@
 //! follow, carrying the identities, then encrypted chunks. Everything after the preamble has a 2-byte
 //! big-endian length prefix.
 
-use muster_base::secret::{Secret, is_sample};
-use muster_raft::Claim;
+use muster_base::secret::{Secret, is_well_known};
+use muster_raft::IdentityClaim;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use snow::{Builder, HandshakeState, StatelessTransportState};
@@ -16,24 +16,24 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 /// Handshake pattern and primitives. See <https://noiseprotocol.org/noise.html>, section 9.
-const NOISE: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
+const NOISE_PARAMS: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
 /// First bytes of every connection; the last one is the protocol version.
-const GREETING: [u8; 8] = [b'M', b'U', b'S', b'T', b'E', b'R', 0, 1];
+const PREAMBLE: [u8; 8] = [b'M', b'U', b'S', b'T', b'E', b'R', 0, 1];
 /// Maximum size of a Noise message.
-const CHUNK: usize = 65_535;
+const MAX_CHUNK_BYTES: usize = 65_535;
 /// Bytes added to each chunk: the authentication tag and the continuation flag.
-const OVERHEAD: usize = 16 + 1;
+const CHUNK_OVERHEAD: usize = 16 + 1;
 /// Minimum length of the shared secret. A shorter one could be brute-forced from a recorded handshake.
-const SECRET_LEAST: usize = 16;
+const MIN_SECRET_BYTES: usize = 16;
 /// Maximum size of a reassembled message.
-const MESSAGE_MOST: usize = 64 << 20;
+const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 /// Error returned for an insecure shared secret.
 #[derive(Debug, thiserror::Error)]
 pub enum WeakSecret {
     /// The secret is short enough to guess.
     #[error(
-        "cluster.secret: must have at least {SECRET_LEAST} characters; generate one with `openssl \
+        "cluster.secret: must have at least {MIN_SECRET_BYTES} characters; generate one with `openssl \
          rand -base64 32`"
     )]
     Short,
@@ -61,10 +61,10 @@ impl Psk {
     /// See [`WeakSecret`].
     pub fn new(secret: &Secret) -> Result<Self, WeakSecret> {
         let text = secret.reveal();
-        if text.len() < SECRET_LEAST {
+        if text.len() < MIN_SECRET_BYTES {
             return Err(WeakSecret::Short);
         }
-        if is_sample(text) {
+        if is_well_known(text) {
             return Err(WeakSecret::Sample);
         }
         let digest = Sha256::new().chain_update(b"muster member link\0").chain_update(text).finalize();
@@ -74,16 +74,17 @@ impl Psk {
 
 /// The identity that each side sends in the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Hello {
+pub(super) struct PeerHello {
     /// Member id.
     pub(super) id: u64,
     /// Random number that changes at every start.
-    pub(super) life: u64,
+    #[serde(rename = "life")]
+    pub(super) incarnation: u64,
     /// Its `ip:port` in the member list.
     pub(super) address: String,
     /// Identifies whose data directory it has, and since when. `None` from older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) claim: Option<Claim>,
+    pub(super) claim: Option<IdentityClaim>,
 }
 
 /// Error returned when the handshake fails.
@@ -91,12 +92,12 @@ pub(super) struct Hello {
 pub(super) enum HandshakeError {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("the peer is not a member port, or does not speak protocol version {}", GREETING[7])]
-    Greeting,
+    #[error("the peer is not a member port, or does not speak protocol version {}", PREAMBLE[7])]
+    Preamble,
     #[error("the peer does not have the same cluster.secret")]
     Secret,
     #[error("invalid hello from the peer: {0}")]
-    Hello(serde_json::Error),
+    PeerHello(serde_json::Error),
     #[error("noise: {0}")]
     Noise(snow::Error),
 }
@@ -105,75 +106,79 @@ pub(super) enum HandshakeError {
 pub(super) async fn initiate(
     mut stream: TcpStream,
     psk: &Psk,
-    own: &Hello,
-) -> Result<(Hello, Reader, Writer), HandshakeError> {
-    let mut noise = state(psk, true)?;
-    let mut buffer = vec![0; CHUNK];
-    let hello = serde_json::to_vec(own).map_err(HandshakeError::Hello)?;
+    own: &PeerHello,
+) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
+    let mut noise = handshake_state(psk, true)?;
+    let mut buffer = vec![0; MAX_CHUNK_BYTES];
+    let hello = serde_json::to_vec(own).map_err(HandshakeError::PeerHello)?;
     let length = noise.write_message(&hello, &mut buffer).map_err(HandshakeError::Noise)?;
-    stream.write_all(&GREETING).await?;
+    stream.write_all(&PREAMBLE).await?;
     write_chunk(&mut stream, &buffer[..length]).await?;
-    greeted(&mut stream).await?;
+    read_preamble(&mut stream).await?;
     // A peer with a different secret closes the connection here without a response.
-    let answer = read_chunk(&mut stream, &mut buffer).await.map_err(|error| match error.kind() {
+    let response = read_chunk(&mut stream, &mut buffer).await.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => HandshakeError::Secret,
         _ => HandshakeError::Io(error),
     })?;
-    finish(stream, noise, &answer)
+    finish(stream, noise, &response)
 }
 
 /// Performs the handshake on an inbound connection.
 pub(super) async fn respond(
     mut stream: TcpStream,
     psk: &Psk,
-    own: &Hello,
-) -> Result<(Hello, Reader, Writer), HandshakeError> {
-    let mut noise = state(psk, false)?;
-    let mut buffer = vec![0; CHUNK];
-    greeted(&mut stream).await?;
-    stream.write_all(&GREETING).await?;
+    own: &PeerHello,
+) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
+    let mut noise = handshake_state(psk, false)?;
+    let mut buffer = vec![0; MAX_CHUNK_BYTES];
+    read_preamble(&mut stream).await?;
+    stream.write_all(&PREAMBLE).await?;
     let first = read_chunk(&mut stream, &mut buffer).await?;
-    let mut payload = vec![0; CHUNK];
+    let mut payload = vec![0; MAX_CHUNK_BYTES];
     let length = noise.read_message(&first, &mut payload).map_err(|_| HandshakeError::Secret)?;
-    let hello: Hello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::Hello)?;
-    let own = serde_json::to_vec(own).map_err(HandshakeError::Hello)?;
+    let hello: PeerHello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
+    let own = serde_json::to_vec(own).map_err(HandshakeError::PeerHello)?;
     let length = noise.write_message(&own, &mut buffer).map_err(HandshakeError::Noise)?;
     write_chunk(&mut stream, &buffer[..length]).await?;
-    let (reader, writer) = halves(stream, noise)?;
+    let (reader, writer) = split_session(stream, noise)?;
     Ok((hello, reader, writer))
 }
 
-fn state(psk: &Psk, initiator: bool) -> Result<HandshakeState, HandshakeError> {
+fn handshake_state(psk: &Psk, initiator: bool) -> Result<HandshakeState, HandshakeError> {
     let build = || {
-        let builder = Builder::new(NOISE.parse()?).prologue(&GREETING)?.psk(0, &psk.0)?;
+        let builder = Builder::new(NOISE_PARAMS.parse()?).prologue(&PREAMBLE)?.psk(0, &psk.0)?;
         if initiator { builder.build_initiator() } else { builder.build_responder() }
     };
     build().map_err(HandshakeError::Noise)
 }
 
-async fn greeted(stream: &mut TcpStream) -> Result<(), HandshakeError> {
-    let mut greeting = [0; GREETING.len()];
-    stream.read_exact(&mut greeting).await?;
-    if greeting == GREETING { Ok(()) } else { Err(HandshakeError::Greeting) }
+async fn read_preamble(stream: &mut TcpStream) -> Result<(), HandshakeError> {
+    let mut preamble = [0; PREAMBLE.len()];
+    stream.read_exact(&mut preamble).await?;
+    if preamble == PREAMBLE { Ok(()) } else { Err(HandshakeError::Preamble) }
 }
 
 fn finish(
     stream: TcpStream,
     mut noise: HandshakeState,
-    answer: &[u8],
-) -> Result<(Hello, Reader, Writer), HandshakeError> {
-    let mut payload = vec![0; CHUNK];
-    let length = noise.read_message(answer, &mut payload).map_err(|_| HandshakeError::Secret)?;
-    let hello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::Hello)?;
-    let (reader, writer) = halves(stream, noise)?;
+    response: &[u8],
+) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
+    let mut payload = vec![0; MAX_CHUNK_BYTES];
+    let length = noise.read_message(response, &mut payload).map_err(|_| HandshakeError::Secret)?;
+    let hello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
+    let (reader, writer) = split_session(stream, noise)?;
     Ok((hello, reader, writer))
 }
 
-fn halves(stream: TcpStream, noise: HandshakeState) -> Result<(Reader, Writer), HandshakeError> {
+fn split_session(
+    stream: TcpStream,
+    noise: HandshakeState,
+) -> Result<(SessionReader, SessionWriter), HandshakeError> {
     let noise = Arc::new(noise.into_stateless_transport_mode().map_err(HandshakeError::Noise)?);
     let (read, write) = stream.into_split();
-    let reader = Reader { stream: read, noise: noise.clone(), nonce: 0, buffer: vec![0; CHUNK] };
-    Ok((reader, Writer { stream: write, noise, nonce: 0, buffer: vec![0; CHUNK] }))
+    let reader =
+        SessionReader { stream: read, noise: noise.clone(), nonce: 0, buffer: vec![0; MAX_CHUNK_BYTES] };
+    Ok((reader, SessionWriter { stream: write, noise, nonce: 0, buffer: vec![0; MAX_CHUNK_BYTES] }))
 }
 
 async fn write_chunk(stream: &mut (impl AsyncWriteExt + Unpin), chunk: &[u8]) -> io::Result<()> {
@@ -189,25 +194,25 @@ async fn read_chunk(stream: &mut (impl AsyncReadExt + Unpin), buffer: &mut [u8])
 }
 
 /// The receiving half of a session.
-pub(super) struct Reader {
+pub(super) struct SessionReader {
     stream: OwnedReadHalf,
     noise: Arc<StatelessTransportState>,
     nonce: u64,
     buffer: Vec<u8>,
 }
 
-impl Reader {
+impl SessionReader {
     /// Reads the next message.
     pub(super) async fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut message = Vec::new();
-        let mut plain = vec![0; CHUNK];
+        let mut plain = vec![0; MAX_CHUNK_BYTES];
         loop {
-            let sealed = read_chunk(&mut self.stream, &mut self.buffer).await?;
-            let opened = self.noise.read_message(self.nonce, &sealed, &mut plain);
-            let length = opened.map_err(|_| invalid("chunk failed authentication"))?;
+            let encrypted = read_chunk(&mut self.stream, &mut self.buffer).await?;
+            let decrypted = self.noise.read_message(self.nonce, &encrypted, &mut plain);
+            let length = decrypted.map_err(|_| invalid("chunk failed authentication"))?;
             self.nonce += 1;
             let [more, content @ ..] = &plain[..length] else { return Err(invalid("empty chunk")) };
-            if message.len() + content.len() > MESSAGE_MOST {
+            if message.len() + content.len() > MAX_MESSAGE_BYTES {
                 return Err(invalid("message is too large"));
             }
             message.extend_from_slice(content);
@@ -219,27 +224,27 @@ impl Reader {
 }
 
 /// The sending half of a session.
-pub(super) struct Writer {
+pub(super) struct SessionWriter {
     stream: OwnedWriteHalf,
     noise: Arc<StatelessTransportState>,
     nonce: u64,
     buffer: Vec<u8>,
 }
 
-impl Writer {
+impl SessionWriter {
     /// Sends one message.
     pub(super) async fn write(&mut self, message: &[u8]) -> io::Result<()> {
-        if message.len() > MESSAGE_MOST {
+        if message.len() > MAX_MESSAGE_BYTES {
             return Err(invalid("message is too large"));
         }
-        let mut parts = message.chunks(CHUNK - OVERHEAD).peekable();
-        let mut plain = Vec::with_capacity(message.len().min(CHUNK));
+        let mut parts = message.chunks(MAX_CHUNK_BYTES - CHUNK_OVERHEAD).peekable();
+        let mut plain = Vec::with_capacity(message.len().min(MAX_CHUNK_BYTES));
         while let Some(part) = parts.next() {
             plain.clear();
             plain.push(u8::from(parts.peek().is_some()));
             plain.extend_from_slice(part);
-            let sealed = self.noise.write_message(self.nonce, &plain, &mut self.buffer);
-            let length = sealed.map_err(io::Error::other)?;
+            let encrypted = self.noise.write_message(self.nonce, &plain, &mut self.buffer);
+            let length = encrypted.map_err(io::Error::other)?;
             self.nonce += 1;
             write_chunk(&mut self.stream, &self.buffer[..length]).await?;
         }
@@ -260,31 +265,36 @@ mod tests {
         Psk::new(&Secret::new(text)).unwrap()
     }
 
-    fn hello(id: u64) -> Hello {
-        Hello { id, life: id * 7, address: format!("10.0.0.{id}:8848"), claim: None }
+    fn hello(id: u64) -> PeerHello {
+        PeerHello { id, incarnation: id * 7, address: format!("10.0.0.{id}:8848"), claim: None }
     }
 
-    type Session = Result<(Hello, Reader, Writer), HandshakeError>;
+    type Session = Result<(PeerHello, SessionReader, SessionWriter), HandshakeError>;
 
-    async fn pair(one: &str, other: &str) -> (Session, Session) {
+    async fn pair(first: &str, other: &str) -> (Session, Session) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (one, other) = (psk(one), psk(other));
+        let (first, other) = (psk(first), psk(other));
         let (own, theirs) = (hello(1), hello(2));
         tokio::join!(
-            async { initiate(TcpStream::connect(address).await.unwrap(), &one, &own).await },
+            async { initiate(TcpStream::connect(address).await.unwrap(), &first, &own).await },
             async { respond(listener.accept().await.unwrap().0, &other, &theirs).await },
         )
     }
 
     #[tokio::test]
-    async fn two_nodes_with_the_same_secret_understand_each_other() {
-        let (one, other) = pair("a secret of some length", "a secret of some length").await;
-        let (who, mut reader, _writer) = one.unwrap();
-        let (by_whom, _reader, mut writer) = other.unwrap();
-        assert_eq!((who, by_whom), (hello(2), hello(1)));
+    async fn nodes_with_the_same_secret_exchange_messages() {
+        let (first, other) = pair("a secret of some length", "a secret of some length").await;
+        let (responder, mut reader, _writer) = first.unwrap();
+        let (initiator, _reader, mut writer) = other.unwrap();
+        assert_eq!((responder, initiator), (hello(2), hello(1)));
         let large: Vec<u8> = (0..1_000_000_u32).map(|n| n.to_le_bytes()[0]).collect();
-        for message in [b"x".to_vec(), large, vec![7; CHUNK - OVERHEAD], vec![7; CHUNK - OVERHEAD + 1]] {
+        for message in [
+            b"x".to_vec(),
+            large,
+            vec![7; MAX_CHUNK_BYTES - CHUNK_OVERHEAD],
+            vec![7; MAX_CHUNK_BYTES - CHUNK_OVERHEAD + 1],
+        ] {
             let (sent, read) = tokio::join!(writer.write(&message), reader.read());
             sent.unwrap();
             assert_eq!(read.unwrap(), message);
@@ -292,36 +302,36 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_secret_is_refused_on_both_sides() {
-        let (one, other) = pair("a secret of some length", "another one of some length").await;
-        assert!(matches!(one.err().unwrap(), HandshakeError::Secret));
+    async fn different_secrets_fail_on_both_sides() {
+        let (first, other) = pair("a secret of some length", "another one of some length").await;
+        assert!(matches!(first.err().unwrap(), HandshakeError::Secret));
         assert!(matches!(other.err().unwrap(), HandshakeError::Secret));
     }
 
     #[tokio::test]
-    async fn who_is_no_member_is_refused_before_anything_is_said() {
+    async fn wrong_preamble_is_refused_without_a_response() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         client.write_all(b"GET / HTTP/1.1\r\nhost: n\r\n\r\n").await.unwrap();
         let stream = listener.accept().await.unwrap().0;
         let refused = respond(stream, &psk("a secret of some length"), &hello(1)).await;
-        assert!(matches!(refused.err().unwrap(), HandshakeError::Greeting));
-        let mut answer = Vec::new();
-        let _ = client.read_to_end(&mut answer).await;
-        assert!(answer.is_empty());
+        assert!(matches!(refused.err().unwrap(), HandshakeError::Preamble));
+        let mut response = Vec::new();
+        let _ = client.read_to_end(&mut response).await;
+        assert!(response.is_empty());
     }
 
     #[tokio::test]
-    async fn a_changed_chunk_ends_the_session() {
-        let (one, other) = pair("a secret of some length", "a secret of some length").await;
-        let (_, mut reader, _writer) = one.unwrap();
+    async fn tampered_chunk_ends_the_session() {
+        let (first, other) = pair("a secret of some length", "a secret of some length").await;
+        let (_, mut reader, _writer) = first.unwrap();
         let (_, _reader, mut writer) = other.unwrap();
         write_chunk(&mut writer.stream, &[9; 40]).await.unwrap();
         assert_eq!(reader.read().await.unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
 
     #[test]
-    fn a_short_secret_is_none() {
+    fn short_secret_is_rejected() {
         assert!(Psk::new(&Secret::new("short")).is_err());
         assert_eq!(format!("{:?}", psk("a secret of some length")), "Psk(hidden)");
     }

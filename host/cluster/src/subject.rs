@@ -11,24 +11,24 @@ use std::sync::Arc;
 
 /// A type of request between members.
 #[derive(Clone, Copy, Debug)]
-pub struct Subject {
+pub struct RequestKind {
     /// Name on the wire.
     pub name: &'static str,
     /// Whether every release supports it. Other requests are sent only to members that accept unknown calls;
     /// older releases would close the connection.
-    pub is_old: bool,
+    pub supported_by_all: bool,
 }
 
 /// A name with optional content: `"status"` or `{"look":…}`.
 #[derive(Clone, Debug)]
-pub(crate) struct Body {
+pub(crate) struct CallBody {
     pub(crate) name: String,
     pub(crate) content: Option<Box<RawValue>>,
     /// Raw bytes sent after the JSON of a call; see `MemberFrame::encode`.
     pub(crate) attachment: Vec<u8>,
 }
 
-impl Body {
+impl CallBody {
     pub(crate) fn new(name: &str, content: &impl Serialize) -> serde_json::Result<Self> {
         Ok(Self::raw(name, to_raw_value(content)?))
     }
@@ -48,7 +48,7 @@ impl Body {
     }
 }
 
-impl Serialize for Body {
+impl Serialize for CallBody {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.content {
             None => serializer.serialize_str(&self.name),
@@ -61,60 +61,59 @@ impl Serialize for Body {
     }
 }
 
-impl<'de> Deserialize<'de> for Body {
+impl<'de> Deserialize<'de> for CallBody {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Reader;
-        impl<'de> Visitor<'de> for Reader {
-            type Value = Body;
+        struct BodyVisitor;
+        impl<'de> Visitor<'de> for BodyVisitor {
+            type Value = CallBody;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a name, or an object with one key")
             }
 
-            fn visit_str<E: Error>(self, name: &str) -> Result<Body, E> {
-                Ok(Body::bare(name))
+            fn visit_str<E: Error>(self, name: &str) -> Result<CallBody, E> {
+                Ok(CallBody::bare(name))
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Body, A::Error> {
-                let (name, content) =
-                    map.next_entry()?.ok_or_else(|| A::Error::custom("empty object"))?;
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<CallBody, A::Error> {
+                let (name, content) = map.next_entry()?.ok_or_else(|| A::Error::custom("empty object"))?;
                 if map.next_key::<serde::de::IgnoredAny>()?.is_some() {
                     return Err(A::Error::custom("object with more than one key"));
                 }
-                Ok(Body { name, content: Some(content), attachment: Vec::new() })
+                Ok(CallBody { name, content: Some(content), attachment: Vec::new() })
             }
         }
-        deserializer.deserialize_any(Reader)
+        deserializer.deserialize_any(BodyVisitor)
     }
 }
 
 /// Produces a response. With `None`, nothing is sent and the caller times out.
-type Answerer = Arc<dyn Fn(Body) -> BoxFuture<'static, Option<Body>> + Send + Sync>;
+type RequestHandler = Arc<dyn Fn(CallBody) -> BoxFuture<'static, Option<CallBody>> + Send + Sync>;
 
 /// This node's handlers for requests from other members.
 #[derive(Clone, Default)]
-pub struct Answers(BTreeMap<&'static str, Answerer>);
+pub struct RequestHandlers(BTreeMap<&'static str, RequestHandler>);
 
-impl fmt::Debug for Answers {
+impl fmt::Debug for RequestHandlers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
     }
 }
 
-impl Answers {
+impl RequestHandlers {
     /// Registers the handler for `subject`. If it returns `None`, no response is sent.
-    pub fn on<Q, A, F>(&mut self, subject: Subject, answer: impl Fn(Q) -> F + Send + Sync + 'static)
+    pub fn register<Q, A, F>(&mut self, subject: RequestKind, answer: impl Fn(Q) -> F + Send + Sync + 'static)
     where
         Q: DeserializeOwned,
         A: Serialize + 'static,
         F: Future<Output = Option<A>> + Send + 'static,
     {
         let name = subject.name;
-        let answer = move |question: Body| -> BoxFuture<'static, Option<Body>> {
-            match question.read::<Q>() {
-                Ok(question) => {
-                    let answer = answer(question);
-                    Box::pin(async move { Body::new(name, &answer.await?).ok() })
+        let answer = move |request: CallBody| -> BoxFuture<'static, Option<CallBody>> {
+            match request.read::<Q>() {
+                Ok(request) => {
+                    let answer = answer(request);
+                    Box::pin(async move { CallBody::new(name, &answer.await?).ok() })
                 }
                 Err(error) => {
                     tracing::warn!(subject = name, %error, "failed to decode request from member");
@@ -125,7 +124,7 @@ impl Answers {
         self.0.insert(name, Arc::new(answer));
     }
 
-    pub(crate) fn to(&self, name: &str) -> Option<Answerer> {
+    pub(crate) fn get(&self, name: &str) -> Option<RequestHandler> {
         self.0.get(name).cloned()
     }
 }
@@ -135,8 +134,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_is_a_name_or_an_object_with_one() {
-        let read = |text: &str| serde_json::from_str::<Body>(text);
+    fn body_is_a_name_or_a_single_key_object() {
+        let read = |text: &str| serde_json::from_str::<CallBody>(text);
         for text in [r#""status""#, r#"{"look":{"a":[1,2]}}"#, r#"{"file":null}"#] {
             assert_eq!(serde_json::to_string(&read(text).unwrap()).unwrap(), text);
         }
@@ -146,13 +145,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_can_answer_does() {
-        let mut answers = Answers::default();
-        let subject = Subject { name: "double", is_old: false };
-        answers.on(subject, |number: u32| async move { Some(number * 2) });
-        let answer = answers.to("double").unwrap()(Body::new("double", &4).unwrap()).await.unwrap();
-        assert_eq!((answer.name.as_str(), answer.read::<u32>().unwrap()), ("double", 8));
-        assert!(answers.to("double").unwrap()(Body::bare("double")).await.is_none(), "it is no number");
-        assert!(answers.to("triple").is_none());
+    async fn registered_handler_responds() {
+        let mut handlers = RequestHandlers::default();
+        let subject = RequestKind { name: "double", supported_by_all: false };
+        handlers.register(subject, |number: u32| async move { Some(number * 2) });
+        let response = handlers.get("double").unwrap()(CallBody::new("double", &4).unwrap()).await.unwrap();
+        assert_eq!((response.name.as_str(), response.read::<u32>().unwrap()), ("double", 8));
+        assert!(handlers.get("double").unwrap()(CallBody::bare("double")).await.is_none(), "it is no number");
+        assert!(handlers.get("triple").is_none());
     }
 }

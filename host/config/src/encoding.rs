@@ -1,6 +1,6 @@
 //! Decodes a file into the content of a configuration.
 
-use muster_base::text::unmarked;
+use muster_base::text::decode_bom;
 
 /// A file is not in an encoding that can be recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,7 +15,7 @@ pub struct UnknownEncoding;
 /// Returns [`UnknownEncoding`] for anything else. Legacy encodings such as GBK are never guessed.
 pub fn decode(bytes: Vec<u8>) -> Result<String, UnknownEncoding> {
     let text = String::from_utf8(bytes)
-        .or_else(|error| String::from_utf8(unmarked(error.as_bytes()).into_owned()))
+        .or_else(|error| String::from_utf8(decode_bom(error.as_bytes()).into_owned()))
         .map_err(|_| UnknownEncoding)?;
     // ASCII in UTF-32, or in UTF-16 without a mark, passes as valid text in which every other byte is zero.
     let zeros = text.bytes().filter(|byte| *byte == 0).count();
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn utf8_is_kept_utf16_is_converted_and_nothing_is_guessed() {
+    fn utf8_is_preserved_utf16_is_converted_and_others_are_rejected() {
         let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
         assert_eq!(decode("\u{feff}a: 1\r\n".into()).as_deref(), Ok("\u{feff}a: 1\r\n"));
         assert_eq!(decode(utf16("\u{feff}a: \u{5f20}")).as_deref(), Ok("a: \u{5f20}"));

@@ -1,7 +1,7 @@
 //! Errors of reading and changing configurations.
 
-use crate::syntax::Mistake;
-use muster_core::config::{Kind, Over, Unfit};
+use crate::syntax::ContentSyntaxError;
+use muster_core::config::{ConfigType, InvalidConfig, QuotaExceeded};
 use muster_raft::{GetError, ProposeError};
 
 /// Error from publishing or another write.
@@ -9,14 +9,14 @@ use muster_raft::{GetError, ProposeError};
 pub enum PublishError {
     /// The configuration failed validation.
     #[error(transparent)]
-    Unfit(#[from] Unfit),
+    Invalid(#[from] InvalidConfig),
     /// The content has a syntax error, and the settings reject such content.
-    #[error("the content is not valid {}: {mistake}", kind.word())]
+    #[error("the content is not valid {}: {mistake}", kind.as_str())]
     Syntax {
         /// The expected type.
-        kind: Kind,
+        kind: ConfigType,
         /// The syntax error.
-        mistake: Mistake,
+        mistake: ContentSyntaxError,
     },
     /// The syntax check did not complete.
     #[error("failed to check the content's syntax")]
@@ -25,11 +25,11 @@ pub enum PublishError {
     #[error("Cas publish fail, server md5 may have changed.")]
     Conflict,
     /// The configuration has the maximum number of gray versions.
-    #[error("gray config version is over max count :{}", muster_core::config::MOST_GRAY)]
+    #[error("gray config version is over max count :{}", muster_core::config::MAX_GRAY_VERSIONS)]
     TooMany,
     /// A quota would be exceeded.
     #[error(transparent)]
-    Over(#[from] Over),
+    Quota(#[from] QuotaExceeded),
     /// A chunk of the content was lost during upload.
     #[error("the content upload was incomplete: publish it again")]
     Torn,

@@ -5,14 +5,14 @@
 //! mean absent, because SDKs send them with every publish.
 
 use muster_core::config::{BETA, GrayRule};
-use muster_protocols::http::params::Spelling;
+use muster_protocols::http::params::BoolSyntax;
 use std::collections::BTreeMap;
 
 /// Bounds the work on a value before it is validated; no valid one is as long.
 const MAX_VALUE_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Field {
+enum GuardField {
     BetaIps,
     Tag,
     GrayLabels,
@@ -26,7 +26,7 @@ enum Field {
     ClientTag,
 }
 
-impl Field {
+impl GuardField {
     const ALL: [Self; 9] = [
         Self::BetaIps,
         Self::Tag,
@@ -54,7 +54,7 @@ impl Field {
     }
 
     /// Finds a field by name, ignoring case, `-` and `_`.
-    fn named(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         fn letters(name: &str) -> impl Iterator<Item = u8> {
             name.bytes().filter(|byte| !b"-_".contains(byte)).map(|byte| byte.to_ascii_lowercase())
         }
@@ -93,14 +93,14 @@ pub(crate) enum GuardError {
 
 /// The guards of one request. Each kind of write consumes them through one method, which refuses those it cannot apply.
 #[derive(Debug)]
-pub(crate) struct Guards<'a>(BTreeMap<Field, &'a str>);
+pub(crate) struct WriteGuards<'a>(BTreeMap<GuardField, &'a str>);
 
-impl<'a> Guards<'a> {
+impl<'a> WriteGuards<'a> {
     /// Collects the guards among the `(name, value)` pairs of a request.
     pub(crate) fn read(pairs: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Result<Self, GuardError> {
         let mut fields = BTreeMap::new();
         for (name, value) in pairs {
-            let Some(field) = Field::named(name) else { continue };
+            let Some(field) = GuardField::from_name(name) else { continue };
             if value.len() > MAX_VALUE_BYTES {
                 return Err(GuardError::TooLong(field.name()));
             }
@@ -109,15 +109,18 @@ impl<'a> Guards<'a> {
             if value.is_empty() {
                 continue;
             }
-            if matches!(field, Field::Beta | Field::DryRun) {
-                let is_set = Spelling::Strict.read(value).map_err(|_| GuardError::Boolean(field.name()))?;
+            if matches!(field, GuardField::Beta | GuardField::DryRun) {
+                let is_set =
+                    BoolSyntax::Strict.parse(value).map_err(|_| GuardError::Boolean(field.name()))?;
                 value = if is_set { "true" } else { "false" };
             }
             if fields.insert(field, value).is_some_and(|earlier| earlier != value) {
                 return Err(GuardError::Repeated(field.name()));
             }
         }
-        fields.retain(|field, value| !matches!((field, *value), (Field::Beta | Field::DryRun, "false")));
+        fields.retain(|field, value| {
+            !matches!((field, *value), (GuardField::Beta | GuardField::DryRun, "false"))
+        });
         Ok(Self(fields))
     }
 
@@ -128,53 +131,53 @@ impl<'a> Guards<'a> {
         if let (None, Some((field, _))) = (&rule, version) {
             return Err(GuardError::NoRule(field.name()));
         }
-        let md5 = self.0.remove(&Field::CasMd5);
+        let md5 = self.0.remove(&GuardField::CasMd5);
         // Not only digests are valid: Dubbo sends `0` to create a configuration.
         if md5.is_some_and(|md5| !md5.is_ascii()) {
             return Err(GuardError::Md5);
         }
-        self.refuse_rest("a publish")?;
+        self.reject_remaining("a publish")?;
         Ok((rule.map(|(_, rule)| rule), md5.map(str::to_ascii_lowercase)))
     }
 
     /// Returns the name of the gray version to delete, or `None` for the formal version.
     pub(crate) fn for_delete(mut self) -> Result<Option<String>, GuardError> {
         // Nacos names the version of a tag by `tag_<tag>` here.
-        if let Some(tag) = self.0.get_mut(&Field::Tag) {
+        if let Some(tag) = self.0.get_mut(&GuardField::Tag) {
             *tag = tag.strip_prefix("tag_").unwrap_or(tag);
         }
         let rule = self.take_rule()?.map(|(field, rule)| (field, rule.name()));
         let version = self.take_version(rule)?;
-        self.refuse_rest("a deletion")?;
+        self.reject_remaining("a deletion")?;
         Ok(version.map(|(_, name)| name))
     }
 
     /// Returns whether an import or a clone is a dry run.
     pub(crate) fn for_import(mut self) -> Result<bool, GuardError> {
-        let dry_run = self.0.remove(&Field::DryRun).is_some();
-        self.refuse_rest("an import or clone")?;
+        let dry_run = self.0.remove(&GuardField::DryRun).is_some();
+        self.reject_remaining("an import or clone")?;
         Ok(dry_run)
     }
 
     /// Refuses every guard that is left, as `operation` cannot apply it.
-    pub(crate) fn refuse_rest(self, operation: &'static str) -> Result<(), GuardError> {
+    pub(crate) fn reject_remaining(self, operation: &'static str) -> Result<(), GuardError> {
         self.0
             .into_keys()
             .next()
             .map_or(Ok(()), |field| Err(GuardError::Unsupported { field: field.name(), operation }))
     }
 
-    fn take_rule(&mut self) -> Result<Option<(Field, GrayRule)>, GuardError> {
-        let given = [Field::BetaIps, Field::Tag, Field::GrayLabels]
+    fn take_rule(&mut self) -> Result<Option<(GuardField, GrayRule)>, GuardError> {
+        let present = [GuardField::BetaIps, GuardField::Tag, GuardField::GrayLabels]
             .map(|field| Some((field, self.0.remove(&field)?)));
-        let mut given = given.into_iter().flatten();
-        let Some((field, value)) = given.next() else { return Ok(None) };
-        if let Some((other, _)) = given.next() {
+        let mut present = present.into_iter().flatten();
+        let Some((field, value)) = present.next() else { return Ok(None) };
+        if let Some((other, _)) = present.next() {
             return Err(GuardError::Ambiguous(field.name(), other.name()));
         }
         let rule = match field {
-            Field::BetaIps => GrayRule::beta(value).ok_or(GuardError::NoAddress)?,
-            Field::GrayLabels => GrayRule::labels(value).ok_or(GuardError::Labels)?,
+            GuardField::BetaIps => GrayRule::beta(value).ok_or(GuardError::NoAddress)?,
+            GuardField::GrayLabels => GrayRule::labels(value).ok_or(GuardError::Labels)?,
             _ => GrayRule::Tag(value.into()),
         };
         Ok(Some((field, rule)))
@@ -183,14 +186,19 @@ impl<'a> Guards<'a> {
     /// Returns the gray version that `from_rule`, `grayName` and `beta` name, if they agree.
     fn take_version(
         &mut self,
-        of_rule: Option<(Field, String)>,
-    ) -> Result<Option<(Field, String)>, GuardError> {
-        let by_name = self.0.remove(&Field::GrayName).map(|name| (Field::GrayName, name.to_owned()));
-        let beta = self.0.remove(&Field::Beta).map(|_| (Field::Beta, BETA.to_owned()));
-        let has_client_tag = self.0.remove(&Field::ClientTag).is_some();
-        let mut versions = [of_rule, by_name, beta].into_iter().flatten();
+        from_rule: Option<(GuardField, String)>,
+    ) -> Result<Option<(GuardField, String)>, GuardError> {
+        let by_name =
+            self.0.remove(&GuardField::GrayName).map(|name| (GuardField::GrayName, name.to_owned()));
+        let beta = self.0.remove(&GuardField::Beta).map(|_| (GuardField::Beta, BETA.to_owned()));
+        let has_client_tag = self.0.remove(&GuardField::ClientTag).is_some();
+        let mut versions = [from_rule, by_name, beta].into_iter().flatten();
         let Some((field, name)) = versions.next() else {
-            return if has_client_tag { Err(GuardError::NoRule(Field::ClientTag.name())) } else { Ok(None) };
+            return if has_client_tag {
+                Err(GuardError::NoRule(GuardField::ClientTag.name()))
+            } else {
+                Ok(None)
+            };
         };
         match versions.find(|(_, other)| *other != name) {
             Some((other, _)) => Err(GuardError::Ambiguous(field.name(), other.name())),
@@ -203,9 +211,9 @@ impl<'a> Guards<'a> {
 mod tests {
     use super::*;
 
-    fn read(query: &str) -> Result<Guards<'_>, GuardError> {
+    fn read(query: &str) -> Result<WriteGuards<'_>, GuardError> {
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        Guards::read(pairs.map(|(name, value)| (name, value.as_bytes())))
+        WriteGuards::read(pairs.map(|(name, value)| (name, value.as_bytes())))
     }
 
     fn publish(query: &str) -> Result<(Option<GrayRule>, Option<String>), GuardError> {
@@ -233,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn unclear_guards_refuse_a_publish() {
+    fn ambiguous_guards_reject_a_publish() {
         let unsupported = |field| GuardError::Unsupported { field, operation: "a publish" };
         for (query, error) in [
             ("betaIps=,", GuardError::NoAddress),
@@ -252,7 +260,7 @@ mod tests {
             assert_eq!(publish(query), Err(error), "{query}");
         }
         assert_eq!(
-            Guards::read([("betaIps", &b"127.0.0.7\xA3\xAC"[..])]).unwrap_err(),
+            WriteGuards::read([("betaIps", &b"127.0.0.7\xA3\xAC"[..])]).unwrap_err(),
             GuardError::Encoding("betaIps")
         );
     }

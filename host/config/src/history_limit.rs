@@ -79,8 +79,7 @@ impl HistoryLimit {
 
     async fn trim(&self) -> Result<(), TrimError> {
         let counters = self.store.get(&RowKey::ConfigCounters).await?;
-        let is_over =
-            matches!(counters, Some(Row::ConfigCounters(counters)) if counters.past_bytes > self.max_bytes);
+        let is_over = matches!(counters, Some(Row::ConfigCounters(counters)) if counters.history_bytes > self.max_bytes);
         if is_over || self.fallback_bytes() < u64::MAX {
             // An empty trim finds out whether trims work, without the scans.
             self.store.execute::<()>(Command::TrimHistory(Vec::new())).await?;

@@ -1,9 +1,12 @@
 //! In-memory index of configurations and their listeners.
 
 use dashmap::DashMap;
-use muster_core::config::{Config, ConfigKey, Holding, Md5, Namespace, Over, Quota, Quotas, Reader, Scope};
-use muster_core::persist::{Change, Row, RowKey};
-use muster_raft::Follow;
+use muster_core::config::{
+    ClientVersionStatus, Config, ConfigKey, ConfigReader, Md5, Namespace, Quota, QuotaExceeded, QuotaScope,
+    Quotas,
+};
+use muster_core::persist::{Row, RowChange, RowKey};
+use muster_raft::RowObserver;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
@@ -12,20 +15,20 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWrite
 use tokio_util::sync::CancellationToken;
 
 /// Receives configuration changes.
-pub trait Listener: Send + Sync {
+pub trait ConfigListener: Send + Sync {
     /// Called when `key` changes from `before` to `after`. Must not block.
     fn changed(&self, key: &ConfigKey, before: Option<&Config>, after: Option<&Config>);
 
     /// Returns whether the client has this address.
-    fn is_at(&self, ip: &str) -> bool;
+    fn has_ip(&self, ip: &str) -> bool;
 
     /// Describes the client and its version of `key`, whose current state is `config`.
-    fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard>;
+    fn describe(&self, key: &ConfigKey, config: Option<&Config>) -> Option<ListenerInfo>;
 }
 
 /// A client that listens to a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Heard {
+pub struct ListenerInfo {
     /// The configuration.
     pub key: ConfigKey,
     /// The client's address.
@@ -34,18 +37,19 @@ pub struct Heard {
     pub md5: String,
     /// How the client's version compares with the current one. `None` from members of older releases.
     #[serde(default)]
-    pub holding: Option<Holding>,
+    #[serde(rename = "holding")]
+    pub status: Option<ClientVersionStatus>,
 }
 
 /// Called when a configuration is created or deleted.
-type Appearance = dyn Fn(&ConfigKey, bool) + Send + Sync;
-type Listeners = HashMap<u64, Arc<dyn Listener>>;
+type ExistenceCallback = dyn Fn(&ConfigKey, bool) + Send + Sync;
+type ListenerMap = HashMap<u64, Arc<dyn ConfigListener>>;
 /// The configurations of a namespace that have a formal version, by id.
 type Listing = BTreeMap<(u64, ConfigKey), Arc<Config>>;
 
 /// Room in the quotas for a new configuration while it is being written.
 pub(crate) struct Reservation<'a> {
-    index: &'a Index,
+    index: &'a ConfigIndex,
     key: ConfigKey,
 }
 
@@ -58,26 +62,26 @@ impl Drop for Reservation<'_> {
 /// Index of configurations, updated from the store. Create it before opening the store, so that it misses no
 /// change.
 #[derive(Default)]
-pub struct Index {
+pub struct ConfigIndex {
     configs: DashMap<ConfigKey, Arc<Config>>,
     listings: DashMap<String, Listing>,
     namespaces: RwLock<BTreeMap<String, Namespace>>,
     quotas: RwLock<Quotas>,
-    listeners: DashMap<ConfigKey, Listeners>,
-    last: AtomicU64,
-    appearances: OnceLock<Box<Appearance>>,
+    listeners: DashMap<ConfigKey, ListenerMap>,
+    next_listener_id: AtomicU64,
+    existence_callback: OnceLock<Box<ExistenceCallback>>,
     closing: CancellationToken,
 }
 
-impl std::fmt::Debug for Index {
+impl std::fmt::Debug for ConfigIndex {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ConfigIndex").field("configs", &self.configs.len()).finish_non_exhaustive()
     }
 }
 
-impl Follow for Index {
-    fn changed(&self, changes: Vec<Change>) {
-        for Change { key, row } in changes {
+impl RowObserver for ConfigIndex {
+    fn changed(&self, changes: Vec<RowChange>) {
+        for RowChange { key, row } in changes {
             match (key, row) {
                 (RowKey::Config(key), Some(Row::Config(config))) => {
                     // History is read from the store instead.
@@ -85,9 +89,9 @@ impl Follow for Index {
                 }
                 (RowKey::Config(key), _) => self.put(&key, None),
                 (RowKey::Namespace(id), Some(Row::Namespace(namespace))) => {
-                    drop(self.spaces().insert(id, namespace))
+                    drop(self.namespaces_mut().insert(id, namespace))
                 }
-                (RowKey::Namespace(id), _) => drop(self.spaces().remove(&id)),
+                (RowKey::Namespace(id), _) => drop(self.namespaces_mut().remove(&id)),
                 (RowKey::Quota(scope), Some(Row::Quota(quota))) => self.quotas_mut().set(scope, Some(quota)),
                 (RowKey::Quota(scope), _) => self.quotas_mut().set(scope, None),
                 _ => {}
@@ -96,8 +100,8 @@ impl Follow for Index {
     }
 }
 
-impl Index {
-    fn spaces(&self) -> RwLockWriteGuard<'_, BTreeMap<String, Namespace>> {
+impl ConfigIndex {
+    fn namespaces_mut(&self) -> RwLockWriteGuard<'_, BTreeMap<String, Namespace>> {
         self.namespaces.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -114,21 +118,21 @@ impl Index {
             Some(new) => self.configs.insert(key.clone(), new.clone()),
             None => self.configs.remove(key).map(|(_, config)| config),
         };
-        let is_there = |config: Option<&Arc<Config>>| config.is_some_and(|config| config.formal.is_some());
-        let (was, is) = (is_there(before.as_ref()), is_there(new.as_ref()));
-        self.relist(key, before.as_deref(), new.as_ref().filter(|_| is));
+        let exists = |config: Option<&Arc<Config>>| config.is_some_and(|config| config.formal.is_some());
+        let (existed, now_exists) = (exists(before.as_ref()), exists(new.as_ref()));
+        self.relist(key, before.as_deref(), new.as_ref().filter(|_| now_exists));
         if before.is_some() != new.is_some() {
             self.quotas_mut().count(key, new.is_some());
         }
-        if was != is
-            && let Some(tell) = self.appearances.get()
+        if existed != now_exists
+            && let Some(callback) = self.existence_callback.get()
         {
-            tell(key, is);
+            callback(key, now_exists);
         }
         // Copy first: a listener may register or unregister while it is notified.
-        let told: Vec<_> =
+        let listeners: Vec<_> =
             self.listeners.get(key).map(|all| all.values().cloned().collect()).unwrap_or_default();
-        for listener in told {
+        for listener in listeners {
             listener.changed(key, before.as_deref(), new.as_deref());
         }
     }
@@ -149,9 +153,9 @@ impl Index {
     }
 
     /// Returns the MD5 of the version of `key` visible to `reader`, or an empty string.
-    pub fn md5(&self, key: &ConfigKey, reader: Reader<'_>) -> String {
+    pub fn md5(&self, key: &ConfigKey, reader: ConfigReader<'_>) -> String {
         let config = self.get(key);
-        seen(config.as_deref(), reader).map(|md5| md5.to_string()).unwrap_or_default()
+        visible_md5(config.as_deref(), reader).map(|md5| md5.to_string()).unwrap_or_default()
     }
 
     /// Returns the number of configurations.
@@ -160,7 +164,7 @@ impl Index {
     }
 
     /// Returns the number of configurations that have listeners.
-    pub fn listened(&self) -> usize {
+    pub fn listened_count(&self) -> usize {
         self.listeners.len()
     }
 
@@ -180,17 +184,21 @@ impl Index {
     }
 
     /// Returns the quota and the number of configurations of `scope`.
-    pub fn quota(&self, scope: &Scope) -> (Quota, usize) {
-        self.quotas().of(scope)
+    pub fn quota(&self, scope: &QuotaScope) -> (Quota, usize) {
+        self.quotas().get(scope)
     }
 
     /// Checks that the quotas allow content of `bytes` as any version of `key`.
-    pub(crate) fn has_room(&self, key: &ConfigKey, bytes: usize) -> Result<(), Over> {
+    pub(crate) fn check_quota(&self, key: &ConfigKey, bytes: usize) -> Result<(), QuotaExceeded> {
         self.quotas().check(key, !self.configs.contains_key(key), bytes as u64)
     }
 
-    /// Like [`Index::has_room`], and counts a new configuration against other writes on this node while the result lives.
-    pub(crate) fn reserve(&self, key: &ConfigKey, bytes: usize) -> Result<Option<Reservation<'_>>, Over> {
+    /// Like [`ConfigIndex::check_quota`], and counts a new configuration against other writes on this node while the result lives.
+    pub(crate) fn reserve(
+        &self,
+        key: &ConfigKey,
+        bytes: usize,
+    ) -> Result<Option<Reservation<'_>>, QuotaExceeded> {
         if !self.quotas().is_enforced() {
             return Ok(None);
         }
@@ -210,14 +218,14 @@ impl Index {
         range: Range<usize>,
     ) -> (usize, Vec<(ConfigKey, Arc<Config>)>) {
         let Some(listing) = self.listings.get(namespace) else { return (0, Vec::new()) };
-        let wanted = listing.iter().skip(range.start).take(range.len());
-        (listing.len(), wanted.map(|((_, key), config)| (key.clone(), config.clone())).collect())
+        let matching = listing.iter().skip(range.start).take(range.len());
+        (listing.len(), matching.map(|((_, key), config)| (key.clone(), config.clone())).collect())
     }
 
     /// Returns the keys of the configurations with these ids, skipping unknown ids.
     pub fn by_ids(&self, ids: &HashSet<u64>) -> Vec<ConfigKey> {
-        let wanted = self.configs.iter().filter(|config| ids.contains(&config.id));
-        wanted.map(|config| config.key().clone()).collect()
+        let matching = self.configs.iter().filter(|config| ids.contains(&config.id));
+        matching.map(|config| config.key().clone()).collect()
     }
 
     pub(super) fn namespaces(&self) -> Vec<(String, Namespace)> {
@@ -226,58 +234,68 @@ impl Index {
     }
 
     /// Allocates a listener id.
-    pub fn draw(&self) -> u64 {
-        self.last.fetch_add(1, Ordering::Relaxed)
+    pub fn new_listener_id(&self) -> u64 {
+        self.next_listener_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Registers `listener` for changes of `key`.
-    pub fn listen(&self, key: &ConfigKey, number: u64, listener: Arc<dyn Listener>) {
-        self.listeners.entry(key.clone()).or_default().insert(number, listener);
+    pub fn listen(&self, key: &ConfigKey, id: u64, listener: Arc<dyn ConfigListener>) {
+        self.listeners.entry(key.clone()).or_default().insert(id, listener);
     }
 
     /// Unregisters a listener from `key`.
-    pub fn leave(&self, key: &ConfigKey, number: u64) {
+    pub fn unlisten(&self, key: &ConfigKey, id: u64) {
         if let Some(mut all) = self.listeners.get_mut(key) {
-            all.remove(&number);
+            all.remove(&id);
         }
         self.listeners.remove_if(key, |_, all| all.is_empty());
     }
 
     /// Sets the callback for created (`true`) and deleted (`false`) configurations. Only the first call has
     /// an effect.
-    pub fn on_appearance(&self, tell: impl Fn(&ConfigKey, bool) + Send + Sync + 'static) {
-        drop(self.appearances.set(Box::new(tell)));
+    pub fn on_existence_change(&self, callback: impl Fn(&ConfigKey, bool) + Send + Sync + 'static) {
+        drop(self.existence_callback.set(Box::new(callback)));
     }
 
     /// Returns whether `key` has a formal version.
-    pub fn has(&self, key: &ConfigKey) -> bool {
+    pub fn has_formal(&self, key: &ConfigKey) -> bool {
         self.configs.get(key).is_some_and(|config| config.formal.is_some())
     }
 
     /// The configurations for everybody in `namespace` that `wants` takes, at most so many.
-    pub fn some(&self, namespace: &str, most: usize, wants: impl Fn(&ConfigKey) -> bool) -> Vec<ConfigKey> {
+    pub fn find_keys(
+        &self,
+        namespace: &str,
+        max: usize,
+        predicate: impl Fn(&ConfigKey) -> bool,
+    ) -> Vec<ConfigKey> {
         let Some(listing) = self.listings.get(namespace) else { return Vec::new() };
-        listing.keys().map(|(_, key)| key).filter(|key| wants(key)).take(most).cloned().collect()
+        listing.keys().map(|(_, key)| key).filter(|key| predicate(key)).take(max).cloned().collect()
     }
 
     /// Returns the listeners of `key`.
-    pub fn listening(&self, key: &ConfigKey) -> Vec<Heard> {
+    pub fn listeners_of(&self, key: &ConfigKey) -> Vec<ListenerInfo> {
         let (config, all) = (self.get(key), self.listeners.get(key));
         let all = all.iter().flat_map(|all| all.values());
-        all.filter_map(|listener| listener.shown(key, config.as_deref())).collect()
+        all.filter_map(|listener| listener.describe(key, config.as_deref())).collect()
     }
 
     /// Returns at most `most` listeners at `ip`, of the configurations that `wants` takes. Takes time linear in all listeners.
-    pub fn listening_from(&self, ip: &str, most: usize, wants: impl Fn(&ConfigKey) -> bool) -> Vec<Heard> {
+    pub fn listeners_at(
+        &self,
+        ip: &str,
+        max: usize,
+        predicate: impl Fn(&ConfigKey) -> bool,
+    ) -> Vec<ListenerInfo> {
         // The map is locked for one configuration at a time, because clients register meanwhile.
         let keys: Vec<ConfigKey> = self.listeners.iter().map(|all| all.key().clone()).collect();
-        let heard = keys.iter().filter(|key| wants(key)).flat_map(|key| {
+        let heard = keys.iter().filter(|key| predicate(key)).flat_map(|key| {
             let (config, all) = (self.get(key), self.listeners.get(key));
-            let there = all.iter().flat_map(|all| all.values()).filter(|listener| listener.is_at(ip));
-            let there: Vec<_> = there.cloned().collect();
-            there.into_iter().filter_map(move |listener| listener.shown(key, config.as_deref()))
+            let at_ip = all.iter().flat_map(|all| all.values()).filter(|listener| listener.has_ip(ip));
+            let at_ip: Vec<_> = at_ip.cloned().collect();
+            at_ip.into_iter().filter_map(move |listener| listener.describe(key, config.as_deref()))
         });
-        heard.take(most).collect()
+        heard.take(max).collect()
     }
 
     /// Releases all long polls, for shutdown.
@@ -291,6 +309,6 @@ impl Index {
 }
 
 /// Returns the MD5 of the version visible to `reader`, if any.
-pub(crate) fn seen(config: Option<&Config>, reader: Reader<'_>) -> Option<Md5> {
+pub(crate) fn visible_md5(config: Option<&Config>, reader: ConfigReader<'_>) -> Option<Md5> {
     config.and_then(|config| config.visible(reader)).map(|visible| visible.version().md5)
 }

@@ -1,7 +1,7 @@
 //! Reports stored content that does not match its MD5 as corruption.
 
 use crate::{md5_of, version_of};
-use muster_core::config::{ConfigKey, Past};
+use muster_core::config::{ConfigKey, HistoryRecord};
 use muster_core::persist::{Row, RowKey};
 use muster_raft::{GetError, Store};
 
@@ -10,7 +10,7 @@ use muster_raft::{GetError, Store};
 /// A reader that compares the index with the store also sees a mismatch while a publication is being applied. This reads both rows
 /// at one moment, so a mismatch here is corruption.
 pub(crate) async fn verify_content(store: &Store, key: &ConfigKey, gray: &str) -> Result<(), GetError> {
-    let keys = vec![RowKey::Config(key.clone()), RowKey::ConfigText(key.clone(), gray.to_owned())];
+    let keys = vec![RowKey::Config(key.clone()), RowKey::ConfigContent(key.clone(), gray.to_owned())];
     let (key, gray) = (key.to_string(), gray.to_owned());
     let check = move |rows: Vec<Option<Row>>| match &rows[..] {
         [Some(Row::Config(config)), Some(Row::Text(content))]
@@ -24,45 +24,55 @@ pub(crate) async fn verify_content(store: &Store, key: &ConfigKey, gray: &str) -
 }
 
 /// Checks the content of history record `number` against its MD5. A record may have been stored without its content.
-pub(crate) async fn verify_history(store: &Store, number: u64, past: &Past) -> Result<(), GetError> {
-    let md5 = past.version.md5;
+pub(crate) async fn verify_history(
+    store: &Store,
+    number: u64,
+    record: &HistoryRecord,
+) -> Result<(), GetError> {
+    let md5 = record.version.md5;
     let check = move |rows: Vec<Option<Row>>| match &rows[..] {
         [Some(Row::Text(content))] if !content.is_empty() && md5_of(content) != md5 => {
             Err(format!("the content of history record {number} does not match its MD5"))
         }
         _ => Ok(()),
     };
-    store.verify(vec![RowKey::PastText(number)], Box::new(check)).await
+    store.verify(vec![RowKey::HistoryContent(number)], Box::new(check)).await
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::tests::centre;
-    use crate::{Author, Configs, ReadError, md5_of};
-    use muster_core::config::{Act, ConfigKey, Reader};
+    use crate::tests::test_service;
+    use crate::{Author, ConfigService, ReadError, md5_of};
+    use muster_core::config::{ConfigKey, ConfigOp, ConfigReader};
 
     /// Stores content with a mismatching MD5, as an earlier release did when it copied corrupt data.
-    async fn publish_with_wrong_md5(configs: &Configs) -> ConfigKey {
+    async fn publish_with_wrong_md5(configs: &ConfigService) -> ConfigKey {
         let (key, md5) = (ConfigKey::new("", "G", "app"), md5_of("a: 1"));
-        let act = Act::Publish { text: "a: 3".into(), md5, given: Box::default(), gray: None, only_if: None };
+        let act = ConfigOp::Publish {
+            content: "a: 3".into(),
+            md5,
+            metadata: Box::default(),
+            gray: None,
+            expected_md5: None,
+        };
         configs.store.propose(configs.edit(key.clone(), act, Author::default())).await.unwrap();
         key
     }
 
     #[tokio::test]
     async fn a_content_with_a_wrong_md5_is_corruption() {
-        let (_folder, configs) = centre().await;
+        let (_folder, configs) = test_service().await;
         let key = publish_with_wrong_md5(&configs).await;
-        assert!(matches!(configs.read(&key, Reader::default()).await, Err(ReadError::Get(_))));
+        assert!(matches!(configs.read(&key, ConfigReader::default()).await, Err(ReadError::Get(_))));
         assert!(configs.store.corruption().unwrap().what.contains("does not match its MD5"));
     }
 
     #[tokio::test]
     async fn a_history_record_with_a_wrong_md5_is_corruption() {
-        let (_folder, configs) = centre().await;
+        let (_folder, configs) = test_service().await;
         let key = publish_with_wrong_md5(&configs).await;
-        let (number, _) = configs.past(&key, 0, 1).await.unwrap().records[0];
-        assert!(matches!(configs.past_text(&key, number).await, Err(ReadError::Get(_))));
+        let (number, _) = configs.history(&key, 0, 1).await.unwrap().records[0];
+        assert!(matches!(configs.history_content(&key, number).await, Err(ReadError::Get(_))));
         assert!(configs.store.corruption().unwrap().what.contains("history record"));
     }
 }

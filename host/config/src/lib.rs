@@ -4,8 +4,8 @@
 //! Contents are read from the store on demand, into a bounded cache. Changes reach the index before the
 //! writer gets its response, so a client reads its own writes on the same node.
 
-mod ahead;
 pub mod archive;
+mod cache;
 pub mod encoding;
 mod error;
 pub mod grpc;
@@ -21,36 +21,36 @@ mod options;
 mod poll;
 mod read;
 pub mod syntax;
-mod texts;
 pub mod transfer;
+mod upload;
 mod write;
 
 pub use error::{PublishError, ReadError};
-pub use index::{Heard, Index, Listener};
-pub use options::Options;
-pub use poll::{Asker, Watched};
-pub use read::Found;
+pub use index::{ConfigIndex, ConfigListener, ListenerInfo};
+pub use options::ConfigOptions;
+pub use poll::{PollClient, WatchedConfig};
+pub use read::LoadedVersion;
 pub use write::{Author, Publication};
 
-use ahead::Ahead;
+use cache::ContentCache;
 use history_limit::HistoryLimit;
 use listener_limit::ListenerLimit;
 use md5::{Digest, Md5 as Hasher};
 use muster_base::clock::Clock;
-use muster_core::config::{Config, Md5, Namespace, Reader, Version};
+use muster_core::config::{Config, ConfigReader, ConfigVersion, Md5, Namespace};
 use muster_raft::Store;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use texts::Texts;
 use tokio::sync::Semaphore;
+use upload::ChunkUploader;
 
 /// Returns the name and MD5 of the version visible to `reader`.
-fn visible(config: &Config, reader: Reader<'_>) -> Option<(String, Md5)> {
+fn visible(config: &Config, reader: ConfigReader<'_>) -> Option<(String, Md5)> {
     config.visible(reader).map(|visible| (visible.name().to_owned(), visible.version().md5))
 }
 
 /// Returns the named gray version, or the formal one if `gray` is empty.
-fn version_of<'c>(config: &'c Config, gray: &str) -> Option<&'c Version> {
+fn version_of<'c>(config: &'c Config, gray: &str) -> Option<&'c ConfigVersion> {
     match gray {
         "" => config.formal.as_ref(),
         name => config.gray.get(name).map(|gray| &gray.version),
@@ -59,21 +59,21 @@ fn version_of<'c>(config: &'c Config, gray: &str) -> Option<&'c Version> {
 
 /// Shared handle to the configuration centre.
 #[derive(Clone)]
-pub struct Configs {
-    index: Arc<Index>,
-    texts: Arc<Texts>,
+pub struct ConfigService {
+    index: Arc<ConfigIndex>,
+    cache: Arc<ContentCache>,
     store: Store,
-    ahead: Arc<Ahead>,
+    uploader: Arc<ChunkUploader>,
     /// Whether the store is known to append history records.
-    appends: Arc<AtomicBool>,
+    history_append_enabled: Arc<AtomicBool>,
     history_limit: Arc<HistoryLimit>,
     listener_limit: Arc<ListenerLimit>,
     syntax_checks: Arc<Semaphore>,
     clock: Clock,
-    options: Options,
+    options: ConfigOptions,
 }
 
-impl std::fmt::Debug for Configs {
+impl std::fmt::Debug for ConfigService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ConfigService").finish_non_exhaustive()
     }
@@ -82,25 +82,25 @@ impl std::fmt::Debug for Configs {
 /// Syntax checks on blocking threads at a time, which bounds their memory.
 const MAX_SYNTAX_CHECKS: usize = 4;
 
-impl Configs {
+impl ConfigService {
     /// Creates the service. `index` must observe `store`.
-    pub fn new(index: Arc<Index>, store: Store, clock: Clock, options: Options) -> Self {
+    pub fn new(index: Arc<ConfigIndex>, store: Store, clock: Clock, options: ConfigOptions) -> Self {
         Self {
             index,
-            texts: Arc::new(Texts::new(options.cache)),
-            history_limit: Arc::new(HistoryLimit::new(store.clone(), options.past_bytes)),
+            cache: Arc::new(ContentCache::new(options.cache_bytes)),
+            history_limit: Arc::new(HistoryLimit::new(store.clone(), options.history_bytes)),
             listener_limit: Arc::new(ListenerLimit::new(options.max_listeners_per_client)),
             syntax_checks: Arc::new(Semaphore::new(MAX_SYNTAX_CHECKS)),
             store,
-            ahead: Arc::default(),
-            appends: Arc::default(),
+            uploader: Arc::default(),
+            history_append_enabled: Arc::default(),
             clock,
             options,
         }
     }
 
     /// Returns the index of configurations and listeners.
-    pub fn index(&self) -> &Arc<Index> {
+    pub fn index(&self) -> &Arc<ConfigIndex> {
         &self.index
     }
 

@@ -1,63 +1,72 @@
 //! Cluster-wide listener queries.
 
-use crate::{Heard, Index};
-use muster_cluster::{Aggregated, MissingMember, Peers, Subject};
-use muster_core::access::{Action, Who};
+use crate::{ConfigIndex, ListenerInfo};
+use muster_cluster::{Aggregated, MemberClient, MissingMember, RequestKind};
+use muster_core::access::{Action, Principal};
 use muster_core::config::ConfigKey;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tokio::task::{JoinError, spawn_blocking};
 
 /// The member request for a node's listeners.
-pub const LISTENING: Subject = Subject { name: "config-listening", is_old: false };
+pub const LISTENING: RequestKind = RequestKind { name: "config-listening", supported_by_all: false };
 
 /// Maximum number of listeners in one response to another member.
 const MAX_LISTENERS: usize = 20_000;
 
 /// Selects the listeners to return.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Wanted {
+pub enum ListenerQuery {
     /// The listeners of a configuration.
     Config(ConfigKey),
     /// The clients at an address.
     Client(String),
 }
 
-impl Index {
+impl ConfigIndex {
     /// Handles a [`LISTENING`] request. Returns this node's listeners, up to the limit.
-    pub async fn heard(self: Arc<Self>, wanted: Wanted) -> Option<Vec<Heard>> {
-        spawn_blocking(move || self.find_listeners(&wanted, MAX_LISTENERS, |_| true)).await.ok()
+    pub async fn serve_listener_query(self: Arc<Self>, query: ListenerQuery) -> Option<Vec<ListenerInfo>> {
+        spawn_blocking(move || self.find_listeners(&query, MAX_LISTENERS, |_| true)).await.ok()
     }
 
-    fn find_listeners(&self, wanted: &Wanted, most: usize, wants: impl Fn(&ConfigKey) -> bool) -> Vec<Heard> {
-        match wanted {
-            Wanted::Config(key) => self.listening(key).into_iter().take(most).collect(),
-            Wanted::Client(ip) => self.listening_from(ip, most, wants),
+    fn find_listeners(
+        &self,
+        query: &ListenerQuery,
+        max: usize,
+        wants: impl Fn(&ConfigKey) -> bool,
+    ) -> Vec<ListenerInfo> {
+        match query {
+            ListenerQuery::Config(key) => self.listeners_of(key).into_iter().take(max).collect(),
+            ListenerQuery::Client(ip) => self.listeners_at(ip, max, wants),
         }
     }
 
     /// Returns the listeners that `who` may see, at this node and at `peers`.
     pub(crate) async fn visible_listeners(
         self: Arc<Self>,
-        peers: Option<&Peers>,
-        wanted: Wanted,
-        who: &Who,
-    ) -> Result<Aggregated<Vec<Heard>>, JoinError> {
+        peers: Option<&MemberClient>,
+        query: ListenerQuery,
+        principal: &Principal,
+    ) -> Result<Aggregated<Vec<ListenerInfo>>, JoinError> {
         let Aggregated { value: responses, mut missing } = match peers {
-            Some(peers) => peers.ask_all::<Vec<Heard>>(LISTENING, &wanted).await,
+            Some(peers) => peers.request_all::<Vec<ListenerInfo>>(LISTENING, &query).await,
             None => Aggregated::complete(Vec::new()),
         };
-        let who = who.clone();
-        let sees = move |key: &ConfigKey| who.may(Action::Read, &key.into());
+        let principal = principal.clone();
+        let sees = move |key: &ConfigKey| principal.allows(Action::Read, &key.into());
         let local_sees = sees.clone();
         let mut listeners =
-            spawn_blocking(move || self.find_listeners(&wanted, usize::MAX, local_sees)).await?;
+            spawn_blocking(move || self.find_listeners(&query, usize::MAX, local_sees)).await?;
         for response in responses {
             if response.value.len() >= MAX_LISTENERS {
-                let reason = format!("it returned only {MAX_LISTENERS} listeners; query it directly with aggregation=false");
+                let reason = format!(
+                    "it returned only {MAX_LISTENERS} listeners; query it directly with aggregation=false"
+                );
                 missing.push(MissingMember::new(&response.member, reason));
             }
-            listeners.extend(response.value.into_iter().filter(|heard| sees(&heard.key)));
+            listeners.extend(
+                response.value.into_iter().filter(|serve_listener_query| sees(&serve_listener_query.key)),
+            );
         }
         Ok(Aggregated { value: listeners, missing })
     }

@@ -1,31 +1,31 @@
 //! Long polling: a client sends its MD5s and gets a response when one is outdated.
 
-use super::index::{Heard, Index, Listener};
+use super::index::{ConfigIndex, ConfigListener, ListenerInfo};
 use muster_core::Millis;
-use muster_core::config::{Config, ConfigKey, Held, Reader};
+use muster_core::config::{ClientVersion, Config, ConfigKey, ConfigReader};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The client of a long poll.
 #[derive(Clone, Debug, Default)]
-pub struct Asker {
+pub struct PollClient {
     /// The client's address.
     pub ip: String,
     /// The client's tag.
     pub tag: Option<String>,
 }
 
-impl Asker {
+impl PollClient {
     /// Returns the attributes that select the client's version.
-    pub fn reader(&self) -> Reader<'_> {
-        Reader { ip: &self.ip, tag: self.tag.as_deref(), ..Reader::default() }
+    pub fn reader(&self) -> ConfigReader<'_> {
+        ConfigReader { ip: &self.ip, tag: self.tag.as_deref(), ..ConfigReader::default() }
     }
 }
 
 /// A configuration that a client polls.
 #[derive(Clone, Debug)]
-pub struct Watched {
+pub struct WatchedConfig {
     /// The configuration.
     pub key: ConfigKey,
     /// MD5 of the client's content; empty if it has none.
@@ -33,16 +33,16 @@ pub struct Watched {
 }
 
 /// A pending long poll.
-struct Poll {
-    asker: Asker,
-    watched: Vec<Watched>,
+struct LongPoll {
+    client: PollClient,
+    watched: Vec<WatchedConfig>,
     /// Positions in `watched`, sorted by key on first use.
     sorted: OnceLock<Vec<usize>>,
-    woken: Notify,
+    notify: Notify,
 }
 
-impl Poll {
-    fn find(&self, key: &ConfigKey) -> Option<&Watched> {
+impl LongPoll {
+    fn find(&self, key: &ConfigKey) -> Option<&WatchedConfig> {
         let sorted = self.sorted.get_or_init(|| {
             let mut positions: Vec<usize> = (0..self.watched.len()).collect();
             positions.sort_by_key(|at| &self.watched[*at].key);
@@ -53,72 +53,82 @@ impl Poll {
     }
 }
 
-impl Listener for Poll {
+impl ConfigListener for LongPoll {
     fn changed(&self, _: &ConfigKey, _: Option<&Config>, _: Option<&Config>) {
-        self.woken.notify_one();
+        self.notify.notify_one();
     }
 
-    fn is_at(&self, ip: &str) -> bool {
-        self.asker.ip == ip
+    fn has_ip(&self, ip: &str) -> bool {
+        self.client.ip == ip
     }
 
     /// Returns `None` if the client's content is stale, as the poll is then about to complete.
-    fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard> {
+    fn describe(&self, key: &ConfigKey, config: Option<&Config>) -> Option<ListenerInfo> {
         let md5 = &self.find(key)?.md5;
-        let reader = self.asker.reader();
-        let holding = Held::said(md5, config, reader, Millis::default()).judged(config, reader);
-        let ip = self.asker.ip.clone();
-        holding.stale_since.is_none().then(|| Heard {
+        let reader = self.client.reader();
+        let status = ClientVersion::reported(md5, config, reader, Millis::default()).status(config, reader);
+        let ip = self.client.ip.clone();
+        status.stale_since.is_none().then(|| ListenerInfo {
             key: key.clone(),
             ip,
             md5: md5.clone(),
-            holding: Some(holding),
+            status: Some(status),
         })
     }
 }
 
 /// Unregisters the poll on drop.
-struct Registered<'a> {
-    index: &'a Index,
-    number: u64,
-    poll: Arc<Poll>,
+struct PollRegistration<'a> {
+    index: &'a ConfigIndex,
+    id: u64,
+    poll: Arc<LongPoll>,
 }
 
-impl Drop for Registered<'_> {
+impl Drop for PollRegistration<'_> {
     fn drop(&mut self) {
-        self.poll.watched.iter().for_each(|watched| self.index.leave(&watched.key, self.number));
+        self.poll.watched.iter().for_each(|watched| self.index.unlisten(&watched.key, self.id));
     }
 }
 
-impl Index {
+impl ConfigIndex {
     /// Returns the indices of the outdated entries of `watched`.
-    pub fn outdated(&self, asker: &Asker, watched: &[Watched]) -> Vec<usize> {
-        let old = |watched: &Watched| self.md5(&watched.key, asker.reader()) != watched.md5;
-        watched.iter().enumerate().filter(|(_, watched)| old(watched)).map(|(place, _)| place).collect()
+    pub fn outdated(&self, client: &PollClient, watched: &[WatchedConfig]) -> Vec<usize> {
+        let is_outdated = |watched: &WatchedConfig| self.md5(&watched.key, client.reader()) != watched.md5;
+        watched
+            .iter()
+            .enumerate()
+            .filter(|(_, watched)| is_outdated(watched))
+            .map(|(index, _)| index)
+            .collect()
     }
 
     /// Waits until any entry of `watched` is outdated, and returns their indices. The result is empty after
     /// `timeout` or on shutdown.
-    pub async fn wait(&self, asker: Asker, watched: Vec<Watched>, most: Duration) -> Vec<usize> {
-        let poll = Arc::new(Poll { asker, watched, sorted: OnceLock::new(), woken: Notify::new() });
-        let registered = Registered { index: self, number: self.draw(), poll };
-        let poll = &registered.poll;
+    pub async fn wait(
+        &self,
+        client: PollClient,
+        watched: Vec<WatchedConfig>,
+        timeout: Duration,
+    ) -> Vec<usize> {
+        let poll = Arc::new(LongPoll { client, watched, sorted: OnceLock::new(), notify: Notify::new() });
+        let registration = PollRegistration { index: self, id: self.new_listener_id(), poll };
+        let poll = &registration.poll;
         for watched in &poll.watched {
-            self.listen(&watched.key, registered.number, poll.clone());
+            self.listen(&watched.key, registration.id, poll.clone());
         }
         let changed = async {
             loop {
                 // Compare again after registering: a change in between sent no notification (C-070).
-                let outdated = self.outdated(&poll.asker, &poll.watched);
+                let outdated = self.outdated(&poll.client, &poll.watched);
                 if !outdated.is_empty() {
                     return outdated;
                 }
-                poll.woken.notified().await;
+                poll.notify.notified().await;
             }
         };
         tokio::select! {
             outdated = changed => outdated,
-            () = tokio::time::sleep(most) => Vec::new(),
+            () = tokio::time::sleep(timeout) => Vec::new(),
             () = self.closed() => Vec::new(),
         }
     }

@@ -1,37 +1,37 @@
 //! Reads the version of a configuration that a client sees, from the cache or from the store.
 
+use crate::cache::{CachedContent, LARGE_CONTENT_BYTES};
 use crate::error::ReadError;
-use crate::texts::{LONG, Text};
-use crate::{Configs, integrity, version_of, visible};
+use crate::{ConfigService, integrity, version_of, visible};
 use ::http::HeaderValue;
-use muster_core::config::{Config, ConfigKey, GrayRule, Md5, Pattern, Reader, Version};
+use muster_core::config::{Config, ConfigKey, ConfigReader, ConfigVersion, GrayRule, Md5, WildcardPattern};
 use muster_core::persist::{Row, RowKey};
-use muster_raft::{ProposeError, Standing};
+use muster_raft::{JoinState, ProposeError};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A version of a configuration with its content.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub struct LoadedVersion {
     config: Arc<Config>,
     /// Name of the gray version; empty for the formal one.
     gray: String,
-    pub(crate) text: Arc<Text>,
+    pub(crate) content: Arc<CachedContent>,
 }
 
-impl Found {
+impl LoadedVersion {
     /// Returns the content.
-    pub fn text(&self) -> &Arc<str> {
-        &self.text.text
+    pub fn content(&self) -> &Arc<str> {
+        &self.content.text
     }
 
     /// Returns the MD5 and the modification time as header values.
-    pub(crate) fn headers(&self, version: &Version) -> (HeaderValue, HeaderValue) {
-        (self.text.md5.clone(), self.text.modified(version.modified))
+    pub(crate) fn headers(&self, version: &ConfigVersion) -> (HeaderValue, HeaderValue) {
+        (self.content.md5.clone(), self.content.modified(version.modified))
     }
 
     /// Returns the version's metadata.
-    pub fn version(&self) -> Option<&Version> {
+    pub fn version(&self) -> Option<&ConfigVersion> {
         version_of(&self.config, &self.gray)
     }
 
@@ -47,42 +47,46 @@ impl Found {
 }
 
 /// Number of contents searched per store request. A cancelled search stops after the current batch.
-const SEARCHED: usize = 256;
+const SEARCH_BATCH_SIZE: usize = 256;
 
 /// Maximum attempts to read content that changes concurrently.
-const TRIES: u32 = 50;
+const MAX_READ_ATTEMPTS: u32 = 50;
 
-const PAUSE: Duration = Duration::from_millis(2);
+const READ_RETRY_DELAY: Duration = Duration::from_millis(2);
 
-impl Configs {
+impl ConfigService {
     /// Waits until this node has applied every write acknowledged by any member so far.
     ///
     /// # Errors
     /// Fails without a quorum.
-    pub async fn fresh(&self) -> Result<(), ProposeError> {
+    pub async fn read_barrier(&self) -> Result<(), ProposeError> {
         self.store.read_barrier().await
     }
 
     /// Returns the chosen version of `key` from memory, or `None` on a cache miss.
-    pub(crate) fn at_hand(
+    pub(crate) fn find_cached(
         &self,
         key: &ConfigKey,
         choose: impl Fn(&Config) -> Option<(String, Md5)>,
-    ) -> Option<Option<Found>> {
-        self.look(key, &choose).ok().filter(|found| found.is_some() || self.is_current())
+    ) -> Option<Option<LoadedVersion>> {
+        self.lookup(key, &choose).ok().filter(|found| found.is_some() || self.is_caught_up())
     }
 
     /// Returns whether this node has caught up with its group since it started. Until then it serves what it
     /// has, and reports nothing as missing.
-    fn is_current(&self) -> bool {
-        *self.store.standing().borrow() == Standing::Current
+    fn is_caught_up(&self) -> bool {
+        *self.store.join_state().borrow() == JoinState::CaughtUp
     }
 
     /// Returns the version of `key` visible to `reader`.
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn read(&self, key: &ConfigKey, reader: Reader<'_>) -> Result<Option<Found>, ReadError> {
+    pub async fn read(
+        &self,
+        key: &ConfigKey,
+        reader: ConfigReader<'_>,
+    ) -> Result<Option<LoadedVersion>, ReadError> {
         self.find(key, |config| visible(config, reader)).await
     }
 
@@ -90,20 +94,20 @@ impl Configs {
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn version(&self, key: &ConfigKey, gray: &str) -> Result<Option<Found>, ReadError> {
+    pub async fn version(&self, key: &ConfigKey, gray: &str) -> Result<Option<LoadedVersion>, ReadError> {
         self.find(key, |config| version_of(config, gray).map(|version| (gray.to_owned(), version.md5))).await
     }
 
     /// Returns the chosen version from the cache or, as the error, the version to load.
-    fn look(
+    fn lookup(
         &self,
         key: &ConfigKey,
         choose: &impl Fn(&Config) -> Option<(String, Md5)>,
-    ) -> Result<Option<Found>, (Arc<Config>, String)> {
+    ) -> Result<Option<LoadedVersion>, (Arc<Config>, String)> {
         let Some(config) = self.index.get(key) else { return Ok(None) };
         let Some((gray, md5)) = choose(&config) else { return Ok(None) };
-        match self.texts.get(key, md5) {
-            Some(text) => Ok(Some(Found { config, gray, text })),
+        match self.cache.get(key, md5) {
+            Some(text) => Ok(Some(LoadedVersion { config, gray, content: text })),
             None => Err((config, gray)),
         }
     }
@@ -112,18 +116,18 @@ impl Configs {
         &self,
         key: &ConfigKey,
         choose: impl Fn(&Config) -> Option<(String, Md5)>,
-    ) -> Result<Option<Found>, ReadError> {
-        for _ in 0..TRIES {
-            let (config, gray) = match self.look(key, &choose) {
-                Ok(None) if !self.is_current() => return Err(ReadError::NotCurrent),
+    ) -> Result<Option<LoadedVersion>, ReadError> {
+        for _ in 0..MAX_READ_ATTEMPTS {
+            let (config, gray) = match self.lookup(key, &choose) {
+                Ok(None) if !self.is_caught_up() => return Err(ReadError::NotCurrent),
                 Ok(found) => return Ok(found),
                 Err(stored) => stored,
             };
             let Some(version) = version_of(&config, &gray) else { return Ok(None) };
             if let Some(text) = Box::pin(self.load(key, &gray, version)).await? {
-                return Ok(Some(Found { config, gray, text }));
+                return Ok(Some(LoadedVersion { config, gray, content: text }));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(READ_RETRY_DELAY).await;
         }
         Err(ReadError::Busy)
     }
@@ -133,12 +137,13 @@ impl Configs {
         &self,
         key: &ConfigKey,
         gray: &str,
-        version: &Version,
-    ) -> Result<Option<Arc<Text>>, ReadError> {
-        let (&Version { md5, modified, .. }, is_long) = (version, version.size > LONG as u64);
-        let _turn = if is_long { Some(self.texts.reading.lock().await) } else { None };
-        if is_long {
-            if let Some(text) = self.texts.get(key, md5) {
+        version: &ConfigVersion,
+    ) -> Result<Option<Arc<CachedContent>>, ReadError> {
+        let (&ConfigVersion { md5, modified, .. }, is_large) =
+            (version, version.size > LARGE_CONTENT_BYTES as u64);
+        let _turn = if is_large { Some(self.cache.load_lock.lock().await) } else { None };
+        if is_large {
+            if let Some(text) = self.cache.get(key, md5) {
                 return Ok(Some(text));
             }
             let newest = self.index.get(key).and_then(|config| Some(version_of(&config, gray)?.md5));
@@ -147,31 +152,31 @@ impl Configs {
                 return Ok(None);
             }
         }
-        let row = self.store.get(&RowKey::ConfigText(key.clone(), gray.to_owned())).await?;
+        let row = self.store.get(&RowKey::ConfigContent(key.clone(), gray.to_owned())).await?;
         let Some(Row::Text(text)) = row else { return Ok(None) };
-        let check = move || Text::checked(text, md5, modified);
-        let text = if is_long { tokio::task::spawn_blocking(check).await.ok().flatten() } else { check() };
+        let check = move || CachedContent::verified(text, md5, modified);
+        let text = if is_large { tokio::task::spawn_blocking(check).await.ok().flatten() } else { check() };
         if text.is_none() {
             integrity::verify_content(&self.store, key, gray).await?;
         }
-        Ok(text.inspect(|text| self.texts.put(key, md5, text)))
+        Ok(text.inspect(|text| self.cache.put(key, md5, text)))
     }
 
     /// Returns the `configs` whose formal content matches `pattern`. Bypasses the cache.
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn with_text(
+    pub async fn filter_by_content(
         &self,
         configs: &[(ConfigKey, Arc<Config>)],
-        pattern: Pattern,
+        pattern: WildcardPattern,
     ) -> Result<Vec<(ConfigKey, Arc<Config>)>, ReadError> {
-        let is_like = Arc::new(move |row: &Row| matches!(row, Row::Text(text) if pattern.matches(text)));
+        let is_match = Arc::new(move |row: &Row| matches!(row, Row::Text(text) if pattern.matches(text)));
         let mut found = Vec::new();
-        for some in configs.chunks(SEARCHED) {
-            let texts = some.iter().map(|(key, _)| RowKey::ConfigText(key.clone(), String::new()));
-            let places = self.store.positions(texts.collect(), is_like.clone()).await?;
-            found.extend(places.into_iter().map(|at| some[at].clone()));
+        for batch in configs.chunks(SEARCH_BATCH_SIZE) {
+            let texts = batch.iter().map(|(key, _)| RowKey::ConfigContent(key.clone(), String::new()));
+            let positions = self.store.positions(texts.collect(), is_match.clone()).await?;
+            found.extend(positions.into_iter().map(|index| batch[index].clone()));
         }
         Ok(found)
     }

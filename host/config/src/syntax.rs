@@ -17,28 +17,28 @@
 
 #[cfg(test)]
 mod cases;
+mod error;
 mod json;
-mod mistake;
 mod properties;
 mod toml;
 mod xml;
 mod yaml;
 
-pub use mistake::Mistake;
-use muster_core::config::Kind;
+pub use error::ContentSyntaxError;
+use muster_core::config::ConfigType;
 
 /// Maximum number of keys, attributes, anchors or entities that one table remembers. Mistakes among later ones are not found.
 const MAX_TRACKED_NAMES: usize = 50_000;
 
 /// Returns a syntax error that would keep clients from parsing `text` as `kind`, if one is found.
-pub fn mistake(kind: Kind, text: &str) -> Option<Mistake> {
+pub fn find_error(kind: ConfigType, text: &str) -> Option<ContentSyntaxError> {
     let check = match kind {
-        Kind::Json => json::check,
-        Kind::Yaml => yaml::check,
-        Kind::Xml => xml::check,
-        Kind::Toml => toml::check,
-        Kind::Properties => properties::check,
-        Kind::Text | Kind::Html | Kind::Unset => return None,
+        ConfigType::Json => json::check,
+        ConfigType::Yaml => yaml::check,
+        ConfigType::Xml => xml::check,
+        ConfigType::Toml => toml::check,
+        ConfigType::Properties => properties::check,
+        ConfigType::Text | ConfigType::Html | ConfigType::Unset => return None,
     };
     check(text).err().map(|error| error.locate(text))
 }
@@ -48,33 +48,34 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn position(kind: Kind, text: &str) -> Option<(usize, usize)> {
-        mistake(kind, text).map(|mistake| (mistake.line, mistake.column))
+    fn position(kind: ConfigType, text: &str) -> Option<(usize, usize)> {
+        find_error(kind, text).map(|error| (error.line, error.column))
     }
 
     #[test]
-    fn content_that_java_reads_is_no_mistake() {
+    fn content_that_java_parses_is_accepted() {
         for (kind, text) in cases::READABLE {
-            assert_eq!(mistake(Kind::of(kind).unwrap(), text), None, "{text:?}");
+            assert_eq!(find_error(ConfigType::from_name(kind).unwrap(), text), None, "{text:?}");
         }
     }
 
     #[test]
-    fn content_that_stops_java_is_reported_with_its_line() {
+    fn content_that_java_rejects_is_reported_with_its_line() {
         for (kind, text, line, words) in cases::UNREADABLE {
-            let found = mistake(Kind::of(kind).unwrap(), text);
-            let is_expected = |found: &Mistake| found.line == *line && found.what.contains(words);
+            let found = find_error(ConfigType::from_name(kind).unwrap(), text);
+            let is_expected =
+                |found: &ContentSyntaxError| found.line == *line && found.message.contains(words);
             assert!(found.as_ref().is_some_and(is_expected), "{text:?}: {found:?}");
         }
     }
 
     #[test]
     fn columns_count_characters() {
-        assert_eq!(position(Kind::Json, "{\n\"é\": /* é */ x}"), Some((2, 14)));
-        assert_eq!(position(Kind::Yaml, "a: 1\r\né:\t1"), Some((2, 3)));
-        assert_eq!(position(Kind::Xml, "<a>\ré&</a>"), Some((2, 2)));
-        assert_eq!(position(Kind::Properties, "a=b\né=\\u12x4"), Some((2, 3)));
-        assert_eq!(position(Kind::Toml, "a = \"${é}\"\nb = ${é} x\n").map(|(line, _)| line), Some(2));
+        assert_eq!(position(ConfigType::Json, "{\n\"é\": /* é */ x}"), Some((2, 14)));
+        assert_eq!(position(ConfigType::Yaml, "a: 1\r\né:\t1"), Some((2, 3)));
+        assert_eq!(position(ConfigType::Xml, "<a>\ré&</a>"), Some((2, 2)));
+        assert_eq!(position(ConfigType::Properties, "a=b\né=\\u12x4"), Some((2, 3)));
+        assert_eq!(position(ConfigType::Toml, "a = \"${é}\"\nb = ${é} x\n").map(|(line, _)| line), Some(2));
     }
 
     #[test]
@@ -85,10 +86,10 @@ mod tests {
             "a = {prefix = \"${\", length = 2}",
             "\u{feff}a = 1\r\n",
         ] {
-            assert_eq!(mistake(Kind::Toml, text), None, "{text}");
+            assert_eq!(find_error(ConfigType::Toml, text), None, "{text}");
         }
-        assert_eq!(position(Kind::Toml, "a = 1\na = 2\n"), Some((2, 1)));
-        assert_eq!(position(Kind::Toml, "a = 1\nb = \n").map(|(line, _)| line), Some(2));
+        assert_eq!(position(ConfigType::Toml, "a = 1\na = 2\n"), Some((2, 1)));
+        assert_eq!(position(ConfigType::Toml, "a = 1\nb = \n").map(|(line, _)| line), Some(2));
     }
 
     /// Expansion would take 100 GB, recursion would overflow the stack, and quadratic time would take hours.
@@ -98,33 +99,33 @@ mod tests {
         let numbered = |piece: fn(usize) -> String| (0..N).map(piece).collect::<String>();
         let entity = format!("<!DOCTYPE a [<!ENTITY e '{}'>]>", "x".repeat(10 * N));
         for (kind, text, is_readable) in [
-            (Kind::Xml, format!("{entity}<a>{}</a>", "&e;".repeat(N)), true),
-            (Kind::Xml, "<a>".repeat(N) + &"</a>".repeat(N), true),
+            (ConfigType::Xml, format!("{entity}<a>{}</a>", "&e;".repeat(N)), true),
+            (ConfigType::Xml, "<a>".repeat(N) + &"</a>".repeat(N), true),
             (
-                Kind::Xml,
+                ConfigType::Xml,
                 format!("<a{}>{}</a>", numbered(|n| format!(" a{n}=''")), "<b c=''/>".repeat(N)),
                 true,
             ),
             (
-                Kind::Yaml,
+                ConfigType::Yaml,
                 format!("- &a0 x\n{}", numbered(|n| format!("- &a{} [*a{n}, *a{n}]\n", n + 1))),
                 true,
             ),
             (
-                Kind::Yaml,
+                ConfigType::Yaml,
                 format!("{{{}}}\n{}", numbered(|n| format!("&k{n} k{n}: 1, ")), "--- &a\n".repeat(N)),
                 true,
             ),
-            (Kind::Yaml, format!("a: &a {}\nb:\n{}", "x".repeat(10 * N), "- *a : 1\n".repeat(N)), true),
-            (Kind::Yaml, "[".repeat(N), false),
-            (Kind::Yaml, "- ".repeat(N), false),
-            (Kind::Yaml, "? ".repeat(N), false),
-            (Kind::Json, "[".repeat(N), false),
-            (Kind::Json, "/* ".repeat(10 * N), false),
-            (Kind::Toml, format!("a = {}", "[".repeat(N)), false),
-            (Kind::Properties, "\\\n".repeat(10 * N), true),
+            (ConfigType::Yaml, format!("a: &a {}\nb:\n{}", "x".repeat(10 * N), "- *a : 1\n".repeat(N)), true),
+            (ConfigType::Yaml, "[".repeat(N), false),
+            (ConfigType::Yaml, "- ".repeat(N), false),
+            (ConfigType::Yaml, "? ".repeat(N), false),
+            (ConfigType::Json, "[".repeat(N), false),
+            (ConfigType::Json, "/* ".repeat(10 * N), false),
+            (ConfigType::Toml, format!("a = {}", "[".repeat(N)), false),
+            (ConfigType::Properties, "\\\n".repeat(10 * N), true),
         ] {
-            assert_eq!(mistake(kind, &text).is_none(), is_readable, "{}", &text[..40]);
+            assert_eq!(find_error(kind, &text).is_none(), is_readable, "{}", &text[..40]);
         }
     }
 
@@ -133,20 +134,20 @@ mod tests {
         let numbered = |piece: fn(usize) -> String| (0..=MAX_TRACKED_NAMES).map(piece).collect::<String>();
         let entities = numbered(|n| format!("<!ENTITY e{n} ''>"));
         assert_eq!(
-            mistake(Kind::Xml, &format!("<!DOCTYPE a [{entities}]><a>&e{MAX_TRACKED_NAMES};</a>")),
+            find_error(ConfigType::Xml, &format!("<!DOCTYPE a [{entities}]><a>&e{MAX_TRACKED_NAMES};</a>")),
             None
         );
         let keys = numbered(|n| format!("k{n}: &a{n} 1\n"));
-        assert_eq!(mistake(Kind::Yaml, &format!("{keys}last: *a{MAX_TRACKED_NAMES}")), None);
-        assert_eq!(position(Kind::Yaml, &format!("{keys}k0: 1")), Some((MAX_TRACKED_NAMES + 2, 1)));
+        assert_eq!(find_error(ConfigType::Yaml, &format!("{keys}last: *a{MAX_TRACKED_NAMES}")), None);
+        assert_eq!(position(ConfigType::Yaml, &format!("{keys}k0: 1")), Some((MAX_TRACKED_NAMES + 2, 1)));
     }
 
     proptest! {
         #[test]
-        fn any_text_is_judged(text in "[\\PC\n\r\t${}@\\\\:\\[\\]<>&*\"'-]{0,60}") {
-            for kind in Kind::ALL {
+        fn error_line_is_in_range_for_any_input(text in "[\\PC\n\r\t${}@\\\\:\\[\\]<>&*\"'-]{0,60}") {
+            for kind in ConfigType::ALL {
                 let lines = text.split(['\n', '\r']).count() + 1;
-                prop_assert!(mistake(kind, &text).is_none_or(|mistake| (1..=lines).contains(&mistake.line)));
+                prop_assert!(find_error(kind, &text).is_none_or(|find_error| (1..=lines).contains(&find_error.line)));
             }
         }
     }

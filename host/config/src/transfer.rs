@@ -1,10 +1,10 @@
 //! Bulk export to an archive, and import from an archive or another namespace.
 
-use crate::archive::{self, Item, Style};
-use crate::syntax::Mistake;
-use crate::{Author, Configs, Publication, PublishError, ReadError};
+use crate::archive::{self, ArchiveItem, MetadataFormat};
+use crate::syntax::ContentSyntaxError;
+use crate::{Author, ConfigService, Publication, PublishError, ReadError};
 use futures_util::future::join_all;
-use muster_core::config::{ConfigKey, Given, Scope, Version, check};
+use muster_core::config::{ConfigKey, ConfigVersion, PublishMetadata, QuotaScope, check};
 use muster_core::validate;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -13,13 +13,13 @@ use std::str::FromStr;
 use tokio::runtime::Handle;
 
 /// Number of concurrent publishes, which the store batches into few log entries.
-const TOGETHER: usize = 64;
+const IMPORT_BATCH_SIZE: usize = 64;
 /// Maximum number of problems that an error message lists.
 const MAX_SHOWN_PROBLEMS: usize = 20;
 
 /// What to do when an imported configuration already exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Policy {
+pub enum ConflictPolicy {
     /// Keep it, and skip all remaining items (E016).
     #[default]
     Abort,
@@ -29,7 +29,7 @@ pub enum Policy {
     Overwrite,
 }
 
-impl fmt::Display for Policy {
+impl fmt::Display for ConflictPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Abort => "ABORT",
@@ -39,7 +39,7 @@ impl fmt::Display for Policy {
     }
 }
 
-impl FromStr for Policy {
+impl FromStr for ConflictPolicy {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -54,20 +54,20 @@ impl FromStr for Policy {
 
 /// Result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Taken {
+pub struct ImportSummary {
     /// Number of published configurations.
-    pub taken: usize,
+    pub imported: usize,
     /// Configurations that were left unchanged or not processed.
     pub skipped: Vec<ConfigKey>,
     /// The conflicts that aborted the import.
     pub failed: Vec<ConfigKey>,
     /// Syntax errors that the settings allow with a warning.
-    pub mistakes: Vec<(ConfigKey, Mistake)>,
+    pub syntax_errors: Vec<(ConfigKey, ContentSyntaxError)>,
 }
 
 /// Why an import failed.
 #[derive(Debug, thiserror::Error)]
-pub enum TakeError {
+pub enum ImportError {
     /// Validation failed, so nothing was written. Each problem starts with the name of its configuration.
     #[error("{}. Nothing was imported", summary(.0))]
     Invalid(Vec<String>),
@@ -91,21 +91,21 @@ fn summary(problems: &[String]) -> String {
     format!("{}{more}", shown.join("; "))
 }
 
-fn name_of(key: &ConfigKey) -> String {
+fn display_name(key: &ConfigKey) -> String {
     format!("{}/{}", key.group(), key.data_id())
 }
 
 /// Validates the name and the limits of an item.
-fn validate_item(item: &Item) -> Result<(), String> {
-    let named = validate::group(&item.group).and_then(|()| validate::data_id(&item.data_id));
-    named.map_err(|problem| problem.to_string())?;
-    check(&item.text, &item.given, None).map_err(|unfit| unfit.to_string())
+fn validate_item(item: &ArchiveItem) -> Result<(), String> {
+    let result = validate::group(&item.group).and_then(|()| validate::data_id(&item.data_id));
+    result.map_err(|problem| problem.to_string())?;
+    check(&item.content, &item.metadata, None).map_err(|error| error.to_string())
 }
 
 /// Returns the metadata needed to publish a copy of `version`.
-fn given(version: &Version) -> Given {
-    let notes = version.notes.as_deref().cloned().unwrap_or_default();
-    Given {
+fn metadata_of(version: &ConfigVersion) -> PublishMetadata {
+    let notes = version.annotations.as_deref().cloned().unwrap_or_default();
+    PublishMetadata {
         kind: Some(version.kind),
         app: Some(version.app.clone()),
         tags: Some(notes.tags),
@@ -117,105 +117,119 @@ fn given(version: &Version) -> Given {
     }
 }
 
-impl Configs {
+impl ConfigService {
     /// Validates all `items`, then publishes them in `namespace`, in order. A dry run stops after validation.
     ///
     /// # Errors
-    /// See [`TakeError`].
-    pub async fn take_in(
+    /// See [`ImportError`].
+    pub async fn import(
         &self,
         namespace: &str,
-        items: Vec<Item>,
-        policy: Policy,
-        dry: bool,
-        by: &Author,
-    ) -> Result<Taken, TakeError> {
-        let (mut taken, mut problems) = (Taken::default(), Vec::new());
-        let (mut wanted, mut seen) = (Vec::new(), HashSet::new());
+        items: Vec<ArchiveItem>,
+        policy: ConflictPolicy,
+        dry_run: bool,
+        author: &Author,
+    ) -> Result<ImportSummary, ImportError> {
+        let (mut outcome, mut problems) = (ImportSummary::default(), Vec::new());
+        let (mut pending, mut seen) = (Vec::new(), HashSet::new());
         for mut item in items {
             let key = ConfigKey::new(namespace, &item.group, &item.data_id);
             let is_unique = if seen.insert(key.clone()) { Ok(()) } else { Err("it is listed twice".into()) };
             if let Err(problem) = validate_item(&item).and(is_unique) {
-                problems.push(format!("{}: {problem}", name_of(&key)));
+                problems.push(format!("{}: {problem}", display_name(&key)));
                 continue;
             }
-            let is_there = self.index().get(&key).is_some_and(|config| config.formal.is_some());
-            if !taken.failed.is_empty() || (is_there && policy == Policy::Skip) {
-                taken.skipped.push(key);
-            } else if is_there && policy == Policy::Abort {
-                taken.failed.push(key);
+            let exists = self.index().get(&key).is_some_and(|config| config.formal.is_some());
+            if !outcome.failed.is_empty() || (exists && policy == ConflictPolicy::Skip) {
+                outcome.skipped.push(key);
+            } else if exists && policy == ConflictPolicy::Abort {
+                outcome.failed.push(key);
             } else {
                 match self.validate_content(&key, &mut item).await {
-                    Ok(mistake) => taken.mistakes.extend(mistake.map(|mistake| (key.clone(), mistake))),
-                    Err(error) => problems.push(format!("{}: {error}", name_of(&key))),
+                    Ok(syntax_error) => outcome
+                        .syntax_errors
+                        .extend(syntax_error.map(|syntax_error| (key.clone(), syntax_error))),
+                    Err(error) => problems.push(format!("{}: {error}", display_name(&key))),
                 }
-                wanted.push((key, item));
+                pending.push((key, item));
             }
         }
-        problems.extend(self.exceeded_quota(wanted.iter().map(|(key, _)| key)));
+        problems.extend(self.exceeded_quota(pending.iter().map(|(key, _)| key)));
         if !problems.is_empty() {
-            return Err(TakeError::Invalid(problems));
+            return Err(ImportError::Invalid(problems));
         }
-        if dry {
-            taken.taken = wanted.len();
-            return Ok(taken);
+        if dry_run {
+            outcome.imported = pending.len();
+            return Ok(outcome);
         }
         // No content has this MD5, so a concurrently created configuration is not overwritten.
-        let only_new = (policy != Policy::Overwrite).then(|| "0".to_owned());
-        let total = wanted.len();
-        let mut wanted = wanted.into_iter().peekable();
-        while wanted.peek().is_some() {
-            let together = wanted.by_ref().take(TOGETHER).map(|(key, Item { text, given, .. })| {
-                let publication =
-                    Publication { key: key.clone(), text, given, gray: None, only_if: only_new.clone() };
-                async { (key, self.publish(publication, by.clone()).await) }
-            });
+        let only_new = (policy != ConflictPolicy::Overwrite).then(|| "0".to_owned());
+        let total = pending.len();
+        let mut pending = pending.into_iter().peekable();
+        while pending.peek().is_some() {
+            let batch = pending.by_ref().take(IMPORT_BATCH_SIZE).map(
+                |(key, ArchiveItem { content: text, metadata, .. })| {
+                    let publication = Publication {
+                        key: key.clone(),
+                        content: text,
+                        metadata,
+                        gray: None,
+                        cas_md5: only_new.clone(),
+                    };
+                    async { (key, self.publish(publication, author.clone()).await) }
+                },
+            );
             let mut failure = None;
-            for (key, published) in join_all(together).await {
+            for (key, published) in join_all(batch).await {
                 match published {
-                    Ok(_) => taken.taken += 1,
-                    Err(PublishError::Conflict) if policy == Policy::Abort => taken.failed.push(key),
-                    Err(PublishError::Conflict) => taken.skipped.push(key),
-                    Err(error) => failure = failure.or(Some((name_of(&key), Box::new(error)))),
+                    Ok(_) => outcome.imported += 1,
+                    Err(PublishError::Conflict) if policy == ConflictPolicy::Abort => {
+                        outcome.failed.push(key)
+                    }
+                    Err(PublishError::Conflict) => outcome.skipped.push(key),
+                    Err(error) => failure = failure.or(Some((display_name(&key), Box::new(error)))),
                 }
             }
             if let Some((name, error)) = failure {
-                return Err(TakeError::Publish { name, published: taken.taken, total, error });
+                return Err(ImportError::Publish { name, published: outcome.imported, total, error });
             }
-            if !taken.failed.is_empty() {
-                taken.skipped.extend(wanted.by_ref().map(|(key, _)| key));
+            if !outcome.failed.is_empty() {
+                outcome.skipped.extend(pending.by_ref().map(|(key, _)| key));
             }
         }
-        Ok(taken)
+        Ok(outcome)
     }
 
     /// Runs the size and syntax checks of a publish, without publishing.
     async fn validate_content(
         &self,
         key: &ConfigKey,
-        item: &mut Item,
-    ) -> Result<Option<Mistake>, PublishError> {
+        item: &mut ArchiveItem,
+    ) -> Result<Option<ContentSyntaxError>, PublishError> {
         // Short contents are parsed on this thread, and an archive can have thousands.
         tokio::task::yield_now().await;
-        self.index().has_room(key, item.text.len())?;
-        let (text, mistake) = self.judged(key, std::mem::take(&mut item.text), &item.given).await?;
-        item.text = text;
-        Ok(mistake)
+        self.index().check_quota(key, item.content.len())?;
+        let (text, syntax_error) =
+            self.check_syntax(key, std::mem::take(&mut item.content), &item.metadata).await?;
+        item.content = text;
+        Ok(syntax_error)
     }
 
     /// Describes the first quota that `keys` would exceed together.
     fn exceeded_quota<'k>(&self, keys: impl Iterator<Item = &'k ConfigKey>) -> Option<String> {
-        let mut added: BTreeMap<Scope, u64> = BTreeMap::new();
+        let mut added: BTreeMap<QuotaScope, u64> = BTreeMap::new();
         for key in keys.filter(|key| self.index().get(key).is_none()) {
-            for scope in [Scope::Cluster, Scope::of(key)] {
+            for scope in [QuotaScope::Cluster, QuotaScope::for_key(key)] {
                 *added.entry(scope).or_default() += 1;
             }
         }
         added.into_iter().find_map(|(scope, added)| {
             let (limits, usage) = self.index().quota(&scope);
-            let most = limits.quota;
-            (most > 0 && usage as u64 + added > most).then(|| {
-                format!("{scope} is limited to {most} configurations and has {usage}, so {added} more do not fit")
+            let max = limits.quota;
+            (max > 0 && usage as u64 + added > max).then(|| {
+                format!(
+                    "{scope} is limited to {max} configurations and has {usage}, so {added} more do not fit"
+                )
             })
         })
     }
@@ -224,21 +238,21 @@ impl Configs {
     ///
     /// # Errors
     /// See [`ReadError`].
-    pub async fn item(&self, key: &ConfigKey) -> Result<Option<Item>, ReadError> {
+    pub async fn item(&self, key: &ConfigKey) -> Result<Option<ArchiveItem>, ReadError> {
         let Some(found) = self.version(key, "").await? else { return Ok(None) };
-        let given = found.version().map(given).unwrap_or_default();
+        let metadata = found.version().map(metadata_of).unwrap_or_default();
         let (group, data_id) = (key.group().to_owned(), key.data_id().to_owned());
-        Ok(Some(Item { group, data_id, text: found.text().to_string(), given }))
+        Ok(Some(ArchiveItem { group, data_id, content: found.content().to_string(), metadata }))
     }
 
     /// Writes `keys` as an archive, loading one content at a time. Must be called on a blocking thread.
     ///
     /// # Errors
     /// Returns errors of the storage and of `out`. The partial output is not a valid archive.
-    pub fn write_out(&self, keys: Vec<ConfigKey>, style: Style, out: impl Write) -> io::Result<()> {
+    pub fn export(&self, keys: Vec<ConfigKey>, format: MetadataFormat, out: impl Write) -> io::Result<()> {
         let runtime = Handle::current();
         let mut keys = keys.into_iter();
-        archive::write(out, style, || {
+        archive::write(out, format, || {
             for key in keys.by_ref() {
                 let item = runtime.block_on(self.item(&key)).map_err(io::Error::other)?;
                 if item.is_some() {

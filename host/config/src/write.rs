@@ -1,11 +1,12 @@
 //! Publishes and removes configurations, and changes namespaces and quotas.
 
+use crate::cache::LARGE_CONTENT_BYTES;
 use crate::error::PublishError;
-use crate::syntax::{self, Mistake};
-use crate::texts::LONG;
-use crate::{Configs, md5_of, offload_if};
+use crate::syntax::{self, ContentSyntaxError};
+use crate::{ConfigService, md5_of, offload_if};
 use muster_core::config::{
-    Act, ConfigKey, Edit, Given, GrayRule, Keep, NamespaceAct, Quota, Scope, SyntaxCheck, check, check_notes,
+    ConfigEdit, ConfigKey, ConfigOp, GrayRule, HistoryRetention, NamespaceOp, PublishMetadata, Quota,
+    QuotaScope, SyntaxCheck, check, check_notes,
 };
 use muster_core::persist::Command;
 use muster_core::persist::outcome::{CreateOutcome, DeleteOutcome, PublishOutcome, UpdateOutcome};
@@ -24,11 +25,11 @@ pub struct Author {
 
 impl Author {
     /// Longer names are truncated. Source: Nacos `config_info.src_user`.
-    const LONGEST: usize = 128;
+    const MAX_USER_CHARS: usize = 128;
 
     /// Creates an author, truncating a long user name.
     pub fn new(user: Option<&str>, ip: &str) -> Self {
-        Self { user: user.map(|user| user.chars().take(Self::LONGEST).collect()), ip: ip.into() }
+        Self { user: user.map(|user| user.chars().take(Self::MAX_USER_CHARS).collect()), ip: ip.into() }
     }
 }
 
@@ -38,19 +39,19 @@ pub struct Publication {
     /// The configuration.
     pub key: ConfigKey,
     /// The new content.
-    pub text: String,
+    pub content: String,
     /// The type, application and other metadata.
-    pub given: Given,
+    pub metadata: PublishMetadata,
     /// The rule that selects clients; `None` for the formal version.
     pub gray: Option<GrayRule>,
     /// If set, publish only if the current content has this MD5.
-    pub only_if: Option<String>,
+    pub cas_md5: Option<String>,
 }
 
 /// Larger content is parsed on a blocking thread.
 const MAX_INLINE_CHECK_BYTES: usize = 8 << 10;
 
-impl Configs {
+impl ConfigService {
     /// Publishes a configuration. On return it is durable and visible on this node. Returns any syntax error
     /// that is only a warning.
     ///
@@ -59,34 +60,34 @@ impl Configs {
     pub async fn publish(
         &self,
         publication: Publication,
-        by: Author,
-    ) -> Result<Option<Mistake>, PublishError> {
-        let Publication { key, text, given, gray, only_if } = publication;
-        check(&text, &given, gray.as_ref())?;
+        author: Author,
+    ) -> Result<Option<ContentSyntaxError>, PublishError> {
+        let Publication { key, content: text, metadata, gray, cas_md5 } = publication;
+        check(&text, &metadata, gray.as_ref())?;
         let _reservation = self.index.reserve(&key, text.len())?;
-        let (text, mistake) = self.judged(&key, text, &given).await?;
-        if let Some(mistake) = &mistake {
-            tracing::warn!(%key, %mistake, "publishing content with a syntax error");
+        let (text, syntax_error) = self.check_syntax(&key, text, &metadata).await?;
+        if let Some(syntax_error) = &syntax_error {
+            tracing::warn!(%key, %syntax_error, "publishing content with a syntax error");
         }
-        let hashed = offload_if(text.len() > LONG, move || (md5_of(&text), text)).await;
-        let ((md5, text), given) = (hashed.map_err(|_| PublishError::Judge)?, Box::new(given));
+        let hashed = offload_if(text.len() > LARGE_CONTENT_BYTES, move || (md5_of(&text), text)).await;
+        let ((md5, text), metadata) = (hashed.map_err(|_| PublishError::Judge)?, Box::new(metadata));
         self.history_limit.before_write(self.largest_version(&key).max(text.len() as u64)).await;
-        self.append_past().await?;
-        let reply = match self.ahead.send(&self.store, &text).await? {
-            Some(sent) => {
-                let act = sent.act(md5, given, gray, only_if);
-                self.store.execute(self.edit(key, act, by)).await?
+        self.enable_history_append().await?;
+        let reply = match self.uploader.upload(&self.store, &text).await? {
+            Some(uploaded) => {
+                let op = uploaded.publish_op(md5, metadata, gray, cas_md5);
+                self.store.execute(self.edit(key, op, author)).await?
             }
             None => {
-                let act = Act::Publish { text, md5, given, gray, only_if };
-                self.store.execute(self.edit(key, act, by)).await?
+                let op = ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5: cas_md5 };
+                self.store.execute(self.edit(key, op, author)).await?
             }
         };
         match reply {
             PublishOutcome::Conflict => Err(PublishError::Conflict),
             PublishOutcome::TooMany => Err(PublishError::TooMany),
             PublishOutcome::Torn => Err(PublishError::Torn),
-            PublishOutcome::Done => Ok(mistake),
+            PublishOutcome::Done => Ok(syntax_error),
         }
     }
 
@@ -99,12 +100,12 @@ impl Configs {
         key: ConfigKey,
         description: Option<Box<str>>,
         tags: Option<Vec<Box<str>>>,
-        by: Author,
+        author: Author,
     ) -> Result<bool, PublishError> {
-        let given = Given { description, tags, ..Given::default() };
-        check_notes(&given)?;
-        let act = Act::Annotate { description: given.description, tags: given.tags };
-        Ok(self.store.execute::<UpdateOutcome>(self.edit(key, act, by)).await? == UpdateOutcome::Done)
+        let metadata = PublishMetadata { description, tags, ..PublishMetadata::default() };
+        check_notes(&metadata)?;
+        let act = ConfigOp::Annotate { description: metadata.description, tags: metadata.tags };
+        Ok(self.store.execute::<UpdateOutcome>(self.edit(key, act, author)).await? == UpdateOutcome::Done)
     }
 
     /// Returns the size of the largest content that a change of `key` may move to the history.
@@ -115,10 +116,10 @@ impl Configs {
     }
 
     /// Switches the store to appended history records once all voters support them.
-    async fn append_past(&self) -> Result<(), ProposeError> {
-        if !self.appends.load(Ordering::Relaxed) {
-            match self.store.execute(Command::AppendPast).await {
-                Ok(()) => self.appends.store(true, Ordering::Relaxed),
+    async fn enable_history_append(&self) -> Result<(), ProposeError> {
+        if !self.history_append_enabled.load(Ordering::Relaxed) {
+            match self.store.execute(Command::EnableHistoryAppend).await {
+                Ok(()) => self.history_append_enabled.store(true, Ordering::Relaxed),
                 Err(ProposeError::Unstorable { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -127,28 +128,30 @@ impl Configs {
     }
 
     /// Checks the syntax as configured, and returns the content with any warning.
-    pub(crate) async fn judged(
+    pub(crate) async fn check_syntax(
         &self,
         key: &ConfigKey,
         text: String,
-        given: &Given,
-    ) -> Result<(String, Option<Mistake>), PublishError> {
-        let wanted = self.options.syntax.of(key);
-        if wanted == SyntaxCheck::Off || !given.encrypted_key.is_empty() {
+        metadata: &PublishMetadata,
+    ) -> Result<(String, Option<ContentSyntaxError>), PublishError> {
+        let mode = self.options.syntax.resolve(key);
+        if mode == SyntaxCheck::Off || !metadata.encrypted_key.is_empty() {
             return Ok((text, None));
         }
-        let known = || Some(self.index.get(key)?.formal.as_ref()?.kind);
-        let kind = given.kind.or_else(known).unwrap_or_default();
+        let current_kind = || Some(self.index.get(key)?.formal.as_ref()?.kind);
+        let kind = metadata.kind.or_else(current_kind).unwrap_or_default();
         let is_large = text.len() > MAX_INLINE_CHECK_BYTES;
         let permit = if is_large { Arc::clone(&self.syntax_checks).acquire_owned().await.ok() } else { None };
         let checked = offload_if(is_large, move || {
             let _permit = permit;
-            (syntax::mistake(kind, &text), text)
+            (syntax::find_error(kind, &text), text)
         });
-        let (mistake, text) = checked.await.map_err(|_| PublishError::Judge)?;
-        match mistake {
-            Some(mistake) if wanted == SyntaxCheck::Refuse => Err(PublishError::Syntax { kind, mistake }),
-            mistake => Ok((text, mistake)),
+        let (syntax_error, text) = checked.await.map_err(|_| PublishError::Judge)?;
+        match syntax_error {
+            Some(syntax_error) if mode == SyntaxCheck::Reject => {
+                Err(PublishError::Syntax { kind, mistake: syntax_error })
+            }
+            syntax_error => Ok((text, syntax_error)),
         }
     }
 
@@ -157,14 +160,19 @@ impl Configs {
     ///
     /// # Errors
     /// [`PublishError`].
-    pub async fn remove(&self, key: ConfigKey, gray: Option<String>, by: Author) -> Result<(), PublishError> {
+    pub async fn remove(
+        &self,
+        key: ConfigKey,
+        gray: Option<String>,
+        author: Author,
+    ) -> Result<(), PublishError> {
         self.history_limit.before_write(self.largest_version(&key)).await;
-        let remove = self.edit(key.clone(), Act::Remove { gray: gray.clone() }, by.clone());
+        let remove = self.edit(key.clone(), ConfigOp::Remove { gray: gray.clone() }, author.clone());
         let full = match self.store.execute(remove).await {
-            Err(full @ ProposeError::Full { .. }) => full,
+            Err(full @ ProposeError::DiskFull { .. }) => full,
             outcome => return Ok(outcome?),
         };
-        let purge = self.edit(key.clone(), Act::Purge { gray }, by);
+        let purge = self.edit(key.clone(), ConfigOp::Purge { gray }, author);
         loop {
             match self.store.execute(purge.clone()).await {
                 Ok(DeleteOutcome::NotEmpty) => {}
@@ -177,19 +185,22 @@ impl Configs {
         Ok(())
     }
 
-    pub(crate) fn edit(&self, key: ConfigKey, act: Act, by: Author) -> Command {
-        let at = self.clock.date();
-        let past = muster_core::Millis(u64::try_from(self.options.past.as_millis()).unwrap_or(u64::MAX));
-        let keep = Keep { since: at - past, bytes: self.history_limit.fallback_bytes() };
-        Edit { key, act, at, user: by.user, ip: by.ip, keep }.command()
+    pub(crate) fn edit(&self, key: ConfigKey, op: ConfigOp, author: Author) -> Command {
+        let now = self.clock.date();
+        let retention = muster_core::Millis(
+            u64::try_from(self.options.history_retention.as_millis()).unwrap_or(u64::MAX),
+        );
+        let keep =
+            HistoryRetention { since: now - retention, max_bytes: self.history_limit.fallback_bytes() };
+        ConfigEdit { key, op, at: now, user: author.user, ip: author.ip, retention: keep }.command()
     }
 
     /// Creates, updates or deletes a namespace. Returns `true` if a namespace to create already existed.
     ///
     /// # Errors
     /// See [`PublishError`].
-    pub async fn namespace(&self, id: String, act: NamespaceAct) -> Result<bool, PublishError> {
-        Ok(self.store.execute::<CreateOutcome>(Command::Namespace { id, act }).await?
+    pub async fn change_namespace(&self, id: String, op: NamespaceOp) -> Result<bool, PublishError> {
+        Ok(self.store.execute::<CreateOutcome>(Command::Namespace { id, act: op }).await?
             == CreateOutcome::Exists)
     }
 
@@ -197,7 +208,7 @@ impl Configs {
     ///
     /// # Errors
     /// See [`PublishError`].
-    pub async fn set_quota(&self, scope: Scope, quota: Option<Quota>) -> Result<(), PublishError> {
+    pub async fn set_quota(&self, scope: QuotaScope, quota: Option<Quota>) -> Result<(), PublishError> {
         self.store.execute::<()>(Command::SetQuota { scope, quota }).await?;
         Ok(())
     }

@@ -8,13 +8,13 @@ use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a recorded value.
-pub(crate) const LONGEST: usize = 200;
+pub(crate) const MAX_VALUE_CHARS: usize = 200;
 /// Actor name recorded for health transitions.
-pub const CHECKS: &str = "health checks";
+pub const HEALTH_CHECK_ACTOR: &str = "health checks";
 
 /// The originator of a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct By {
+pub struct AuditActor {
     /// Principal name, or `None` if unauthenticated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Box<str>>,
@@ -25,7 +25,7 @@ pub struct By {
 
 /// A change of one field. An empty value means absent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Field {
+pub struct FieldChange {
     /// Dotted path of the field.
     pub name: Box<str>,
     /// Old value.
@@ -38,45 +38,51 @@ pub struct Field {
 
 /// A change of one resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Altered {
+pub struct ResourceChange {
     /// Description of the resource, such as `user dana`.
-    pub what: Box<str>,
+    #[serde(rename = "what")]
+    pub resource: Box<str>,
     /// Whether it existed before the change.
-    pub was: bool,
+    #[serde(rename = "was")]
+    pub existed: bool,
     /// Whether it exists after the change.
-    pub is: bool,
+    #[serde(rename = "is")]
+    pub exists: bool,
     /// Changed fields, with secrets redacted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub fields: Vec<Field>,
+    pub fields: Vec<FieldChange>,
 }
 
 /// An audit log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct AuditEntry {
     /// Time since the Unix epoch.
     pub at: Millis,
     /// Originator of the change.
-    pub by: By,
+    #[serde(rename = "by")]
+    pub actor: AuditActor,
     /// Description of an operation that changes no row, such as removing a member.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub note: Box<str>,
     /// Changed resources.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub altered: Vec<Altered>,
+    #[serde(rename = "altered")]
+    pub changes: Vec<ResourceChange>,
     /// Number of further changed rows that are not listed.
-    #[serde(default, skip_serializing_if = "is_none")]
-    pub more: u32,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(rename = "more")]
+    pub omitted: u32,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
-const fn is_none(count: &u32) -> bool {
+const fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
 /// Which entries there are: from `first` up to the one before `next`. Once the log has been trimmed, its numbers have gaps, and
 /// `next - first` is the number of entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ends {
+pub struct AuditRange {
     /// Number of the oldest entry.
     pub first: u64,
     /// Number of the next entry.
@@ -86,7 +92,7 @@ pub struct Ends {
 /// Selects an audit log. Health transitions have their own, so that a flapping instance cannot evict other
 /// entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Book {
+pub enum AuditLogKind {
     /// Changes by users and plugins.
     Changes,
     /// Health transitions of instances.
@@ -94,14 +100,24 @@ pub enum Book {
 }
 
 /// Describes a health transition and its reason.
-pub fn turned(service: &ServiceKey, instance: &str, healthy: bool, why: &str) -> Altered {
-    let field = |name: &str, before: &str, after: &str| Field {
+pub fn health_transition(
+    service: &ServiceKey,
+    instance: &str,
+    healthy: bool,
+    reason: &str,
+) -> ResourceChange {
+    let field = |name: &str, before: &str, after: &str| FieldChange {
         name: name.into(),
         before: before.into(),
-        after: after.chars().take(LONGEST).collect::<String>().into(),
+        after: after.chars().take(MAX_VALUE_CHARS).collect::<String>().into(),
     };
     let health =
         field("healthy", if healthy { "false" } else { "true" }, if healthy { "true" } else { "false" });
-    let fields = vec![health, field("because", "", why)];
-    Altered { what: format!("instance {instance} of {service}").into(), was: true, is: true, fields }
+    let fields = vec![health, field("because", "", reason)];
+    ResourceChange {
+        resource: format!("instance {instance} of {service}").into(),
+        existed: true,
+        exists: true,
+        fields,
+    }
 }

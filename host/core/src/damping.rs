@@ -15,11 +15,11 @@ pub const FLAP_SUPPRESS: f64 = 2.5;
 pub const FLAP_REUSE: f64 = 1.0;
 /// Caps the penalty at this multiple of `suppress`, which limits the suppression of a stable instance to 2.3
 /// half-lives by default.
-const CEILING: f64 = 2.0;
+const MAX_PENALTY_FACTOR: f64 = 2.0;
 
 /// Flap damping parameters.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Numbers {
+pub struct DampingParams {
     /// Half-life of the penalty; 0 disables damping.
     pub half_life: Millis,
     /// Penalty at which an instance is suppressed.
@@ -31,95 +31,95 @@ pub struct Numbers {
 /// Damping state of one instance, local to the member that checks it. It resets when another member takes
 /// over.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Damping {
+pub struct FlapDamping {
     penalty: f64,
     /// Time at which `penalty` was computed.
     at: Millis,
     /// Health after the last undamped transition.
-    last: Option<bool>,
-    held: bool,
+    last_transition: Option<bool>,
+    suppressed: bool,
 }
 
-impl Damping {
+impl FlapDamping {
     /// Returns whether the instance is kept unhealthy regardless of its checks.
-    pub fn held(&self) -> bool {
-        self.held
+    pub fn suppressed(&self) -> bool {
+        self.suppressed
     }
 
     /// Returns the health according to the checks alone, given the published health. Verdicts are counted
     /// against this.
-    pub fn believed(&self, healthy: bool) -> bool {
-        if self.held { self.last.unwrap_or(healthy) } else { healthy }
+    pub fn undamped_health(&self, healthy: bool) -> bool {
+        if self.suppressed { self.last_transition.unwrap_or(healthy) } else { healthy }
     }
 
     /// The penalty at `now`.
-    pub fn penalty(&self, now: Millis, numbers: &Numbers) -> f64 {
-        if numbers.half_life == Millis(0) {
+    pub fn penalty(&self, now: Millis, params: &DampingParams) -> f64 {
+        if params.half_life == Millis(0) {
             return 0.0;
         }
-        self.penalty * 0.5_f64.powf(as_f64(now.since(self.at)) / as_f64(numbers.half_life))
+        self.penalty * 0.5_f64.powf(as_f64(now.since(self.at)) / as_f64(params.half_life))
     }
 
     /// Returns the remaining suppression time assuming no further transitions, or `None` if not suppressed.
-    pub fn held_for(&self, now: Millis, numbers: &Numbers) -> Option<Millis> {
-        if !self.held {
+    pub fn suppressed_for(&self, now: Millis, params: &DampingParams) -> Option<Millis> {
+        if !self.suppressed {
             return None;
         }
-        let halvings = (self.penalty(now, numbers) / numbers.reuse).log2().max(0.0);
+        let halvings = (self.penalty(now, params) / params.reuse).log2().max(0.0);
         #[allow(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
             reason = "a few half-lives, never negative"
         )]
-        let left = (halvings * as_f64(numbers.half_life)).ceil() as u64;
-        Some(Millis(left))
+        let remaining = (halvings * as_f64(params.half_life)).ceil() as u64;
+        Some(Millis(remaining))
     }
 
     /// Reverts the last transition to unhealthy, which other members did not confirm.
-    pub fn contested(&mut self) {
-        if self.last == Some(false) {
+    pub fn revert_transition(&mut self) {
+        if self.last_transition == Some(false) {
             self.penalty = (self.penalty - 1.0).max(0.0);
-            self.last = Some(true);
+            self.last_transition = Some(true);
             // Confirmation is only requested for instances published as healthy, which cannot have been
             // suppressed.
-            self.held = false;
+            self.suppressed = false;
         }
     }
 
     /// Applies damping to a `transition` counted against [`Self::undamped_health`]. Returns the transition to
     /// publish for an instance whose published health is `healthy`.
-    pub fn turn(
+    pub fn apply(
         &mut self,
         now: Millis,
         healthy: bool,
         outcome: Outcome,
-        turned: Option<bool>,
-        numbers: &Numbers,
+        transition: Option<bool>,
+        params: &DampingParams,
     ) -> Option<bool> {
-        if numbers.half_life == Millis(0) {
+        if params.half_life == Millis(0) {
             *self = Self::default();
-            return turned;
+            return transition;
         }
         if outcome == Outcome::Inconclusive {
-            return turned;
+            return transition;
         }
-        self.penalty = self.penalty(now, numbers);
+        self.penalty = self.penalty(now, params);
         self.at = now;
         // Retrying a lost proposal does not count as another transition.
-        if turned == Some(false) && self.last != Some(false) {
-            self.penalty = (self.penalty + 1.0).min(numbers.suppress * CEILING);
-            self.held |= self.penalty >= numbers.suppress;
+        if transition == Some(false) && self.last_transition != Some(false) {
+            self.penalty = (self.penalty + 1.0).min(params.suppress * MAX_PENALTY_FACTOR);
+            self.suppressed |= self.penalty >= params.suppress;
         }
-        self.last = turned.or(self.last);
-        if !self.held {
-            return turned;
+        self.last_transition = transition.or(self.last_transition);
+        if !self.suppressed {
+            return transition;
         }
         let passed = matches!(outcome, Outcome::Passed | Outcome::Warning);
-        if self.penalty >= numbers.reuse {
-            return (healthy && !passed && self.last == Some(false)).then_some(false);
+        if self.penalty >= params.reuse {
+            return (healthy && !passed && self.last_transition == Some(false)).then_some(false);
         }
-        self.held = false;
-        if self.last == Some(true) && passed { (!healthy).then_some(true) } else { turned }
+        self.suppressed = false;
+        if self.last_transition == Some(true) && passed { (!healthy).then_some(true) } else { transition }
     }
 }
 

@@ -1,14 +1,14 @@
 //! Patterns for fuzzy watches of services and configurations. Source: Nacos `FuzzyGroupKeyPattern`.
 
-use crate::access::{Place, Thing};
+use crate::access::{ResourceKind, ResourceRef};
 use arcstr::ArcStr;
 
 /// Enough for the longest namespace, group and name with their separators.
-const LONGEST: usize = 1_024;
+const MAX_PATTERN_BYTES: usize = 1_024;
 
 /// `namespace>>group pattern>>name pattern`
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Pattern {
+pub struct FuzzyPattern {
     text: ArcStr,
     namespace: String,
     group: Glob,
@@ -49,10 +49,10 @@ impl Glob {
     }
 }
 
-impl Pattern {
+impl FuzzyPattern {
     /// Parses a pattern. Returns `None` if it is too long or does not have three parts.
     pub fn parse(text: &str) -> Option<Self> {
-        if text.len() > LONGEST {
+        if text.len() > MAX_PATTERN_BYTES {
             return None;
         }
         let mut parts = text.split(">>");
@@ -65,10 +65,10 @@ impl Pattern {
     }
 
     /// Returns the resource that covers all possible matches, for authorization.
-    pub fn place(&self, thing: Thing) -> Place<'_> {
+    pub fn resource(&self, kind: ResourceKind) -> ResourceRef<'_> {
         let mut parts = self.text.split(">>").skip(1);
         let mut next = || parts.next().unwrap_or_default();
-        Place { thing, namespace: &self.namespace, group: next(), name: next() }
+        ResourceRef { kind, namespace: &self.namespace, group: next(), name: next() }
     }
 
     /// Returns the original text.
@@ -87,9 +87,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn n271_a_star_counts_at_the_ends() {
+    fn n271_star_is_a_wildcard_only_at_the_ends() {
         let matches = |pattern: &str, name: &str| {
-            Pattern::parse(&format!("public>>G>>{pattern}")).unwrap().matches("public", "G", name)
+            FuzzyPattern::parse(&format!("public>>G>>{pattern}")).unwrap().matches("public", "G", name)
         };
         for (pattern, yes, no) in [
             ("*", "a", ""),
@@ -100,7 +100,7 @@ mod tests {
         ] {
             assert!(matches(pattern, yes) && (no.is_empty() || !matches(pattern, no)), "{pattern}");
         }
-        assert!(Pattern::parse(&format!("public>>G>>{}", "x".repeat(LONGEST))).is_none());
-        assert!(Pattern::parse(">>G>>a").unwrap().matches("public", "G", "a"));
+        assert!(FuzzyPattern::parse(&format!("public>>G>>{}", "x".repeat(MAX_PATTERN_BYTES))).is_none());
+        assert!(FuzzyPattern::parse(">>G>>a").unwrap().matches("public", "G", "a"));
     }
 }

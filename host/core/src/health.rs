@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 /// Default timeout of a probe. Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 pub const CHECK_TIMEOUT: Millis = Millis(500);
 /// Minimum delay before the first probe of an instance. Source: Nacos `HealthCheckTaskV2`.
-pub const FIRST_DELAY: Millis = Millis(2_000);
+pub const FIRST_CHECK_DELAY: Millis = Millis(2_000);
 /// Maximum random addition to the first delay, biased low. Source: Nacos `HealthCheckTaskV2`.
-pub const FIRST_SPREAD: Millis = Millis(5_000);
+pub const FIRST_CHECK_SPREAD: Millis = Millis(5_000);
 
 /// Parameters that one rule sets. Unset ones are inherited from less specific rules.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Layer {
+pub struct CheckOverrides {
     /// Consecutive passes that make an instance healthy.
     pub rise: Option<u32>,
     /// Consecutive failures that make it unhealthy.
@@ -47,7 +47,7 @@ pub struct Layer {
 
 /// The services that a rule applies to. Unset fields match everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Scope {
+pub struct ServiceScope {
     /// Namespace id.
     pub namespace: Option<String>,
     /// Group.
@@ -58,17 +58,19 @@ pub struct Scope {
     pub cluster: Option<String>,
 }
 
-impl Scope {
+impl ServiceScope {
     fn matches(&self, service: &ServiceKey, cluster: &str) -> bool {
-        let fits = |wanted: &Option<String>, is: &str| wanted.as_deref().is_none_or(|wanted| wanted == is);
-        fits(&self.namespace, service.namespace())
-            && fits(&self.group, service.group())
-            && fits(&self.service, service.name())
-            && fits(&self.cluster, cluster)
+        let matches = |expected: &Option<String>, actual: &str| {
+            expected.as_deref().is_none_or(|expected| expected == actual)
+        };
+        matches(&self.namespace, service.namespace())
+            && matches(&self.group, service.group())
+            && matches(&self.service, service.name())
+            && matches(&self.cluster, cluster)
     }
 
     /// Ranks scopes: cluster over service over group over namespace over global.
-    fn weight(&self) -> u8 {
+    fn specificity(&self) -> u8 {
         let bit = |named: bool, bit: u8| u8::from(named) << bit;
         bit(self.cluster.is_some(), 3)
             | bit(self.service.is_some(), 2)
@@ -98,21 +100,22 @@ impl Scope {
 
 /// A health check rule from the settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Rule {
+pub struct CheckRule {
     /// Where the rule applies.
-    pub scope: Scope,
+    pub scope: ServiceScope,
     /// Parameters that it sets.
-    pub layer: Layer,
+    #[serde(rename = "layer")]
+    pub overrides: CheckOverrides,
 }
 
 /// Health check rules, sorted by specificity.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Rules(Vec<Rule>);
+pub struct CheckRules(Vec<CheckRule>);
 
 /// Resolved health check parameters of one service cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Profile {
+pub struct CheckProfile {
     /// Consecutive passes that make an instance healthy.
     pub rise: u32,
     /// Consecutive failures that make it unhealthy.
@@ -141,19 +144,19 @@ pub struct Profile {
     pub flap_reuse: f64,
 }
 
-impl Profile {
+impl CheckProfile {
     /// Returns the flap damping parameters.
-    pub fn damping(&self) -> damping::Numbers {
+    pub fn damping(&self) -> damping::DampingParams {
         let Self { flap_half_life: half_life, flap_suppress: suppress, flap_reuse: reuse, .. } = *self;
         // The two thresholds may come from different rules.
-        damping::Numbers { half_life, suppress, reuse: reuse.min(suppress) }
+        damping::DampingParams { half_life, suppress, reuse: reuse.min(suppress) }
     }
 }
 
 /// The source of one parameter of a profile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Origin {
-    /// Field of [`Profile`].
+pub struct ParamOrigin {
+    /// Field of [`CheckProfile`].
     pub field: &'static str,
     /// Its value.
     pub value: String,
@@ -161,15 +164,21 @@ pub struct Origin {
     pub source: String,
 }
 
-impl Rules {
+impl CheckRules {
     /// Sorts `rules` by specificity. Among equally specific rules, the later one wins.
-    pub fn new(mut rules: Vec<Rule>) -> Self {
-        rules.sort_by_key(|rule| rule.scope.weight());
+    pub fn new(mut rules: Vec<CheckRule>) -> Self {
+        rules.sort_by_key(|rule| rule.scope.specificity());
         Self(rules)
     }
 
     /// Returns the parameters for `cluster` of `service` with checker `kind`.
-    pub fn resolve(&self, switches: &Switches, service: &ServiceKey, cluster: &str, kind: &str) -> Profile {
+    pub fn resolve(
+        &self,
+        switches: &Switches,
+        service: &ServiceKey,
+        cluster: &str,
+        kind: &str,
+    ) -> CheckProfile {
         self.explain(switches, service, cluster, kind).0
     }
 
@@ -180,56 +189,58 @@ impl Rules {
         service: &ServiceKey,
         cluster: &str,
         kind: &str,
-    ) -> (Profile, Vec<Origin>) {
-        let layers: Vec<&Rule> =
+    ) -> (CheckProfile, Vec<ParamOrigin>) {
+        let layers: Vec<&CheckRule> =
             self.0.iter().rev().filter(|rule| rule.scope.matches(service, cluster)).collect();
         let mut origins = Vec::new();
-        let params = params_of(switches, kind);
+        let params = interval_params(switches, kind);
         let on = "switches";
         let (nacos, muster) = ("Nacos default", "Muster default");
-        let mut pick = Picker { layers: &layers, origins: &mut origins };
-        let profile = Profile {
-            rise: pick.take("rise", |l| l.rise, switches.check_times, on),
-            fall: pick.take("fall", |l| l.fall, switches.check_times, on),
-            min_interval: pick.take("minInterval", |l| l.min_interval, Millis(params.min), on),
-            max_interval: pick.take("maxInterval", |l| l.max_interval, Millis(params.max), on),
-            factor: pick.take("factor", |l| l.factor, params.factor, on),
-            timeout: pick.take("timeout", |l| l.timeout, CHECK_TIMEOUT, nacos),
-            first_delay: pick.take("firstDelay", |l| l.first_delay, FIRST_DELAY, nacos),
-            first_spread: pick.take("firstSpread", |l| l.first_spread, FIRST_SPREAD, nacos),
-            jitter: pick.take("jitter", |l| l.jitter, 0.0, nacos),
-            second_opinions: pick.take("secondOpinions", |l| l.second_opinions, 0, muster),
-            flap_half_life: pick.take("flapHalfLife", |l| l.flap_half_life, Millis(0), muster),
-            flap_suppress: pick.take("flapSuppress", |l| l.flap_suppress, FLAP_SUPPRESS, muster),
-            flap_reuse: pick.take("flapReuse", |l| l.flap_reuse, FLAP_REUSE, muster),
+        let mut resolver = ParamResolver { layers: &layers, origins: &mut origins };
+        let profile = CheckProfile {
+            rise: resolver.resolve("rise", |l| l.rise, switches.check_times, on),
+            fall: resolver.resolve("fall", |l| l.fall, switches.check_times, on),
+            min_interval: resolver.resolve("minInterval", |l| l.min_interval, Millis(params.min), on),
+            max_interval: resolver.resolve("maxInterval", |l| l.max_interval, Millis(params.max), on),
+            factor: resolver.resolve("factor", |l| l.factor, params.factor, on),
+            timeout: resolver.resolve("timeout", |l| l.timeout, CHECK_TIMEOUT, nacos),
+            first_delay: resolver.resolve("firstDelay", |l| l.first_delay, FIRST_CHECK_DELAY, nacos),
+            first_spread: resolver.resolve("firstSpread", |l| l.first_spread, FIRST_CHECK_SPREAD, nacos),
+            jitter: resolver.resolve("jitter", |l| l.jitter, 0.0, nacos),
+            second_opinions: resolver.resolve("secondOpinions", |l| l.second_opinions, 0, muster),
+            flap_half_life: resolver.resolve("flapHalfLife", |l| l.flap_half_life, Millis(0), muster),
+            flap_suppress: resolver.resolve("flapSuppress", |l| l.flap_suppress, FLAP_SUPPRESS, muster),
+            flap_reuse: resolver.resolve("flapReuse", |l| l.flap_reuse, FLAP_REUSE, muster),
         };
         (profile, origins)
     }
 }
 
-struct Picker<'a> {
-    layers: &'a [&'a Rule],
-    origins: &'a mut Vec<Origin>,
+struct ParamResolver<'a> {
+    layers: &'a [&'a CheckRule],
+    origins: &'a mut Vec<ParamOrigin>,
 }
 
-impl Picker<'_> {
-    fn take<T: Copy + std::fmt::Display>(
+impl ParamResolver<'_> {
+    fn resolve<T: Copy + std::fmt::Display>(
         &mut self,
         field: &'static str,
-        read: impl Fn(&Layer) -> Option<T>,
+        read: impl Fn(&CheckOverrides) -> Option<T>,
         default: T,
         source: &str,
     ) -> T {
-        let found =
-            self.layers.iter().find_map(|rule| read(&rule.layer).map(|value| (value, rule.scope.describe())));
+        let found = self
+            .layers
+            .iter()
+            .find_map(|rule| read(&rule.overrides).map(|value| (value, rule.scope.describe())));
         let (value, source) = found.unwrap_or_else(|| (default, source.to_owned()));
-        self.origins.push(Origin { field, value: value.to_string(), source });
+        self.origins.push(ParamOrigin { field, value: value.to_string(), source });
         value
     }
 }
 
 /// Plugins without their own switches use the TCP intervals.
-fn params_of(switches: &Switches, kind: &str) -> HealthParams {
+fn interval_params(switches: &Switches, kind: &str) -> HealthParams {
     match kind {
         "HTTP" => switches.http_health_params,
         "MYSQL" => switches.mysql_health_params,
@@ -239,21 +250,21 @@ fn params_of(switches: &Switches, kind: &str) -> HealthParams {
 
 /// The result of a probe, from which the next interval is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Result {
+pub struct ProbeResult {
     /// The checker's verdict.
     pub outcome: Outcome,
     /// Duration of the probe.
-    pub took: Millis,
+    pub duration: Millis,
 }
 
 /// Consecutive verdicts of one instance towards a health transition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct VerdictCounts {
     passes: u32,
     failures: u32,
 }
 
-impl Counts {
+impl VerdictCounts {
     /// Consecutive passes so far, while unhealthy.
     pub fn passes(&self) -> u32 {
         self.passes
@@ -267,27 +278,27 @@ impl Counts {
     /// Records `outcome` for an instance whose health is `healthy`. Returns the new health on a transition.
     ///
     /// Source: Nacos `HealthCheckCommonV2` (checkOk, checkFail, checkFailNow).
-    pub fn count(&mut self, healthy: bool, outcome: Outcome, profile: &Profile) -> Option<bool> {
+    pub fn record(&mut self, healthy: bool, outcome: Outcome, profile: &CheckProfile) -> Option<bool> {
         match outcome {
             Outcome::Inconclusive => None,
             Outcome::Passed | Outcome::Warning => {
                 self.failures = 0;
                 self.passes = if healthy { 0 } else { self.passes.saturating_add(1) };
-                (!healthy && self.passes >= profile.rise).then(|| self.turn(true))
+                (!healthy && self.passes >= profile.rise).then(|| self.transition(true))
             }
             Outcome::Failed => {
                 self.passes = 0;
                 self.failures = if healthy { self.failures.saturating_add(1) } else { 0 };
-                (healthy && self.failures >= profile.fall).then(|| self.turn(false))
+                (healthy && self.failures >= profile.fall).then(|| self.transition(false))
             }
             Outcome::FailedNow => {
                 self.passes = 0;
-                healthy.then(|| self.turn(false))
+                healthy.then(|| self.transition(false))
             }
         }
     }
 
-    fn turn(&mut self, healthy: bool) -> bool {
+    fn transition(&mut self, healthy: bool) -> bool {
         *self = Self::default();
         healthy
     }
@@ -295,16 +306,16 @@ impl Counts {
 
 /// Returns whether a local failure wins a majority with the other members' verdicts, ignoring inconclusive
 /// ones. A tie does not confirm it: a false positive is worse than late detection.
-pub fn confirmed(others: &[Outcome]) -> bool {
+pub fn is_failure_confirmed(others: &[Outcome]) -> bool {
     let count = |of: &[Outcome]| others.iter().filter(|outcome| of.contains(outcome)).count();
     let failed = 1 + count(&[Outcome::Failed, Outcome::FailedNow]);
     failed > count(&[Outcome::Passed, Outcome::Warning])
 }
 
 /// Computes the next interval as a moving average. Source: Nacos `HealthCheckCommonV2.reEvaluateCheckRT`.
-pub fn next_interval(interval: Millis, result: &Result, profile: &Profile) -> Millis {
+pub fn next_interval(interval: Millis, result: &ProbeResult, profile: &CheckProfile) -> Millis {
     let sample = match result.outcome {
-        Outcome::Passed | Outcome::Warning => result.took.0,
+        Outcome::Passed | Outcome::Warning => result.duration.0,
         Outcome::Failed => interval.0.saturating_mul(2),
         Outcome::FailedNow => profile.max_interval.0,
         Outcome::Inconclusive => return interval,
@@ -326,16 +337,16 @@ mod tests {
     use super::*;
     use Outcome::{Failed, FailedNow, Inconclusive, Passed, Warning};
 
-    fn profile() -> Profile {
-        Rules::default().resolve(&Switches::default(), &ServiceKey::new("", "", "s"), "DEFAULT", "TCP")
+    fn profile() -> CheckProfile {
+        CheckRules::default().resolve(&Switches::default(), &ServiceKey::new("", "", "s"), "DEFAULT", "TCP")
     }
 
     fn run(healthy: bool, outcomes: &[Outcome]) -> Vec<bool> {
         let mut now = healthy;
-        let mut counts = Counts::default();
+        let mut counts = VerdictCounts::default();
         let turn = |outcome: &Outcome| {
-            if let Some(turned) = counts.count(now, *outcome, &profile()) {
-                now = turned;
+            if let Some(transition) = counts.record(now, *outcome, &profile()) {
+                now = transition;
             }
             now
         };
@@ -343,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn n284_three_soft_failures_in_a_row_turn_an_instance() {
+    fn n284_three_consecutive_soft_failures_mark_unhealthy() {
         assert_eq!(run(true, &[Failed, Failed, Failed]), [true, true, false]);
     }
 
@@ -359,23 +370,24 @@ mod tests {
     }
 
     #[test]
-    fn n283_a_hard_failure_turns_at_once() {
+    fn n283_hard_failure_marks_unhealthy_immediately() {
         assert_eq!(run(true, &[FailedNow]), [false]);
     }
 
     #[test]
-    fn an_inconclusive_check_neither_turns_nor_counts() {
+    fn inconclusive_verdicts_are_ignored() {
         assert_eq!(run(true, &[Failed, Failed, Inconclusive, Inconclusive, Inconclusive]), [true; 5]);
         assert_eq!(run(true, &[Failed, Failed, Inconclusive, Failed]), [true, true, true, false]);
         assert_eq!(run(false, &[Inconclusive; 5]), [false; 5]);
     }
 
     #[test]
-    fn n302_check_times_of_one_turns_at_the_first_failure() {
+    fn n302_check_times_of_one_marks_unhealthy_at_the_first_failure() {
         let mut switches = Switches::default();
         switches.set("healthCheckTimes", "1").unwrap();
-        let profile = Rules::default().resolve(&switches, &ServiceKey::new("", "", "s"), "DEFAULT", "TCP");
-        assert_eq!(Counts::default().count(true, Failed, &profile), Some(false));
+        let profile =
+            CheckRules::default().resolve(&switches, &ServiceKey::new("", "", "s"), "DEFAULT", "TCP");
+        assert_eq!(VerdictCounts::default().record(true, Failed, &profile), Some(false));
     }
 
     #[test]
@@ -383,43 +395,47 @@ mod tests {
         let profile = profile();
         let mut interval = profile.min_interval;
         for outcome in [FailedNow; 20] {
-            interval = next_interval(interval, &Result { outcome, took: Millis(1) }, &profile);
+            interval = next_interval(interval, &ProbeResult { outcome, duration: Millis(1) }, &profile);
         }
         assert!(interval > Millis(4_900) && interval <= Millis(5_000), "{interval:?}");
         for _ in 0..20 {
-            interval = next_interval(interval, &Result { outcome: Passed, took: Millis(1) }, &profile);
+            interval =
+                next_interval(interval, &ProbeResult { outcome: Passed, duration: Millis(1) }, &profile);
         }
         assert_eq!(interval, Millis(1_000));
         assert_eq!(
-            next_interval(interval, &Result { outcome: Inconclusive, took: Millis(9) }, &profile),
+            next_interval(interval, &ProbeResult { outcome: Inconclusive, duration: Millis(9) }, &profile),
             interval
         );
     }
 
     #[test]
-    fn others_who_can_tell_outvote_the_one_that_failed_and_a_tie_saves() {
-        assert!(confirmed(&[]));
-        assert!(confirmed(&[Inconclusive, Inconclusive]));
-        assert!(confirmed(&[Failed, Passed]));
-        assert!(confirmed(&[FailedNow, Warning, Inconclusive]));
-        assert!(!confirmed(&[Passed]));
-        assert!(!confirmed(&[Warning, Inconclusive]));
-        assert!(!confirmed(&[Passed, Passed, Failed]));
+    fn failure_needs_a_majority_of_conclusive_verdicts() {
+        assert!(is_failure_confirmed(&[]));
+        assert!(is_failure_confirmed(&[Inconclusive, Inconclusive]));
+        assert!(is_failure_confirmed(&[Failed, Passed]));
+        assert!(is_failure_confirmed(&[FailedNow, Warning, Inconclusive]));
+        assert!(!is_failure_confirmed(&[Passed]));
+        assert!(!is_failure_confirmed(&[Warning, Inconclusive]));
+        assert!(!is_failure_confirmed(&[Passed, Passed, Failed]));
     }
 
     #[test]
-    fn the_narrowest_rule_wins_field_by_field_and_is_named() {
-        let rule = |scope: Scope, layer: Layer| Rule { scope, layer };
+    fn most_specific_rule_wins_per_field_and_is_reported() {
+        let rule = |scope: ServiceScope, layer: CheckOverrides| CheckRule { scope, overrides: layer };
         let some = |text: &str| Some(text.to_owned());
-        let rules = Rules::new(vec![
+        let rules = CheckRules::new(vec![
             rule(
-                Scope { service: some("s"), ..Scope::default() },
-                Layer { rise: Some(1), ..Layer::default() },
+                ServiceScope { service: some("s"), ..ServiceScope::default() },
+                CheckOverrides { rise: Some(1), ..CheckOverrides::default() },
             ),
-            rule(Scope::default(), Layer { rise: Some(9), fall: Some(9), ..Layer::default() }),
             rule(
-                Scope { namespace: some("other"), ..Scope::default() },
-                Layer { fall: Some(7), ..Layer::default() },
+                ServiceScope::default(),
+                CheckOverrides { rise: Some(9), fall: Some(9), ..CheckOverrides::default() },
+            ),
+            rule(
+                ServiceScope { namespace: some("other"), ..ServiceScope::default() },
+                CheckOverrides { fall: Some(7), ..CheckOverrides::default() },
             ),
         ]);
         let (profile, origins) =

@@ -1,10 +1,10 @@
 //! Rules that name hosts and ports, as plugin manifests request them and operators grant them.
 
-mod in_force;
+mod effective;
 
-pub use in_force::in_force;
+pub use effective::effective_hosts;
 
-use crate::network::{self, leads_to, special};
+use crate::network::{self, network_allows, restricted_network};
 use core::net::IpAddr;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -14,13 +14,13 @@ use std::{fmt, ops::RangeInclusive, str::FromStr};
 /// `[fd00::/8]:*`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostRule {
-    place: Place,
+    host: HostPattern,
     low: u16,
     high: u16,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
+enum HostPattern {
     /// Lower case, without a trailing dot.
     Name(String),
     Network(IpNet),
@@ -29,11 +29,11 @@ enum Place {
 /// Error for a malformed [`HostRule`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{text:?} is not a host with ports, such as \"auth.example:443\", \"10.1.0.0/16:8000-8100\" or \"[fd00::/8]:*\"{why}"
+    "{text:?} is not a host with ports, such as \"auth.example:443\", \"10.1.0.0/16:8000-8100\" or \"[fd00::/8]:*\"{hint}"
 )]
-pub struct NotAHost {
+pub struct InvalidHostRule {
     text: String,
-    why: &'static str,
+    hint: &'static str,
 }
 
 impl HostRule {
@@ -41,38 +41,41 @@ impl HostRule {
     /// otherwise by address.
     pub fn allowing(name: Option<&str>, address: IpAddr, port: u16) -> Self {
         let address = address.to_canonical();
-        let place = match name {
-            Some(name) if special(address).is_none() && is_name(name) => Place::Name(plain(name)),
-            _ => Place::Network(IpNet::from(address)),
+        let host = match name {
+            Some(name) if restricted_network(address).is_none() && is_hostname(name) => {
+                HostPattern::Name(normalize_name(name))
+            }
+            _ => HostPattern::Network(IpNet::from(address)),
         };
-        Self { place, low: port, high: port }
+        Self { host, low: port, high: port }
     }
 
     /// Returns whether the rule matches this destination. Names never match restricted addresses.
     pub fn matches(&self, name: Option<&str>, address: IpAddr, port: u16) -> bool {
         (self.low..=self.high).contains(&port)
-            && match &self.place {
-                Place::Network(net) => leads_to(net, address),
-                Place::Name(known) => {
-                    name.is_some_and(|name| plain(name) == *known) && special(address).is_none()
+            && match &self.host {
+                HostPattern::Network(net) => network_allows(net, address),
+                HostPattern::Name(expected) => {
+                    name.is_some_and(|name| normalize_name(name) == *expected)
+                        && restricted_network(address).is_none()
                 }
             }
     }
 }
 
 impl FromStr for HostRule {
-    type Err = NotAHost;
+    type Err = InvalidHostRule;
 
-    fn from_str(text: &str) -> Result<Self, NotAHost> {
-        let wrong = |why| NotAHost { text: text.chars().take(256).collect(), why };
-        let (place, ports) = text.rsplit_once(':').ok_or_else(|| wrong(": the ports are missing"))?;
-        let ports = ports_of(ports).ok_or_else(|| wrong(""))?;
-        let place = place_of(place).map_err(wrong)?;
-        Ok(Self { place, low: *ports.start(), high: *ports.end() })
+    fn from_str(text: &str) -> Result<Self, InvalidHostRule> {
+        let error = |hint| InvalidHostRule { text: text.chars().take(256).collect(), hint };
+        let (host, ports) = text.rsplit_once(':').ok_or_else(|| error(": the ports are missing"))?;
+        let ports = parse_ports(ports).ok_or_else(|| error(""))?;
+        let host = parse_host(host).map_err(error)?;
+        Ok(Self { host, low: *ports.start(), high: *ports.end() })
     }
 }
 
-fn ports_of(text: &str) -> Option<RangeInclusive<u16>> {
+fn parse_ports(text: &str) -> Option<RangeInclusive<u16>> {
     if text == "*" {
         return Some(1..=u16::MAX);
     }
@@ -82,46 +85,46 @@ fn ports_of(text: &str) -> Option<RangeInclusive<u16>> {
     (low <= high).then_some(low..=high)
 }
 
-fn place_of(text: &str) -> Result<Place, &'static str> {
+fn parse_host(text: &str) -> Result<HostPattern, &'static str> {
     if let Some(inner) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-        return network_of(inner).filter(|_| inner.contains(':')).ok_or("")?;
+        return parse_network(inner).filter(|_| inner.contains(':')).ok_or("")?;
     }
     if text.contains(':') {
         return Err("; enclose IPv6 addresses in [ ]");
     }
-    match network_of(text) {
-        Some(place) => place,
-        None if is_name(text) => Ok(Place::Name(plain(text))),
+    match parse_network(text) {
+        Some(host) => host,
+        None if is_hostname(text) => Ok(HostPattern::Name(normalize_name(text))),
         None => Err(""),
     }
 }
 
-fn network_of(text: &str) -> Option<Result<Place, &'static str>> {
-    let beyond = |_| ": the address has bits set beyond the prefix length";
-    Some(network::network(text)?.map(Place::Network).map_err(beyond))
+fn parse_network(text: &str) -> Option<Result<HostPattern, &'static str>> {
+    let host_bits_error = |_| ": the address has bits set beyond the prefix length";
+    Some(network::parse_network(text)?.map(HostPattern::Network).map_err(host_bits_error))
 }
 
 /// Returns whether `text` is a host name that no resolver could interpret as an address.
-fn is_name(text: &str) -> bool {
+fn is_hostname(text: &str) -> bool {
     let name = text.strip_suffix('.').unwrap_or(text);
     let label = |label: &str| {
         let inside = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
         (1..=63).contains(&label.len()) && inside
     };
-    let last_is_a_word =
+    let has_alphabetic_tld =
         name.rsplit('.').next().is_some_and(|last| last.starts_with(|c: char| c.is_ascii_alphabetic()));
-    name.len() <= 253 && last_is_a_word && name.split('.').all(label)
+    name.len() <= 253 && has_alphabetic_tld && name.split('.').all(label)
 }
 
-fn plain(name: &str) -> String {
+fn normalize_name(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
 
 impl fmt::Display for HostRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.place {
-            Place::Name(name) => f.write_str(name)?,
-            Place::Network(net) => {
+        match &self.host {
+            HostPattern::Name(name) => f.write_str(name)?,
+            HostPattern::Network(net) => {
                 let whole = net.prefix_len() == net.max_prefix_len();
                 let text = if whole { net.addr().to_string() } else { net.to_string() };
                 if net.addr().is_ipv6() { write!(f, "[{text}]")? } else { f.write_str(&text)? }
@@ -152,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_is_written_as_it_was_read() {
+    fn rules_round_trip() {
         for text in [
             "auth.example:443",
             "_x.auth-1.example:1-65534",
@@ -171,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_rule_is_refused_with_examples() {
+    fn invalid_rules_are_rejected_with_examples() {
         for text in [
             "",
             "auth.example",
@@ -198,7 +201,15 @@ mod tests {
             let error = text.parse::<HostRule>().unwrap_err().to_string();
             assert!(error.contains("\"auth.example:443\""), "{text}: {error}");
         }
-        assert!("10.1.2.3/8:1".parse::<HostRule>().unwrap_err().to_string().contains("beyond the prefix length"));
-        assert!("fd00::1:443".parse::<HostRule>().unwrap_err().to_string().ends_with("enclose IPv6 addresses in [ ]"));
+        assert!(
+            "10.1.2.3/8:1".parse::<HostRule>().unwrap_err().to_string().contains("beyond the prefix length")
+        );
+        assert!(
+            "fd00::1:443"
+                .parse::<HostRule>()
+                .unwrap_err()
+                .to_string()
+                .ends_with("enclose IPv6 addresses in [ ]")
+        );
     }
 }

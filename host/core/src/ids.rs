@@ -22,10 +22,10 @@ pub const GROUP_SEPARATOR: &str = "@@";
 
 /// Identity of a service: namespace, group and name. Cheap to clone, to compare with a clone, and to look up.
 #[derive(Clone, PartialEq, Eq)]
-pub struct ServiceKey(Arc<Keyed>);
+pub struct ServiceKey(Arc<ServiceKeyInner>);
 
 #[derive(PartialEq, Eq)]
-struct Keyed {
+struct ServiceKeyInner {
     /// Precomputed: one registration looks up its service ten times.
     hash: u64,
     /// The namespace followed by `group@@name`.
@@ -37,7 +37,7 @@ struct Keyed {
 
 /// Serialized form and sort order of a key.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Parts<'a> {
+struct ServiceKeyParts<'a> {
     #[serde(borrow)]
     namespace: Cow<'a, str>,
     #[serde(borrow)]
@@ -47,30 +47,30 @@ struct Parts<'a> {
 }
 
 /// Randomly seeded against hash flooding, because clients choose the names.
-static HASHES: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+static HASH_STATE: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-impl From<Parts<'_>> for ServiceKey {
-    fn from(Parts { namespace, group, name }: Parts<'_>) -> Self {
+impl From<ServiceKeyParts<'_>> for ServiceKey {
+    fn from(ServiceKeyParts { namespace, group, name }: ServiceKeyParts<'_>) -> Self {
         let text: Box<str> = [&namespace, &group, GROUP_SEPARATOR, &name].concat().into();
         let (group, name) = (namespace.len(), text.len() - name.len());
         // A single write, because each one has a fixed cost.
-        let mut hasher = HASHES.build_hasher();
+        let mut hasher = HASH_STATE.build_hasher();
         hasher.write(text.as_bytes());
-        Self(Arc::new(Keyed { hash: hasher.finish() ^ group as u64, text, group, name }))
+        Self(Arc::new(ServiceKeyInner { hash: hasher.finish() ^ group as u64, text, group, name }))
     }
 }
 
 /// Hasher that uses the precomputed hash of a [`ServiceKey`] unchanged. Not for other key types.
 #[derive(Debug, Default)]
-pub struct Prehashed(u64);
+pub struct PassThroughHasher(u64);
 
-impl Hasher for Prehashed {
+impl Hasher for PassThroughHasher {
     fn finish(&self) -> u64 {
         self.0
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        self.0 = HASHES.hash_one((self.0, bytes));
+        self.0 = HASH_STATE.hash_one((self.0, bytes));
     }
 
     fn write_u64(&mut self, hash: u64) {
@@ -78,7 +78,7 @@ impl Hasher for Prehashed {
     }
 }
 
-pub(crate) type ByService<T> = HashMap<ServiceKey, T, BuildHasherDefault<Prehashed>>;
+pub(crate) type ServiceMap<T> = HashMap<ServiceKey, T, BuildHasherDefault<PassThroughHasher>>;
 
 impl Ord for ServiceKey {
     fn cmp(&self, other: &Self) -> Ordering {
@@ -106,7 +106,7 @@ impl Serialize for ServiceKey {
 
 impl<'de> Deserialize<'de> for ServiceKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Parts::deserialize(deserializer).map(Self::from)
+        ServiceKeyParts::deserialize(deserializer).map(Self::from)
     }
 }
 
@@ -115,7 +115,8 @@ impl ServiceKey {
     pub fn new(namespace: &str, group: &str, name: &str) -> Self {
         let namespace = or_default(namespace, PUBLIC);
         let group = or_default(group, DEFAULT_GROUP);
-        Parts { namespace: namespace.into(), group: group.into(), name: trimmed(name).into() }.into()
+        ServiceKeyParts { namespace: namespace.into(), group: group.into(), name: trimmed(name).into() }
+            .into()
     }
 
     /// From `group@@name`, or a bare name which then belongs to `DEFAULT_GROUP`.
@@ -151,8 +152,12 @@ impl ServiceKey {
         self.as_grouped().to_owned()
     }
 
-    fn parts(&self) -> Parts<'_> {
-        Parts { namespace: self.namespace().into(), group: self.group().into(), name: self.name().into() }
+    fn parts(&self) -> ServiceKeyParts<'_> {
+        ServiceKeyParts {
+            namespace: self.namespace().into(),
+            group: self.group().into(),
+            name: self.name().into(),
+        }
     }
 }
 
@@ -299,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_told_apart_and_sorted_by_their_parts() {
+    fn keys_compare_by_part() {
         let keys = [("a", "b", "c@@d"), ("a", "b@@c", "d"), ("a", "bz", "d"), ("ab", "z", "d")];
         let keys = keys.map(|(namespace, group, name)| ServiceKey::new(namespace, group, name));
         assert!(keys.windows(2).all(|two| two[0] != two[1] && two[0].cmp(&two[1]).is_lt()));
@@ -314,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn client_ids_read_as_they_are_written() {
+    fn client_ids_round_trip() {
         for text in ["10.0.0.5:8080#true", "10.0.0.5:8080#false", "1700000000000_10.0.0.9_55123"] {
             let id: ClientId = text.parse().unwrap();
             assert_eq!(id.to_string(), text);

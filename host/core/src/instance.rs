@@ -25,7 +25,7 @@ pub const KEY_DELETE_TIMEOUT: &str = "preserved.ip.delete.timeout";
 pub const KEY_ID_GENERATOR: &str = "preserved.instance.id.generator";
 
 /// Ip, port and cluster.
-pub(crate) type Place<'a> = (&'a str, u16, &'a str);
+pub(crate) type InstanceSortKey<'a> = (&'a str, u16, &'a str);
 
 /// An instance as its client published it (or, in a snapshot, with the operator's overlay on top).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl Instance {
     }
 
     /// Shares equal fields with `other` to save memory. Instances of a service mostly have the same metadata.
-    pub(crate) fn share(&mut self, other: &Self) {
+    pub(crate) fn share_allocations(&mut self, other: &Self) {
         if self.cluster == other.cluster {
             self.cluster = other.cluster.clone();
         }
@@ -78,7 +78,7 @@ impl Instance {
     }
 
     /// Returns the key that identifies and orders instances within a service.
-    pub(crate) fn place(&self) -> Place<'_> {
+    pub(crate) fn sort_key(&self) -> InstanceSortKey<'_> {
         (&self.ip, self.port, &self.cluster)
     }
 
@@ -145,7 +145,7 @@ pub struct Overlay {
 /// report. It is in the metadata map so that older members preserve it.
 pub const KEY_CHECKED: &str = "muster.checked";
 /// Value of [`KEY_CHECKED`] while the check fails.
-pub const FAILED: &str = "failed";
+pub const CHECK_FAILED: &str = "failed";
 /// Service metadata key. If `true`, check warnings are added to instance metadata.
 pub const KEY_WARNINGS: &str = "muster.warnings";
 /// Instance metadata key that holds the warning code.
@@ -154,20 +154,20 @@ pub const KEY_WARNING: &str = "muster.warning";
 impl Overlay {
     /// Returns whether an active check marks the instance unhealthy.
     pub fn is_failed(&self) -> bool {
-        self.metadata.get(KEY_CHECKED).is_some_and(|found| found == FAILED)
+        self.metadata.get(KEY_CHECKED).is_some_and(|found| found == CHECK_FAILED)
     }
 
     /// Returns `instance` with the overlay applied.
     pub fn apply(&self, instance: &Instance) -> Instance {
-        let mut seen = instance.clone();
-        seen.healthy &= !self.is_failed();
-        seen.enabled = self.enabled.unwrap_or(seen.enabled);
-        seen.weight = self.weight.unwrap_or(seen.weight);
+        let mut merged = instance.clone();
+        merged.healthy &= !self.is_failed();
+        merged.enabled = self.enabled.unwrap_or(merged.enabled);
+        merged.weight = self.weight.unwrap_or(merged.weight);
         if !self.metadata.is_empty() {
-            let shown = self.metadata.iter().filter(|(key, _)| *key != KEY_CHECKED);
-            seen.metadata = instance.metadata.iter().chain(shown).collect();
+            let visible = self.metadata.iter().filter(|(key, _)| *key != KEY_CHECKED);
+            merged.metadata = instance.metadata.iter().chain(visible).collect();
         }
-        seen
+        merged
     }
 }
 
@@ -200,9 +200,9 @@ mod tests {
             metadata: Metadata::from([("zone".into(), "b".into()), ("x".into(), "1".into())]),
             ..Overlay::default()
         };
-        let seen = overlay.apply(&published);
-        assert_eq!(seen.metadata.get("zone"), Some("b"));
-        assert_eq!(seen.metadata.get("x"), Some("1"));
+        let merged = overlay.apply(&published);
+        assert_eq!(merged.metadata.get("zone"), Some("b"));
+        assert_eq!(merged.metadata.get("x"), Some("1"));
         assert_eq!(published.metadata.get("zone"), Some("a"));
         assert_eq!(Overlay::default().apply(&published), published);
     }

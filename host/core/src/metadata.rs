@@ -18,7 +18,7 @@ pub struct Metadata(ArcStr);
 /// are ASCII, so the block is valid UTF-8.
 const BASE: usize = 64;
 
-fn write(block: &mut String, text: &str) {
+fn encode_string(block: &mut String, text: &str) {
     let mut length = text.len();
     while length >= BASE {
         block.push(char::from((BASE + length % BASE) as u8));
@@ -29,15 +29,15 @@ fn write(block: &mut String, text: &str) {
 }
 
 /// Removes and returns the first string of `block`.
-fn take<'a>(block: &mut &'a str) -> Option<&'a str> {
-    let (mut length, mut worth, mut rest) = (0, 1, block.chars());
+fn decode_string<'a>(block: &mut &'a str) -> Option<&'a str> {
+    let (mut length, mut multiplier, mut rest) = (0, 1, block.chars());
     loop {
         let digit = rest.next()? as usize;
-        length += digit % BASE * worth;
+        length += digit % BASE * multiplier;
         if digit < BASE {
             break;
         }
-        worth *= BASE;
+        multiplier *= BASE;
     }
     let (text, rest) = rest.as_str().split_at_checked(length)?;
     *block = rest;
@@ -58,7 +58,7 @@ impl Metadata {
     /// All pairs, by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut rest = self.0.as_str();
-        std::iter::from_fn(move || Some((take(&mut rest)?, take(&mut rest)?)))
+        std::iter::from_fn(move || Some((decode_string(&mut rest)?, decode_string(&mut rest)?)))
     }
 
     /// Returns owned copies of all pairs, sorted by key.
@@ -68,18 +68,18 @@ impl Metadata {
 
     /// Returns the value of `key`, by linear search.
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.iter().find(|(own, _)| *own == key).map(|(_, value)| value)
+        self.iter().find(|(candidate, _)| *candidate == key).map(|(_, value)| value)
     }
 
     /// Deserializes a map with values of type `V`, skipping pairs for which `text` returns `None`.
     ///
     /// # Errors
     /// Returns the deserializer's error.
-    pub fn read<'de, D: Deserializer<'de>, V: Deserialize<'de>>(
+    pub fn deserialize_with<'de, D: Deserializer<'de>, V: Deserialize<'de>>(
         deserializer: D,
         text: fn(V) -> Option<String>,
     ) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Pairs(text))
+        deserializer.deserialize_map(PairsVisitor(text))
     }
 }
 
@@ -90,8 +90,8 @@ impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, V)> for Metadata {
         let bytes = pairs.iter().map(|(key, value)| key.as_ref().len() + value.as_ref().len() + 3);
         let mut block = String::with_capacity(bytes.sum());
         for (key, value) in pairs.chunk_by(|a, b| a.0.as_ref() == b.0.as_ref()).filter_map(<[_]>::last) {
-            write(&mut block, key.as_ref());
-            write(&mut block, value.as_ref());
+            encode_string(&mut block, key.as_ref());
+            encode_string(&mut block, value.as_ref());
         }
         Self(block.into())
     }
@@ -117,13 +117,13 @@ impl Serialize for Metadata {
 
 impl<'de> Deserialize<'de> for Metadata {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::read(deserializer, Some)
+        Self::deserialize_with(deserializer, Some)
     }
 }
 
-struct Pairs<V>(fn(V) -> Option<String>);
+struct PairsVisitor<V>(fn(V) -> Option<String>);
 
-impl<'de, V: Deserialize<'de>> Visitor<'de> for Pairs<V> {
+impl<'de, V: Deserialize<'de>> Visitor<'de> for PairsVisitor<V> {
     type Value = Metadata;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -151,7 +151,7 @@ mod tests {
     proptest! {
         /// Data files and cluster messages depend on this JSON format.
         #[test]
-        fn it_is_read_and_written_as_a_sorted_map(
+        fn serializes_as_a_sorted_map(
             pairs in prop::collection::vec(("[ab\"\u{e9}]{0,2}", "(?s).{0,80}|x{4090,4100}"), 0..8),
         ) {
             let map: BTreeMap<String, String> = pairs.iter().cloned().collect();

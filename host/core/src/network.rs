@@ -8,7 +8,7 @@ use ipnet::IpNet;
 
 /// Loopback, link-local and cloud metadata ranges. Host names and wider networks never match them: a rule
 /// must lie entirely within the narrowest range that contains the address.
-pub const SPECIAL: [IpNet; 18] = [
+pub const RESTRICTED_NETWORKS: [IpNet; 18] = [
     // "This host", which Linux treats as loopback. Source: RFC 1122, section 3.2.1.3.
     v4(0, 0, 0, 0, 8),
     v6([0; 8], 128),
@@ -45,17 +45,18 @@ pub(crate) const fn v6(s: [u16; 8], length: u8) -> IpNet {
 }
 
 /// Returns the narrowest restricted network that contains `address`.
-pub fn special(address: IpAddr) -> Option<IpNet> {
-    let own = SPECIAL.into_iter().filter(|net| net.contains(&address)).max_by_key(IpNet::prefix_len);
-    own.or_else(|| {
+pub fn restricted_network(address: IpAddr) -> Option<IpNet> {
+    let direct =
+        RESTRICTED_NETWORKS.into_iter().filter(|net| net.contains(&address)).max_by_key(IpNet::prefix_len);
+    direct.or_else(|| {
         // Address translation would map it to a restricted address.
-        special(IpAddr::V4(translated(address)?)).map(|_| IpNet::from(address))
+        restricted_network(IpAddr::V4(embedded_ipv4(address)?)).map(|_| IpNet::from(address))
     })
 }
 
 /// Returns the IPv4 address embedded in an IPv6 one: NAT64 (RFC 6052, RFC 8215), 6to4 (RFC 3056) or
 /// IPv4-compatible (RFC 4291).
-pub fn translated(address: IpAddr) -> Option<Ipv4Addr> {
+pub fn embedded_ipv4(address: IpAddr) -> Option<Ipv4Addr> {
     let IpAddr::V6(outer) = address else { return None };
     let of = |high: u16, low: u16| Ipv4Addr::from((u32::from(high) << 16) | u32::from(low));
     match outer.segments() {
@@ -69,12 +70,13 @@ pub fn translated(address: IpAddr) -> Option<Ipv4Addr> {
 
 /// Returns whether a rule for `net` allows `address`. A restricted address requires `net` to lie within its
 /// range. `address` must be canonical ([`IpAddr::to_canonical`]), like the results of [`parse_network`].
-pub fn leads_to(net: &IpNet, address: IpAddr) -> bool {
-    net.contains(&address) && special(address).is_none_or(|special| special.contains(net))
+pub fn network_allows(net: &IpNet, address: IpAddr) -> bool {
+    net.contains(&address)
+        && restricted_network(address).is_none_or(|restricted_network| restricted_network.contains(net))
 }
 
 /// Parses an IP literal, ignoring brackets and a zone as in `fe80::1%eth0`. Returns `None` for a name.
-pub fn literal(host: &str) -> Option<IpAddr> {
+pub fn parse_ip_literal(host: &str) -> Option<IpAddr> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let bare = bare.split_once('%').map_or(bare, |(address, _)| address);
     bare.parse().ok()
@@ -84,7 +86,7 @@ pub fn literal(host: &str) -> Option<IpAddr> {
 ///
 /// # Errors
 /// Returns the truncated network if the address has bits set beyond the prefix length.
-pub fn network(text: &str) -> Option<Result<IpNet, IpNet>> {
+pub fn parse_network(text: &str) -> Option<Result<IpNet, IpNet>> {
     let net = match text.parse::<IpAddr>() {
         Ok(address) => IpNet::from(address),
         Err(_) => text.parse::<IpNet>().ok()?,
@@ -106,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_told_from_a_name() {
+    fn ip_literals_are_distinguished_from_names() {
         for (host, address) in [
             ("10.0.0.1", "10.0.0.1"),
             ("::1", "::1"),
@@ -114,19 +116,19 @@ mod tests {
             ("fe80::1%eth0", "fe80::1"),
             ("::ffff:10.0.0.1", "::ffff:10.0.0.1"),
         ] {
-            assert_eq!(literal(host), address.parse().ok(), "{host}");
+            assert_eq!(parse_ip_literal(host), address.parse().ok(), "{host}");
         }
         for name in ["db-1.example", "localhost", "127.1", "2130706433", "0x7f.0.0.1", ""] {
-            assert_eq!(literal(name), None, "{name}: what it stands for, the resolver says");
+            assert_eq!(parse_ip_literal(name), None, "{name}: what it stands for, the resolver says");
         }
     }
 
     #[test]
-    fn a_network_has_no_bits_beyond_its_length() {
+    fn networks_with_host_bits_are_rejected() {
         let net = |text: &str| text.parse::<IpNet>().unwrap();
-        assert_eq!(network("10.1.2.3"), Some(Ok(net("10.1.2.3/32"))));
-        assert_eq!(network("::ffff:10.0.0.0/104"), Some(Ok(net("10.0.0.0/8"))));
-        assert_eq!(network("10.1.2.3/8"), Some(Err(net("10.0.0.0/8"))));
-        assert_eq!((network("10.0.0.0/33"), network("a.example")), (None, None));
+        assert_eq!(parse_network("10.1.2.3"), Some(Ok(net("10.1.2.3/32"))));
+        assert_eq!(parse_network("::ffff:10.0.0.0/104"), Some(Ok(net("10.0.0.0/8"))));
+        assert_eq!(parse_network("10.1.2.3/8"), Some(Err(net("10.0.0.0/8"))));
+        assert_eq!((parse_network("10.0.0.0/33"), parse_network("a.example")), (None, None));
     }
 }

@@ -10,7 +10,7 @@ pub type Settings = BTreeMap<String, String>;
 
 /// Caps on the `[limits]` of a manifest. `None` accepts the manifest's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Bounds {
+pub struct PluginLimitCaps {
     /// Bytes of linear memory.
     pub memory: Option<u64>,
     /// CPU time of one call
@@ -39,7 +39,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// Returns the stable name used in metrics, logs and the CLI.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Passed => "passed",
             Self::Warning => "warning",
@@ -65,7 +65,7 @@ pub struct Verdict {
 
 impl Verdict {
     /// Creates a verdict that the host issues itself, without facts.
-    pub fn of_host(outcome: Outcome, code: &str, message: impl Into<String>) -> Self {
+    pub fn from_host(outcome: Outcome, code: &str, message: impl Into<String>) -> Self {
         Self { outcome, code: code.to_owned(), message: message.into(), facts: Vec::new() }
     }
 }
@@ -102,7 +102,7 @@ pub struct FoundMember {
 
 /// The response of a member lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LookupAnswer {
+pub enum LookupResponse {
     /// A new list.
     Changed {
         /// The servers.
@@ -144,7 +144,7 @@ impl PluginKind {
     pub const ALL: [Self; 3] = [Self::HealthCheck, Self::MemberLookup, Self::PushFilter];
 
     /// The kind whose world has this name.
-    pub fn of_world(name: &str) -> Option<Self> {
+    pub fn from_world(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.world() == name)
     }
 
@@ -175,13 +175,13 @@ pub struct SettingSpec {
 
 impl SettingSpec {
     /// Returns a plausible valid value.
-    fn likely(&self, secret: &str) -> String {
+    fn sample_value(&self, secret: &str) -> String {
         match &self.kind {
             SettingKind::Text if self.key.contains("url") => "http://127.0.0.1:1/".into(),
             SettingKind::Text => "x".into(),
             SettingKind::Integer(low, high) => (*low).max(1).min(*high).to_string(),
             SettingKind::Boolean => "false".into(),
-            SettingKind::Choice(words) => words.first().cloned().unwrap_or_default(),
+            SettingKind::Choice(choices) => choices.first().cloned().unwrap_or_default(),
             SettingKind::Secret => secret.into(),
         }
     }
@@ -205,7 +205,7 @@ pub enum SettingKind {
 /// A validation error in a plugin's settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("setting '{key}': {message}")]
-pub struct SettingProblem {
+pub struct SettingError {
     /// The setting.
     pub key: String,
     /// The problem and the expected value.
@@ -228,36 +228,36 @@ pub struct Descriptor {
 impl Descriptor {
     /// Validates `settings` against the schema without calling the plugin. Returns all unknown keys, missing
     /// keys and type errors.
-    pub fn problems(&self, settings: &Settings) -> Vec<SettingProblem> {
+    pub fn validate(&self, settings: &Settings) -> Vec<SettingError> {
         let unknown =
             settings.keys().filter(|key| !self.settings.iter().any(|s| s.key == **key)).map(|key| {
                 let known: Vec<&str> = self.settings.iter().map(|s| s.key.as_str()).collect();
                 let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-                SettingProblem {
+                SettingError {
                     key: key.clone(),
                     message: format!("{} has no such setting; it has: {known}", self.name),
                 }
             });
-        let wrong = self.settings.iter().filter_map(|spec| {
+        let invalid = self.settings.iter().filter_map(|spec| {
             let message = match settings.get(&spec.key) {
                 None if spec.required && spec.default.is_none() => "is required".to_owned(),
                 None => return None,
-                Some(text) => spec.kind.problem(text)?,
+                Some(text) => spec.kind.validation_error(text)?,
             };
-            Some(SettingProblem { key: spec.key.clone(), message })
+            Some(SettingError { key: spec.key.clone(), message })
         });
-        unknown.chain(wrong).collect()
+        unknown.chain(invalid).collect()
     }
 
     /// Fills in sample values for missing required settings, and `secret` for missing secrets.
-    pub fn completed(&self, mut given: Settings, secret: &str) -> Settings {
+    pub fn with_samples(&self, mut settings: Settings, secret: &str) -> Settings {
         for spec in &self.settings {
-            let wanted = spec.kind == SettingKind::Secret || (spec.required && spec.default.is_none());
-            if wanted {
-                given.entry(spec.key.clone()).or_insert_with(|| spec.likely(secret));
+            let is_needed = spec.kind == SettingKind::Secret || (spec.required && spec.default.is_none());
+            if is_needed {
+                settings.entry(spec.key.clone()).or_insert_with(|| spec.sample_value(secret));
             }
         }
-        given
+        settings
     }
 
     /// Returns `settings` with defaults filled in.
@@ -278,7 +278,7 @@ impl Descriptor {
 }
 
 impl SettingKind {
-    fn problem(&self, text: &str) -> Option<String> {
+    fn validation_error(&self, text: &str) -> Option<String> {
         match self {
             Self::Text | Self::Secret => None,
             Self::Integer(low, high) => match text.parse::<i32>() {
@@ -288,8 +288,8 @@ impl SettingKind {
             Self::Boolean => {
                 (!matches!(text, "true" | "false")).then(|| format!("must be true or false, is {text:?}"))
             }
-            Self::Choice(words) => (!words.iter().any(|word| word == text))
-                .then(|| format!("must be one of {}, is {text:?}", words.join(", "))),
+            Self::Choice(choices) => (!choices.iter().any(|as_str| as_str == text))
+                .then(|| format!("must be one of {}, is {text:?}", choices.join(", "))),
         }
     }
 }
@@ -318,30 +318,30 @@ mod tests {
         }
     }
 
-    fn problems(pairs: &[(&str, &str)]) -> Vec<String> {
+    fn validate(pairs: &[(&str, &str)]) -> Vec<String> {
         let settings = pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-        descriptor().problems(&settings).iter().map(ToString::to_string).collect()
+        descriptor().validate(&settings).iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn settings_are_judged_by_the_schema_alone() {
-        assert_eq!(problems(&[("must", "x"), ("n", "5"), ("flag", "true")]), [""; 0]);
-        assert_eq!(problems(&[]), ["setting 'must': is required"]);
+    fn settings_are_validated_against_the_schema() {
+        assert_eq!(validate(&[("must", "x"), ("n", "5"), ("flag", "true")]), [""; 0]);
+        assert_eq!(validate(&[]), ["setting 'must': is required"]);
         assert_eq!(
-            problems(&[("must", ""), ("n", "6")]),
+            validate(&[("must", ""), ("n", "6")]),
             ["setting 'n': must be a whole number from 1 to 5, is \"6\""]
         );
         assert_eq!(
-            problems(&[("must", ""), ("pth", "/")]),
+            validate(&[("must", ""), ("pth", "/")]),
             ["setting 'pth': X has no such setting; it has: n, must, flag"]
         );
     }
 
     #[test]
     fn defaults_fill_only_what_is_missing() {
-        let given = Settings::from([("must".into(), "x".into())]);
-        assert_eq!(descriptor().with_defaults(&given)["n"], "3");
-        let given = Settings::from([("n".into(), "4".into())]);
-        assert_eq!(descriptor().with_defaults(&given)["n"], "4");
+        let settings = Settings::from([("must".into(), "x".into())]);
+        assert_eq!(descriptor().with_defaults(&settings)["n"], "3");
+        let settings = Settings::from([("n".into(), "4".into())]);
+        assert_eq!(descriptor().with_defaults(&settings)["n"], "4");
     }
 }

@@ -60,7 +60,7 @@ impl Selector {
         match kind {
             "none" | "" => Ok(Self::None),
             "label" => {
-                let labels = expression.split('&').map(label_of).collect::<Option<Vec<_>>>();
+                let labels = expression.split('&').map(parse_label).collect::<Option<Vec<_>>>();
                 let labels = labels.ok_or(SelectorError::Expression)?;
                 Ok(Self::Label { expression: expression.to_owned(), labels })
             }
@@ -70,7 +70,7 @@ impl Selector {
 }
 
 /// The label of one term `CONSUMER.label.x = PROVIDER.label.x`; none unless both sides name the same.
-fn label_of(term: &str) -> Option<String> {
+fn parse_label(term: &str) -> Option<String> {
     let (left, right) = term.split_once('=')?;
     let consumer = left.trim().strip_prefix("CONSUMER.label.")?;
     let provider = right.trim().strip_prefix("PROVIDER.label.")?;
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn n123_an_unknown_selector_type_is_refused_with_nacos_words() {
+    fn n123_unknown_selector_type_is_rejected_with_the_nacos_message() {
         let error = Selector::parse("zone", "").unwrap_err();
         assert_eq!(error.to_string(), "not match any type of selector!");
     }

@@ -154,12 +154,12 @@ impl Switches {
     /// Returns [`SwitchError`] if the value is invalid.
     pub fn set(&mut self, entry: &str, value: &str) -> Result<bool, SwitchError> {
         let value = value.trim();
-        let refuse =
+        let reject =
             |message: &str| Err(SwitchError { entry: entry.to_owned(), message: message.to_owned() });
         match entry {
             "distroThreshold" => match value.parse() {
                 Ok(number) if number > 0.0 => self.distro_threshold = number,
-                _ => return refuse("must be a number above 0"),
+                _ => return reject("must be a number above 0"),
             },
             "clientBeatInterval" => self.client_beat_interval = at_least(entry, value, 0)?,
             "pushCacheMillis" => self.default_push_cache_millis = at_least(entry, value, 10_000)?,
@@ -175,7 +175,7 @@ impl Switches {
                 let times = at_least(entry, value, 1)?;
                 match u32::try_from(times) {
                     Ok(times) => self.check_times = times,
-                    Err(_) => return refuse("must be a whole number below 2^32"),
+                    Err(_) => return reject("must be a whole number below 2^32"),
                 }
             }
             "pushVersion" => self.set_push_version(value)?,
@@ -186,7 +186,7 @@ impl Switches {
                 status if SERVER_STATUSES.contains(&status) => {
                     self.overridden_server_status = Some(status.to_owned())
                 }
-                _ => return refuse("must be UP, DOWN, STARTING, PAUSED, WRITE_ONLY, READ_ONLY or null"),
+                _ => return reject("must be UP, DOWN, STARTING, PAUSED, WRITE_ONLY, READ_ONLY or null"),
             },
             "httpHealthParams" => self.http_health_params = health_params(entry, value)?,
             "tcpHealthParams" => self.tcp_health_params = health_params(entry, value)?,
@@ -209,7 +209,7 @@ impl Switches {
             "autoChangeHealthCheckEnabled" => &mut self.auto_change_health_check_enabled,
             _ => return Ok(false),
         };
-        *flag = flag_of(value).ok_or_else(|| SwitchError {
+        *flag = parse_flag(value).ok_or_else(|| SwitchError {
             entry: entry.to_owned(),
             message: "must be true or false".into(),
         })?;
@@ -217,12 +217,12 @@ impl Switches {
     }
 
     fn set_push_version(&mut self, value: &str) -> Result<(), SwitchError> {
-        let refuse = |message: &str| SwitchError { entry: "pushVersion".into(), message: message.to_owned() };
-        let (kind, version) = value.split_once(':').ok_or_else(|| refuse("must be <type>:<x.y.z>"))?;
+        let reject = |message: &str| SwitchError { entry: "pushVersion".into(), message: message.to_owned() };
+        let (kind, version) = value.split_once(':').ok_or_else(|| reject("must be <type>:<x.y.z>"))?;
         let numbers: Vec<&str> = version.split('.').collect();
         let digits = |part: &&str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
         if numbers.len() != 3 || !numbers.iter().all(digits) {
-            return Err(refuse("illegal version, must match x.y.z"));
+            return Err(reject("illegal version, must match x.y.z"));
         }
         let slot = match kind {
             "java" => &mut self.push_java_version,
@@ -230,7 +230,7 @@ impl Switches {
             "c" => &mut self.push_c_version,
             "go" => &mut self.push_go_version,
             "csharp" => &mut self.push_csharp_version,
-            _ => return Err(refuse("unsupported client type, must be java, python, c, go or csharp")),
+            _ => return Err(reject("unsupported client type, must be java, python, c, go or csharp")),
         };
         version.clone_into(slot);
         Ok(())
@@ -238,7 +238,7 @@ impl Switches {
 }
 
 /// Parses a boolean as the Nacos v1 API does. Source: Nacos `ConvertUtils.toBoolean`.
-pub fn flag_of(text: &str) -> Option<bool> {
+pub fn parse_flag(text: &str) -> Option<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "on" | "1" => Some(true),
         "false" | "f" | "no" | "n" | "off" | "0" => Some(false),
@@ -246,12 +246,12 @@ pub fn flag_of(text: &str) -> Option<bool> {
     }
 }
 
-fn at_least(entry: &str, value: &str, least: u64) -> Result<u64, SwitchError> {
+fn at_least(entry: &str, value: &str, min: u64) -> Result<u64, SwitchError> {
     match value.parse() {
-        Ok(number) if number >= least => Ok(number),
+        Ok(number) if number >= min => Ok(number),
         _ => Err(SwitchError {
             entry: entry.to_owned(),
-            message: format!("must be a whole number, at least {least}"),
+            message: format!("must be a whole number, at least {min}"),
         }),
     }
 }
@@ -284,7 +284,7 @@ fn health_params(entry: &str, value: &str) -> Result<HealthParams, SwitchError> 
 mod tests {
     use super::*;
 
-    fn refused(entry: &str, value: &str) -> bool {
+    fn is_rejected(entry: &str, value: &str) -> bool {
         let mut switches = Switches::default();
         let result = switches.set(entry, value);
         assert_eq!(switches == Switches::default(), result.is_err(), "{entry}={value} half-applied");
@@ -293,19 +293,19 @@ mod tests {
 
     #[test]
     fn n175_n176_n177_n178_values_below_their_bounds_are_refused() {
-        assert!(refused("pushCacheMillis", "9999") && !refused("pushCacheMillis", "10001"));
-        assert!(refused("defaultCacheMillis", "999") && !refused("defaultCacheMillis", "1000"));
-        assert!(refused("serviceStatusSynchronizationPeriodMillis", "4999"));
+        assert!(is_rejected("pushCacheMillis", "9999") && !is_rejected("pushCacheMillis", "10001"));
+        assert!(is_rejected("defaultCacheMillis", "999") && !is_rejected("defaultCacheMillis", "1000"));
+        assert!(is_rejected("serviceStatusSynchronizationPeriodMillis", "4999"));
         for params in [
             r#"{"max":5000,"min":499,"factor":0.5}"#,
             r#"{"max":2999,"min":500,"factor":0.5}"#,
             r#"{"max":5000,"min":500,"factor":1.1}"#,
             "many",
         ] {
-            assert!(refused("httpHealthParams", params), "{params}");
+            assert!(is_rejected("httpHealthParams", params), "{params}");
         }
-        assert!(!refused("httpHealthParams", r#"{"max":3000,"min":500,"factor":1.0}"#));
-        assert!(refused("healthCheckTimes", "0") && refused("check", "perhaps"));
+        assert!(!is_rejected("httpHealthParams", r#"{"max":3000,"min":500,"factor":1.0}"#));
+        assert!(is_rejected("healthCheckTimes", "0") && is_rejected("check", "perhaps"));
     }
 
     #[test]
@@ -333,6 +333,6 @@ mod tests {
         assert_eq!(switches.limited_url_map["/nacos/v1/ns/instance/list"], 501);
         switches.set("pushVersion", "java:9.9.9").unwrap();
         assert_eq!(switches.push_java_version, "9.9.9");
-        assert!(refused("pushVersion", "java:9.9") && refused("pushVersion", "perl:1.0.0"));
+        assert!(is_rejected("pushVersion", "java:9.9") && is_rejected("pushVersion", "perl:1.0.0"));
     }
 }

@@ -3,7 +3,7 @@
 //! Any client that can register an instance chooses an address that this node connects to repeatedly. For a
 //! host name, the resolved address is checked before each connection.
 
-use crate::network::{self, leads_to, translated, v4, v6};
+use crate::network::{self, embedded_ipv4, network_allows, v4, v6};
 use core::fmt;
 use core::net::IpAddr;
 use core::str::FromStr;
@@ -12,12 +12,16 @@ use ipnet::IpNet;
 /// The networks that health checks may connect to. An address must be allowed by one rule and excluded by
 /// none.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Targets(Vec<TargetRule>);
+pub struct TargetAllowList(Vec<TargetRule>);
 
-impl Default for Targets {
+impl Default for TargetAllowList {
     /// All but link-local and metadata addresses.
     fn default() -> Self {
-        Self([Whom::Any, Whom::Loopback].map(|whom| TargetRule { excludes: false, whom }).to_vec())
+        Self(
+            [AddressSet::Any, AddressSet::Loopback]
+                .map(|addresses| TargetRule { excludes: false, addresses })
+                .to_vec(),
+        )
     }
 }
 
@@ -27,22 +31,22 @@ impl Default for Targets {
     "this node may not dial {address} for health checks: {}",
     if *excluded { "the setting health.targets excludes it" } else { "the setting health.targets does not name it" }
 )]
-pub struct OffLimits {
+pub struct TargetDenied {
     /// The address.
     pub address: IpAddr,
     /// True if a rule excludes it, false if no rule allows it.
     pub excluded: bool,
 }
 
-impl Targets {
+impl TargetAllowList {
     /// This machine only.
     pub fn loopback() -> Self {
-        Self(vec![TargetRule { excludes: false, whom: Whom::Loopback }])
+        Self(vec![TargetRule { excludes: false, addresses: AddressSet::Loopback }])
     }
 
     /// The private networks of RFC 1918 and RFC 4193.
     pub fn private() -> Self {
-        Self(vec![TargetRule { excludes: false, whom: Whom::Private }])
+        Self(vec![TargetRule { excludes: false, addresses: AddressSet::Private }])
     }
 
     /// Creates a list from `rules`, in any order. An empty list allows nothing.
@@ -65,19 +69,19 @@ impl Targets {
     ///
     /// # Errors
     /// Returns [`TargetDenied`] if it is not.
-    pub fn judge(&self, address: IpAddr) -> Result<(), OffLimits> {
+    pub fn check(&self, address: IpAddr) -> Result<(), TargetDenied> {
         let address = address.to_canonical();
-        let excluded = self.0.iter().any(|rule| rule.excludes && rule.whom.holds(address));
-        let named = self.0.iter().any(|rule| !rule.excludes && rule.whom.allows(address));
-        if named && !excluded { Ok(()) } else { Err(OffLimits { address, excluded }) }
+        let excluded = self.0.iter().any(|rule| rule.excludes && rule.addresses.contains(address));
+        let listed = self.0.iter().any(|rule| !rule.excludes && rule.addresses.allows(address));
+        if listed && !excluded { Ok(()) } else { Err(TargetDenied { address, excluded }) }
     }
 
     /// Checks the host of an instance. Names pass; they are checked after resolution.
     ///
     /// # Errors
     /// Returns [`TargetDenied`] for an address that is not allowed.
-    pub fn judge_host(&self, host: &str) -> Result<(), OffLimits> {
-        network::literal(host).map_or(Ok(()), |address| self.judge(address))
+    pub fn check_host(&self, host: &str) -> Result<(), TargetDenied> {
+        network::parse_ip_literal(host).map_or(Ok(()), |address| self.check(address))
     }
 }
 
@@ -86,11 +90,11 @@ impl Targets {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetRule {
     excludes: bool,
-    whom: Whom,
+    addresses: AddressSet,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Whom {
+enum AddressSet {
     Any,
     Private,
     Loopback,
@@ -107,14 +111,14 @@ const LOOPBACK: [IpNet; 4] =
     [v4(127, 0, 0, 0, 8), v6([0, 0, 0, 0, 0, 0, 0, 1], 128), v4(0, 0, 0, 0, 32), v6([0; 8], 128)];
 const LINK_LOCAL: [IpNet; 2] = [v4(169, 254, 0, 0, 16), v6([0xfe80, 0, 0, 0, 0, 0, 0, 0], 10)];
 
-const WORDS: [(&str, Whom); 4] = [
-    ("any", Whom::Any),
-    ("private", Whom::Private),
-    ("loopback", Whom::Loopback),
-    ("link-local", Whom::LinkLocal),
+const KEYWORDS: [(&str, AddressSet); 4] = [
+    ("any", AddressSet::Any),
+    ("private", AddressSet::Private),
+    ("loopback", AddressSet::Loopback),
+    ("link-local", AddressSet::LinkLocal),
 ];
 
-impl Whom {
+impl AddressSet {
     fn networks(&self) -> &[IpNet] {
         match self {
             Self::Any => &ANY,
@@ -127,22 +131,22 @@ impl Whom {
 
     /// Matches restricted addresses only if they are listed explicitly.
     fn allows(&self, address: IpAddr) -> bool {
-        self.networks().iter().any(|net| leads_to(net, address))
+        self.networks().iter().any(|net| network_allows(net, address))
     }
 
     /// Also matches restricted addresses and embedded IPv4 addresses.
-    fn holds(&self, address: IpAddr) -> bool {
-        let both = [Some(address), translated(address).map(IpAddr::V4)];
+    fn contains(&self, address: IpAddr) -> bool {
+        let both = [Some(address), embedded_ipv4(address).map(IpAddr::V4)];
         both.iter().flatten().any(|address| self.networks().iter().any(|net| net.contains(address)))
     }
 }
 
 /// Error for a malformed [`TargetRule`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotATarget {
+pub enum InvalidTargetRule {
     /// The address has bits set beyond the prefix length.
     #[error("{0:?} has bits set beyond the prefix length; write \"{1}\"")]
-    TooLong(String, TargetRule),
+    HostBitsSet(String, TargetRule),
     /// Not a keyword, address or network.
     #[error(
         "{0:?} is none of \"any\", \"private\", \"loopback\", \"link-local\", an address such as \"10.1.2.3\" and a network such \
@@ -159,28 +163,30 @@ pub enum NotATarget {
 pub struct OnlyExclusions;
 
 impl FromStr for TargetRule {
-    type Err = NotATarget;
+    type Err = InvalidTargetRule;
 
-    fn from_str(text: &str) -> Result<Self, NotATarget> {
+    fn from_str(text: &str) -> Result<Self, InvalidTargetRule> {
         let bare = text.strip_prefix('!');
         let (excludes, name) = (bare.is_some(), bare.unwrap_or(text));
-        if let Some((_, whom)) = WORDS.into_iter().find(|(word, _)| *word == name) {
-            return Ok(Self { excludes, whom });
+        if let Some((_, addresses)) = KEYWORDS.into_iter().find(|(word, _)| *word == name) {
+            return Ok(Self { excludes, addresses });
         }
-        let net = network::network(name).ok_or_else(|| NotATarget::Unknown(text.to_owned()))?;
-        let rule = |net| Self { excludes, whom: Whom::Network(net) };
-        net.map(rule).map_err(|meant| NotATarget::TooLong(text.to_owned(), rule(meant)))
+        let net = network::parse_network(name).ok_or_else(|| InvalidTargetRule::Unknown(text.to_owned()))?;
+        let rule = |net| Self { excludes, addresses: AddressSet::Network(net) };
+        net.map(rule).map_err(|truncated| InvalidTargetRule::HostBitsSet(text.to_owned(), rule(truncated)))
     }
 }
 
 impl fmt::Display for TargetRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.excludes { "!" } else { "" })?;
-        match &self.whom {
-            Whom::Network(net) if net.prefix_len() == net.max_prefix_len() => write!(f, "{}", net.addr()),
-            Whom::Network(net) => write!(f, "{net}"),
+        match &self.addresses {
+            AddressSet::Network(net) if net.prefix_len() == net.max_prefix_len() => {
+                write!(f, "{}", net.addr())
+            }
+            AddressSet::Network(net) => write!(f, "{net}"),
             word => {
-                let known = WORDS.iter().find(|(_, whom)| whom == word);
+                let known = KEYWORDS.iter().find(|(_, addresses)| addresses == word);
                 f.write_str(known.map_or("", |(word, _)| word))
             }
         }
@@ -192,16 +198,16 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn targets(rules: &[&str]) -> Targets {
-        Targets::new(rules.iter().map(|rule| rule.parse().unwrap()).collect()).unwrap()
+    fn targets(rules: &[&str]) -> TargetAllowList {
+        TargetAllowList::new(rules.iter().map(|rule| rule.parse().unwrap()).collect()).unwrap()
     }
 
-    fn allowed(targets: &Targets, address: &str) -> bool {
-        targets.judge_host(address).is_ok()
+    fn allowed(targets: &TargetAllowList, address: &str) -> bool {
+        targets.check_host(address).is_ok()
     }
 
     /// Link-local and cloud metadata addresses, in various notations.
-    const NAMED_ONLY: [&str; 22] = [
+    const RESTRICTED_ADDRESSES: [&str; 22] = [
         "169.254.0.1",
         "169.254.169.254",
         "169.254.170.2",
@@ -227,8 +233,8 @@ mod tests {
     ];
 
     #[test]
-    fn by_default_all_are_dialled_but_link_local_and_metadata_addresses() {
-        let default = Targets::default();
+    fn default_allows_all_but_link_local_and_metadata_addresses() {
+        let default = TargetAllowList::default();
         for good in [
             "10.0.0.5",
             "192.168.1.1",
@@ -245,13 +251,13 @@ mod tests {
         ] {
             assert!(allowed(&default, good), "{good}");
         }
-        for bad in NAMED_ONLY {
+        for bad in RESTRICTED_ADDRESSES {
             assert!(!allowed(&default, bad), "{bad}");
         }
     }
 
     #[test]
-    fn what_has_to_be_named_is_allowed_when_it_is() {
+    fn restricted_addresses_are_allowed_when_listed() {
         for (rule, address, is_allowed) in [
             ("169.254.169.254", "169.254.169.254", true),
             ("169.254.169.254", "::ffff:169.254.169.254", true),
@@ -281,11 +287,11 @@ mod tests {
     }
 
     #[test]
-    fn an_exclusion_counts_wherever_it_stands_and_whatever_the_address_wears() {
+    fn exclusions_apply_in_any_order_and_address_form() {
         for rules in [["any", "!10.1.0.0/16"], ["!10.1.0.0/16", "any"], ["10.1.2.3", "!10.1.0.0/16"]] {
             let targets = targets(&rules);
             for address in ["10.1.2.3", "::ffff:10.1.2.3", "64:ff9b::a01:203", "2002:a01:203::1"] {
-                let refused = targets.judge_host(address).unwrap_err();
+                let refused = targets.check_host(address).unwrap_err();
                 assert!(refused.excluded, "{rules:?} and {address}");
             }
         }
@@ -294,38 +300,39 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_dialled_without_a_rule_and_a_name_is_judged_later() {
+    fn empty_list_denies_all_addresses_and_names_are_checked_later() {
         assert!(!allowed(&targets(&[]), "127.0.0.1") && !allowed(&targets(&[]), "10.0.0.1"));
         assert!(allowed(&targets(&[]), "db.example"));
-        assert_eq!(Targets::new(vec!["!10.0.0.1".parse().unwrap()]), Err(OnlyExclusions));
+        assert_eq!(TargetAllowList::new(vec!["!10.0.0.1".parse().unwrap()]), Err(OnlyExclusions));
     }
 
     #[test]
-    fn a_refusal_says_which_setting_it_comes_from() {
-        let says = |rules: &[&str]| targets(rules).judge_host("10.0.0.1").unwrap_err().to_string();
+    fn denial_names_the_setting() {
+        let message = |rules: &[&str]| targets(rules).check_host("10.0.0.1").unwrap_err().to_string();
         let refused = "this node may not dial 10.0.0.1 for health checks: the setting health.targets ";
-        assert_eq!(says(&["loopback"]), format!("{refused}does not name it"));
-        assert_eq!(says(&["any", "!private"]), format!("{refused}excludes it"));
+        assert_eq!(message(&["loopback"]), format!("{refused}does not name it"));
+        assert_eq!(message(&["any", "!private"]), format!("{refused}excludes it"));
     }
 
     #[test]
-    fn a_rule_reads_as_it_is_written_and_a_wrong_one_names_the_fix() {
+    fn rules_round_trip_and_errors_suggest_a_fix() {
         for text in ["any", "!private", "loopback", "link-local", "10.1.2.3", "!10.1.0.0/16", "fd00::/8"] {
             assert_eq!(text.parse::<TargetRule>().unwrap().to_string(), text);
         }
-        let says = |text: &str| text.parse::<TargetRule>().unwrap_err().to_string();
-        assert!(says("!10.1.2.3/16").ends_with("write \"!10.1.0.0/16\""), "{}", says("!10.1.2.3/16"));
-        for wrong in ["", "!", "all", "localhost", "10.0.0.1:80", "[::1]", "10.0.0.0/33", "! any", "!!any"] {
-            assert!(says(wrong).contains("none of \"any\""), "{wrong}");
+        let message = |text: &str| text.parse::<TargetRule>().unwrap_err().to_string();
+        assert!(message("!10.1.2.3/16").ends_with("write \"!10.1.0.0/16\""), "{}", message("!10.1.2.3/16"));
+        for invalid in ["", "!", "all", "localhost", "10.0.0.1:80", "[::1]", "10.0.0.0/33", "! any", "!!any"]
+        {
+            assert!(message(invalid).contains("none of \"any\""), "{invalid}");
         }
     }
 
     proptest! {
         #[test]
-        fn no_special_place_is_dialled_that_is_not_named(bits: u128, v4: bool) {
+        fn any_never_allows_a_restricted_address(bits: u128, v4: bool) {
             let address = if v4 { IpAddr::V4((bits as u32).into()) } else { IpAddr::V6(bits.into()) };
-            let is_special = network::special(address.to_canonical()).is_some();
-            prop_assert_eq!(targets(&["any"]).judge(address).is_err(), is_special);
+            let is_special = network::restricted_network(address.to_canonical()).is_some();
+            prop_assert_eq!(targets(&["any"]).check(address).is_err(), is_special);
         }
     }
 }

@@ -8,10 +8,10 @@ use crate::instance::{KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT};
 
 /// Longest metadata, keys and values together, in UTF-16 units.
 /// Source: Nacos `ParamCheckRule`, setting `nacos.naming.service.metadata.length`.
-pub const METADATA_LENGTH: usize = 1024;
+pub const MAX_METADATA_LEN: usize = 1024;
 /// Maximum length of a cluster list in UTF-16 units. Nacos has no such limit, but a node stores the list for
 /// every subscription.
-pub const CLUSTERS_LENGTH: usize = 4_096;
+pub const MAX_CLUSTERS_LEN: usize = 4_096;
 /// Maximum length of a stored application name or user agent.
 const MAX_LABEL_BYTES: usize = 256;
 /// Largest weight. Source: Nacos `Constants.MAX_WEIGHT_VALUE`.
@@ -19,7 +19,7 @@ pub const MAX_WEIGHT: f64 = 10_000.0;
 
 /// An invalid parameter, with Nacos's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ParamProblem {
+pub enum InvalidParam {
     /// Longer than allowed, in UTF-16 units.
     #[error("Param '{label}' is illegal, the param length should not exceed {max}.")]
     TooLong {
@@ -40,57 +40,61 @@ pub enum ParamProblem {
 }
 
 /// Maximum length and allowed characters of a parameter. Source: Nacos `ParamCheckRule`.
-struct Limit {
+struct ParamRule {
     label: &'static str,
     max: usize,
     allowed: fn(&str) -> bool,
 }
 
-impl Limit {
+impl ParamRule {
     /// Empty text always passes; required parameters are checked elsewhere.
-    fn check(&self, text: &str) -> Result<(), ParamProblem> {
+    fn check(&self, text: &str) -> Result<(), InvalidParam> {
         let &Self { label, max, allowed } = self;
         if longer_than(text, max) {
-            Err(ParamProblem::TooLong { label, max })
+            Err(InvalidParam::TooLong { label, max })
         } else if text.is_empty() || allowed(text) {
             Ok(())
         } else {
-            Err(ParamProblem::Characters { label })
+            Err(InvalidParam::Characters { label })
         }
     }
 }
 
-const NAMESPACE_NAME: Limit = Limit {
+const NAMESPACE_NAME: ParamRule = ParamRule {
     label: "namespaceShowName",
     max: 256,
     allowed: |text| !text.contains(['@', '#', '$', '%', '^', '&', '*']),
 };
-const NAMESPACE: Limit =
-    Limit { label: "namespaceId/tenant", max: 64, allowed: |text| text.bytes().all(word_or_dash) };
-const GROUP: Limit = Limit { label: "group", max: 128, allowed: |text| text.bytes().all(item) };
-const DATA_ID: Limit = Limit { label: "dataId", max: 256, allowed: |text| text.bytes().all(item) };
-const SERVICE: Limit = Limit {
+const NAMESPACE: ParamRule =
+    ParamRule { label: "namespaceId/tenant", max: 64, allowed: |text| text.bytes().all(is_word_or_dash) };
+const GROUP: ParamRule =
+    ParamRule { label: "group", max: 128, allowed: |text| text.bytes().all(is_name_byte) };
+const DATA_ID: ParamRule =
+    ParamRule { label: "dataId", max: 256, allowed: |text| text.bytes().all(is_name_byte) };
+const SERVICE: ParamRule = ParamRule {
     label: "serviceName",
     max: 512,
     allowed: |text| {
-        text.bytes().all(item) || !text.starts_with('@') && !text.contains("@@") && text.chars().all(plain)
+        text.bytes().all(is_name_byte)
+            || !text.starts_with('@') && !text.contains("@@") && text.chars().all(is_plain_char)
     },
 };
-const CLUSTER: Limit = Limit { label: "cluster", max: 64, allowed: |text| text.bytes().all(word_or_dash) };
+const CLUSTER: ParamRule =
+    ParamRule { label: "cluster", max: 64, allowed: |text| text.bytes().all(is_word_or_dash) };
 /// Longer than any generated id, which clients may send back.
-const INSTANCE_ID: Limit = Limit { label: "instanceId", max: 1_024, allowed: |_| true };
-const IP: Limit = Limit { label: "ip", max: 128, allowed: |text| text.chars().all(plain) };
+const INSTANCE_ID: ParamRule = ParamRule { label: "instanceId", max: 1_024, allowed: |_| true };
+const IP: ParamRule = ParamRule { label: "ip", max: 128, allowed: |text| text.chars().all(is_plain_char) };
 
-fn word_or_dash(byte: u8) -> bool {
+fn is_word_or_dash(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')
 }
 
-fn item(byte: u8) -> bool {
-    word_or_dash(byte) || matches!(byte, b':' | b'.')
+fn is_name_byte(byte: u8) -> bool {
+    is_word_or_dash(byte) || matches!(byte, b':' | b'.')
 }
 
 /// Neither white space nor CJK U+4E00–U+9FA5.
-fn plain(character: char) -> bool {
+fn is_plain_char(character: char) -> bool {
     !character.is_whitespace() && !('\u{4E00}'..='\u{9FA5}').contains(&character)
 }
 
@@ -107,7 +111,7 @@ fn utf16_len(text: &str) -> usize {
 ///
 /// # Errors
 /// Fails if it is too long or has illegal characters.
-pub fn namespace(text: &str) -> Result<(), ParamProblem> {
+pub fn namespace(text: &str) -> Result<(), InvalidParam> {
     NAMESPACE.check(text)
 }
 
@@ -115,7 +119,7 @@ pub fn namespace(text: &str) -> Result<(), ParamProblem> {
 ///
 /// # Errors
 /// Fails if it is too long or has illegal characters.
-pub fn namespace_name(text: &str) -> Result<(), ParamProblem> {
+pub fn namespace_name(text: &str) -> Result<(), InvalidParam> {
     NAMESPACE_NAME.check(text)
 }
 
@@ -123,7 +127,7 @@ pub fn namespace_name(text: &str) -> Result<(), ParamProblem> {
 ///
 /// # Errors
 /// Fails if it is too long or has illegal characters.
-pub fn group(text: &str) -> Result<(), ParamProblem> {
+pub fn group(text: &str) -> Result<(), InvalidParam> {
     GROUP.check(text)
 }
 
@@ -131,7 +135,7 @@ pub fn group(text: &str) -> Result<(), ParamProblem> {
 ///
 /// # Errors
 /// Fails if it is too long or has illegal characters.
-pub fn data_id(text: &str) -> Result<(), ParamProblem> {
+pub fn data_id(text: &str) -> Result<(), InvalidParam> {
     DATA_ID.check(text)
 }
 
@@ -139,7 +143,7 @@ pub fn data_id(text: &str) -> Result<(), ParamProblem> {
 ///
 /// # Errors
 /// Fails if it is too long or has illegal characters.
-pub fn service(text: &str) -> Result<(), ParamProblem> {
+pub fn service(text: &str) -> Result<(), InvalidParam> {
     SERVICE.check(text)
 }
 
@@ -147,9 +151,9 @@ pub fn service(text: &str) -> Result<(), ParamProblem> {
 ///
 /// # Errors
 /// Fails if the list or a name is too long, or a name has illegal characters.
-pub fn clusters(text: &str) -> Result<(), ParamProblem> {
-    if longer_than(text, CLUSTERS_LENGTH) {
-        return Err(ParamProblem::TooLong { label: "clusters", max: CLUSTERS_LENGTH });
+pub fn clusters(text: &str) -> Result<(), InvalidParam> {
+    if longer_than(text, MAX_CLUSTERS_LEN) {
+        return Err(InvalidParam::TooLong { label: "clusters", max: MAX_CLUSTERS_LEN });
     }
     text.split(',').try_for_each(|part| CLUSTER.check(part))
 }
@@ -158,25 +162,25 @@ pub fn clusters(text: &str) -> Result<(), ParamProblem> {
 ///
 /// # Errors
 /// Fails if it is too long or has illegal characters.
-pub fn ip(text: &str) -> Result<(), ParamProblem> {
+pub fn ip(text: &str) -> Result<(), InvalidParam> {
     IP.check(text)
 }
 
 /// A port as text; an empty text passes.
 ///
 /// # Errors
-/// [`ParamProblem::Port`].
-pub fn port(text: &str) -> Result<(), ParamProblem> {
-    if text.is_empty() || text.parse::<u16>().is_ok() { Ok(()) } else { Err(ParamProblem::Port) }
+/// [`InvalidParam::Port`].
+pub fn port(text: &str) -> Result<(), InvalidParam> {
+    if text.is_empty() || text.parse::<u16>().is_ok() { Ok(()) } else { Err(InvalidParam::Port) }
 }
 
 /// Keys and values together hold at most `max` UTF-16 units.
 ///
 /// # Errors
-/// [`ParamProblem::TooLong`].
-pub fn metadata(metadata: &Metadata, max: usize) -> Result<(), ParamProblem> {
+/// [`InvalidParam::TooLong`].
+pub fn metadata(metadata: &Metadata, max: usize) -> Result<(), InvalidParam> {
     if metadata_length(metadata) > max {
-        Err(ParamProblem::TooLong { label: "Metadata", max })
+        Err(InvalidParam::TooLong { label: "Metadata", max })
     } else {
         Ok(())
     }
@@ -190,17 +194,17 @@ pub(crate) fn metadata_length(metadata: &Metadata) -> usize {
 /// Refuses text that is too long for metadata of `max` units, before it is parsed.
 ///
 /// # Errors
-/// [`ParamProblem::TooLong`].
-pub fn metadata_text(text: &str, max: usize) -> Result<(), ParamProblem> {
+/// [`InvalidParam::TooLong`].
+pub fn metadata_text(text: &str, max: usize) -> Result<(), InvalidParam> {
     // An escaped unit takes 6 bytes, a pair adds quotes and indentation, and a heartbeat has other fields.
-    if text.len() > 32 * max + 4_096 { Err(ParamProblem::TooLong { label: "Metadata", max }) } else { Ok(()) }
+    if text.len() > 32 * max + 4_096 { Err(InvalidParam::TooLong { label: "Metadata", max }) } else { Ok(()) }
 }
 
 /// Checks an instance id that a client chose.
 ///
 /// # Errors
-/// [`ParamProblem::TooLong`].
-pub fn instance_id(text: &str) -> Result<(), ParamProblem> {
+/// [`InvalidParam::TooLong`].
+pub fn instance_id(text: &str) -> Result<(), InvalidParam> {
     INSTANCE_ID.check(text)
 }
 
@@ -211,7 +215,7 @@ pub fn truncate_label(text: &str) -> &str {
 
 /// An invalid instance, with Nacos's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InstanceProblem {
+pub enum InvalidInstance {
     /// A timeout shorter than the interval.
     #[error("Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete timeout'.")]
     Timing,
@@ -226,27 +230,27 @@ pub enum InstanceProblem {
 /// The checks at every registration except a batch one. Source: Nacos `NamingUtils.checkInstanceIsLegal`.
 ///
 /// # Errors
-/// [`InstanceProblem::Timing`] or [`InstanceProblem::ClusterName`].
-pub fn instance(cluster: &str, metadata: &Metadata) -> Result<(), InstanceProblem> {
+/// [`InvalidInstance::Timing`] or [`InvalidInstance::ClusterName`].
+pub fn instance(cluster: &str, metadata: &Metadata) -> Result<(), InvalidInstance> {
     let interval = timing(metadata, KEY_BEAT_INTERVAL).unwrap_or(BEAT_INTERVAL);
     let timeout = timing(metadata, KEY_BEAT_TIMEOUT).unwrap_or(BEAT_TIMEOUT);
     let delete = timing(metadata, KEY_DELETE_TIMEOUT).unwrap_or(DELETE_TIMEOUT);
     if timeout < interval || delete < interval {
-        return Err(InstanceProblem::Timing);
+        return Err(InvalidInstance::Timing);
     }
     if cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
         Ok(())
     } else {
-        Err(InstanceProblem::ClusterName(cluster.to_owned()))
+        Err(InvalidInstance::ClusterName(cluster.to_owned()))
     }
 }
 
 /// Weights range from 0 to 10000, both included. Source: Nacos `NamingRequestUtil.checkWeight`.
 ///
 /// # Errors
-/// [`InstanceProblem::Weight`], also for a weight that is not a number.
-pub fn weight(weight: f64) -> Result<(), InstanceProblem> {
-    if (0.0..=MAX_WEIGHT).contains(&weight) { Ok(()) } else { Err(InstanceProblem::Weight) }
+/// [`InvalidInstance::Weight`], also for a weight that is not a number.
+pub fn weight(weight: f64) -> Result<(), InvalidInstance> {
+    if (0.0..=MAX_WEIGHT).contains(&weight) { Ok(()) } else { Err(InvalidInstance::Weight) }
 }
 
 #[cfg(test)]
@@ -314,9 +318,9 @@ mod tests {
     #[test]
     fn n046_n047_metadata_is_limited_as_a_whole() {
         let value = "v".repeat(1023);
-        assert_eq!(metadata(&with(&[("k", &value)]), METADATA_LENGTH), Ok(()));
+        assert_eq!(metadata(&with(&[("k", &value)]), MAX_METADATA_LEN), Ok(()));
         assert_eq!(
-            metadata(&with(&[("kk", &value)]), METADATA_LENGTH).unwrap_err().to_string(),
+            metadata(&with(&[("kk", &value)]), MAX_METADATA_LEN).unwrap_err().to_string(),
             "Param 'Metadata' is illegal, the param length should not exceed 1024."
         );
         assert!(metadata(&with(&[("kk", &value)]), 2048).is_ok());
@@ -331,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn n036_n037_a_cluster_with_an_underscore_may_be_asked_for_but_not_registered() {
+    fn n036_n037_cluster_with_an_underscore_can_be_queried_but_not_registered() {
         assert_eq!(clusters("a_b,C-1"), Ok(()));
         assert_eq!(
             instance("a_b", &Metadata::new()).unwrap_err().to_string(),
@@ -339,8 +343,8 @@ mod tests {
         );
         assert!(clusters("a,b c").is_err());
         assert!(
-            clusters(&"a,".repeat(CLUSTERS_LENGTH / 2)).is_ok()
-                && clusters(&"a,".repeat(CLUSTERS_LENGTH)).is_err()
+            clusters(&"a,".repeat(MAX_CLUSTERS_LEN / 2)).is_ok()
+                && clusters(&"a,".repeat(MAX_CLUSTERS_LEN)).is_err()
         );
         assert_eq!(instance("", &Metadata::new()), Ok(()));
     }

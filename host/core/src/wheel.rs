@@ -6,17 +6,17 @@
 use crate::time::Millis;
 
 /// Timer resolution in milliseconds.
-pub const SLOT: u64 = 10;
+pub const SLOT_MS: u64 = 10;
 /// Slots per rotation: 4096 × 10 ms = 41 s. Later timers stay in their slot for further rotations.
 const SLOTS: u64 = 4096;
 /// Size of the occupancy bitmap, with one bit per slot.
-const WORDS: usize = (SLOTS / 64) as usize;
+const BITMAP_WORDS: usize = (SLOTS / 64) as usize;
 
 /// Timers carrying a `T` each.
 #[derive(Debug)]
-pub struct Wheel<T> {
+pub struct TimerWheel<T> {
     slots: Vec<Vec<(u64, T)>>,
-    occupied: [u64; WORDS],
+    occupied: [u64; BITMAP_WORDS],
     /// The next slot to fire.
     cursor: u64,
     /// Whether `advance` has been called. Until then the cursor follows the earliest timer.
@@ -26,14 +26,14 @@ pub struct Wheel<T> {
     next: Option<u64>,
 }
 
-impl<T> Default for Wheel<T> {
+impl<T> Default for TimerWheel<T> {
     fn default() -> Self {
         let slots = (0..SLOTS).map(|_| Vec::new()).collect();
-        Self { slots, occupied: [0; WORDS], cursor: 0, advanced: false, len: 0, next: None }
+        Self { slots, occupied: [0; BITMAP_WORDS], cursor: 0, advanced: false, len: 0, next: None }
     }
 }
 
-impl<T> Wheel<T> {
+impl<T> TimerWheel<T> {
     /// Timers that have not fired.
     pub fn len(&self) -> usize {
         self.len
@@ -44,10 +44,10 @@ impl<T> Wheel<T> {
         self.len == 0
     }
 
-    /// Fires `item` at `at`, or at the next [`Wheel::advance`] when that is past.
+    /// Fires `item` at `at`, or at the next [`TimerWheel::advance`] when that is past.
     pub fn insert(&mut self, at: Millis, item: T) {
-        let wanted = at.0.div_ceil(SLOT);
-        let slot = if self.advanced { wanted.max(self.cursor) } else { wanted };
+        let requested = at.0.div_ceil(SLOT_MS);
+        let slot = if self.advanced { requested.max(self.cursor) } else { requested };
         if !self.advanced {
             self.cursor = if self.len == 0 { slot } else { self.cursor.min(slot) };
         }
@@ -60,7 +60,7 @@ impl<T> Wheel<T> {
 
     /// Returns when to call [`TimerWheel::advance`] next. May be early by whole rotations for distant timers.
     pub fn next_deadline(&self) -> Option<Millis> {
-        self.next.map(|slot| Millis(slot * SLOT))
+        self.next.map(|slot| Millis(slot * SLOT_MS))
     }
 
     fn next_slot(&self) -> Option<u64> {
@@ -69,7 +69,7 @@ impl<T> Wheel<T> {
 
     /// Fires all due timers, oldest slot first.
     pub fn advance(&mut self, now: Millis, mut fire: impl FnMut(T)) {
-        let last = now.0 / SLOT;
+        let last = now.0 / SLOT_MS;
         while let Some(slot) = self.next_slot().filter(|slot| *slot <= last) {
             self.fire_slot(slot, &mut fire);
             self.cursor = slot + 1;
@@ -96,12 +96,12 @@ impl<T> Wheel<T> {
         if self.len == 0 {
             return None;
         }
-        for step in 0..=WORDS {
-            let word = (from / 64 + step) % WORDS;
+        for step in 0..=BITMAP_WORDS {
+            let word = (from / 64 + step) % BITMAP_WORDS;
             let mut bits = self.occupied[word];
             if step == 0 {
                 bits &= u64::MAX << (from % 64);
-            } else if step == WORDS {
+            } else if step == BITMAP_WORDS {
                 bits &= !(u64::MAX << (from % 64));
             }
             if bits != 0 {
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn fired(wheel: &mut Wheel<u32>, now: u64) -> Vec<u32> {
+    fn fired(wheel: &mut TimerWheel<u32>, now: u64) -> Vec<u32> {
         let mut out = Vec::new();
         wheel.advance(Millis(now), |item| out.push(item));
         out
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_timer_fires_at_its_time_and_not_before() {
-        let mut wheel = Wheel::default();
+        let mut wheel = TimerWheel::default();
         wheel.insert(Millis(500), 1);
         assert_eq!(wheel.next_deadline(), Some(Millis(500)));
         assert!(fired(&mut wheel, 499).is_empty());
@@ -136,15 +136,15 @@ mod tests {
 
     #[test]
     fn timers_in_the_past_fire_at_the_next_advance() {
-        let mut wheel = Wheel::default();
+        let mut wheel = TimerWheel::default();
         fired(&mut wheel, 10_000);
         wheel.insert(Millis(1), 1);
         assert_eq!(fired(&mut wheel, 10_010), [1]);
     }
 
     #[test]
-    fn a_timer_beyond_one_turn_waits_for_its_own() {
-        let mut wheel = Wheel::default();
+    fn timer_beyond_one_rotation_does_not_fire_early() {
+        let mut wheel = TimerWheel::default();
         wheel.insert(Millis(0), 0);
         wheel.insert(Millis(100_000), 1);
         assert_eq!(fired(&mut wheel, 99_999), [0]);
@@ -158,7 +158,7 @@ mod tests {
             steps in proptest::collection::vec(1u64..30_000, 1..40),
         ) {
             let base = 1_700_000_000_000;
-            let mut wheel = Wheel::default();
+            let mut wheel = TimerWheel::default();
             for (index, at) in times.iter().enumerate() {
                 wheel.insert(Millis(base + at), index);
             }
@@ -170,7 +170,7 @@ mod tests {
                 wheel.advance(Millis(now), |index| {
                     seen[index] += 1;
                     let at = base + times[index];
-                    assert!(at <= now && at + SLOT > before, "{at} fired between {before} and {now}");
+                    assert!(at <= now && at + SLOT_MS > before, "{at} fired between {before} and {now}");
                 });
                 if let Some(next) = wheel.next_deadline() {
                     assert!(next.0 > now, "{next:?} is not after {now}");

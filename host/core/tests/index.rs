@@ -1,8 +1,8 @@
 //! Property tests: after any sequence of operations, snapshots match the publications, the client index is
 //! consistent, and a state rebuilt from the stored rows equals the original.
 
-use muster_core::naming::{Beat, Effect, Naming, Options, ServiceSnapshot, Subscription};
-use muster_core::persist::{Change, Command, HealthFlip, MemoryRows, Rows};
+use muster_core::naming::{Effect, Heartbeat, Naming, NamingOptions, ServiceSnapshot, Subscription};
+use muster_core::persist::{Command, HealthTransition, MemoryRows, RowChange, Rows};
 use muster_core::service::{Selector, ServiceMetadata};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
 use proptest::prelude::*;
@@ -52,10 +52,10 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 /// A service's metadata and persistent instances.
-type Durable = (Option<Arc<ServiceMetadata>>, Vec<Arc<Instance>>);
+type DurableView = (Option<Arc<ServiceMetadata>>, Vec<Arc<Instance>>);
 
 #[derive(Default)]
-struct Node {
+struct TestNode {
     naming: Naming,
     rows: MemoryRows,
     now: Millis,
@@ -76,10 +76,10 @@ fn address(port: u16) -> ClientId {
     ClientId::address(IP, port, true)
 }
 
-impl Node {
+impl TestNode {
     fn settle(&mut self) {
         loop {
-            let effects = self.naming.effects(self.now);
+            let effects = self.naming.take_effects(self.now);
             if effects.is_empty() {
                 return;
             }
@@ -90,7 +90,7 @@ impl Node {
                     Effect::Propose { command, .. } => self.commit(&command),
                     Effect::Push { .. }
                     | Effect::Probe(_)
-                    | Effect::Ask { .. }
+                    | Effect::RequestOpinions { .. }
                     | Effect::Switches(_)
                     | Effect::Plugin(..)
                     | Effect::Labels(_)
@@ -103,7 +103,7 @@ impl Node {
 
     fn commit(&mut self, command: &Command) {
         for change in self.rows.run(command).1 {
-            self.naming.committed(self.now, change);
+            self.naming.apply_committed(self.now, change);
         }
     }
 
@@ -132,7 +132,8 @@ impl Node {
             Op::Deregister { service, port } => self.naming.deregister(now, &address(port), &key(service)),
             Op::Beat { service, port, full } => {
                 let full = full.then(|| instance(port, 1, true));
-                let _ = self.naming.beat(now, &key(service), Beat { ip: IP.into(), port, full });
+                let _ =
+                    self.naming.beat(now, &key(service), Heartbeat { ip: IP.into(), port, instance: full });
             }
             Op::Disconnect { port } => {
                 self.naming.disconnect(now, &ClientId::Connection(format!("1_x_{port}").into()));
@@ -162,8 +163,9 @@ impl Node {
                 self.commit(&Command::DeregisterInstance { service: key(service), address });
             }
             Op::Flip { service, port, healthy } => {
-                let flip = HealthFlip { service: key(service), address: format!("{IP}:{port}"), healthy };
-                self.commit(&Command::SetHealth { flips: vec![flip] });
+                let flip =
+                    HealthTransition { service: key(service), address: format!("{IP}:{port}"), healthy };
+                self.commit(&Command::SetHealth { transitions: vec![flip] });
             }
             Op::SetOverlay { service, port, enabled, present } => {
                 let overlay = present.then(|| Overlay { enabled: Some(enabled), ..Overlay::default() });
@@ -230,13 +232,13 @@ impl Node {
     }
 
     /// Returns the persistent data as readers see it.
-    fn durable_view(&self) -> BTreeMap<ServiceKey, Durable> {
+    fn durable_view(&self) -> BTreeMap<ServiceKey, DurableView> {
         let view = |snapshot: &Arc<ServiceSnapshot>| {
-            let kept = snapshot.instances.iter().filter(|i| !i.ephemeral).cloned().collect();
-            (snapshot.key.clone(), (snapshot.metadata.clone(), kept))
+            let persistent = snapshot.instances.iter().filter(|i| !i.ephemeral).cloned().collect();
+            (snapshot.key.clone(), (snapshot.metadata.clone(), persistent))
         };
         let all = self.published.values().map(view);
-        all.filter(|(_, (metadata, kept))| metadata.is_some() || !Vec::is_empty(kept)).collect()
+        all.filter(|(_, (metadata, persistent))| metadata.is_some() || !Vec::is_empty(persistent)).collect()
     }
 }
 
@@ -244,8 +246,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_index_equals_the_truth_after_every_step(ops in proptest::collection::vec(op(), 1..60)) {
-        let mut node = Node { naming: Naming::new(Options::default()), ..Node::default() };
+    fn snapshots_match_publications_after_every_step(ops in proptest::collection::vec(op(), 1..60)) {
+        let mut node = TestNode { naming: Naming::new(NamingOptions::default()), ..TestNode::default() };
         for op in ops {
             node.run(op);
             node.check();
@@ -254,19 +256,19 @@ proptest! {
 
     #[test]
     fn n346_n347_n348_a_restart_shows_what_was_stored(ops in proptest::collection::vec(op(), 1..60)) {
-        let mut node = Node::default();
+        let mut node = TestNode::default();
         for op in ops {
             node.run(op);
         }
-        let mut again = Node { now: node.now, rows: node.rows.clone(), ..Node::default() };
+        let mut restarted = TestNode { now: node.now, rows: node.rows.clone(), ..TestNode::default() };
         for (key, row) in node.rows.0.clone() {
-            again.naming.committed(again.now, Change { key, row: Some(row) });
+            restarted.naming.apply_committed(restarted.now, RowChange { key, row: Some(row) });
         }
-        again.settle();
+        restarted.settle();
         // Metadata that has not expired yet recreates a service that was removed.
-        let (old, mut new) = (node.durable_view(), again.durable_view());
-        new.retain(|key, (_, kept)| !kept.is_empty() || old.contains_key(key));
+        let (old, mut new) = (node.durable_view(), restarted.durable_view());
+        new.retain(|key, (_, persistent)| !persistent.is_empty() || old.contains_key(key));
         prop_assert_eq!(old, new);
-        again.check();
+        restarted.check();
     }
 }

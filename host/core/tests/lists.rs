@@ -1,6 +1,6 @@
 //! Property test: the explanation of a query agrees with its result.
 
-use muster_core::naming::{Protection, Query, ServiceSnapshot, Step};
+use muster_core::naming::{ExclusionStep, InstanceQuery, Protection, ServiceSnapshot};
 use muster_core::service::ServiceMetadata;
 use muster_core::{Instance, ServiceKey};
 use proptest::prelude::*;
@@ -30,11 +30,11 @@ fn snapshot() -> impl Strategy<Value = ServiceSnapshot> {
     })
 }
 
-fn query() -> impl Strategy<Value = Query<'static>> {
+fn query() -> impl Strategy<Value = InstanceQuery<'static>> {
     let clusters = prop::sample::select(vec!["", " ", "A", "A,B", " B , C ", "D", ","]);
     let modes = prop::sample::select(vec![Protection::Nacos, Protection::Strict, Protection::Off]);
     (clusters, any::<bool>(), any::<bool>(), modes).prop_map(
-        |(clusters, healthy_only, enabled_only, protection)| Query {
+        |(clusters, healthy_only, enabled_only, protection)| InstanceQuery {
             clusters,
             healthy_only,
             enabled_only,
@@ -47,30 +47,30 @@ proptest! {
     #[test]
     fn the_explanation_and_the_list_agree(snapshot in snapshot(), query in query()) {
         let selected = snapshot.select(&query);
-        let judged = snapshot.judge(&query);
-        prop_assert_eq!(judged.left_out.len(), snapshot.instances.len());
-        let each = snapshot.instances.iter().zip(&judged.left_out);
-        let kept: Vec<_> = each.clone().filter(|(_, out)| out.is_none()).map(|(i, _)| i.clone()).collect();
-        prop_assert_eq!(&kept, &selected.instances);
-        prop_assert_eq!(judged.threshold.is_some_and(|threshold| threshold.reached), selected.protected);
+        let trace = snapshot.trace(&query);
+        prop_assert_eq!(trace.exclusions.len(), snapshot.instances.len());
+        let each = snapshot.instances.iter().zip(&trace.exclusions);
+        let included: Vec<_> = each.clone().filter(|(_, out)| out.is_none()).map(|(i, _)| i.clone()).collect();
+        prop_assert_eq!(&included, &selected.instances);
+        prop_assert_eq!(trace.threshold.is_some_and(|threshold| threshold.reached), selected.protected);
         for (instance, out) in each {
-            let asked = query.clusters.trim().is_empty()
+            let in_clusters = query.clusters.trim().is_empty()
                 || query.clusters.split(',').any(|name| name.trim() == &*instance.cluster);
             match out {
-                Some(Step::Clusters) => prop_assert!(!asked),
-                Some(Step::Disabled) => prop_assert!(asked && query.enabled_only && !instance.enabled),
-                Some(Step::Unhealthy) => {
-                    prop_assert!(asked && query.healthy_only && !instance.healthy);
+                Some(ExclusionStep::ClusterFilter) => prop_assert!(!in_clusters),
+                Some(ExclusionStep::Disabled) => prop_assert!(in_clusters && query.enabled_only && !instance.enabled),
+                Some(ExclusionStep::Unhealthy) => {
+                    prop_assert!(in_clusters && query.healthy_only && !instance.healthy);
                     prop_assert!(instance.enabled || !query.enabled_only);
                 }
-                None => prop_assert!(asked && (instance.enabled || !query.enabled_only)),
+                None => prop_assert!(in_clusters && (instance.enabled || !query.enabled_only)),
             }
         }
-        if let Some(threshold) = judged.threshold {
-            let healthy = kept.iter().filter(|instance| instance.healthy).count();
-            prop_assert_eq!((threshold.healthy, threshold.of), (healthy, kept.len()));
+        if let Some(threshold) = trace.threshold {
+            let healthy = included.iter().filter(|instance| instance.healthy).count();
+            prop_assert_eq!((threshold.healthy, threshold.total), (healthy, included.len()));
         } else {
-            prop_assert!(snapshot.metadata.is_none() || kept.is_empty() || query.protection == Protection::Off);
+            prop_assert!(snapshot.metadata.is_none() || included.is_empty() || query.protection == Protection::Off);
         }
     }
 }

@@ -1,7 +1,10 @@
-//! Credentials, denials and the [`Guard`] interface shared by HTTP and gRPC.
+//! Credentials, denials and the [`Authenticator`] interface shared by HTTP and gRPC.
 
 use futures_util::future::{BoxFuture, ready};
-use muster_core::access::{Action, Anybody, Lockout, Login, LoginEnded, Place, Right, Thing, Who};
+use muster_core::access::{
+    AccessRequirement, Action, AnonymousAccess, Lockout, Login, LoginEnded, Principal, ResourceKind,
+    ResourceRef,
+};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -14,7 +17,7 @@ pub struct Credentials<'a> {
     /// User name and password.
     pub login: Option<(&'a str, &'a str)>,
     /// A signature made with the node's CLI key, and the signed data.
-    pub signature: Option<(&'a str, Signed<'a>)>,
+    pub signature: Option<(&'a str, SignedRequest<'a>)>,
     /// The source address.
     pub from: IpAddr,
 }
@@ -27,14 +30,14 @@ impl Credentials<'_> {
 }
 
 /// The `Authorization` scheme of requests signed with the node's CLI key.
-pub const SIGNED: &str = "Muster ";
+pub const SIGNATURE_SCHEME: &str = "Muster ";
 
 /// Prefix of the token that a failed login receives while clients need not log in. Such a token grants nothing.
 pub const ANONYMOUS_TOKEN_PREFIX: &str = "anonymous-";
 
 /// The parts of a request that a signature covers.
 #[derive(Clone, Copy)]
-pub struct Signed<'a> {
+pub struct SignedRequest<'a> {
     /// The HTTP method.
     pub method: &'a str,
     /// Path and query.
@@ -46,16 +49,16 @@ pub struct Signed<'a> {
 /// Why a request is denied. Source of the messages: Nacos `AuthConfigs`, `NacosSignatureAlgorithm`, 2.5.1 and
 /// 3.1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Denied {
+pub enum AccessDenied {
     /// The credentials are missing or wrong.
     #[error("user not found!")]
-    Unknown,
+    Unauthenticated,
     /// The token is malformed or unknown.
     #[error("token invalid!")]
-    NoToken,
+    InvalidToken,
     /// The token or signature is from another cluster or was tampered with.
     #[error("Invalid signature")]
-    Signature,
+    InvalidSignature,
     /// The token has expired.
     #[error("token expired!")]
     Expired,
@@ -64,51 +67,56 @@ pub enum Denied {
     Forbidden,
     /// Too many failed logins from this address or for this user.
     #[error("too many wrong passwords: try again in {} s", .0.as_secs().max(1))]
-    Slowed(Duration),
+    LoginThrottled(Duration),
     /// The address exceeded its rate limit, in requests per second.
     #[error("Tps Flow restricted: more than {0} requests a second from one address")]
-    TooOften(NonZeroU32),
+    RateLimited(NonZeroU32),
     /// The request is remote, and the cluster has no administrator yet.
     #[error(
         "this cluster has no administrator yet: run `muster access bootstrap` on a member's machine, \
          then log in with `muster login`"
     )]
-    NobodyYet,
+    NoAdministrator,
 }
 
-impl Denied {
+impl AccessDenied {
     /// Returns the time after which a retry may succeed, or `None` if waiting does not help.
-    pub(crate) fn passes_in(self) -> Option<Duration> {
+    pub(crate) fn retry_after(self) -> Option<Duration> {
         match self {
-            Self::Slowed(wait) => Some(wait),
-            Self::TooOften(_) => Some(Duration::from_secs(1)),
+            Self::LoginThrottled(wait) => Some(wait),
+            Self::RateLimited(_) => Some(Duration::from_secs(1)),
             _ => None,
         }
     }
 
     /// Returns the message as Nacos 3.x words it.
-    pub fn worded_by_3(self) -> String {
+    pub fn v3_message(self) -> String {
         match self {
-            Self::Unknown => {
+            Self::Unauthenticated => {
                 "Code: 401, Message: User not found! Please check user exist or password is right!.".into()
             }
-            Self::NoToken | Self::Signature | Self::Expired => format!("Code: 401, Message: {self}."),
+            Self::InvalidToken | Self::InvalidSignature | Self::Expired => {
+                format!("Code: 401, Message: {self}.")
+            }
             Self::Forbidden => format!("Code: 403, Message: {self}."),
-            Self::Slowed(_) | Self::TooOften(_) | Self::NobodyYet => self.to_string(),
+            Self::LoginThrottled(_) | Self::RateLimited(_) | Self::NoAdministrator => self.to_string(),
         }
     }
 }
 
 /// Authenticates requests.
-pub trait Guard: Send + Sync {
+pub trait Authenticator: Send + Sync {
     /// Returns what anonymous local or remote callers may do.
-    fn anybody(&self, is_local: bool) -> Anybody;
+    fn anonymous_access(&self, is_local: bool) -> AnonymousAccess;
 
     /// Authenticates without waiting. Returns `None` if a password must be verified.
-    fn know(&self, credentials: &Credentials<'_>) -> Option<Result<Who, Denied>>;
+    fn try_authenticate(&self, credentials: &Credentials<'_>) -> Option<Result<Principal, AccessDenied>>;
 
     /// Authenticates, verifying a password if necessary.
-    fn verify<'a>(&'a self, credentials: Credentials<'a>) -> BoxFuture<'a, Result<Who, Denied>>;
+    fn authenticate<'a>(
+        &'a self,
+        credentials: Credentials<'a>,
+    ) -> BoxFuture<'a, Result<Principal, AccessDenied>>;
 
     /// Verifies a password in the background, for a request that does not wait for the result.
     fn verify_later(&self, _credentials: &Credentials<'_>) {}
@@ -117,19 +125,19 @@ pub trait Guard: Send + Sync {
     ///
     /// # Errors
     /// [`LoginEnded`]
-    fn resume(&self, login: &Login, address: IpAddr) -> Result<Who, LoginEnded>;
+    fn resume(&self, login: &Login, address: IpAddr) -> Result<Principal, LoginEnded>;
 
     /// Returns whether a client that subscribed with `login` may still be notified about `place`.
-    fn may_receive(&self, login: Option<&Login>, address: IpAddr, place: &Place<'_>) -> bool {
-        let Some(login) = login.filter(|_| !self.anybody(false).clients) else { return true };
-        self.resume(login, address).is_ok_and(|who| who.may(Action::Read, place))
+    fn may_receive(&self, login: Option<&Login>, address: IpAddr, place: &ResourceRef<'_>) -> bool {
+        let Some(login) = login.filter(|_| !self.anonymous_access(false).clients) else { return true };
+        self.resume(login, address).is_ok_and(|principal| principal.allows(Action::Read, place))
     }
 
     /// Records a client that would be refused if clients had to log in.
     fn report_lockout(&self, _address: IpAddr, _agent: &str, _reason: &Lockout) {}
 
     /// Returns the reason for denying an anonymous caller.
-    fn why_not(&self, right: Right) -> Denied;
+    fn anonymous_denial(&self, requirement: AccessRequirement) -> AccessDenied;
 }
 
 /// Who asks for something that needs `right`, which not everybody may from everywhere, or may be named for. None where a
@@ -137,105 +145,115 @@ pub trait Guard: Send + Sync {
 ///
 /// If the request is admitted only because clients need not log in, `preview` receives why it would be refused otherwise, or
 /// `None` if its credentials would do.
-pub(crate) fn known(
-    guard: &dyn Guard,
-    right: Right,
+pub(crate) fn try_authorize(
+    authenticator: &dyn Authenticator,
+    requirement: AccessRequirement,
     credentials: &Credentials<'_>,
     is_local: impl Fn() -> bool,
     preview: impl FnOnce(Option<Lockout>),
-) -> Option<Result<Who, Denied>> {
-    let (everywhere, here) = (guard.anybody(false), guard.anybody(true));
+) -> Option<Result<Principal, AccessDenied>> {
+    let (remote, local) = (authenticator.anonymous_access(false), authenticator.anonymous_access(true));
     // Evaluate `is_local` only if it affects the result.
-    let is_here = !everywhere.has(right) && here.has(right) && is_local();
-    let anybody = if is_here { here } else { everywhere };
-    if anybody.has(right) {
+    let use_local = !remote.satisfies(requirement) && local.satisfies(requirement) && is_local();
+    let anonymous = if use_local { local } else { remote };
+    if anonymous.satisfies(requirement) {
         // Where nobody has to say who he is, a wrong token of a client does not matter, and no password is waited for.
-        let known = if credentials.is_empty() { None } else { guard.know(credentials) };
-        let needs_login = match right {
+        let result = if credentials.is_empty() { None } else { authenticator.try_authenticate(credentials) };
+        let needs_login = match requirement {
             // Only operators ask about members, and `muster status` must not list itself.
-            Right::To(_, Thing::Members) => false,
+            AccessRequirement::Permission(_, ResourceKind::Members) => false,
             _ => {
-                !(anybody.with_logins_required().has(right)
-                    || here.with_logins_required().has(right) && is_local())
+                !(anonymous.with_logins_required().satisfies(requirement)
+                    || local.with_logins_required().satisfies(requirement) && is_local())
             }
         };
         if needs_login {
-            preview(lockout(guard, right, credentials, known.as_ref()));
+            preview(lockout(authenticator, requirement, credentials, result.as_ref()));
         }
-        return Some(Ok(known.and_then(Result::ok).unwrap_or(Who::anonymous(anybody))));
+        return Some(Ok(result.and_then(Result::ok).unwrap_or(Principal::anonymous(anonymous))));
     }
     if credentials.is_empty() {
-        return Some(Err(guard.why_not(right)));
+        return Some(Err(authenticator.anonymous_denial(requirement)));
     }
-    guard.know(credentials).map(|known| allowed(known, right))
+    authenticator.try_authenticate(credentials).map(|result| check_requirement(result, requirement))
 }
 
 /// Returns why a request would be refused if clients had to log in. Failed logins are reported by the guard itself.
 fn lockout(
-    guard: &dyn Guard,
-    right: Right,
+    authenticator: &dyn Authenticator,
+    requirement: AccessRequirement,
     credentials: &Credentials<'_>,
-    known: Option<&Result<Who, Denied>>,
+    try_authorize: Option<&Result<Principal, AccessDenied>>,
 ) -> Option<Lockout> {
-    match (known, right) {
+    match (try_authorize, requirement) {
         (None, _) if credentials.is_empty() => Some(Lockout::NoCredentials),
         (None, _) => {
-            guard.verify_later(credentials);
+            authenticator.verify_later(credentials);
             None
         }
         (Some(Err(_)), _) => {
             let token = credentials.token.filter(|token| !token.starts_with(ANONYMOUS_TOKEN_PREFIX));
             token.map(|_| Lockout::InvalidToken)
         }
-        (Some(Ok(who)), Right::To(action, Thing::Node)) => who.lockout(action, &Place::own(Thing::Node, "*")),
+        (Some(Ok(principal)), AccessRequirement::Permission(action, ResourceKind::Node)) => {
+            principal.lockout(action, &ResourceRef::global(ResourceKind::Node, "*"))
+        }
         // The handler checks the object that the request names.
         (Some(Ok(_)), _) => None,
     }
 }
 
-/// The same as [`known`], however long it takes.
+/// The same as [`try_authorize`], however long it takes.
 ///
 /// # Errors
-/// [`Denied`]
+/// [`AccessDenied`]
 pub(crate) async fn admit(
-    guard: &dyn Guard,
-    right: Right,
+    authenticator: &dyn Authenticator,
+    requirement: AccessRequirement,
     credentials: Credentials<'_>,
     is_local: impl Fn() -> bool,
     preview: impl FnOnce(Option<Lockout>),
-) -> Result<Who, Denied> {
-    match known(guard, right, &credentials, is_local, preview) {
-        Some(known) => known,
-        None => allowed(guard.verify(credentials).await, right),
+) -> Result<Principal, AccessDenied> {
+    match try_authorize(authenticator, requirement, &credentials, is_local, preview) {
+        Some(result) => result,
+        None => check_requirement(authenticator.authenticate(credentials).await, requirement),
     }
 }
 
-fn allowed(who: Result<Who, Denied>, right: Right) -> Result<Who, Denied> {
-    who.and_then(|who| if who.has(right) { Ok(who) } else { Err(Denied::Forbidden) })
+fn check_requirement(
+    principal: Result<Principal, AccessDenied>,
+    requirement: AccessRequirement,
+) -> Result<Principal, AccessDenied> {
+    principal.and_then(|principal| {
+        if principal.satisfies(requirement) { Ok(principal) } else { Err(AccessDenied::Forbidden) }
+    })
 }
 
 /// Allows every request. For tests and trusted endpoints.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Everybody;
+pub struct AllowAll;
 
-impl Guard for Everybody {
-    fn anybody(&self, _: bool) -> Anybody {
-        Anybody { clients: true, administration: true }
+impl Authenticator for AllowAll {
+    fn anonymous_access(&self, _: bool) -> AnonymousAccess {
+        AnonymousAccess { clients: true, administration: true }
     }
 
-    fn know(&self, _: &Credentials<'_>) -> Option<Result<Who, Denied>> {
-        Some(Ok(Who::anonymous(self.anybody(true))))
+    fn try_authenticate(&self, _: &Credentials<'_>) -> Option<Result<Principal, AccessDenied>> {
+        Some(Ok(Principal::anonymous(self.anonymous_access(true))))
     }
 
-    fn verify<'a>(&'a self, credentials: Credentials<'a>) -> BoxFuture<'a, Result<Who, Denied>> {
-        Box::pin(ready(self.know(&credentials).unwrap_or(Err(Denied::Unknown))))
+    fn authenticate<'a>(
+        &'a self,
+        credentials: Credentials<'a>,
+    ) -> BoxFuture<'a, Result<Principal, AccessDenied>> {
+        Box::pin(ready(self.try_authenticate(&credentials).unwrap_or(Err(AccessDenied::Unauthenticated))))
     }
 
-    fn resume(&self, _: &Login, _: IpAddr) -> Result<Who, LoginEnded> {
-        Ok(Who::anonymous(self.anybody(true)))
+    fn resume(&self, _: &Login, _: IpAddr) -> Result<Principal, LoginEnded> {
+        Ok(Principal::anonymous(self.anonymous_access(true)))
     }
 
-    fn why_not(&self, _: Right) -> Denied {
-        Denied::Forbidden
+    fn anonymous_denial(&self, _: AccessRequirement) -> AccessDenied {
+        AccessDenied::Forbidden
     }
 }

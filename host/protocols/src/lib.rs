@@ -3,10 +3,10 @@
 //! This crate knows nothing about services or configurations. Other crates register the handlers.
 
 pub mod access;
-mod around;
+mod budget;
 mod by_address;
 pub mod grpc;
-mod held;
 pub mod http;
-pub mod pace;
+mod json_splice;
+pub mod rate_limit;
 pub mod tls;

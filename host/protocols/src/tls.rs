@@ -3,7 +3,7 @@
 //! Source: Nacos `RpcServerTlsConfig`, `OptionalTlsProtocolNegotiator`.
 
 use arc_swap::ArcSwapOption;
-use muster_base::text::unmarked;
+use muster_base::text::decode_bom;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -16,11 +16,11 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 /// Content type of a TLS handshake record, the first byte of a client hello. An HTTP/2 preface starts with a `P`.
-const HANDSHAKE: u8 = 0x16;
+const HANDSHAKE_RECORD: u8 = 0x16;
 
 /// TLS configuration of one port.
 #[derive(Clone, Debug)]
-pub struct Files {
+pub struct TlsConfig {
     /// The settings section, for error messages.
     pub section: &'static str,
     /// The certificate chain, starting with the server's certificate.
@@ -46,8 +46,10 @@ pub enum TlsError {
     #[error("{0}.{1} is required when {0}.enabled is true")]
     Missing(&'static str, &'static str),
     /// Client certificates are required, but plaintext is allowed.
-    #[error("{0}.mutual needs {0}.plaintext = false: otherwise clients without a certificate could connect in plaintext")]
-    WayAround(&'static str),
+    #[error(
+        "{0}.mutual needs {0}.plaintext = false: otherwise clients without a certificate could connect in plaintext"
+    )]
+    MutualWithPlaintext(&'static str),
     /// A file cannot be read.
     #[error("{key}: cannot read {}: {source}", path.display())]
     Unreadable {
@@ -71,14 +73,14 @@ pub enum TlsError {
         path: PathBuf,
     },
     /// The file contains an invalid certificate.
-    #[error("{key}: a certificate in {} cannot be used: {why}", path.display())]
+    #[error("{key}: a certificate in {} cannot be used: {reason}", path.display())]
     BadCertificate {
         /// The setting.
         key: String,
         /// The file.
         path: PathBuf,
         /// The cause.
-        why: String,
+        reason: String,
     },
     /// The key needs a passphrase.
     #[error(
@@ -101,7 +103,7 @@ pub enum TlsError {
     },
     /// The certificate and key do not match, or their type is unsupported.
     #[error("{section}: the key in {} cannot be used with the certificate in {}: {source}", key.display(), certificate.display())]
-    Pair {
+    KeyMismatch {
         /// The settings section.
         section: &'static str,
         /// The key file.
@@ -116,45 +118,48 @@ pub enum TlsError {
 
 /// The loaded TLS configuration of a port.
 #[derive(Clone)]
-pub struct Tls {
+pub struct TlsTerminator {
     acceptor: TlsAcceptor,
     plaintext: bool,
 }
 
-impl std::fmt::Debug for Tls {
+impl std::fmt::Debug for TlsTerminator {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("TlsTerminator").field("plaintext", &self.plaintext).finish_non_exhaustive()
     }
 }
 
-impl Tls {
+impl TlsTerminator {
     /// Loads the certificates and the key.
     ///
     /// # Errors
     /// Returns a [`TlsError`] that names the file and its expected content.
-    pub fn load(files: &Files) -> Result<Self, TlsError> {
-        let section = files.section;
-        let named = |name: &str| format!("{section}.{name}");
-        let file = files.certificate.as_deref().ok_or(TlsError::Missing(section, "certificate"))?;
-        let chain = certificates(named("certificate"), file)?;
-        let key_file = files.key.as_deref().ok_or(TlsError::Missing(section, "key"))?;
-        let key = private_key(named("key"), key_file)?;
+    pub fn load(options: &TlsConfig) -> Result<Self, TlsError> {
+        let section = options.section;
+        let setting = |name: &str| format!("{section}.{name}");
+        let file = options.certificate.as_deref().ok_or(TlsError::Missing(section, "certificate"))?;
+        let chain = certificates(setting("certificate"), file)?;
+        let key_file = options.key.as_deref().ok_or(TlsError::Missing(section, "key"))?;
+        let key = private_key(setting("key"), key_file)?;
         let pair = |source: rustls::Error| {
             let (key, certificate, source) = (key_file.into(), file.into(), Box::new(source));
-            TlsError::Pair { section, key, certificate, source }
+            TlsError::KeyMismatch { section, key, certificate, source }
         };
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone());
-        let builder = builder.with_protocol_versions(files.versions).map_err(pair)?;
-        if files.mutual && files.plaintext {
-            return Err(TlsError::WayAround(section));
+        let builder = builder.with_protocol_versions(options.versions).map_err(pair)?;
+        if options.mutual && options.plaintext {
+            return Err(TlsError::MutualWithPlaintext(section));
         }
-        let builder = if files.mutual {
-            let file = files.client_ca.as_deref().ok_or(TlsError::Missing(section, "client-ca"))?;
-            let bad =
-                |why: String| TlsError::BadCertificate { key: named("client-ca"), path: file.into(), why };
+        let builder = if options.mutual {
+            let file = options.client_ca.as_deref().ok_or(TlsError::Missing(section, "client-ca"))?;
+            let bad = |reason: String| TlsError::BadCertificate {
+                key: setting("client-ca"),
+                path: file.into(),
+                reason,
+            };
             let mut roots = RootCertStore::empty();
-            for certificate in certificates(named("client-ca"), file)? {
+            for certificate in certificates(setting("client-ca"), file)? {
                 roots.add(certificate).map_err(|error| bad(error.to_string()))?;
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build();
@@ -163,50 +168,50 @@ impl Tls {
             builder.with_no_client_auth()
         };
         let mut config = builder.with_single_cert(chain, key).map_err(pair)?;
-        config.alpn_protocols = files.protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-        Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)), plaintext: files.plaintext })
+        config.alpn_protocols = options.protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)), plaintext: options.plaintext })
     }
 
     /// Performs the TLS handshake, or passes plaintext through if that is allowed.
-    pub(crate) async fn open(&self, stream: TcpStream) -> io::Result<Opened> {
-        if self.plaintext && !begins_handshake(&stream).await? {
-            return Ok(Opened::Plain(stream));
+    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<MaybeTlsStream> {
+        if self.plaintext && !starts_with_handshake(&stream).await? {
+            return Ok(MaybeTlsStream::Plain(stream));
         }
-        self.acceptor.accept(stream).await.map(|stream| Opened::Encrypted(Box::new(stream)))
+        self.acceptor.accept(stream).await.map(|stream| MaybeTlsStream::Encrypted(Box::new(stream)))
     }
 }
 
 /// A replaceable TLS configuration. A replacement applies to new connections.
 #[derive(Clone, Debug)]
-pub struct CurrentTls(Arc<ArcSwapOption<Tls>>);
+pub struct ReloadableTls(Arc<ArcSwapOption<TlsTerminator>>);
 
-impl CurrentTls {
+impl ReloadableTls {
     /// Starts with `tls`. `None` means plaintext.
-    pub fn new(tls: Option<Tls>) -> Self {
+    pub fn new(tls: Option<TlsTerminator>) -> Self {
         Self(Arc::new(ArcSwapOption::from_pointee(tls)))
     }
 
     /// Replaces the configuration.
-    pub fn replace(&self, tls: Option<Tls>) {
+    pub fn replace(&self, tls: Option<TlsTerminator>) {
         self.0.store(tls.map(Arc::new));
     }
 
-    pub(crate) fn get(&self) -> Option<Arc<Tls>> {
+    pub(crate) fn get(&self) -> Option<Arc<TlsTerminator>> {
         self.0.load_full()
     }
 }
 
 /// An accepted connection after the optional TLS handshake.
-pub(crate) enum Opened {
+pub(crate) enum MaybeTlsStream {
     Plain(TcpStream),
     Encrypted(Box<TlsStream<TcpStream>>),
 }
 
-async fn begins_handshake(stream: &TcpStream) -> io::Result<bool> {
+async fn starts_with_handshake(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     match stream.peek(&mut first).await? {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
-        _ => Ok(first[0] == HANDSHAKE),
+        _ => Ok(first[0] == HANDSHAKE_RECORD),
     }
 }
 
@@ -214,7 +219,7 @@ fn read(key: &str, path: &Path) -> Result<Vec<u8>, TlsError> {
     let bytes = std::fs::read(path);
     let bytes =
         bytes.map_err(|source| TlsError::Unreadable { key: key.into(), path: path.into(), source })?;
-    Ok(unmarked(&bytes).into_owned())
+    Ok(decode_bom(&bytes).into_owned())
 }
 
 fn certificates(key: String, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
@@ -222,7 +227,7 @@ fn certificates(key: String, path: &Path) -> Result<Vec<CertificateDer<'static>>
     let bad = |error: pem::Error| TlsError::BadCertificate {
         key: key.clone(),
         path: path.into(),
-        why: error.to_string(),
+        reason: error.to_string(),
     };
     let all = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().map_err(bad)?;
     if all.is_empty() {

@@ -6,7 +6,7 @@
 mod support;
 
 use anyhow::Context;
-use muster_raft::backup::Writer;
+use muster_raft::backup::BackupWriter;
 use muster_raft::{RaftOptions, offline};
 use std::fs::File;
 use std::path::PathBuf;
@@ -29,8 +29,8 @@ async fn main() -> anyhow::Result<()> {
     std::fs::write(directory.join("rows.json"), serde_json::to_string_pretty(&rows)? + "\n")?;
     // The state after a kill: the last entries are in the log but not applied.
     std::fs::copy(&path, directory.join("killed.redb"))?;
-    let moment = node.store.hold(1_700_000_000_000).await?;
-    let mut backup = Writer::new(File::create(directory.join("backup.jsonl"))?, moment.head())?;
+    let moment = node.store.backup_view(1_700_000_000_000).await?;
+    let mut backup = BackupWriter::new(File::create(directory.join("backup.jsonl"))?, moment.head())?;
     moment.write(&mut backup)?;
     backup.finish()?;
     drop(moment);

@@ -35,7 +35,8 @@ async fn writes(directory: &Path, writers: u16) -> anyhow::Result<()> {
     let (store, _) = Store::open(options(&path), sender).await?;
     let before = store.status().last_log;
     let start = Instant::now();
-    let tasks: Vec<_> = (0..writers).map(|writer| tokio::spawn(one(store.clone(), writer, start))).collect();
+    let tasks: Vec<_> =
+        (0..writers).map(|writer| tokio::spawn(run_writer(store.clone(), writer, start))).collect();
     let (mut count, mut slowest) = (0, Duration::ZERO);
     for task in tasks {
         let (done, took) = task.await??;
@@ -53,7 +54,7 @@ async fn writes(directory: &Path, writers: u16) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn one(store: Store, writer: u16, start: Instant) -> anyhow::Result<(u32, Duration)> {
+async fn run_writer(store: Store, writer: u16, start: Instant) -> anyhow::Result<(u32, Duration)> {
     let (mut count, mut slowest) = (0, Duration::ZERO);
     while start.elapsed() < RUN {
         let began = Instant::now();
@@ -73,8 +74,8 @@ async fn open(directory: &Path, instances: u32) -> anyhow::Result<()> {
     for part in (0..instances).collect::<Vec<_>>().chunks(4_000) {
         let ip = |number: &u32| format!("10.{}.{}.1", number / 250, number % 250);
         let proposals = part.iter().map(|number| store.propose(register("orders", &ip(number), 3306)));
-        for answer in futures_util::future::join_all(proposals).await {
-            answer?;
+        for response in futures_util::future::join_all(proposals).await {
+            response?;
         }
     }
     let start = Instant::now();

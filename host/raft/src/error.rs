@@ -60,7 +60,7 @@ pub enum OpenError {
         "{path} was deleted or replaced while this node had it open: what it holds is lost with the process. Start the \
          node again: it gets everything from the other members if they have a quorum; otherwise restore a backup"
     )]
-    Gone {
+    FileDeleted {
         /// The data file.
         path: PathBuf,
     },
@@ -137,7 +137,8 @@ pub enum ProposeError {
     },
     /// Disk space is insufficient. Nothing was written.
     #[error("no room for more durable data: {reason}")]
-    Full {
+    #[serde(rename = "full")]
+    DiskFull {
         /// The affected disks.
         reason: String,
     },
@@ -155,7 +156,8 @@ pub enum ProposeError {
     },
     /// The leader was lost while it wrote. Whether the command was written is not known.
     #[error("the leader was lost during the write; its outcome is unknown")]
-    Lost,
+    #[serde(rename = "lost")]
+    LeaderLost,
     /// The deadline passed. Whether the command was written, or still will be, is not known.
     #[error("not committed within {after:?}")]
     Timeout {
@@ -181,7 +183,7 @@ impl ProposeError {
 
 /// Error changing the membership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum MembersError {
+pub enum MembershipError {
     /// This node is not the leader.
     #[error("this node is not the leader; {}", match leader {
         Some(leader) => format!("the leader is node {leader}"),
@@ -199,20 +201,20 @@ pub enum MembersError {
     },
     /// The removal would leave no quorum.
     #[error(
-        "removing node {id} would leave {left} voters with only {answering} reachable: no quorum, so \
+        "removing node {id} would leave {left} voters with only {reachable} reachable: no quorum, so \
          durable writes would fail. Bring the other members back first"
     )]
-    NoMajority {
+    NoQuorum {
         /// The node to remove.
         id: u64,
         /// Number of remaining voters.
         left: usize,
         /// How many of them are reachable.
-        answering: usize,
+        reachable: usize,
     },
     /// This node has rows already, or belongs to a group.
     #[error("this node belongs to group {group} already")]
-    Founded {
+    AlreadyBootstrapped {
         /// Group id.
         group: String,
     },
@@ -256,7 +258,7 @@ pub enum ServeError {
 /// A permanent failure of the store. The node should stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the store has failed and takes no more writes: {reason}")]
-pub struct Failure {
+pub struct StoreFailure {
     /// The first failure.
     pub reason: String,
 }
@@ -337,14 +339,17 @@ pub(crate) const fn restore_advice() -> &'static str {
 }
 
 /// Runs `check`, reporting a panic as corruption of the file at `path`.
-pub(crate) fn guarded<T>(path: &Path, check: impl FnOnce() -> Result<T, OpenError>) -> Result<T, OpenError> {
-    catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|broke| {
-        Err(OpenError::Corrupt { path: path.to_owned(), reason: said(broke.as_ref()) })
+pub(crate) fn catch_corruption<T>(
+    path: &Path,
+    check: impl FnOnce() -> Result<T, OpenError>,
+) -> Result<T, OpenError> {
+    catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|panic| {
+        Err(OpenError::Corrupt { path: path.to_owned(), reason: panic_message(panic.as_ref()) })
     })
 }
 
-fn said(broke: &(dyn Any + Send)) -> String {
-    let text = broke.downcast_ref::<&str>().copied().map(str::to_owned);
-    text.or_else(|| broke.downcast_ref::<String>().cloned())
+fn panic_message(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().copied().map(str::to_owned);
+    text.or_else(|| panic.downcast_ref::<String>().cloned())
         .unwrap_or_else(|| "the storage engine panicked".into())
 }

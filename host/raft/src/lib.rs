@@ -2,7 +2,7 @@
 //!
 //! A [`Store`] holds the rows of `muster_core::persist` in one file. They change only when a
 //! [`Command`](muster_core::persist::Command) is proposed, committed and applied by
-//! [`muster_core::persist::apply`]. The rest of the node follows a channel of [`Committed`] changes.
+//! [`muster_core::persist::apply`]. The rest of the node follows a channel of [`CommittedChanges`] changes.
 //!
 //! # Write path
 //!
@@ -56,13 +56,13 @@
 //!
 //! - Requests between members go over a [`Transport`] and are handled by [`Store::serve`]. Ids are permanent;
 //!   addresses may change.
-//! - Both ends of a connection verify each other ([`Store::claim`], [`Store::recognise`]). A copied or
-//!   outdated data directory is excluded ([`Refusal`]).
-//! - A [`Group`] is bootstrapped once by [`Store::found`]. [`Store::admit`] adds a node as a learner and
+//! - Both ends of a connection verify each other ([`Store::claim`], [`Store::verify_peer`]). A copied or
+//!   outdated data directory is excluded ([`IdentityRejection`]).
+//! - A [`RaftGroupId`] is bootstrapped once by [`Store::bootstrap`]. [`Store::add_member`] adds a node as a learner and
 //!   promotes it once it has caught up; an empty node at a member's address replaces that member. Members
-//!   leave only through [`Store::expel`]. A node with its own rows never joins another group.
+//!   leave only through [`Store::remove_member`]. A node with its own rows never joins another group.
 //! - Elections use pre-vote, and a leader that shuts down transfers leadership.
-//! - [`Store::standing`] reports whether a node has caught up with the group since it joined.
+//! - [`Store::join_state`] reports whether a node has caught up with the group since it joined.
 //! - On a follower, [`Store::propose`] forwards to the leader and waits until the write is applied locally.
 //!   Without a leader it returns [`ProposeError::NoLeader`] at its deadline.
 //! - Reads are local. After [`Store::read_barrier`] they include every acknowledged write.
@@ -84,16 +84,20 @@ mod store;
 mod tests;
 mod types;
 
-pub use consensus::network::{CallError, Carried, Transport};
+pub use consensus::network::{CallError, CallFuture, Transport};
 pub use consensus::options::RaftOptions;
-pub use error::{Failure, MembersError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError};
-pub use membership::group::Group;
-pub use membership::identity::{Claim, Life, Presence, Refusal, Unrecognised};
+pub use error::{
+    MembershipError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError, StoreFailure,
+};
+pub use membership::group::RaftGroupId;
+pub use membership::identity::{IdentityClaim, IdentityError, IdentityRejection, Life, PeerGuard};
 pub use schema::records::Member;
-pub use state::change_feed::{Committed, Feed, Follow};
+pub use state::change_feed::{ChangeFeed, CommittedChanges, RowObserver};
 pub use state::initial_rows::InitialRows;
-pub use state::quarantine::{QuarantineError, Quarantined};
+pub use state::quarantine::{QuarantineError, QuarantinedCommand};
 pub use storage::file::fsyncs;
-pub use store::audit::Behalf;
-pub use store::read::{GetError, PastPage, RowCheck};
-pub use store::{Corruption, MeasureError, NotLoaded, Progress, RaftStatus, Role, Standing, Store};
+pub use store::audit::AuditContext;
+pub use store::read::{GetError, HistoryPage, RowCheck};
+pub use store::{
+    Corruption, JoinState, MeasureError, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Store,
+};

@@ -17,19 +17,19 @@ mod supervisor;
 
 pub use corruption::Corruption;
 pub use load_state::NotLoaded;
-pub use participation::Standing;
-pub use status::{MeasureError, Progress, RaftStatus, Role};
+pub use participation::JoinState;
+pub use status::{MeasureError, RaftRole, RaftStatus, ReplicationStatus};
 
-use crate::consensus::engine::{Engine, Parts};
-use crate::consensus::member_state::{self, Conduct};
-use crate::consensus::network::{Network, Transport, Written};
+use crate::consensus::engine::{EngineContext, RaftEngine};
+use crate::consensus::member_state::{self, NodeState};
+use crate::consensus::network::{CommittedWrite, Network, Transport};
 use crate::consensus::options::RaftOptions;
 use crate::consensus::proposer::Proposal;
-use crate::error::{Failure, OpenError, ProposeError, ShutdownError, SnapshotError};
-use crate::membership::group::{Belonging, Group};
-use crate::membership::identity::Identity;
+use crate::error::{OpenError, ProposeError, ShutdownError, SnapshotError, StoreFailure};
+use crate::membership::group::{GroupState, RaftGroupId};
+use crate::membership::identity::IdentityRegistry;
 use crate::space::snapshot_space::InstallSpace;
-use crate::state::change_feed::{Feed, Publisher};
+use crate::state::change_feed::{ChangeFeed, ChangePublisher};
 use crate::state::initial_rows::InitialRows;
 use crate::state::recovery::{applied_index, close_gap, recover, step_down};
 use crate::storage::db::{Db, blocking};
@@ -46,35 +46,35 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
-const RETRY: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How long a new leader waits for the first heartbeat responses.
-const WORD_MOST: Duration = Duration::from_secs(3);
+const MEMBER_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay before a snapshot is requested again.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum wait for a leader: longer than an election, but not longer than callers wait.
-const ELECTION_MOST: Duration = Duration::from_secs(5);
+const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The durable rows of this node. Clones are handles to the same store.
 #[derive(Clone)]
-pub struct Store(pub(crate) Arc<Shared>);
+pub struct Store(pub(crate) Arc<StoreInner>);
 
-pub(crate) struct Shared {
-    pub(crate) parts: Parts,
+pub(crate) struct StoreInner {
+    pub(crate) context: EngineContext,
     /// Replaced after a failure.
-    pub(crate) engine: ArcSwap<Engine>,
+    pub(crate) engine: ArcSwap<RaftEngine>,
     /// Reason for a temporary write outage.
     pub(crate) fault: ArcSwapOption<String>,
     /// Set on permanent failure.
-    pub(crate) failed: watch::Sender<Option<Failure>>,
-    pub(crate) standing: watch::Sender<Standing>,
+    pub(crate) failed: watch::Sender<Option<StoreFailure>>,
+    pub(crate) join_state: watch::Sender<JoinState>,
     pub(crate) install_space: InstallSpace,
     /// Background tasks; empty once shutting down.
-    keepers: Mutex<Vec<JoinHandle<()>>>,
+    tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl std::fmt::Debug for Store {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Store").field(&self.0.parts.options.path).finish()
+        f.debug_tuple("Store").field(&self.0.context.options.path).finish()
     }
 }
 
@@ -92,54 +92,54 @@ impl Store {
     /// Returns an [`OpenError`] that names the file and the remedy.
     pub fn open(
         options: RaftOptions,
-        feed: impl Into<Feed>,
+        feed: impl Into<ChangeFeed>,
     ) -> BoxFuture<'static, Result<(Self, InitialRows), OpenError>> {
-        Self::open_on(None, options, feed)
+        Self::open_with_transport(None, options, feed)
     }
 
     /// Like [`Store::open`], for a cluster member. Pass incoming calls to [`Store::serve`]. The member does
-    /// not participate before [`Store::introduced`].
+    /// not participate before [`Store::finish_introduction`].
     ///
     /// # Errors
     /// See [`Store::open`].
-    pub fn open_on(
+    pub fn open_with_transport(
         transport: Option<Arc<dyn Transport>>,
         options: RaftOptions,
-        feed: impl Into<Feed>,
+        feed: impl Into<ChangeFeed>,
     ) -> BoxFuture<'static, Result<(Self, InitialRows), OpenError>> {
-        Self::opened(transport, options, feed.into())
+        Self::open_inner(transport, options, feed.into())
     }
 
     /// Not generic, so that Raft is not compiled again in every crate that opens a store.
-    fn opened(
+    fn open_inner(
         transport: Option<Arc<dyn Transport>>,
         options: RaftOptions,
-        feed: Feed,
+        feed: ChangeFeed,
     ) -> BoxFuture<'static, Result<(Self, InitialRows), OpenError>> {
         Box::pin(async move {
             let (db, node, rows, applied) = open_file(&options, &feed).await?;
-            let parts = Parts {
-                network: Network { transport, group: Belonging::read(db.clone()).await? },
-                identity: Arc::new(Identity::begin(db.clone(), node).await?),
-                conduct: Arc::new(Conduct::new(&options.path, options.bootstrap)),
-                publisher: Publisher::new(feed, applied),
+            let context = EngineContext {
+                network: Network { transport, group: GroupState::read(db.clone()).await? },
+                identity: Arc::new(IdentityRegistry::begin(db.clone(), node).await?),
+                node_state: Arc::new(NodeState::new(&options.path, options.bootstrap)),
+                publisher: ChangePublisher::new(feed, applied),
                 options,
                 db,
             };
-            parts.conduct.reaches(blocking(&parts.db, |db| db.read(rows::level)).await?);
-            let engine = Engine::start(&parts).await?;
-            let store = Self(Arc::new(Shared {
-                parts,
+            context.node_state.raise_level(blocking(&context.db, |db| db.read(rows::level)).await?);
+            let engine = RaftEngine::start(&context).await?;
+            let store = Self(Arc::new(StoreInner {
+                context,
                 engine: ArcSwap::from_pointee(engine),
                 fault: ArcSwapOption::empty(),
                 failed: watch::Sender::new(None),
-                standing: watch::Sender::new(Standing::Outside),
+                join_state: watch::Sender::new(JoinState::NoGroup),
                 install_space: InstallSpace::default(),
-                keepers: Mutex::default(),
+                tasks: Mutex::default(),
             }));
             let started = async {
-                if store.0.parts.options.bootstrap {
-                    store.take_office().await?;
+                if store.0.context.options.bootstrap {
+                    store.await_sole_leadership().await?;
                 }
                 Ok::<_, OpenError>(store.detect_loaded().await?)
             };
@@ -148,28 +148,28 @@ impl Store {
                 let _ = store.shutdown().await;
                 return Err(error);
             }
-            store.look_at_standing().await;
+            store.update_join_state().await;
             #[allow(clippy::disallowed_methods, reason = "ended by `shutdown`, or with the last handle")]
-            let keepers = vec![
+            let tasks = vec![
                 tokio::spawn(supervisor::supervise(Arc::downgrade(&store.0))),
-                tokio::spawn(supervisor::keep(Arc::downgrade(&store.0))),
+                tokio::spawn(supervisor::maintain(Arc::downgrade(&store.0))),
                 tokio::spawn(abandoned_uploads::collect(Arc::downgrade(&store.0))),
                 tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),
                 tokio::spawn(audit_budget::run(Arc::downgrade(&store.0))),
             ];
-            *store.keepers() = keepers;
+            *store.tasks() = tasks;
             Ok((store, rows))
         })
     }
 
     /// Returns the id of this node.
     pub fn node_id(&self) -> u64 {
-        self.0.parts.identity.node()
+        self.0.context.identity.node()
     }
 
     /// Returns the group id, or `None` before bootstrapping or joining.
-    pub fn group(&self) -> Option<Group> {
-        self.0.parts.network.group.get()
+    pub fn group(&self) -> Option<RaftGroupId> {
+        self.0.context.network.group.get()
     }
 
     /// Writes `command`, forwarding it to the leader if needed.
@@ -182,60 +182,64 @@ impl Store {
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
         Box::pin(async move {
             self.ensure_intact()?;
-            let (recorded, plain) = self.encoded(&command).await?;
-            if let Some(refusal) = self.0.parts.conduct.refusal() {
+            let (recorded, plain) = self.encode_command(&command).await?;
+            if let Some(refusal) = self.0.context.node_state.refusal() {
                 return Err(ProposeError::Refused { reason: refusal.to_string() });
             }
             let began = Instant::now();
             let written = match recorded {
                 // While an older release votes, write the change without its audit entry.
-                Some(recorded) => match self.carried(&recorded, began).await {
-                    Err(ProposeError::Unstorable { .. }) => self.carried(&plain, began).await,
+                Some(recorded) => match self.write_with_retry(&recorded, began).await {
+                    Err(ProposeError::Unstorable { .. }) => self.write_with_retry(&plain, began).await,
                     written => written,
                 },
-                None => self.carried(&plain, began).await,
+                None => self.write_with_retry(&plain, began).await,
             }?;
-            self.caught_up(written.index).await;
+            self.wait_for_applied(written.index).await;
             Ok(written.reply)
         })
     }
 
     /// Writes `command` through the leader, retrying while there is none.
-    async fn carried(&self, command: &EncodedCommand, began: Instant) -> Result<Written, ProposeError> {
-        let after = self.0.parts.options.propose_timeout;
-        let patience = began + ELECTION_MOST.min(after);
+    async fn write_with_retry(
+        &self,
+        command: &EncodedCommand,
+        began: Instant,
+    ) -> Result<CommittedWrite, ProposeError> {
+        let after = self.0.context.options.propose_timeout;
+        let deadline = began + LEADER_WAIT_TIMEOUT.min(after);
         // Set between attempts: a timeout then means that nothing was written.
-        let mut refused = None;
+        let mut rejected = None;
         let attempts = async {
             loop {
-                match self.attempt_anywhere(command).await {
-                    Err(ProposeError::NoLeader) if Instant::now() < patience => {
-                        refused = Some(ProposeError::NoLeader);
-                        tokio::time::sleep(RETRY).await;
-                        refused = None;
+                match self.write_via_leader(command).await {
+                    Err(ProposeError::NoLeader) if Instant::now() < deadline => {
+                        rejected = Some(ProposeError::NoLeader);
+                        tokio::time::sleep(RETRY_DELAY).await;
+                        rejected = None;
                     }
-                    answer => return answer,
+                    response => return response,
                 }
             }
         };
-        let answer = timeout_at(began + after, attempts).await;
-        let answer = answer.unwrap_or_else(|_| Err(refused.unwrap_or(ProposeError::Timeout { after })));
-        answer.map_err(|error| match error {
+        let response = timeout_at(began + after, attempts).await;
+        let response = response.unwrap_or_else(|_| Err(rejected.unwrap_or(ProposeError::Timeout { after })));
+        response.map_err(|error| match error {
             // Report the caller's timeout rather than the leader's.
-            ProposeError::Timeout { .. } => ProposeError::Timeout { after: rounded(began.elapsed()) },
+            ProposeError::Timeout { .. } => ProposeError::Timeout { after: round_up(began.elapsed()) },
             error => error,
         })
     }
 
     /// Returns the current Raft status.
     pub fn status(&self) -> RaftStatus {
-        let silence = self.0.parts.conduct.silence();
+        let silence = self.0.context.node_state.since_leader_contact();
         RaftStatus::new(&self.0.engine.load().metrics.borrow(), silence)
     }
 
     /// Waits for a permanent failure, after which the node should stop. Failures that reopening the file
     /// fixes do not count.
-    pub fn failed(&self) -> BoxFuture<'_, Failure> {
+    pub fn failed(&self) -> BoxFuture<'_, StoreFailure> {
         Box::pin(async move {
             let mut failed = self.0.failed.subscribe();
             match failed.wait_for(Option::is_some).await.ok().and_then(|failure| failure.clone()) {
@@ -263,7 +267,7 @@ impl Store {
                     let covered = metrics.wait_for(|metrics| {
                         metrics.running_state.is_err() || metrics.snapshot.map(|id| id.index) >= wanted
                     });
-                    match timeout(LOOK_AGAIN, covered).await {
+                    match timeout(SNAPSHOT_RETRY_INTERVAL, covered).await {
                         Ok(Ok(metrics)) => {
                             return metrics.running_state.clone().map_err(|error| stopped(error.to_string()));
                         }
@@ -278,10 +282,10 @@ impl Store {
 
     /// Transfers leadership, so that writes need not wait for an election timeout. Call before closing peer
     /// connections. Returns whether this node leads no other members.
-    pub fn hand_over(&self) -> BoxFuture<'_, bool> {
+    pub fn transfer_leadership(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let engine = self.0.engine.load_full();
-            !engine.elections.has_heirs() || engine.elections.hand_over().await
+            !engine.elections.can_transfer_leadership() || engine.elections.transfer_leadership().await
         })
     }
 
@@ -292,16 +296,16 @@ impl Store {
     /// Returns [`ShutdownError`]; acknowledged writes are safe regardless.
     pub fn shutdown(&self) -> BoxFuture<'_, Result<(), ShutdownError>> {
         Box::pin(async move {
-            self.disconnects();
-            let after = self.0.parts.options.grace;
-            for keeper in std::mem::take(&mut *self.keepers()) {
-                keeper.abort();
+            self.begin_disconnect();
+            let after = self.0.context.options.shutdown_timeout;
+            for task in std::mem::take(&mut *self.tasks()) {
+                task.abort();
             }
             let engine = self.0.engine.load_full();
             // Without a quorum, queued writes cannot finish, so do not wait for them.
-            let led = !member_state::deserted(&engine.metrics.borrow());
-            let stopped = engine.stop(if led { after } else { after.min(RETRY) }, after).await;
-            let closed = blocking(&self.0.parts.db, |db| db.close()).await;
+            let led = !member_state::has_lost_quorum(&engine.metrics.borrow());
+            let stopped = engine.stop(if led { after } else { after.min(RETRY_DELAY) }, after).await;
+            let closed = blocking(&self.0.context.db, |db| db.close()).await;
             if (led && !stopped.drained) || !stopped.ended {
                 return Err(ShutdownError::Timeout { after });
             }
@@ -311,69 +315,67 @@ impl Store {
 
     #[cfg(test)]
     pub(crate) fn db_for_tests(&self) -> &Db {
-        &self.0.parts.db
+        &self.0.context.db
     }
 
     /// Writes as the leader. Fails fast without a quorum, since a new leader might undo the write.
-    pub(crate) async fn attempt(&self, command: EncodedCommand) -> Result<Written, ProposeError> {
-        let patience = if command.is_urgent() { Duration::ZERO } else { WORD_MOST };
-        self.all_know(command.level(), patience).await?;
+    pub(crate) async fn write_local(&self, command: EncodedCommand) -> Result<CommittedWrite, ProposeError> {
+        let timeout = if command.is_urgent() { Duration::ZERO } else { MEMBER_REPORT_TIMEOUT };
+        self.ensure_voters_support(command.level(), timeout).await?;
         let _reservation = self.admit_write(&command).await?;
         let engine = self.0.engine.load_full();
-        if member_state::deserted(&engine.metrics.borrow()) {
+        if member_state::has_lost_quorum(&engine.metrics.borrow()) {
             return Err(ProposeError::NoLeader);
         }
         let queue = engine.queue().ok_or(ProposeError::ShuttingDown)?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let sent = queue.send(Proposal { command, reply }).await;
         drop(queue);
         sent.map_err(|_| ProposeError::ShuttingDown)?;
-        answer.await.unwrap_or_else(|_| {
+        response.await.unwrap_or_else(|_| {
             Err(ProposeError::Storage { reason: "the write was dropped without a response".into() })
         })
     }
 
     /// Checks that this node, as the leader, can accept more data.
-    pub(crate) fn can_grow(&self) -> Result<(), ProposeError> {
-        let conduct = &self.0.parts.conduct;
+    pub(crate) fn ensure_can_grow(&self) -> Result<(), ProposeError> {
+        let node_state = &self.0.context.node_state;
         if let Some(fault) = self.0.fault.load_full() {
             return Err(ProposeError::Storage { reason: fault.to_string() });
         }
-        if conduct.is_short_of_room() {
+        if node_state.is_low_on_space() {
             // Otherwise leadership is about to move to a member with more space.
-            let full = ProposeError::Full { reason: "the disk of this node is full".into() };
-            return Err(if conduct.has_nobody_else() { full } else { ProposeError::NoLeader });
+            let full = ProposeError::DiskFull { reason: "the disk of this node is full".into() };
+            return Err(if node_state.has_no_successor() { full } else { ProposeError::NoLeader });
         }
-        if self.most_are_short() {
-            return Err(ProposeError::Full { reason: "the disks of most members are full".into() });
+        if self.quorum_is_low_on_space() {
+            return Err(ProposeError::DiskFull { reason: "the disks of most members are full".into() });
         }
         Ok(())
     }
 
     /// Checks that every voter supports commands of `level`; one that does not would diverge. Waits for
     /// voters that have not reported yet.
-    async fn all_know(&self, level: u32, patience: Duration) -> Result<(), ProposeError> {
+    async fn ensure_voters_support(&self, level: u32, timeout: Duration) -> Result<(), ProposeError> {
         let lacking = || {
             let engine = self.0.engine.load();
             let metrics = engine.metrics.borrow();
             let voters =
                 metrics.membership_config.membership().voter_ids().filter(|voter| *voter != metrics.id);
-            if level == 0 { None } else { self.0.parts.conduct.who_cannot(level, voters) }
+            if level == 0 { None } else { self.0.context.node_state.find_incompatible_voter(level, voters) }
         };
-        let patience = Instant::now() + patience;
+        let timeout = Instant::now() + timeout;
         loop {
             let reason = match lacking() {
                 None => return Ok(()),
                 Some((member, true)) => {
                     format!("member {member} runs an older release that cannot read it: upgrade it")
                 }
-                Some((member, false)) if Instant::now() >= patience => {
-                    format!(
-                        "member {member} is unreachable and may run an older release that cannot read it"
-                    )
+                Some((member, false)) if Instant::now() >= timeout => {
+                    format!("member {member} is unreachable and may run an older release that cannot read it")
                 }
                 Some(_) => {
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
             };
@@ -381,21 +383,22 @@ impl Store {
         }
     }
 
-    fn most_are_short(&self) -> bool {
+    fn quorum_is_low_on_space(&self) -> bool {
         let engine = self.0.engine.load();
         let metrics = engine.metrics.borrow();
-        let short = |id: &u64| self.0.parts.conduct.word_of(*id).is_some_and(|word| word.short);
+        let short =
+            |id: &u64| self.0.context.node_state.recent_report(*id).is_some_and(|report| report.low_on_space);
         let voters = metrics.membership_config.membership().get_joint_config();
         voters.iter().any(|voters| voters.iter().filter(|id| short(id)).count() * 2 >= voters.len().max(1))
     }
 
-    fn keepers(&self) -> std::sync::MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.0.keepers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn tasks(&self) -> std::sync::MutexGuard<'_, Vec<JoinHandle<()>>> {
+        self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// If this node is the only voter, waits until it leads and updates its address.
-    pub(crate) async fn take_office(&self) -> Result<(), OpenError> {
-        let RaftOptions { path, grace, .. } = &self.0.parts.options;
+    pub(crate) async fn await_sole_leadership(&self) -> Result<(), OpenError> {
+        let RaftOptions { path, shutdown_timeout: grace, .. } = &self.0.context.options;
         let node_id = self.node_id();
         if !self.is_only_voter().await? {
             return Ok(());
@@ -418,15 +421,15 @@ impl Store {
 
     /// Queries Raft directly: its metrics lag.
     async fn is_only_voter(&self) -> Result<bool, OpenError> {
-        let (node_id, path) = (self.node_id(), self.0.parts.options.path.clone());
+        let (node_id, path) = (self.node_id(), self.0.context.options.path.clone());
         let only = move |state: &State| state.membership_state.effective().voter_ids().eq([node_id]);
-        let answer = self.0.engine.load().raft.with_raft_state(only).await;
-        answer.map_err(|error| OpenError::Raft { path, reason: error.to_string() })
+        let response = self.0.engine.load().raft.with_raft_state(only).await;
+        response.map_err(|error| OpenError::Raft { path, reason: error.to_string() })
     }
 
     /// Updates this node's address in the membership if it has changed.
     async fn correct_address(&self) -> Result<(), OpenError> {
-        let RaftOptions { address, path, grace, .. } = &self.0.parts.options;
+        let RaftOptions { address, path, shutdown_timeout: grace, .. } = &self.0.context.options;
         let node_id = self.node_id();
         let known = self.status().members.into_iter().find(|member| member.id == node_id);
         if known.is_some_and(|member| member.address == *address) {
@@ -435,24 +438,24 @@ impl Store {
         let nodes = BTreeMap::from([(node_id, Node::new(address))]);
         let engine = self.0.engine.load_full();
         let change = engine.raft.change_membership(ChangeMembers::SetNodes(nodes), true);
-        let refused = |reason: String| OpenError::Raft { path: path.clone(), reason };
+        let rejected = |reason: String| OpenError::Raft { path: path.clone(), reason };
         match timeout(*grace, change).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(refused(error.to_string())),
-            Err(_) => Err(refused(format!("the new address was not committed within {grace:?}"))),
+            Ok(Err(error)) => Err(rejected(error.to_string())),
+            Err(_) => Err(rejected(format!("the new address was not committed within {grace:?}"))),
         }
     }
 }
 
 /// Rounds up to 100 ms for display.
-fn rounded(time: Duration) -> Duration {
+fn round_up(time: Duration) -> Duration {
     Duration::from_millis(u64::try_from(time.as_millis().next_multiple_of(100)).unwrap_or(u64::MAX))
 }
 
 /// Database, node id, initial rows and last applied index.
-type Opened = (Arc<Db>, u64, InitialRows, Option<u64>);
+type OpenedFile = (Arc<Db>, u64, InitialRows, Option<u64>);
 
-async fn open_file(options: &RaftOptions, feed: &Feed) -> Result<Opened, OpenError> {
+async fn open_file(options: &RaftOptions, feed: &ChangeFeed) -> Result<OpenedFile, OpenError> {
     let RaftOptions { path, node_id, .. } = options.clone();
     let feed = feed.clone();
     let name = path.clone();

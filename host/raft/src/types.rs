@@ -8,8 +8,8 @@ use std::sync::Arc;
 openraft::declare_raft_types!(
     /// Node ids are `u64`, a node is its address, a snapshot is a file.
     pub(crate) TypeConfig:
-        D = Batch,
-        R = Applied,
+        D = CommandBatch,
+        R = BatchReplies,
         SnapshotData = tokio::fs::File,
 );
 
@@ -31,22 +31,22 @@ pub(crate) type Fatal = openraft::error::Fatal<NodeId>;
 
 /// The commands of one log entry, in order. They share one fsync (group commit; see `proposer`).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Batch {
+pub(crate) struct CommandBatch {
     /// Decoded only when applied, so that any entry can be read and replicated.
     pub(crate) commands: Vec<EncodedCommand>,
 }
 
 /// One reply per command of an entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Applied {
+pub(crate) struct BatchReplies {
     /// One per command; the error is the reason for quarantining it.
     pub(crate) replies: Vec<Result<Reply, String>>,
 }
 
 /// Unwraps an audited command. Returns `None` if only an audit entry is written.
-pub(crate) fn inner(command: &Command) -> Option<&Command> {
+pub(crate) fn inner_command(command: &Command) -> Option<&Command> {
     match command {
-        Command::Recorded(recorded) | Command::Turned(recorded) => recorded.command.as_ref(),
+        Command::Audited(recorded) | Command::AuditedHealth(recorded) => recorded.command.as_ref(),
         command => Some(command),
     }
 }
@@ -83,7 +83,7 @@ impl EncodedCommand {
     /// rejected once committed.
     pub(crate) fn new(command: &Command) -> Result<Self, EncodeError> {
         let encoded = Self(serde_json::value::to_raw_value(command)?.into());
-        if inner(command).is_none_or(|command| command.level() > 0) {
+        if inner_command(command).is_none_or(|command| command.level() > 0) {
             // Only strings and integers, which always round-trip and may be large.
             return Ok(encoded);
         }
@@ -137,13 +137,19 @@ impl EncodedCommand {
 mod tests {
     use super::*;
     use muster_core::Millis;
-    use muster_core::audit::{By, Entry};
+    use muster_core::audit::{AuditActor, AuditEntry};
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
-    use muster_core::persist::{AuditTrim, Recorded};
+    use muster_core::persist::{AuditTrim, AuditedCommand};
 
-    fn entry() -> Entry {
-        Entry { at: Millis(1), by: By::default(), note: "".into(), altered: Vec::new(), more: 0 }
+    fn entry() -> AuditEntry {
+        AuditEntry {
+            at: Millis(1),
+            actor: AuditActor::default(),
+            note: "".into(),
+            changes: Vec::new(),
+            omitted: 0,
+        }
     }
 
     fn register(weight: f64) -> Command {
@@ -154,8 +160,8 @@ mod tests {
     #[test]
     fn a_number_that_json_cannot_hold_is_refused_before_it_is_logged() {
         for weight in [f64::NAN, f64::INFINITY] {
-            let recorded = Recorded { entry: entry(), command: Some(register(weight)) };
-            for command in [register(weight), Command::Recorded(Box::new(recorded))] {
+            let recorded = AuditedCommand { entry: entry(), command: Some(register(weight)) };
+            for command in [register(weight), Command::Audited(Box::new(recorded))] {
                 assert!(matches!(EncodedCommand::new(&command), Err(EncodeError::Changed)));
             }
         }
@@ -170,15 +176,18 @@ mod tests {
 
     #[test]
     fn the_level_is_seen_without_decoding() {
-        use muster_core::config::NamespaceAct;
-        let namespace = Command::Namespace { id: "Config".into(), act: NamespaceAct::Delete };
-        let piece = Command::Piece { place: "1".into(), number: 0, text: "x".into() };
-        let recorded = Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(register(1.0)) }));
-        let turned = Command::Turned(Box::new(Recorded { entry: entry(), command: Some(register(1.0)) }));
-        let upload = Command::Upload(muster_core::persist::UploadAct::Abort { id: 1 });
-        let wrapped = Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(upload.clone()) }));
+        use muster_core::config::NamespaceOp;
+        let namespace = Command::Namespace { id: "Config".into(), act: NamespaceOp::Delete };
+        let piece = Command::Piece { slot: "1".into(), number: 0, text: "x".into() };
+        let recorded =
+            Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(register(1.0)) }));
+        let turned =
+            Command::AuditedHealth(Box::new(AuditedCommand { entry: entry(), command: Some(register(1.0)) }));
+        let upload = Command::Upload(muster_core::persist::UploadOp::Abort { id: 1 });
+        let wrapped =
+            Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(upload.clone()) }));
         assert_eq!(EncodedCommand::new(&wrapped).unwrap().level(), 6, "a record does not hide its command");
-        let trim = AuditTrim { book: muster_core::audit::Book::Changes, numbers: vec![1], first: 1 };
+        let trim = AuditTrim { log: muster_core::audit::AuditLogKind::Changes, numbers: vec![1], first: 1 };
         assert_eq!(EncodedCommand::new(&Command::TrimAudit(trim)).unwrap().level(), 6);
         for command in [
             register(1.0),
@@ -186,7 +195,7 @@ mod tests {
             piece,
             recorded,
             turned,
-            Command::AppendPast,
+            Command::EnableHistoryAppend,
             upload,
             Command::TrimHistory(Vec::new()),
         ] {
@@ -195,9 +204,9 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_read_as_it_was_written() {
-        let batch = Batch { commands: vec![EncodedCommand::new(&register(1.0)).unwrap()] };
-        let read: Batch = serde_json::from_str(&serde_json::to_string(&batch).unwrap()).unwrap();
+    fn batch_round_trips() {
+        let batch = CommandBatch { commands: vec![EncodedCommand::new(&register(1.0)).unwrap()] };
+        let read: CommandBatch = serde_json::from_str(&serde_json::to_string(&batch).unwrap()).unwrap();
         assert_eq!(read.commands[0].decode().unwrap(), register(1.0));
     }
 }

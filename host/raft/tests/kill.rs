@@ -13,7 +13,7 @@
 mod support;
 
 use anyhow::Context;
-use muster_core::persist::{Command, HealthFlip, MemoryRows};
+use muster_core::persist::{Command, HealthTransition, MemoryRows};
 use muster_core::{Instance, Overlay};
 use muster_raft::{RaftOptions, Store};
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -35,7 +35,7 @@ const LANES: u64 = 2;
 struct Random(u64);
 
 impl Random {
-    fn of(parts: [u64; 3]) -> Self {
+    fn from_parts(parts: [u64; 3]) -> Self {
         let mut random = Self(0);
         for part in parts {
             random.0 ^= part;
@@ -56,7 +56,7 @@ impl Random {
 
 /// The command of a writer: the same for the process that writes and the one that checks.
 fn command(seed: u64, writer: usize, number: u64) -> Command {
-    let mut random = Random::of([seed, writer as u64, number]);
+    let mut random = Random::from_parts([seed, writer as u64, number]);
     let service = service(&format!("writer-{writer}"));
     let port = u16::try_from(random.below(20)).unwrap_or_default();
     let address = format!("10.0.0.1:{port}");
@@ -69,7 +69,7 @@ fn command(seed: u64, writer: usize, number: u64) -> Command {
         5..7 => Command::DeregisterInstance { service, address },
         7..9 => {
             let healthy = random.below(2) == 0;
-            Command::SetHealth { flips: vec![HealthFlip { service, address, healthy }] }
+            Command::SetHealth { transitions: vec![HealthTransition { service, address, healthy }] }
         }
         _ => {
             let overlay = Overlay { weight: Some(number as f64), ..Overlay::default() };
@@ -111,11 +111,11 @@ struct Lane {
     /// Per writer: commands known to be in the rows.
     done: Vec<u64>,
     model: MemoryRows,
-    tally: Tally,
+    stats: KillStats,
 }
 
 #[derive(Debug, Default)]
-struct Tally {
+struct KillStats {
     rounds: u64,
     acknowledged: u64,
     /// Kills before the first acknowledgement: while opening.
@@ -132,10 +132,10 @@ impl Lane {
         Ok(Self {
             directory: tempfile::tempdir()?,
             seed,
-            random: Random::of([seed, 1, 2]),
+            random: Random::from_parts([seed, 1, 2]),
             done: vec![0; WRITERS],
             model: MemoryRows::default(),
-            tally: Tally::default(),
+            stats: KillStats::default(),
         })
     }
 
@@ -145,17 +145,17 @@ impl Lane {
 
     async fn round(&mut self) -> anyhow::Result<()> {
         let (mut child, lines) = self.spawn()?;
-        let moment = match self.random.below(5) {
-            0 => Moment::AfterStart(Duration::from_micros(self.random.below(20_000))),
-            _ => Moment::AfterFirst(Duration::from_micros(self.random.below(150_000))),
+        let kill_point = match self.random.below(5) {
+            0 => KillPoint::AfterStart(Duration::from_micros(self.random.below(20_000))),
+            _ => KillPoint::AfterFirst(Duration::from_micros(self.random.below(150_000))),
         };
-        let seen = acknowledgements(&mut child, lines, moment).await?;
-        self.tally.rounds += 1;
-        self.tally.acknowledged += seen.len() as u64;
-        self.tally.before_any += u64::from(seen.is_empty());
+        let seen = acknowledgements(&mut child, lines, kill_point).await?;
+        self.stats.rounds += 1;
+        self.stats.acknowledged += seen.len() as u64;
+        self.stats.before_any += u64::from(seen.is_empty());
         for (writer, number) in seen {
             anyhow::ensure!(number == self.done[writer], "writer {writer} skipped to {number}");
-            self.carry_out(writer);
+            self.advance_model(writer);
         }
         self.check().await
     }
@@ -175,7 +175,7 @@ impl Lane {
     }
 
     /// Applies the next command of `writer` to the model.
-    fn carry_out(&mut self, writer: usize) {
+    fn advance_model(&mut self, writer: usize) {
         self.model.run(&command(self.seed, writer, self.done[writer]));
         self.done[writer] += 1;
     }
@@ -193,19 +193,19 @@ impl Lane {
         node.shutdown().await;
         std::fs::remove_file(&copy)?;
         for writer in 0..WRITERS {
-            if of_writer(&found, writer) != of_writer(&self.model.0, writer) {
-                self.carry_out(writer);
-                self.tally.unseen += 1;
+            if writer_commands(&found, writer) != writer_commands(&self.model.0, writer) {
+                self.advance_model(writer);
+                self.stats.unseen += 1;
             }
         }
         anyhow::ensure!(found == self.model.0, "rows differ\nfound {found:#?}\nexpected {:#?}", self.model.0);
-        self.tally.with_snapshot += u64::from(snapshot > self.tally.snapshot);
-        self.tally.snapshot = snapshot;
+        self.stats.with_snapshot += u64::from(snapshot > self.stats.snapshot);
+        self.stats.snapshot = snapshot;
         Ok(())
     }
 }
 
-fn of_writer(rows: &RowMap, writer: usize) -> RowMap {
+fn writer_commands(rows: &RowMap, writer: usize) -> RowMap {
     use muster_core::persist::RowKey;
     let service = service(&format!("writer-{writer}"));
     let mine = |key: &RowKey| match key {
@@ -217,7 +217,7 @@ fn of_writer(rows: &RowMap, writer: usize) -> RowMap {
 
 /// When a writer is killed.
 #[derive(Clone, Copy)]
-enum Moment {
+enum KillPoint {
     /// This long after the start, regardless of progress.
     AfterStart(Duration),
     /// This long after the first acknowledgement. A file from an early kill may need an election first, and
@@ -229,18 +229,18 @@ enum Moment {
 async fn acknowledgements(
     child: &mut Child,
     mut lines: Lines<BufReader<ChildStderr>>,
-    moment: Moment,
+    kill_point: KillPoint,
 ) -> anyhow::Result<Vec<(usize, u64)>> {
     let mut seen = Vec::new();
-    let patience = match moment {
-        Moment::AfterStart(patience) => patience,
-        Moment::AfterFirst(patience) => {
+    let delay = match kill_point {
+        KillPoint::AfterStart(delay) => delay,
+        KillPoint::AfterFirst(delay) => {
             let first = tokio::time::timeout(Duration::from_secs(30), lines.next_line()).await??;
             seen.push(parse(&first.context("the writer ended by itself")?)?);
-            patience
+            delay
         }
     };
-    let deadline = tokio::time::Instant::now() + patience;
+    let deadline = tokio::time::Instant::now() + delay;
     while let Ok(line) = tokio::time::timeout_at(deadline, lines.next_line()).await {
         match line? {
             Some(line) => seen.push(parse(&line)?),
@@ -265,16 +265,16 @@ fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-async fn lane(seed: u64, rounds: u64) -> anyhow::Result<Tally> {
+async fn lane(seed: u64, rounds: u64) -> anyhow::Result<KillStats> {
     let mut lane = Lane::new(seed)?;
     for round in 0..rounds {
         let outcome = lane.round().await;
         outcome.map_err(|error| error.context(format!("seed {seed}, round {round}")))?;
     }
-    let tally = lane.tally;
-    anyhow::ensure!(tally.acknowledged > rounds, "hardly anything was written: {tally:?}");
-    anyhow::ensure!(tally.with_snapshot > 0, "no snapshot came in between: {tally:?}");
-    Ok(tally)
+    let stats = lane.stats;
+    anyhow::ensure!(stats.acknowledged > rounds, "hardly anything was written: {stats:?}");
+    anyhow::ensure!(stats.with_snapshot > 0, "no snapshot came in between: {stats:?}");
+    Ok(stats)
 }
 
 async fn rounds() -> anyhow::Result<()> {

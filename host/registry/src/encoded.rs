@@ -7,105 +7,119 @@
 use crate::wire;
 use arcstr::ArcStr;
 use bytes::Bytes;
-use muster_core::naming::{Query, Selected, ServiceSnapshot};
+use muster_core::naming::{InstanceQuery, QueryResult, ServiceSnapshot};
 use std::sync::{Arc, OnceLock};
 
 /// Maximum number of cached variants besides the default list. Further ones are encoded on every request.
-const OTHERS: usize = 16;
+const MAX_VARIANTS: usize = 16;
 /// Maximum number of service clusters in a cache key, one bit each.
-const CLUSTERS: usize = 64;
+const MAX_CLUSTERS: usize = 64;
 
 /// Hosts encoded by [`wire::hosts`], and whether the protection threshold was reached.
-pub type Hosts = (Bytes, bool);
+pub type EncodedHosts = (Bytes, bool);
 
 /// The selected instances of a list, as ascending indices. `None` selects all.
-pub type Which = Option<Arc<[u32]>>;
+pub type InstanceIndices = Option<Arc<[u32]>>;
 
 /// The encoded lists of one snapshot, shared by readers without a lock.
 #[derive(Debug, Default)]
-pub struct Encoded {
+pub struct EncodedLists {
     /// The enabled instances of all clusters, healthy or not.
-    ordinary: OnceLock<Hosts>,
+    default_list: OnceLock<EncodedHosts>,
     /// Unset for most services, whose clients only request the default list.
-    others: OnceLock<Box<Others>>,
+    variants: OnceLock<Box<ListVariants>>,
 }
 
 #[derive(Debug)]
-struct Others {
+struct ListVariants {
     /// Names of the clusters that have instances; `None` if there are too many.
     clusters: Option<Box<[ArcStr]>>,
-    lists: [OnceLock<(Asked, Which, Hosts)>; OTHERS],
+    lists: [OnceLock<(VariantKey, InstanceIndices, EncodedHosts)>; MAX_VARIANTS],
 }
 
 /// The parts of a query that distinguish one variant from another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Asked {
+struct VariantKey {
     /// One bit per cluster with instances.
     clusters: u64,
     healthy_only: bool,
 }
 
-impl Encoded {
+impl EncodedLists {
     /// Returns the encoded instances that `query` and then `indices` select.
     ///
     /// `snapshot` must be the one this cache belongs to. All queries must agree on protection and on disabled
     /// instances, which are node settings.
-    pub fn list(&self, snapshot: &ServiceSnapshot, query: &Query<'_>, which: &Which) -> Hosts {
-        if query.clusters.trim().is_empty() && !query.healthy_only && which.is_none() {
-            return self.ordinary(snapshot, query);
+    pub fn list(
+        &self,
+        snapshot: &ServiceSnapshot,
+        query: &InstanceQuery<'_>,
+        indices: &InstanceIndices,
+    ) -> EncodedHosts {
+        if query.clusters.trim().is_empty() && !query.healthy_only && indices.is_none() {
+            return self.default_list(snapshot, query);
         }
-        let others = self.others.get_or_init(|| Box::new(Others::new(snapshot)));
-        let Some(asked) = others.asked(query) else { return anew(snapshot, query, which) };
-        if others.is_all(asked) && which.is_none() {
-            return self.ordinary(snapshot, query);
+        let variants = self.variants.get_or_init(|| Box::new(ListVariants::new(snapshot)));
+        let Some(key) = variants.key_for(query) else { return encode_uncached(snapshot, query, indices) };
+        if variants.is_all(key) && indices.is_none() {
+            return self.default_list(snapshot, query);
         }
-        for place in &others.lists {
-            let (kept, chosen, hosts) =
-                place.get_or_init(|| (asked, which.clone(), self.make(snapshot, query, which)));
-            if *kept == asked && chosen == which {
+        for slot in &variants.lists {
+            let (cached_key, cached_indices, hosts) =
+                slot.get_or_init(|| (key, indices.clone(), self.encode_variant(snapshot, query, indices)));
+            if *cached_key == key && cached_indices == indices {
                 return hosts.clone();
             }
         }
-        anew(snapshot, query, which)
+        encode_uncached(snapshot, query, indices)
     }
 
-    fn ordinary(&self, snapshot: &ServiceSnapshot, query: &Query<'_>) -> Hosts {
-        let all = Query { clusters: "", healthy_only: false, ..*query };
-        self.ordinary.get_or_init(|| anew(snapshot, &all, &None)).clone()
+    fn default_list(&self, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> EncodedHosts {
+        let all = InstanceQuery { clusters: "", healthy_only: false, ..*query };
+        self.default_list.get_or_init(|| encode_uncached(snapshot, &all, &None)).clone()
     }
 
     /// Encodes a new variant, or reuses the default list if the variant excludes nothing.
-    fn make(&self, snapshot: &ServiceSnapshot, query: &Query<'_>, which: &Which) -> Hosts {
-        let found = chosen(snapshot.select(query), which);
-        let all = snapshot.instances.iter().filter(|one| one.enabled || !query.enabled_only).count();
-        if which.is_none() && found.instances.len() == all {
-            return self.ordinary(snapshot, query);
+    fn encode_variant(
+        &self,
+        snapshot: &ServiceSnapshot,
+        query: &InstanceQuery<'_>,
+        indices: &InstanceIndices,
+    ) -> EncodedHosts {
+        let found = apply_selection(snapshot.select(query), indices);
+        let all = snapshot.instances.iter().filter(|item| item.enabled || !query.enabled_only).count();
+        if indices.is_none() && found.instances.len() == all {
+            return self.default_list(snapshot, query);
         }
         encode(snapshot, &found)
     }
 }
 
-fn anew(snapshot: &ServiceSnapshot, query: &Query<'_>, which: &Which) -> Hosts {
-    encode(snapshot, &chosen(snapshot.select(query), which))
+fn encode_uncached(
+    snapshot: &ServiceSnapshot,
+    query: &InstanceQuery<'_>,
+    indices: &InstanceIndices,
+) -> EncodedHosts {
+    encode(snapshot, &apply_selection(snapshot.select(query), indices))
 }
 
-fn encode(snapshot: &ServiceSnapshot, found: &Selected) -> Hosts {
+fn encode(snapshot: &ServiceSnapshot, found: &QueryResult) -> EncodedHosts {
     (wire::hosts(&snapshot.key, &found.instances, found.protected), found.protected)
 }
 
 /// Applies a filter's selection to a query result.
-pub(crate) fn chosen(found: Selected, which: &Which) -> Selected {
-    let Some(which) = which else { return found };
+pub(crate) fn apply_selection(found: QueryResult, indices: &InstanceIndices) -> QueryResult {
+    let Some(indices) = indices else { return found };
     let instance = |index: &u32| found.instances.get(*index as usize).cloned();
-    Selected { instances: which.iter().filter_map(instance).collect(), protected: found.protected }
+    QueryResult { instances: indices.iter().filter_map(instance).collect(), protected: found.protected }
 }
 
-impl Others {
+impl ListVariants {
     fn new(snapshot: &ServiceSnapshot) -> Self {
         let mut clusters: Vec<ArcStr> = Vec::new();
         for instance in &snapshot.instances {
             if !clusters.contains(&instance.cluster) {
-                if clusters.len() == CLUSTERS {
+                if clusters.len() == MAX_CLUSTERS {
                     return Self { clusters: None, lists: Default::default() };
                 }
                 clusters.push(instance.cluster.clone());
@@ -115,25 +129,24 @@ impl Others {
     }
 
     /// Returns the cache key for `query`, or `None` if there are too many clusters.
-    fn asked(&self, query: &Query<'_>) -> Option<Asked> {
+    fn key_for(&self, query: &InstanceQuery<'_>) -> Option<VariantKey> {
         let clusters = self.clusters.as_deref()?;
-        let bit = |name: &str| clusters.iter().position(|one| **one == *name).map_or(0, |at| 1 << at);
+        let bit = |name: &str| clusters.iter().position(|item| **item == *name).map_or(0, |index| 1 << index);
         let named = match query.clusters.trim() {
             "" => all(clusters),
-            list => list.split(',').map(|name| bit(name.trim())).fold(0, |asked, bit| asked | bit),
+            list => list.split(',').map(|name| bit(name.trim())).fold(0, |key, bit| key | bit),
         };
-        Some(Asked { clusters: named, healthy_only: query.healthy_only })
+        Some(VariantKey { clusters: named, healthy_only: query.healthy_only })
     }
 
-    fn is_all(&self, asked: Asked) -> bool {
-        !asked.healthy_only
-            && self.clusters.as_deref().is_some_and(|clusters| asked.clusters == all(clusters))
+    fn is_all(&self, key: VariantKey) -> bool {
+        !key.healthy_only && self.clusters.as_deref().is_some_and(|clusters| key.clusters == all(clusters))
     }
 }
 
 /// Returns the bit mask of all clusters.
 fn all(clusters: &[ArcStr]) -> u64 {
-    clusters.iter().enumerate().fold(0, |bits, (at, _)| bits | 1 << at)
+    clusters.iter().enumerate().fold(0, |bits, (index, _)| bits | 1 << index)
 }
 
 #[cfg(test)]
@@ -144,13 +157,13 @@ mod tests {
     use muster_core::naming::Protection;
     use muster_core::service::ServiceMetadata;
 
-    fn snapshot(clusters: usize, sick: usize) -> ServiceSnapshot {
-        let instance = |at: usize| {
+    fn snapshot(clusters: usize, unhealthy: usize) -> ServiceSnapshot {
+        let instance = |index: usize| {
             Arc::new(Instance {
-                cluster: format!("C{}", at % clusters).into(),
-                healthy: at >= sick,
-                enabled: at % 7 != 6,
-                ..Instance::new("127.0.0.1", u16::try_from(at + 1).unwrap())
+                cluster: format!("C{}", index % clusters).into(),
+                healthy: index >= unhealthy,
+                enabled: index % 7 != 6,
+                ..Instance::new("127.0.0.1", u16::try_from(index + 1).unwrap())
             })
         };
         ServiceSnapshot {
@@ -165,56 +178,60 @@ mod tests {
         }
     }
 
-    fn ask(clusters: &str, healthy_only: bool) -> Query<'_> {
-        Query { clusters, healthy_only, enabled_only: true, protection: Protection::Nacos }
+    fn new_query(clusters: &str, healthy_only: bool) -> InstanceQuery<'_> {
+        InstanceQuery { clusters, healthy_only, enabled_only: true, protection: Protection::Nacos }
     }
 
-    fn list(kept: &Encoded, snapshot: &ServiceSnapshot, query: &Query<'_>) -> Bytes {
-        kept.list(snapshot, query, &None).0
+    fn list(cached_key: &EncodedLists, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> Bytes {
+        cached_key.list(snapshot, query, &None).0
     }
 
     #[test]
-    fn every_list_is_as_if_it_was_made_anew() {
-        for (clusters, sick) in [(1, 0), (1, 100), (3, 0), (3, 1), (10, 50), (70, 9), (2, 140)] {
-            let snapshot = snapshot(clusters, sick);
-            let kept = Encoded::default();
+    fn cached_lists_equal_uncached_lists() {
+        for (clusters, unhealthy) in [(1, 0), (1, 100), (3, 0), (3, 1), (10, 50), (70, 9), (2, 140)] {
+            let snapshot = snapshot(clusters, unhealthy);
+            let cache = EncodedLists::default();
             for list in [
                 "", " ", "C0", "C1", "C0,C1", "C1 , C0,", "C0,C0", ",", "no", "no,C2", "c0", "C3", "C4",
                 "C5", "C69",
             ] {
-                let some: Which = Some([0, 2, 3].into());
-                for (query, which) in [
-                    (ask(list, false), &None),
-                    (ask(list, true), &None),
-                    (ask(list, false), &some),
-                    (ask(list, false), &None),
+                let some: InstanceIndices = Some([0, 2, 3].into());
+                for (query, indices) in [
+                    (new_query(list, false), &None),
+                    (new_query(list, true), &None),
+                    (new_query(list, false), &some),
+                    (new_query(list, false), &None),
                 ] {
-                    let case = format!("{clusters} clusters, {sick} sick, {query:?}, {which:?}");
-                    assert_eq!(kept.list(&snapshot, &query, which), anew(&snapshot, &query, which), "{case}");
+                    let case = format!("{clusters} clusters, {unhealthy} sick, {query:?}, {indices:?}");
+                    assert_eq!(
+                        cache.list(&snapshot, &query, indices),
+                        encode_uncached(&snapshot, &query, indices),
+                        "{case}"
+                    );
                 }
             }
         }
     }
 
     #[test]
-    fn who_leaves_nobody_out_shares_the_bytes_of_the_ordinary_list() {
+    fn queries_that_exclude_nothing_share_the_default_list() {
         let snapshot = snapshot(1, 0);
-        let kept = Encoded::default();
-        let ordinary = list(&kept, &snapshot, &ask("", false));
-        for query in [ask("C0", false), ask("", true), ask("x,C0", true)] {
-            assert_eq!(list(&kept, &snapshot, &query).as_ptr(), ordinary.as_ptr(), "{query:?}");
+        let cache = EncodedLists::default();
+        let default_list = list(&cache, &snapshot, &new_query("", false));
+        for query in [new_query("C0", false), new_query("", true), new_query("x,C0", true)] {
+            assert_eq!(list(&cache, &snapshot, &query).as_ptr(), default_list.as_ptr(), "{query:?}");
         }
     }
 
     #[test]
-    fn a_list_is_made_once_and_few_are_kept() {
+    fn variants_are_encoded_once_and_bounded() {
         let snapshot = snapshot(20, 0);
-        let kept = Encoded::default();
-        let names: Vec<String> = (0..20).map(|at| format!("C{at}")).collect();
+        let cache = EncodedLists::default();
+        let names: Vec<String> = (0..20).map(|index| format!("C{index}")).collect();
         let same = |name: &String| {
-            let [a, b] = [0, 1].map(|_| list(&kept, &snapshot, &ask(name, false)));
+            let [a, b] = [0, 1].map(|_| list(&cache, &snapshot, &new_query(name, false)));
             a.as_ptr() == b.as_ptr()
         };
-        assert_eq!(names.iter().filter(|name| same(name)).count(), OTHERS);
+        assert_eq!(names.iter().filter(|name| same(name)).count(), MAX_VARIANTS);
     }
 }

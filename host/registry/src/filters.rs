@@ -3,89 +3,92 @@
 //! A filter is called once per snapshot and class of subscriber. The host records which subscriber attributes
 //! the filter read, and reuses the result for every subscriber with the same values.
 
+mod binder;
 mod binding;
-mod bound;
 mod cache;
 mod candidates;
 mod error;
 mod evaluate;
 mod explain;
-mod last;
+mod last_results;
+mod retries;
 mod subscribers;
-mod unanswered;
 
+pub use binder::FilterBinder;
+pub(crate) use binder::{BindError, to_filter_settings};
 pub(crate) use binding::covers;
-pub use bound::Binder;
-pub(crate) use bound::{BindError, filter};
 pub use error::FilterError;
-pub(crate) use evaluate::left_by;
-pub use evaluate::{How, Narrowed, TOGETHER};
-pub use explain::FilterExplained;
-pub use subscribers::{Network, Who};
+pub(crate) use evaluate::count_selected;
+pub use evaluate::{FILTER_BATCH_SIZE, FilterOutcome, FilterResult};
+pub use explain::FilterExplanation;
+pub use subscribers::{LabelledNetwork, SubscriberInfo};
 
-use crate::secrets::Secrets;
+use crate::secrets::SecretStore;
 use arc_swap::ArcSwap;
-use binding::{Binding, bind, judge};
-use cache::{List, ListKey};
-use last::Lasts;
+use binding::{ActiveBinding, bind, validate_settings};
+use cache::{CachedList, ListKey};
+use last_results::LastResults;
 use muster_core::persist::Labels;
 use muster_settings as settings;
 use muster_wasm::PluginHost;
+use retries::FilterRetries;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use unanswered::Unanswered;
 
 /// The filters of this node. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Filters(Arc<Inner>);
+pub struct PushFilters(Arc<FiltersInner>);
 
 #[derive(Default)]
-struct Inner {
+struct FiltersInner {
     /// Most specific scope first; for equal scopes, cluster-wide bindings first.
-    bindings: ArcSwap<Vec<Arc<Binding>>>,
+    bindings: ArcSwap<Vec<Arc<ActiveBinding>>>,
     /// Bindings from this node's settings.
-    by_file: Vec<Arc<Binding>>,
+    local_bindings: Vec<Arc<ActiveBinding>>,
     /// Longest prefix first; for equal prefixes, cluster-wide labels first.
-    subscribers: ArcSwap<Vec<Network>>,
+    subscribers: ArcSwap<Vec<LabelledNetwork>>,
     /// Networks from this node's settings.
-    networks_by_file: Vec<Network>,
-    memo: Mutex<HashMap<ListKey, Arc<List>>>,
-    lasts: Mutex<Lasts>,
-    unanswered: Mutex<Unanswered>,
+    local_networks: Vec<LabelledNetwork>,
+    cache: Mutex<HashMap<ListKey, Arc<CachedList>>>,
+    last_results: Mutex<LastResults>,
+    retries: Mutex<FilterRetries>,
 }
 
-impl std::fmt::Debug for Filters {
+impl std::fmt::Debug for PushFilters {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Filters").field("bindings", &self.0.bindings.load().len()).finish_non_exhaustive()
     }
 }
 
-impl Filters {
+impl PushFilters {
     /// Validates the configured filters and binds them to their plugins.
     ///
     /// # Errors
     /// Returns the [`FilterError`] of the first unusable filter.
     pub async fn load(
         host: &PluginHost,
-        secrets: &Secrets,
-        filters: &[settings::Filter],
-        subscribers: &[settings::Subscriber],
+        secrets: &SecretStore,
+        filters: &[settings::FilterSettings],
+        subscribers: &[settings::SubscriberSettings],
     ) -> Result<Self, FilterError> {
         let mut bindings = Vec::new();
         for filter in filters {
-            judge(host, filter).await?;
+            validate_settings(host, filter).await?;
             bindings.push(Arc::new(bind(host, secrets, filter)?));
         }
-        let network = |one: &settings::Subscriber| Network {
-            cidr: one.cidr,
-            labels: one.labels.clone(),
-            is_agreed: false,
+        let network = |item: &settings::SubscriberSettings| LabelledNetwork {
+            cidr: item.cidr,
+            labels: item.labels.clone(),
+            is_cluster_wide: false,
         };
         let networks = subscribers.iter().map(network).collect();
-        let filters =
-            Self(Arc::new(Inner { by_file: bindings, networks_by_file: networks, ..Inner::default() }));
-        filters.bound(Vec::new());
-        filters.labelled(&Labels::new());
+        let filters = Self(Arc::new(FiltersInner {
+            local_bindings: bindings,
+            local_networks: networks,
+            ..FiltersInner::default()
+        }));
+        filters.set_cluster_bindings(Vec::new());
+        filters.set_cluster_labels(&Labels::new());
         Ok(filters)
     }
 }

@@ -2,21 +2,21 @@
 //! they agree.
 
 use crate::catalog::Catalog;
-use crate::encoded::{Encoded, Hosts, Which, chosen};
-use crate::filters::{FilterExplained, Filters, Who};
-use crate::naming::Published;
+use crate::encoded::{EncodedHosts, EncodedLists, InstanceIndices, apply_selection};
+use crate::filters::{FilterExplanation, PushFilters, SubscriberInfo};
+use crate::naming::PublishedServices;
 use crate::wire;
 use muster_base::status::NodeStatus;
 use muster_core::ServiceKey;
-use muster_core::naming::{Judged, Protection, Query, Selected, ServiceSnapshot};
+use muster_core::naming::{InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot};
 use std::sync::Arc;
 
 /// Builds instance lists. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Lists {
-    published: Arc<Published>,
+pub struct ListBuilder {
+    published: Arc<PublishedServices>,
     catalog: Arc<Catalog>,
-    filters: Filters,
+    filters: PushFilters,
     protection: Protection,
     status: Arc<NodeStatus>,
 }
@@ -27,9 +27,9 @@ pub struct Lists {
 #[error("the durable data of this node are not up to date: {0}")]
 pub struct NotCurrent(Arc<String>);
 
-impl Lists {
+impl ListBuilder {
     /// Creates a builder over the published snapshots.
-    pub fn new(published: Arc<Published>, filters: Filters, protection: Protection) -> Self {
+    pub fn new(published: Arc<PublishedServices>, filters: PushFilters, protection: Protection) -> Self {
         let catalog = Arc::new(Catalog::new(published.clone()));
         Self { published, catalog, filters, protection, status: Arc::default() }
     }
@@ -41,7 +41,7 @@ impl Lists {
 
     /// Makes the builder reject lists while the node's durable data is not up to date.
     #[must_use]
-    pub fn of(self, status: Arc<NodeStatus>) -> Self {
+    pub fn with_status(self, status: Arc<NodeStatus>) -> Self {
         Self { status, ..self }
     }
 
@@ -50,65 +50,81 @@ impl Lists {
     ///
     /// # Errors
     /// Returns [`NotCurrent`] otherwise.
-    pub fn is_known(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
-        let Some(why) = self.status.data_current.failure() else { return Ok(()) };
-        let lives = |found: &ServiceSnapshot| found.ephemeral && !found.instances.is_empty();
-        let known = self.published.get(key).is_some_and(|found| lives(&found.snapshot));
-        if known { Ok(()) } else { Err(NotCurrent(why)) }
+    pub fn ensure_current(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
+        let Some(reason) = self.status.data_current.failure() else { return Ok(()) };
+        let is_live = |found: &ServiceSnapshot| found.ephemeral && !found.instances.is_empty();
+        let known = self.published.get(key).is_some_and(|found| is_live(&found.snapshot));
+        if known { Ok(()) } else { Err(NotCurrent(reason)) }
     }
 
     /// Returns the query for the enabled instances of some service clusters.
-    pub fn query<'a>(&self, clusters: &'a str, healthy_only: bool) -> Query<'a> {
-        Query { clusters, healthy_only, enabled_only: true, protection: self.protection }
+    pub fn query<'a>(&self, clusters: &'a str, healthy_only: bool) -> InstanceQuery<'a> {
+        InstanceQuery { clusters, healthy_only, enabled_only: true, protection: self.protection }
     }
 
     /// Returns the encoded list, cached per snapshot, or `None` if a push filter is bound to the service.
-    pub fn unfiltered(&self, key: &ServiceKey, clusters: &str, healthy_only: bool) -> Option<Hosts> {
+    pub fn unfiltered(&self, key: &ServiceKey, clusters: &str, healthy_only: bool) -> Option<EncodedHosts> {
         let Some(found) = self.published.get(key) else { return Some((wire::no_hosts(), false)) };
-        if self.filters.narrows(key) {
+        if self.filters.applies_to(key) {
             return None;
         }
         Some(found.lists.list(&found.snapshot, &self.query(clusters, healthy_only), &None))
     }
 
     /// Returns the encoded list for one subscriber; empty for an unknown service.
-    pub async fn hosts(&self, key: &ServiceKey, clusters: &str, healthy_only: bool, who: &Who<'_>) -> Hosts {
+    pub async fn hosts(
+        &self,
+        key: &ServiceKey,
+        clusters: &str,
+        healthy_only: bool,
+        subscriber: &SubscriberInfo<'_>,
+    ) -> EncodedHosts {
         if let Some(hosts) = self.unfiltered(key, clusters, healthy_only) {
             return hosts;
         }
         let Some(found) = self.published.get(key) else { return (wire::no_hosts(), false) };
         let query = self.query(clusters, healthy_only);
-        let which = self.filters.narrow(&found.snapshot, &query, &[(clusters, *who)]).await.pop().flatten();
-        found.lists.list(&found.snapshot, &query, &which)
+        let selection =
+            self.filters.apply(&found.snapshot, &query, &[(clusters, *subscriber)]).await.pop().flatten();
+        found.lists.list(&found.snapshot, &query, &selection)
     }
 
     /// Explains a subscriber's list, step by step.
     pub async fn explain(
         &self,
         snapshot: &Arc<ServiceSnapshot>,
-        query: &Query<'_>,
-        who: &Who<'_>,
-    ) -> ListExplained {
+        query: &InstanceQuery<'_>,
+        subscriber: &SubscriberInfo<'_>,
+    ) -> ListExplanation {
         let selected = snapshot.select(query);
-        let filter = self.filters.explain(snapshot, query, who).await;
-        let which = filter.as_ref().and_then(|filter| filter.narrowed.which.clone());
-        let shown = chosen(selected, &which);
-        ListExplained { judged: snapshot.judge(query), shown, filter }
+        let filter = self.filters.explain(snapshot, query, subscriber).await;
+        let selection = filter.as_ref().and_then(|filter| filter.result.indices.clone());
+        let view = apply_selection(selected, &selection);
+        ListExplanation { trace: snapshot.trace(query), result: view, filter }
     }
 
     /// Returns the filter's selection for each subscriber, without building their lists.
-    pub async fn which(&self, snapshot: &Arc<ServiceSnapshot>, to: &[(&str, Who<'_>)]) -> Vec<Which> {
-        self.filters.narrow(snapshot, &self.query("", false), to).await
+    pub async fn select_for(
+        &self,
+        snapshot: &Arc<ServiceSnapshot>,
+        to: &[(&str, SubscriberInfo<'_>)],
+    ) -> Vec<InstanceIndices> {
+        self.filters.apply(snapshot, &self.query("", false), to).await
     }
 
     /// Encodes a selection once for all subscribers that share it.
-    pub fn encode(&self, snapshot: &ServiceSnapshot, clusters: &str, which: &Which) -> Hosts {
+    pub fn encode(
+        &self,
+        snapshot: &ServiceSnapshot,
+        clusters: &str,
+        selection: &InstanceIndices,
+    ) -> EncodedHosts {
         let query = self.query(clusters, false);
         match self.published.get(&snapshot.key) {
             Some(found) if found.snapshot.revision == snapshot.revision => {
-                found.lists.list(snapshot, &query, which)
+                found.lists.list(snapshot, &query, selection)
             }
-            _ => Encoded::default().list(snapshot, &query, which),
+            _ => EncodedLists::default().list(snapshot, &query, selection),
         }
     }
 
@@ -123,11 +139,11 @@ impl Lists {
 
 /// Explains one subscriber's list.
 #[derive(Clone, Debug)]
-pub struct ListExplained {
+pub struct ListExplanation {
     /// The query's decision on each instance.
-    pub judged: Judged,
+    pub trace: QueryTrace,
     /// The list that the subscriber receives.
-    pub shown: Selected,
+    pub result: QueryResult,
     /// The filter's decision, if one is bound.
-    pub filter: Option<FilterExplained>,
+    pub filter: Option<FilterExplanation>,
 }

@@ -1,17 +1,17 @@
 //! Second opinions: other members probe a target before it is marked unhealthy.
 
-use crate::naming::{Ask, NamingHandle};
-use crate::probe::Runner;
-use crate::secrets::Secrets;
+use crate::naming::{NamingHandle, OpinionRequest};
+use crate::probe::ProbeRunner;
+use crate::secrets::SecretStore;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use muster_base::tasks::Tasks;
-use muster_cluster::{Links, Subject};
+use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::Millis;
 use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
-use muster_core::targets::Targets;
+use muster_core::targets::TargetAllowList;
 use muster_wasm::PluginHost;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -19,84 +19,92 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
 /// Maximum number of targets with requests in flight. Further ones wait.
-const ASKING: usize = 64;
+const MAX_OUTBOUND_REQUESTS: usize = 64;
 /// Capacity of the queue of waiting requests.
-pub const QUEUE: usize = 1_024;
+pub const OPINION_QUEUE_CAPACITY: usize = 1_024;
 /// Maximum number of concurrent probes for other members. Further ones are inconclusive.
-const LOOKING: usize = 64;
+const MAX_INBOUND_PROBES: usize = 64;
 /// Time added to the probe timeout for the network round trip.
-const WAY_MOST: Duration = Duration::from_secs(2);
+const NETWORK_ALLOWANCE: Duration = Duration::from_secs(2);
 
 /// Request to probe a target that the sender found unhealthy.
-pub const LOOK: Subject = Subject { name: "look", is_old: true };
+pub const SECOND_OPINION: RequestKind = RequestKind { name: "look", supported_by_all: true };
 
 /// A probe requested by another member.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Look {
+pub struct SecondOpinionRequest {
     target: Arc<Target>,
     checker: CheckerSettings,
     timeout: Millis,
 }
 
 /// Starts the executor that requests second opinions.
-pub fn start(tasks: &Tasks, links: Links, naming: NamingHandle, mut asks: mpsc::Receiver<Ask>) {
+pub fn start(
+    tasks: &Tasks,
+    links: MemberLinks,
+    naming: NamingHandle,
+    mut requests: mpsc::Receiver<OpinionRequest>,
+) {
     tasks.spawn("second opinions", |stop| async move {
         let mut running = FuturesUnordered::new();
         loop {
             tokio::select! {
                 Some(()) = running.next() => {}
-                Some(ask) = asks.recv(), if running.len() < ASKING => running.push(carry(&links, &naming, ask)),
+                Some(request) = requests.recv(), if running.len() < MAX_OUTBOUND_REQUESTS => running.push(collect_opinions(&links, &naming, request)),
                 () = stop.cancelled() => return Ok(()),
             }
         }
     });
 }
 
-async fn carry(links: &Links, naming: &NamingHandle, ask: Ask) {
-    let Ask { job, members } = ask;
-    let within = Duration::from_millis(job.timeout.0) + WAY_MOST;
-    let answers = members.into_iter().map(|member| {
+async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: OpinionRequest) {
+    let OpinionRequest { job, members } = request;
+    let time_limit = Duration::from_millis(job.timeout.0) + NETWORK_ALLOWANCE;
+    let responses = members.into_iter().map(|member| {
         let checker = CheckerSettings::clone(&job.checker);
-        let look = Look { target: job.target.clone(), checker, timeout: job.timeout };
-        async move { links.ask(member, LOOK, &look, within).await }
+        let probe = SecondOpinionRequest { target: job.target.clone(), checker, timeout: job.timeout };
+        async move { links.request(member, SECOND_OPINION, &probe, time_limit).await }
     });
-    let outcomes: Vec<Outcome> =
-        join_all(answers).await.into_iter().map(|answer| answer.unwrap_or(Outcome::Inconclusive)).collect();
+    let outcomes: Vec<Outcome> = join_all(responses)
+        .await
+        .into_iter()
+        .map(|response| response.unwrap_or(Outcome::Inconclusive))
+        .collect();
     let id = job.id;
-    if naming.step(move |naming, _| naming.opinions(id, &outcomes)).await.is_err() {
+    if naming.step(move |naming, _| naming.receive_opinions(id, &outcomes)).await.is_err() {
         tracing::debug!("failed to deliver second opinions to the naming loop");
     }
 }
 
 /// Probes targets for other members. Cheap to clone.
 #[derive(Clone)]
-pub struct Observer {
+pub struct SecondOpinionProber {
     plugins: PluginHost,
-    secrets: Secrets,
-    targets: Arc<Targets>,
-    room: Arc<Semaphore>,
+    secrets: SecretStore,
+    targets: Arc<TargetAllowList>,
+    permits: Arc<Semaphore>,
 }
 
-impl std::fmt::Debug for Observer {
+impl std::fmt::Debug for SecondOpinionProber {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Observer").finish_non_exhaustive()
     }
 }
 
-impl Observer {
+impl SecondOpinionProber {
     /// Creates a prober with this node's plugins, secrets and target allow-list.
-    pub fn new(plugins: PluginHost, secrets: Secrets, targets: Arc<Targets>) -> Self {
-        Self { plugins, secrets, targets, room: Arc::new(Semaphore::new(LOOKING)) }
+    pub fn new(plugins: PluginHost, secrets: SecretStore, targets: Arc<TargetAllowList>) -> Self {
+        Self { plugins, secrets, targets, permits: Arc::new(Semaphore::new(MAX_INBOUND_PROBES)) }
     }
 
     /// Runs the probe, unless the concurrency limit is reached.
-    pub async fn look(&self, look: Look) -> Outcome {
-        let Ok(_room) = self.room.try_acquire() else { return Outcome::Inconclusive };
-        let mut runner = Runner::new(self.plugins.clone(), self.secrets.clone(), self.targets.clone());
-        let Look { target, checker, timeout } = look;
-        let report = runner.look(target, Arc::new(checker), timeout);
+    pub async fn probe(&self, request: SecondOpinionRequest) -> Outcome {
+        let Ok(_room) = self.permits.try_acquire() else { return Outcome::Inconclusive };
+        let mut runner = ProbeRunner::new(self.plugins.clone(), self.secrets.clone(), self.targets.clone());
+        let SecondOpinionRequest { target, checker, timeout } = request;
+        let report = runner.probe(target, Arc::new(checker), timeout);
         // Like every probe, it runs on the guest threads.
-        let made = self.plugins.guest_runtime().spawn(report);
-        made.await.map_or(Outcome::Inconclusive, |report| report.verdict.outcome)
+        let task = self.plugins.guest_runtime().spawn(report);
+        task.await.map_or(Outcome::Inconclusive, |report| report.verdict.outcome)
     }
 }

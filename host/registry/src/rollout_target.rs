@@ -1,13 +1,13 @@
 //! Connects plugin rollouts to the services and push filters of this node.
 
-use crate::filters::{Binder, covers, filter, left_by};
-use crate::naming::Published;
+use crate::filters::{FilterBinder, count_selected, covers, to_filter_settings};
+use crate::naming::PublishedServices;
 use futures_util::future::BoxFuture;
-use muster_core::health::Scope;
+use muster_core::health::ServiceScope;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::Settings;
 use muster_rollout::Registry;
-use muster_rollout::plugins::Identity;
+use muster_rollout::plugins::PluginIdentity;
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct RolloutTarget {
     /// The current snapshots of all services.
-    pub published: Arc<Published>,
+    pub published: Arc<PublishedServices>,
     /// The filter bindings, and the handle of the naming state.
-    pub binder: Binder,
+    pub binder: FilterBinder,
 }
 
 impl Registry for RolloutTarget {
@@ -25,30 +25,30 @@ impl Registry for RolloutTarget {
         Box::pin(async { self.binder.naming.step(|_, _| ()).await.is_ok() })
     }
 
-    fn services(&self, scope: &Scope) -> Vec<Arc<ServiceSnapshot>> {
+    fn services(&self, scope: &ServiceScope) -> Vec<Arc<ServiceSnapshot>> {
         let snapshots = self.published.all().into_iter().map(|service| service.snapshot.clone());
         snapshots.filter(|snapshot| covers(scope, &snapshot.key)).collect()
     }
 
-    fn cluster_filters(&self) -> Vec<muster_settings::Filter> {
+    fn cluster_filters(&self) -> Vec<muster_settings::FilterSettings> {
         self.binder
-            .agreed
-            .bound()
+            .desired
+            .filter_bindings()
             .into_iter()
-            .filter_map(|(plugin, bound)| filter(&plugin, bound).ok())
+            .filter_map(|(plugin, bound)| to_filter_settings(&plugin, bound).ok())
             .collect()
     }
 
     fn clear_filter_cache(&self) {
-        self.binder.filters.forget();
+        self.binder.filters.clear_cache();
     }
 
     fn rebind_filters(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.binder.follow())
+        Box::pin(self.binder.sync_bindings())
     }
 
-    fn push_filtered_lists<'a>(&'a self, plugin: &'a Identity) -> BoxFuture<'a, ()> {
-        Box::pin(self.binder.push_again(plugin))
+    fn push_filtered_lists<'a>(&'a self, plugin: &'a PluginIdentity) -> BoxFuture<'a, ()> {
+        Box::pin(self.binder.push_filtered_lists(plugin))
     }
 
     fn count_selected<'a>(
@@ -57,6 +57,6 @@ impl Registry for RolloutTarget {
         service: &'a ServiceSnapshot,
         settings: &'a Arc<Settings>,
     ) -> BoxFuture<'a, Option<usize>> {
-        Box::pin(left_by(version, service, settings))
+        Box::pin(count_selected(version, service, settings))
     }
 }

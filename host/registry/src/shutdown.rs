@@ -6,17 +6,17 @@
 use crate::naming::NamingHandle;
 use futures_util::future::join_all;
 use muster_base::tasks::Tasks;
-use muster_cluster::{Answers, Links, Subject};
+use muster_cluster::{MemberLinks, RequestHandlers, RequestKind};
 use muster_core::cluster::NodeId;
 use std::time::Duration;
 
 /// Carries the id of the member that shuts down.
-const SHUTDOWN: Subject = Subject { name: "shutdown", is_old: false };
+const SHUTDOWN: RequestKind = RequestKind { name: "shutdown", supported_by_all: false };
 /// Longest time that the announcement delays a shutdown.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Announces the shutdown of `this` node when `tasks` are stopped. The links must outlive them.
-pub fn announce_on_stop(tasks: &Tasks, this: NodeId, links: Links, naming: NamingHandle) {
+pub fn announce_on_stop(tasks: &Tasks, this: NodeId, links: MemberLinks, naming: NamingHandle) {
     tasks.spawn("shutdown announcement", |stop| async move {
         stop.cancelled().await;
         if tokio::time::timeout(ANNOUNCE_TIMEOUT, announce(this, &links, &naming)).await.is_err() {
@@ -26,12 +26,12 @@ pub fn announce_on_stop(tasks: &Tasks, this: NodeId, links: Links, naming: Namin
     });
 }
 
-async fn announce(this: NodeId, links: &Links, naming: &NamingHandle) {
+async fn announce(this: NodeId, links: &MemberLinks, naming: &NamingHandle) {
     if let Err(error) = naming.step(|naming, _| naming.begin_shutdown()).await {
         tracing::debug!(%error, "failed to release the connections before the shutdown");
     }
     let notify = |member| async move {
-        if let Err(error) = links.ask::<()>(NodeId(member), SHUTDOWN, &this, ANNOUNCE_TIMEOUT).await {
+        if let Err(error) = links.request::<()>(NodeId(member), SHUTDOWN, &this, ANNOUNCE_TIMEOUT).await {
             tracing::debug!(member, ?error, "a member did not confirm the shutdown");
         }
     };
@@ -39,9 +39,9 @@ async fn announce(this: NodeId, links: &Links, naming: &NamingHandle) {
 }
 
 /// Passes the announcements of other members on to `naming`.
-pub fn listen(answers: &mut Answers, naming: NamingHandle) {
-    answers.on(SHUTDOWN, move |member: NodeId| {
+pub fn listen(handlers: &mut RequestHandlers, naming: NamingHandle) {
+    handlers.register(SHUTDOWN, move |member: NodeId| {
         let naming = naming.clone();
-        async move { naming.step(move |naming, now| naming.member_shuts_down(now, member)).await.ok() }
+        async move { naming.step(move |naming, now| naming.handle_member_shutdown(now, member)).await.ok() }
     });
 }

@@ -5,14 +5,14 @@
 
 use bytes::Bytes;
 use muster_core::instance::{Instance, KEY_ID_GENERATOR, Metadata};
-use muster_core::naming::{Query, ServiceSnapshot};
+use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_core::{Millis, ServiceKey};
 use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
 use std::sync::Arc;
 
 /// Source: Nacos `Constants.DEFAULT_INSTANCE_ID_GENERATOR`.
-const SIMPLE: &str = "simple";
+const DEFAULT_ID_GENERATOR: &str = "simple";
 
 /// An instance with the field names of all client generations.
 #[derive(Serialize)]
@@ -63,7 +63,7 @@ impl<'a> Host<'a> {
 
 fn generator(metadata: &Metadata) -> Option<&str> {
     if metadata.is_empty() {
-        return Some(SIMPLE);
+        return Some(DEFAULT_ID_GENERATOR);
     }
     metadata.get(KEY_ID_GENERATOR)
 }
@@ -106,13 +106,13 @@ pub fn no_hosts() -> Bytes {
 }
 
 /// Encodes the result of `query` like [`hosts`], and returns whether the protection threshold was reached.
-pub fn queried(snapshot: &ServiceSnapshot, query: &Query<'_>) -> (Bytes, bool) {
+pub fn query_hosts(snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> (Bytes, bool) {
     let selected = snapshot.select(query);
     (hosts(&snapshot.key, &selected.instances, selected.protected), selected.protected)
 }
 
 /// The fields of a ServiceInfo other than its hosts.
-pub struct Head<'a> {
+pub struct ServiceInfoHead<'a> {
     /// The service.
     pub service: &'a ServiceKey,
     /// The requested service clusters.
@@ -125,7 +125,7 @@ pub struct Head<'a> {
     pub protected: bool,
 }
 
-impl Head<'_> {
+impl ServiceInfoHead<'_> {
     /// Writes `{"name":…,"hosts":`, to be followed by [`hosts`]. UDP pushes omit `groupName`.
     pub fn write(&self, with_group: bool, out: &mut Vec<u8>) {
         self.write_named(self.service.as_grouped(), with_group, out);
@@ -194,7 +194,7 @@ mod tests {
     fn encoded(instance: Instance, all_healthy: bool) -> Value {
         let service = ServiceKey::new("", "", "orders");
         let mut text = Vec::new();
-        let head = Head {
+        let head = ServiceInfoHead {
             service: &service,
             clusters: "",
             cache_millis: 10_000,
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn any_letter_of_a_name_is_written_as_the_library_writes_it() {
+    fn strings_are_escaped_like_serde_json() {
         for name in ('\0'..'\u{100}').map(|letter| format!("a{letter}b")) {
             let mut out = Vec::new();
             text(&mut out, b"", &name);
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn n012_n013_n014_n015_n017_n018_n020_a_list_has_every_field_and_no_null() {
         let seen = encoded(Instance::new("10.0.0.5", 8080), false);
-        let wanted = json!({
+        let expected = json!({
             "name": "DEFAULT_GROUP@@orders", "dom": "DEFAULT_GROUP@@orders", "groupName": "DEFAULT_GROUP",
             "clusters": "", "cacheMillis": 10000, "lastRefTime": 1_700_000_000_000_u64, "checksum": "",
             "allIPs": false, "allIps": false, "reachProtectionThreshold": false, "valid": true,
@@ -230,13 +230,13 @@ mod tests {
                 "instanceIdGenerator": "simple", "valid": true, "marked": false,
             }],
         });
-        assert_eq!(seen, wanted);
+        assert_eq!(seen, expected);
     }
 
     #[test]
     fn n108_protection_shows_the_unhealthy_as_healthy() {
-        let sick = Instance { healthy: false, ..Instance::new("10.0.0.5", 8080) };
-        let host = |all_healthy| encoded(sick.clone(), all_healthy)["hosts"][0].clone();
+        let unhealthy = Instance { healthy: false, ..Instance::new("10.0.0.5", 8080) };
+        let host = |all_healthy| encoded(unhealthy.clone(), all_healthy)["hosts"][0].clone();
         assert_eq!((&host(false)["healthy"], &host(false)["valid"]), (&json!(false), &json!(false)));
         assert_eq!((&host(true)["healthy"], &host(true)["valid"]), (&json!(true), &json!(true)));
     }
@@ -260,7 +260,7 @@ mod tests {
     fn n195_a_push_has_no_group_name() {
         let mut text = Vec::new();
         let service = ServiceKey::new("", "G", "orders");
-        let head = Head {
+        let head = ServiceInfoHead {
             service: &service,
             clusters: "",
             cache_millis: 1,

@@ -1,36 +1,36 @@
 //! The desired plugin state of the cluster, as far as this node has applied the Raft log.
 
-use crate::plugins::Identity;
+use crate::plugins::PluginIdentity;
 use arc_swap::ArcSwap;
 use muster_core::persist::Labels;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{Bound, Wanted};
+use muster_core::rollout::{DesiredPlugin, FilterBinding};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// The replicated plugin rows, written by the naming loop in log order. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Agreed(Arc<Inner>);
+pub struct DesiredPlugins(Arc<DesiredPluginsInner>);
 
 #[derive(Debug, Default)]
-struct Inner {
-    rows: ArcSwap<BTreeMap<Identity, Arc<Wanted>>>,
+struct DesiredPluginsInner {
+    rows: ArcSwap<BTreeMap<PluginIdentity, Arc<DesiredPlugin>>>,
     labels: ArcSwap<Labels>,
     changed: Notify,
 }
 
-impl Agreed {
+impl DesiredPlugins {
     /// Inserts or replaces a row.
-    pub fn put(&self, whom: Identity, wanted: Wanted) {
+    pub fn put(&self, identity: PluginIdentity, desired: DesiredPlugin) {
         let mut rows = BTreeMap::clone(&self.0.rows.load());
-        rows.insert(whom, Arc::new(wanted));
+        rows.insert(identity, Arc::new(desired));
         self.0.rows.store(Arc::new(rows));
         self.0.changed.notify_one();
     }
 
     /// Replaces the subscriber labels.
-    pub fn label(&self, labels: Labels) {
+    pub fn set_labels(&self, labels: Labels) {
         self.0.labels.store(Arc::new(labels));
         self.0.changed.notify_one();
     }
@@ -41,21 +41,21 @@ impl Agreed {
     }
 
     /// Returns the row of one plugin.
-    pub fn get(&self, whom: &Identity) -> Option<Arc<Wanted>> {
-        self.0.rows.load().get(whom).cloned()
+    pub fn get(&self, identity: &PluginIdentity) -> Option<Arc<DesiredPlugin>> {
+        self.0.rows.load().get(identity).cloned()
     }
 
     /// Returns the rows of all plugins.
-    pub fn all(&self) -> Arc<BTreeMap<Identity, Arc<Wanted>>> {
+    pub fn all(&self) -> Arc<BTreeMap<PluginIdentity, Arc<DesiredPlugin>>> {
         self.0.rows.load_full()
     }
 
     /// Returns the bindings of all push filters, sorted by plugin name.
-    pub fn bound(&self) -> Vec<(String, Bound)> {
+    pub fn filter_bindings(&self) -> Vec<(String, FilterBinding)> {
         let rows = self.all();
         let filters = rows.iter().filter(|((kind, _), _)| *kind == PluginKind::PushFilter);
         filters
-            .flat_map(|((_, name), row)| row.bound.iter().map(|bound| (name.clone(), bound.clone())))
+            .flat_map(|((_, name), row)| row.bindings.iter().map(|bound| (name.clone(), bound.clone())))
             .collect()
     }
 

@@ -1,8 +1,8 @@
 //! Errors of rollout commands.
 
-use crate::plugins::KeptError;
+use crate::plugins::PluginStoreError;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::NotNow;
+use muster_core::rollout::PromoteError;
 use muster_protocols::http::{ApiError, codes};
 use muster_trust::TrustError;
 
@@ -10,7 +10,7 @@ use muster_trust::TrustError;
 #[derive(Debug, thiserror::Error)]
 pub enum RolloutError {
     /// There is no such plugin.
-    #[error("there is no plugin {name:?}{}; `muster plugin status` lists all", of(*kind))]
+    #[error("there is no plugin {name:?}{}; `muster plugin status` lists all", kind_suffix(*kind))]
     Unknown {
         /// The requested name.
         name: String,
@@ -36,7 +36,7 @@ pub enum RolloutError {
         name: String,
         /// The cause.
         #[source]
-        source: NotNow,
+        source: PromoteError,
     },
     /// There is no version to roll back to.
     #[error("{name} has no previous version; to disable it, run `muster plugin quarantine {name}`")]
@@ -66,19 +66,19 @@ pub enum RolloutError {
         source: TrustError,
     },
     /// The previous version cannot be loaded.
-    #[error("{name}: the previous version cannot be loaded: {why}")]
+    #[error("{name}: the previous version cannot be loaded: {reason}")]
     Previous {
         /// Plugin name.
         name: String,
         /// The cause.
-        why: String,
+        reason: String,
     },
     /// The version cannot be stored.
     #[error(transparent)]
-    Kept(#[from] KeptError),
+    Store(#[from] PluginStoreError),
     /// The Raft proposal failed.
     #[error(transparent)]
-    Agree(#[from] muster_raft::ProposeError),
+    Propose(#[from] muster_raft::ProposeError),
     /// The queue is full, or the command timed out.
     #[error("the node is busy with other plugin versions; try again")]
     Busy,
@@ -87,7 +87,7 @@ pub enum RolloutError {
     Stopping,
 }
 
-fn of(kind: Option<PluginKind>) -> String {
+fn kind_suffix(kind: Option<PluginKind>) -> String {
     kind.map(|kind| format!(" among the {}s", kind.world())).unwrap_or_default()
 }
 
@@ -98,15 +98,18 @@ impl From<RolloutError> for ApiError {
             RolloutError::Ambiguous { .. }
             | RolloutError::NoCandidate { .. }
             | RolloutError::NotNow {
-                source: NotNow::NotValidated | NotNow::IsActive | NotNow::IsOver, ..
+                source: PromoteError::NotValidated | PromoteError::AlreadyActive | PromoteError::RolledBack,
+                ..
             }
             | RolloutError::NoPrevious { .. }
             | RolloutError::IsActive { .. }
             | RolloutError::NotTrusted { .. }
             | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
-            RolloutError::Previous { .. } => Self::fault(&error),
-            RolloutError::Kept(_) => Self::internal(&error),
-            RolloutError::Busy | RolloutError::Stopping | RolloutError::Agree(_) => Self::unavailable(&error),
+            RolloutError::Previous { .. } => Self::server_error(&error),
+            RolloutError::Store(_) => Self::internal(&error),
+            RolloutError::Busy | RolloutError::Stopping | RolloutError::Propose(_) => {
+                Self::unavailable(&error)
+            }
         }
     }
 }

@@ -1,30 +1,30 @@
 //! The handle through which other tasks send commands to the rollout task and read its status.
 
-use crate::comparison::Trials;
+use crate::comparison::ActiveTrials;
 use crate::error::RolloutError;
-use crate::package::Package;
-use crate::plugins::Identity;
-use crate::status::View;
+use crate::package::PluginPackage;
+use crate::plugins::PluginIdentity;
+use crate::status::RolloutView;
 use arc_swap::ArcSwap;
-use muster_core::audit::By;
-use muster_raft::Behalf;
+use muster_core::audit::AuditActor;
+use muster_raft::AuditContext;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// Maximum number of queued commands. Further ones are refused.
-const WAITING: usize = 16;
+const QUEUE_CAPACITY: usize = 16;
 
 /// Timeout for a command, which may store 64 MiB or compile the previous version.
-const MOST: Duration = Duration::from_secs(25);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// An operator's request to the rollout task.
 #[derive(Debug)]
-pub enum Wish {
+pub enum RolloutRequest {
     /// Install a version.
     Install {
-        package: Box<Package>,
+        package: Box<PluginPackage>,
         /// Digest of a version that is approved to request more than the active one.
         approved: Option<String>,
     },
@@ -36,25 +36,25 @@ pub enum Wish {
     /// Withdraw the candidate, or restore the previous version.
     RollBack,
     /// Quarantine the plugin, or release it.
-    CallOff(bool),
+    SetDisabled(bool),
     /// Record a file loaded by the lookup switch as the active version.
-    Adopt(Box<Package>),
+    Adopt(Box<PluginPackage>),
 }
 
 /// Channel for the result of a command.
-pub(crate) type Reply = oneshot::Sender<Result<(), RolloutError>>;
+pub(crate) type ReplySender = oneshot::Sender<Result<(), RolloutError>>;
 
-pub(crate) struct Command {
-    pub(crate) whom: Identity,
-    pub(crate) wish: Wish,
+pub(crate) struct SwitchCommand {
+    pub(crate) identity: PluginIdentity,
+    pub(crate) request: RolloutRequest,
     /// The requesting principal, if any.
-    pub(crate) by: Option<By>,
-    pub(crate) reply: Reply,
+    pub(crate) actor: Option<AuditActor>,
+    pub(crate) reply: ReplySender,
 }
 
 /// Handle to the rollout task. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Rollouts(pub(crate) Arc<Shared>);
+pub struct Rollouts(pub(crate) Arc<RolloutShared>);
 
 impl Default for Rollouts {
     /// Returns a handle without a task. Commands fail as if the node were stopping.
@@ -66,23 +66,23 @@ impl Default for Rollouts {
 impl Rollouts {
     /// Creates a handle and the inbox for its task.
     pub fn new() -> (Self, Inbox) {
-        let (commands, inbox) = mpsc::channel(WAITING);
-        let shared = Shared {
+        let (commands, inbox) = mpsc::channel(QUEUE_CAPACITY);
+        let shared = RolloutShared {
             commands,
             views: ArcSwap::default(),
-            trials: Trials::default(),
-            counts: Counts::default(),
+            trials: ActiveTrials::default(),
+            counts: RolloutCounts::default(),
         };
         (Self(Arc::new(shared)), Inbox(inbox))
     }
 
     /// Returns the status of every plugin with an installed version.
-    pub fn views(&self) -> Arc<Vec<View>> {
+    pub fn views(&self) -> Arc<Vec<RolloutView>> {
         self.0.views.load_full()
     }
 
     /// Returns the candidates that take part in probes.
-    pub fn trials(&self) -> &Trials {
+    pub fn trials(&self) -> &ActiveTrials {
         &self.0.trials
     }
 
@@ -90,8 +90,8 @@ impl Rollouts {
     pub fn counts(&self) -> (u64, impl Iterator<Item = (&'static str, u64)>) {
         let counts = &self.0.counts;
         let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        let words = muster_core::rollout::Reason::WORDS;
-        let rolled_back = words.into_iter().zip(counts.rolled_back.iter().map(load));
+        let reasons = muster_core::rollout::RollbackReason::LABELS;
+        let rolled_back = reasons.into_iter().zip(counts.rolled_back.iter().map(load));
         (load(&counts.activated), rolled_back)
     }
 
@@ -99,37 +99,43 @@ impl Rollouts {
     ///
     /// # Errors
     /// See [`RolloutError`].
-    pub async fn ask(&self, whom: Identity, wish: Wish) -> Result<(), RolloutError> {
-        let (reply, answer) = oneshot::channel();
-        let by = Behalf::current().map(|behalf| behalf.by().clone());
-        self.0.commands.try_send(Command { whom, wish, by, reply }).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => RolloutError::Busy,
-            mpsc::error::TrySendError::Closed(_) => RolloutError::Stopping,
+    pub async fn submit(
+        &self,
+        identity: PluginIdentity,
+        request: RolloutRequest,
+    ) -> Result<(), RolloutError> {
+        let (reply, response) = oneshot::channel();
+        let actor = AuditContext::current().map(|audit| audit.by().clone());
+        self.0.commands.try_send(SwitchCommand { identity, request, actor, reply }).map_err(|error| {
+            match error {
+                mpsc::error::TrySendError::Full(_) => RolloutError::Busy,
+                mpsc::error::TrySendError::Closed(_) => RolloutError::Stopping,
+            }
         })?;
-        match tokio::time::timeout(MOST, answer).await {
-            Ok(answered) => answered.unwrap_or(Err(RolloutError::Stopping)),
+        match tokio::time::timeout(COMMAND_TIMEOUT, response).await {
+            Ok(result) => result.unwrap_or(Err(RolloutError::Stopping)),
             Err(_) => Err(RolloutError::Busy),
         }
     }
 }
 
 #[derive(Debug)]
-pub(crate) struct Shared {
-    commands: mpsc::Sender<Command>,
-    pub(crate) views: ArcSwap<Vec<View>>,
-    pub(crate) trials: Trials,
-    pub(crate) counts: Counts,
+pub(crate) struct RolloutShared {
+    commands: mpsc::Sender<SwitchCommand>,
+    pub(crate) views: ArcSwap<Vec<RolloutView>>,
+    pub(crate) trials: ActiveTrials,
+    pub(crate) counts: RolloutCounts,
 }
 
 /// Rollout outcomes since startup.
 #[derive(Debug, Default)]
-pub(crate) struct Counts {
+pub(crate) struct RolloutCounts {
     pub(crate) activated: AtomicU64,
-    pub(crate) rolled_back: [AtomicU64; muster_core::rollout::Reason::WORDS.len()],
+    pub(crate) rolled_back: [AtomicU64; muster_core::rollout::RollbackReason::LABELS.len()],
 }
 
 /// The task's end of the command queue, returned by [`RolloutHandle::new`].
-pub struct Inbox(pub(crate) mpsc::Receiver<Command>);
+pub struct Inbox(pub(crate) mpsc::Receiver<SwitchCommand>);
 
 impl std::fmt::Debug for Inbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

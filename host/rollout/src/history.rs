@@ -4,32 +4,32 @@
 //! It is persisted in `stories.json` in the plugin store. Nothing depends on it: a lost or unreadable file is
 //! ignored.
 
-use crate::plugins::Identity;
+use crate::plugins::PluginIdentity;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::Millis;
-use muster_core::audit::By;
+use muster_core::audit::AuditActor;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{Digests, Reason, Seen, Stage};
+use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage, RolloutStats};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-pub(crate) const FILE: &str = "stories.json";
+pub(crate) const HISTORY_FILE: &str = "stories.json";
 /// Maximum number of versions with a history, per plugin.
-const STORIES: usize = 12;
+const MAX_VERSIONS: usize = 12;
 /// Maximum number of entries per version. The oldest is dropped, except the first, which records how the
 /// version arrived.
-const STEPS: usize = 16;
+const MAX_ENTRIES: usize = 16;
 /// Maximum length of a reason, which may contain plugin output.
-const LETTERS: usize = 2_000;
+const MAX_REASON_CHARS: usize = 2_000;
 
 /// An event in the history of a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(crate) enum HistoryEvent {
     /// An operator installed it on this node.
-    Sent(By),
+    Installed(AuditActor),
     /// Found in this node's plugin directory.
     Found,
     /// Activated from the plugin directory at startup, without earlier history.
@@ -37,15 +37,15 @@ pub(crate) enum Event {
     /// Activated from the plugin directory by a lookup switch.
     Switched,
     /// Installed on another member.
-    Passed,
+    Replicated,
     /// Activated by the cluster while this node was offline.
-    Missed,
+    CaughtUp,
     /// An operator requested this action.
-    Asked(By, &'static str),
+    Requested(AuditActor, &'static str),
     /// Passed validation; whether that included simulated failing targets.
-    Fits(bool),
+    Validated(bool),
     /// Entered a stage, with the statistics of the previous one.
-    Entered(Stage, Seen),
+    Entered(RolloutStage, RolloutStats),
     /// The canary share was increased because it contained no probed target.
     Widened(u16),
     /// Ready on this node.
@@ -53,18 +53,18 @@ pub(crate) enum Event {
     /// Activated, replacing the given version.
     Activated(Option<String>),
     /// Passed probation.
-    Settled,
+    ProbationPassed,
     /// Rolled back.
-    Failed(Stage, Reason, Option<String>),
+    Failed(RolloutStage, RollbackReason, Option<String>),
     /// Replaced by the given version.
     Replaced(String),
     /// Active again after its successor was rolled back.
-    Back,
+    Restored,
 }
 
 /// A formatted event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Step {
+struct HistoryEntry {
     /// Wall-clock time.
     at: Millis,
     text: String,
@@ -72,131 +72,145 @@ struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<u64>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    why: String,
+    #[serde(rename = "why")]
+    reason: String,
 }
 
 /// The history of one version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Story {
-    pub(crate) digests: Digests,
+pub struct VersionHistory {
+    pub(crate) digests: PluginDigests,
     /// The version string that the plugin reports, once known.
     pub(crate) version: Option<String>,
-    steps: Vec<Step>,
+    #[serde(rename = "steps")]
+    entries: Vec<HistoryEntry>,
 }
 
 /// The histories of a plugin's versions, most recently updated last.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Stories(Arc<Vec<Story>>);
+pub(crate) struct RolloutHistory(Arc<Vec<VersionHistory>>);
 
-impl Stories {
+impl RolloutHistory {
     /// Starts the history of a version, discarding any earlier one.
-    pub(crate) fn begin(&mut self, digests: &Digests, date: Millis, event: Event) {
-        Arc::make_mut(&mut self.0).retain(|one| one.digests != *digests);
-        self.tell(digests, date, event);
+    pub(crate) fn begin(&mut self, digests: &PluginDigests, date: Millis, event: HistoryEvent) {
+        Arc::make_mut(&mut self.0).retain(|item| item.digests != *digests);
+        self.record(digests, date, event);
     }
 
-    pub(crate) fn tell(&mut self, digests: &Digests, date: Millis, event: Event) {
+    pub(crate) fn record(&mut self, digests: &PluginDigests, date: Millis, event: HistoryEvent) {
         let all = Arc::make_mut(&mut self.0);
-        let known = all.iter().position(|one| one.digests == *digests).map(|at| all.remove(at));
-        let mut story =
-            known.unwrap_or_else(|| Story { digests: digests.clone(), version: None, steps: Vec::new() });
-        if story.steps.len() == STEPS {
-            story.steps.remove(1);
+        let existing = all.iter().position(|item| item.digests == *digests).map(|at| all.remove(at));
+        let mut history = existing.unwrap_or_else(|| VersionHistory {
+            digests: digests.clone(),
+            version: None,
+            entries: Vec::new(),
+        });
+        if history.entries.len() == MAX_ENTRIES {
+            history.entries.remove(1);
         }
-        story.steps.push(Step::new(date, event));
-        all.push(story);
-        if all.len() > STORIES {
+        history.entries.push(HistoryEntry::new(date, event));
+        all.push(history);
+        if all.len() > MAX_VERSIONS {
             all.remove(0);
         }
     }
 
-    pub(crate) fn has(&self, digests: &Digests) -> bool {
-        self.0.iter().any(|one| one.digests == *digests)
+    pub(crate) fn contains(&self, digests: &PluginDigests) -> bool {
+        self.0.iter().any(|item| item.digests == *digests)
     }
 
-    pub(crate) fn is_called(&mut self, digests: &Digests, version: String) {
-        if let Some(story) = Arc::make_mut(&mut self.0).iter_mut().find(|one| one.digests == *digests) {
-            story.version = Some(version);
+    pub(crate) fn set_version_name(&mut self, digests: &PluginDigests, version: String) {
+        if let Some(history) = Arc::make_mut(&mut self.0).iter_mut().find(|item| item.digests == *digests) {
+            history.version = Some(version);
         }
     }
 
-    pub(crate) fn all(&self) -> Arc<Vec<Story>> {
+    pub(crate) fn all(&self) -> Arc<Vec<VersionHistory>> {
         self.0.clone()
     }
 }
 
-impl Story {
+impl VersionHistory {
     /// Returns the time and text of each entry. `member` maps a member id to its name.
     pub(crate) fn lines(&self, member: impl Fn(u64) -> String) -> impl Iterator<Item = (Millis, String)> {
-        self.steps.iter().map(move |step| {
-            let by = step.member.map(|id| format!("member {}: ", member(id))).unwrap_or_default();
-            (step.at, format!("{}{by}{}", step.text, step.why))
+        self.entries.iter().map(move |step| {
+            let prefix = step.member.map(|id| format!("member {}: ", member(id))).unwrap_or_default();
+            (step.at, format!("{}{prefix}{}", step.text, step.reason))
         })
     }
 }
 
-impl Step {
-    fn new(at: Millis, event: Event) -> Self {
-        let step = |text: String| Self { at, text, member: None, why: String::new() };
+impl HistoryEntry {
+    fn new(at: Millis, event: HistoryEvent) -> Self {
+        let step = |text: String| Self { at, text, member: None, reason: String::new() };
         step(match event {
-            Event::Sent(by) => format!("installed {}", who(&by)),
-            Event::Found => "found in plugins.directory".into(),
-            Event::Loaded => "activated at startup, from plugins.directory".into(),
-            Event::Switched => "activated by a lookup switch, from plugins.directory".into(),
-            Event::Passed => "installed through another member".into(),
-            Event::Missed => "activated by the other members while this one was offline".into(),
-            Event::Asked(by, what) => format!("{what} {}", who(&by)),
-            Event::Fits(true) => "validated: detected all simulated failures".into(),
-            Event::Fits(false) => "validated: accepts all settings in use".into(),
-            Event::Entered(Stage::Shadow, _) => {
+            HistoryEvent::Installed(by) => format!("installed {}", describe_actor(&by)),
+            HistoryEvent::Found => "found in plugins.directory".into(),
+            HistoryEvent::Loaded => "activated at startup, from plugins.directory".into(),
+            HistoryEvent::Switched => "activated by a lookup switch, from plugins.directory".into(),
+            HistoryEvent::Replicated => "installed through another member".into(),
+            HistoryEvent::CaughtUp => "activated by the other members while this one was offline".into(),
+            HistoryEvent::Requested(by, action) => format!("{action} {}", describe_actor(&by)),
+            HistoryEvent::Validated(true) => "validated: detected all simulated failures".into(),
+            HistoryEvent::Validated(false) => "validated: accepts all settings in use".into(),
+            HistoryEvent::Entered(RolloutStage::Shadow, _) => {
                 "shadow: runs alongside the active version, which decides".into()
             }
-            Event::Entered(Stage::Canary { share }, seen) => {
-                format!("canary: {}decides for {} % of the targets", compared(seen), f64::from(share) / 10.0)
+            HistoryEvent::Entered(RolloutStage::Canary { share }, stats) => {
+                format!(
+                    "canary: {}decides for {} % of the targets",
+                    describe_comparison(stats),
+                    f64::from(share) / 10.0
+                )
             }
-            Event::Entered(stage, _) => stage.word().into(),
-            Event::Widened(share) => {
+            HistoryEvent::Entered(stage, _) => stage.as_str().into(),
+            HistoryEvent::Widened(share) => {
                 format!(
                     "canary: no target in its share was probed; now decides for {} % of the targets",
                     f64::from(share) / 10.0
                 )
             }
-            Event::Ready => "ready on this member; activates once ready on all".into(),
-            Event::Activated(Some(former)) => format!("active, replacing {former}"),
-            Event::Activated(None) => "active, the first version".into(),
-            Event::Settled => "passed probation".into(),
-            Event::Failed(stage, reason, example) => {
+            HistoryEvent::Ready => "ready on this member; activates once ready on all".into(),
+            HistoryEvent::Activated(Some(previous)) => format!("active, replacing {previous}"),
+            HistoryEvent::Activated(None) => "active, the first version".into(),
+            HistoryEvent::ProbationPassed => "passed probation".into(),
+            HistoryEvent::Failed(stage, reason, example) => {
                 let example = example.map(|text| format!(" ({text})")).unwrap_or_default();
-                let (member, why) = match reason {
-                    Reason::Member { node, why } => (Some(node), why),
+                let (member, reason_text) = match reason {
+                    RollbackReason::Member { node, reason: reason_text } => (Some(node), reason_text),
                     own => (None, own.to_string()),
                 };
-                let text = format!("rolled back in {}: ", stage.word());
-                return Self { at, text, member, why: (why + &example).chars().take(LETTERS).collect() };
+                let text = format!("rolled back in {}: ", stage.as_str());
+                return Self {
+                    at,
+                    text,
+                    member,
+                    reason: (reason_text + &example).chars().take(MAX_REASON_CHARS).collect(),
+                };
             }
-            Event::Replaced(by) => format!("replaced by {by}"),
-            Event::Back => "active again".into(),
+            HistoryEvent::Replaced(by) => format!("replaced by {by}"),
+            HistoryEvent::Restored => "active again".into(),
         })
     }
 }
 
 /// Formats a rollback reason. `member` maps a member id to its name.
-pub(crate) fn why(reason: &Reason, member: impl Fn(u64) -> String) -> String {
+pub(crate) fn describe_reason(reason: &RollbackReason, member: impl Fn(u64) -> String) -> String {
     match reason {
-        Reason::Member { node, why } => format!("member {}: {why}", member(*node)),
+        RollbackReason::Member { node, reason: detail } => format!("member {}: {detail}", member(*node)),
         own => own.to_string(),
     }
 }
 
-fn who(by: &By) -> String {
-    match &by.name {
-        Some(name) => format!("by {name} at {}", by.from),
-        None => format!("by an anonymous user at {}", by.from),
+fn describe_actor(actor: &AuditActor) -> String {
+    match &actor.name {
+        Some(name) => format!("by {name} at {}", actor.from),
+        None => format!("by an anonymous user at {}", actor.from),
     }
 }
 
-fn compared(seen: Seen) -> String {
-    match (seen.compared(), seen.disagreed) {
+fn describe_comparison(stats: RolloutStats) -> String {
+    match (stats.compared(), stats.disagreed) {
         (0, _) => String::new(),
         (all, 0) => format!("agreed with the active version {all} times; "),
         (all, other) => format!("disagreed with the active version {other} of {all} times; "),
@@ -204,48 +218,48 @@ fn compared(seen: Seen) -> String {
 }
 
 /// Returns a label with version string and digest prefix, since version strings need not be unique.
-pub(crate) fn named(version: Option<&str>, digests: Option<&Digests>) -> String {
+pub(crate) fn version_label(version: Option<&str>, digests: Option<&PluginDigests>) -> String {
     let sha256 = digests.map_or("bundled", |digests| digests.component.get(..12).unwrap_or_default());
     version.map_or_else(|| sha256.to_owned(), |version| format!("{version} ({sha256})"))
 }
 
 /// The stored history of one plugin.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Chapter {
+pub(crate) struct StoredHistory {
     pub(crate) kind: String,
     pub(crate) name: String,
-    pub(crate) versions: Vec<Story>,
+    pub(crate) versions: Vec<VersionHistory>,
 }
 
 /// All histories, ready to be written to disk.
-pub(crate) struct Diary {
+pub(crate) struct HistorySnapshot {
     pub(crate) path: PathBuf,
-    pub(crate) chapters: Vec<Chapter>,
+    pub(crate) plugins: Vec<StoredHistory>,
 }
 
-impl Diary {
+impl HistorySnapshot {
     /// Reads the histories saved before the last restart.
-    pub(crate) fn read(folder: &Path) -> BTreeMap<Identity, Stories> {
-        let path = folder.join(FILE);
-        let read = fs::read(&path).and_then(|text| Ok(serde_json::from_slice::<Vec<Chapter>>(&text)?));
-        let chapters = read.unwrap_or_else(|error| {
+    pub(crate) fn read(directory: &Path) -> BTreeMap<PluginIdentity, RolloutHistory> {
+        let path = directory.join(HISTORY_FILE);
+        let read = fs::read(&path).and_then(|text| Ok(serde_json::from_slice::<Vec<StoredHistory>>(&text)?));
+        let plugins = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 tracing::warn!(path = %path.display(), %error, "failed to read the rollout history; discarding it");
             }
             Vec::new()
         });
-        let named = chapters.into_iter().filter_map(|Chapter { kind, name, versions }| {
-            Some(((PluginKind::of_world(&kind)?, name), Stories(Arc::new(versions))))
+        let histories = plugins.into_iter().filter_map(|StoredHistory { kind, name, versions }| {
+            Some(((PluginKind::from_world(&kind)?, name), RolloutHistory(Arc::new(versions))))
         });
-        named.collect()
+        histories.collect()
     }
 
     /// Writes the file. Blocks on the disk.
     pub(crate) fn write(&self) {
-        if self.chapters.is_empty() {
+        if self.plugins.is_empty() {
             return;
         }
-        let text = serde_json::to_vec(&self.chapters).map_err(io::Error::from);
+        let text = serde_json::to_vec(&self.plugins).map_err(io::Error::from);
         let written = text.and_then(|text| atomic_file::write(&self.path, &text, DEFAULT_MODE, Fsync::Never));
         if let Err(error) = written {
             tracing::warn!(path = %self.path.display(), %error, "failed to save the rollout history");
@@ -257,34 +271,37 @@ impl Diary {
 mod tests {
     use super::*;
 
-    fn version(name: &str) -> Digests {
-        Digests { component: format!("{name}-1234567890"), manifest: name.into(), signature: None }
+    fn version(name: &str) -> PluginDigests {
+        PluginDigests { component: format!("{name}-1234567890"), manifest: name.into(), signature: None }
     }
 
-    fn texts(stories: &Stories, of: &str) -> Vec<String> {
-        let all = stories.all();
-        let story = all.iter().find(|one| one.digests == version(of)).unwrap();
-        story.lines(|id| format!("10.0.0.{id}:8848")).map(|(_, text)| text).collect()
+    fn entry_texts(history: &RolloutHistory, name: &str) -> Vec<String> {
+        let all = history.all();
+        let history = all.iter().find(|item| item.digests == version(name)).unwrap();
+        history.lines(|id| format!("10.0.0.{id}:8848")).map(|(_, text)| text).collect()
     }
 
     #[test]
-    fn a_version_is_told_from_its_coming_to_its_end() {
-        let mut stories = Stories::default();
-        let by = By { name: Some("dana".into()), from: "10.0.0.9".into() };
-        stories.begin(&version("one"), Millis(1), Event::Sent(by));
-        let seen = Seen { agreed: 20, disagreed: 1, ..Seen::default() };
-        let why = Reason::Member { node: 2, why: "trapped in 1 of 3 calls (x.py, line 3: NameError)".into() };
+    fn history_covers_installation_to_rollback() {
+        let mut history = RolloutHistory::default();
+        let actor = AuditActor { name: Some("dana".into()), from: "10.0.0.9".into() };
+        history.begin(&version("one"), Millis(1), HistoryEvent::Installed(actor));
+        let stats = RolloutStats { agreed: 20, disagreed: 1, ..RolloutStats::default() };
+        let reason = RollbackReason::Member {
+            node: 2,
+            reason: "trapped in 1 of 3 calls (x.py, line 3: NameError)".into(),
+        };
         for step in [
-            Event::Fits(true),
-            Event::Entered(Stage::Shadow, Seen::default()),
-            Event::Entered(Stage::Canary { share: 55 }, seen),
-            Event::Activated(Some(named(Some("1.0.0"), None))),
-            Event::Failed(Stage::Probation, why, None),
+            HistoryEvent::Validated(true),
+            HistoryEvent::Entered(RolloutStage::Shadow, RolloutStats::default()),
+            HistoryEvent::Entered(RolloutStage::Canary { share: 55 }, stats),
+            HistoryEvent::Activated(Some(version_label(Some("1.0.0"), None))),
+            HistoryEvent::Failed(RolloutStage::Probation, reason, None),
         ] {
-            stories.tell(&version("one"), Millis(2), step);
+            history.record(&version("one"), Millis(2), step);
         }
         assert_eq!(
-            texts(&stories, "one"),
+            entry_texts(&history, "one"),
             [
                 "installed by dana at 10.0.0.9",
                 "validated: detected all simulated failures",
@@ -294,26 +311,30 @@ mod tests {
                 "rolled back in probation: member 10.0.0.2:8848: trapped in 1 of 3 calls (x.py, line 3: NameError)",
             ]
         );
-        stories.begin(&version("one"), Millis(3), Event::Found);
-        assert_eq!(texts(&stories, "one"), ["found in plugins.directory"], "the history starts over");
+        history.begin(&version("one"), Millis(3), HistoryEvent::Found);
+        assert_eq!(entry_texts(&history, "one"), ["found in plugins.directory"], "the history starts over");
     }
 
     #[test]
-    fn stories_are_bounded_and_keep_how_they_began() {
-        let mut stories = Stories::default();
-        stories.begin(&version("long"), Millis(1), Event::Found);
-        for _ in 0..3 * STEPS {
-            stories.tell(&version("long"), Millis(2), Event::Back);
+    fn history_is_bounded_and_keeps_the_first_entry() {
+        let mut history = RolloutHistory::default();
+        history.begin(&version("long"), Millis(1), HistoryEvent::Found);
+        for _ in 0..3 * MAX_ENTRIES {
+            history.record(&version("long"), Millis(2), HistoryEvent::Restored);
         }
-        let endless = Event::Failed(Stage::Validated, Reason::Refused("é".repeat(3 * LETTERS)), None);
-        stories.tell(&version("long"), Millis(2), endless);
-        let last = texts(&stories, "long").pop().unwrap();
-        assert_eq!(last.matches('é').count(), LETTERS);
-        let told = texts(&stories, "long");
-        assert_eq!((told.len(), told[0].as_str()), (STEPS, "found in plugins.directory"));
-        for nth in 0..2 * STORIES {
-            stories.begin(&version(&nth.to_string()), Millis(3), Event::Found);
+        let endless = HistoryEvent::Failed(
+            RolloutStage::Validated,
+            RollbackReason::Rejected("é".repeat(3 * MAX_REASON_CHARS)),
+            None,
+        );
+        history.record(&version("long"), Millis(2), endless);
+        let last = entry_texts(&history, "long").pop().unwrap();
+        assert_eq!(last.matches('é').count(), MAX_REASON_CHARS);
+        let lines = entry_texts(&history, "long");
+        assert_eq!((lines.len(), lines[0].as_str()), (MAX_ENTRIES, "found in plugins.directory"));
+        for nth in 0..2 * MAX_VERSIONS {
+            history.begin(&version(&nth.to_string()), Millis(3), HistoryEvent::Found);
         }
-        assert_eq!(stories.all().len(), STORIES);
+        assert_eq!(history.all().len(), MAX_VERSIONS);
     }
 }

@@ -1,44 +1,44 @@
 //! Plugin packages and the checks that they pass before compilation.
 
-use crate::plugins::{Component, PluginsError};
-use muster_core::rollout::Digests;
-use muster_trust::{self as trust, Source, Standing, Trust, TrustError, sha256};
+use crate::plugins::{PluginComponent, PluginsError};
+use muster_core::rollout::PluginDigests;
+use muster_trust::{self as trust, PluginOrigin, TrustError, TrustPolicy, TrustStatus, sha256};
 use muster_wasm::LoadError;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
 /// A component with its manifest and signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Package {
+pub struct PluginPackage {
     /// The component and its parsed manifest.
-    pub component: Component,
+    pub component: PluginComponent,
     /// The raw files, as signed.
     pub files: trust::Package,
 }
 
-impl Package {
+impl PluginPackage {
     /// Creates a package from raw files.
     ///
     /// # Errors
     /// [`LoadError::Manifest`].
     pub fn new(origin: PathBuf, files: trust::Package) -> Result<Self, LoadError> {
         let manifest = files.parse_manifest()?;
-        Ok(Self { component: Component { origin, wasm: files.wasm.clone(), manifest }, files })
+        Ok(Self { component: PluginComponent { origin, wasm: files.wasm.clone(), manifest }, files })
     }
 
     /// Reads `NAME.wasm`, `NAME.toml` and, if it exists, `NAME.sig`.
     ///
     /// # Errors
     /// See [`PluginsError`].
-    pub fn of_file(path: &Path) -> Result<Self, PluginsError> {
+    pub fn read(path: &Path) -> Result<Self, PluginsError> {
         let files = trust::Package::read(path)?;
-        let refused = |source| PluginsError::Load { path: path.with_extension("toml"), source };
-        Self::new(path.to_owned(), files).map_err(refused)
+        let load_error = |source| PluginsError::Load { path: path.with_extension("toml"), source };
+        Self::new(path.to_owned(), files).map_err(load_error)
     }
 
     /// Returns the digests that identify this version.
-    pub fn digests(&self) -> Digests {
-        Digests {
+    pub fn digests(&self) -> PluginDigests {
+        PluginDigests {
             component: sha256(&self.files.wasm),
             manifest: sha256(&self.files.manifest),
             signature: self.files.signature.as_deref().map(sha256),
@@ -50,12 +50,16 @@ impl Package {
 ///
 /// # Errors
 /// See [`TrustError`].
-pub(crate) fn admit(package: &Package, trust: &Trust, origin: Origin) -> Result<(), TrustError> {
+pub(crate) fn check_trust(
+    package: &PluginPackage,
+    trust: &TrustPolicy,
+    origin: VersionOrigin,
+) -> Result<(), TrustError> {
     let source = match origin {
-        Origin::Folder => Source::Folder,
-        Origin::Installed => Source::Installed,
+        VersionOrigin::Folder => PluginOrigin::Directory,
+        VersionOrigin::Installed => PluginOrigin::Installed,
     };
-    if let Standing::Tolerated { signers, warn: true } = trust.admit(&package.files, source)? {
+    if let TrustStatus::Tolerated { signers, warn: true } = trust.admit(&package.files, source)? {
         let plugin = package.component.manifest.plugin.name.as_str();
         tracing::warn!(plugin, ?signers, "accepting plugin without a trusted signature");
     }
@@ -66,9 +70,13 @@ pub(crate) fn admit(package: &Package, trust: &Trust, origin: Origin) -> Result<
 ///
 /// # Errors
 /// Returns a message for the operator.
-pub(crate) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result<(), String> {
-    admit(package, trust, origin).map_err(|error| error.to_string())?;
-    let Component { wasm, manifest, .. } = &package.component;
+pub(crate) fn verify(
+    package: &PluginPackage,
+    trust: &TrustPolicy,
+    origin: VersionOrigin,
+) -> Result<(), String> {
+    check_trust(package, trust, origin).map_err(|error| error.to_string())?;
+    let PluginComponent { wasm, manifest, .. } = &package.component;
     let found = muster_wasm::inspect(wasm).map_err(|error| error.to_string())?;
     let plugin = &manifest.plugin;
     if let Some(expected) = plugin.sha256.as_ref().filter(|expected| **expected != found.sha256) {
@@ -87,7 +95,7 @@ pub(crate) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result
 /// Where a version came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Origin {
+pub(crate) enum VersionOrigin {
     /// `plugins.directory`. The version is removed with its file.
     Folder,
     /// The API.

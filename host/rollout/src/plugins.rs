@@ -1,11 +1,13 @@
-//! Loads components into the plugin host. `rollout::Selection` decides which.
+//! Loads components into the plugin host. `rollout::PluginSelection` decides which.
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use muster_core::plugin::PluginKind;
 use muster_settings as settings;
 use muster_trust::{Package, PackageError, TrustError};
-use muster_wasm::{HostError, HostOptions, LoadError, MAX_COMPONENT, Manifest, PluginHost, PluginInfo};
+use muster_wasm::{
+    HostError, LoadError, MAX_COMPONENT_BYTES, PluginHost, PluginHostOptions, PluginInfo, PluginManifest,
+};
 use std::collections::BTreeMap;
 use std::io;
 use std::num::NonZeroUsize;
@@ -49,7 +51,7 @@ pub enum PluginsError {
     },
     /// Two plugins of one kind have the same name.
     #[error("plugins: {} and {} are both named {name:?}; rename one", first.display(), second.display())]
-    Twice {
+    DuplicateName {
         /// The name.
         name: String,
         /// The first file.
@@ -63,13 +65,13 @@ pub enum PluginsError {
          the file, or retry with `muster plugin install`",
         path.display()
     )]
-    GivenUp {
+    RolledBack {
         /// The file.
         path: PathBuf,
     },
     /// The settings name a plugin whose file was skipped.
     #[error("{setting}: the file of {name:?} cannot be used: {source}")]
-    PassedOver {
+    Skipped {
         /// The setting that names the plugin.
         setting: &'static str,
         /// Plugin name.
@@ -80,13 +82,13 @@ pub enum PluginsError {
     },
     /// The plugin store is unreadable or corrupt.
     #[error(transparent)]
-    Kept(#[from] KeptError),
+    Store(#[from] PluginStoreError),
     /// A plugin has the name of a bundled one.
     #[error(
         "plugin {}: {name:?} is the name of a bundled plugin; rename it, or set plugins.replace-bundled = true",
         path.display()
     )]
-    Bundled {
+    ReservedName {
         /// The name.
         name: String,
         /// The file.
@@ -96,7 +98,7 @@ pub enum PluginsError {
 
 /// Error returned when installed plugins cannot be read or stored.
 #[derive(Debug, thiserror::Error)]
-pub enum KeptError {
+pub enum PluginStoreError {
     /// A file cannot be read or written.
     #[error("installed plugins: {}: {source}", path.display())]
     File {
@@ -111,76 +113,76 @@ pub enum KeptError {
         "installed plugins: {} is corrupt: its sha256 is {found}; restore the file whose digest \
          matches its name, or remove {} to start with the bundled plugins and those in \
          plugins.directory",
-        path.display(), wanted.display()
+        path.display(), index.display()
     )]
-    Broken {
+    Corrupt {
         /// The file.
         path: PathBuf,
         /// Its actual digest.
         found: String,
         /// The index file, `wanted.json`.
-        wanted: PathBuf,
+        index: PathBuf,
     },
     /// A required file is missing.
     #[error(
         "installed plugins: {} is missing; restore it, or remove {} to start with the bundled \
          plugins and those in plugins.directory",
-        path.display(), wanted.display()
+        path.display(), index.display()
     )]
     Missing {
         /// The file.
         path: PathBuf,
         /// The index file, `wanted.json`.
-        wanted: PathBuf,
+        index: PathBuf,
     },
     /// The index file is invalid.
     #[error(
-        "installed plugins: {} cannot be read: {why}; remove it to start with the bundled plugins \
+        "installed plugins: {} cannot be read: {reason}; remove it to start with the bundled plugins \
          and those in plugins.directory, then reinstall the others",
         path.display()
     )]
-    Wanted {
+    InvalidIndex {
         /// The index file.
         path: PathBuf,
         /// The cause.
-        why: String,
+        reason: String,
     },
     /// A stored manifest is no longer valid.
-    #[error("installed plugins: {}: {why}", path.display())]
+    #[error("installed plugins: {}: {reason}", path.display())]
     Manifest {
         /// The file.
         path: PathBuf,
         /// The cause.
-        why: String,
+        reason: String,
     },
 }
 
 /// A component that is ready to be loaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Component {
+pub struct PluginComponent {
     /// Its file, or its name if it is bundled.
     pub origin: PathBuf,
     /// The WebAssembly bytes.
     pub wasm: Bytes,
     /// Its manifest, with grants and limits.
-    pub manifest: Manifest,
+    pub manifest: PluginManifest,
 }
 
 /// The kind and name of a plugin.
-pub type Identity = (PluginKind, String);
+pub type PluginIdentity = (PluginKind, String);
 
-impl Component {
+impl PluginComponent {
     /// Returns the plugin's kind and name.
-    pub fn identity(&self) -> Identity {
+    pub fn identity(&self) -> PluginIdentity {
         (self.manifest.plugin.kind, self.manifest.plugin.name.clone())
     }
 }
 
 /// Returns the plugin host options for `settings`.
-pub fn host_options(settings: &settings::Settings) -> HostOptions {
+pub fn host_options(settings: &settings::Settings) -> PluginHostOptions {
     let plugins = &settings.plugins;
     let cores = std::thread::available_parallelism().map_or(2, NonZeroUsize::get);
-    HostOptions {
+    PluginHostOptions {
         cache_dir: Some(settings.plugin_cache()),
         pool: u32::try_from(plugins.pool.get()).unwrap_or(u32::MAX),
         guest_threads: plugins.guest_threads.map_or(cores.div_ceil(2), NonZeroUsize::get),
@@ -192,13 +194,16 @@ pub fn host_options(settings: &settings::Settings) -> HostOptions {
 }
 
 /// Returns whether the name is reserved for a bundled plugin.
-pub fn is_reserved(identity: &Identity, settings: &settings::Settings) -> bool {
-    let is_bundled = || bundled().is_ok_and(|all| all.iter().any(|one| one.identity() == *identity));
+pub fn is_reserved(identity: &PluginIdentity, settings: &settings::Settings) -> bool {
+    let is_bundled = || bundled().is_ok_and(|all| all.iter().any(|item| item.identity() == *identity));
     !settings.plugins.replace_bundled && is_bundled()
 }
 
 /// Grants the bundled `file` lookup access to the file named in `[lookup.settings]`.
-pub(crate) fn grant_member_file(all: &mut BTreeMap<Identity, Component>, lookup: &settings::Lookup) {
+pub(crate) fn grant_member_file(
+    all: &mut BTreeMap<PluginIdentity, PluginComponent>,
+    lookup: &settings::LookupSettings,
+) {
     let identity = (PluginKind::MemberLookup, "file".to_owned());
     if let (Some(component), Some(file)) = (all.get_mut(&identity), lookup.settings.get("file")) {
         component.manifest.grants.files.push(file.clone());
@@ -209,9 +214,12 @@ pub(crate) fn grant_member_file(all: &mut BTreeMap<Identity, Component>, lookup:
 ///
 /// # Errors
 /// [`PluginsError::Load`].
-pub async fn load(host: &PluginHost, components: Vec<Component>) -> Result<Vec<PluginInfo>, PluginsError> {
+pub async fn load(
+    host: &PluginHost,
+    components: Vec<PluginComponent>,
+) -> Result<Vec<PluginInfo>, PluginsError> {
     let loading = components.into_iter().map(|component| async move {
-        let Component { origin, wasm, manifest } = component;
+        let PluginComponent { origin, wasm, manifest } = component;
         host.load(wasm, manifest).await.map_err(|source| PluginsError::Load { path: origin, source })
     });
     try_join_all(loading).await
@@ -221,11 +229,11 @@ pub async fn load(host: &PluginHost, components: Vec<Component>) -> Result<Vec<P
 ///
 /// # Errors
 /// Returns [`PluginsError::Load`] if a bundled manifest is invalid, which a test rules out.
-pub fn bundled() -> Result<Vec<Component>, PluginsError> {
-    let component = |plugin: &muster_plugins_bundle::Bundled| {
-        let refused = |source| PluginsError::Load { path: plugin.name.into(), source };
-        let manifest = Manifest::parse(plugin.manifest).map_err(refused)?;
-        Ok(Component { origin: plugin.name.into(), wasm: Bytes::from_static(plugin.wasm), manifest })
+pub fn bundled() -> Result<Vec<PluginComponent>, PluginsError> {
+    let component = |plugin: &muster_plugins_bundle::BundledPlugin| {
+        let load_error = |source| PluginsError::Load { path: plugin.name.into(), source };
+        let manifest = PluginManifest::parse(plugin.manifest).map_err(load_error)?;
+        Ok(PluginComponent { origin: plugin.name.into(), wasm: Bytes::from_static(plugin.wasm), manifest })
     };
     muster_plugins_bundle::plugins().iter().map(component).collect()
 }
@@ -234,11 +242,11 @@ pub fn bundled() -> Result<Vec<Component>, PluginsError> {
 ///
 /// # Errors
 /// See [`PluginsError`].
-pub fn of_file(path: &Path) -> Result<Component, PluginsError> {
+pub fn read_plugin(path: &Path) -> Result<PluginComponent, PluginsError> {
     let package = Package::read(path)?;
-    let refused = |source| PluginsError::Load { path: path.with_extension("toml"), source };
-    let manifest = package.parse_manifest().map_err(refused)?;
-    Ok(Component { origin: path.to_owned(), wasm: package.wasm, manifest })
+    let load_error = |source| PluginsError::Load { path: path.with_extension("toml"), source };
+    let manifest = package.parse_manifest().map_err(load_error)?;
+    Ok(PluginComponent { origin: path.to_owned(), wasm: package.wasm, manifest })
 }
 
 /// Reads the bytes of a component, enforcing the size limit.
@@ -248,8 +256,8 @@ pub fn of_file(path: &Path) -> Result<Component, PluginsError> {
 pub fn read_component(path: &Path) -> Result<Bytes, PluginsError> {
     let size = std::fs::metadata(path).map_err(unreadable(path))?.len();
     let size = usize::try_from(size).unwrap_or(usize::MAX);
-    if size > MAX_COMPONENT {
-        let source = LoadError::TooLarge { size, max: MAX_COMPONENT };
+    if size > MAX_COMPONENT_BYTES {
+        let source = LoadError::TooLarge { size, max: MAX_COMPONENT_BYTES };
         return Err(PluginsError::Load { path: path.to_owned(), source });
     }
     std::fs::read(path).map(Bytes::from).map_err(unreadable(path))

@@ -1,8 +1,8 @@
 //! The interface between a rollout and the service registry, which depends on this crate.
 
-use crate::plugins::Identity;
+use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
-use muster_core::health::Scope;
+use muster_core::health::ServiceScope;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::Settings;
 use muster_wasm::PluginVersion;
@@ -14,10 +14,10 @@ pub trait Registry: Send + Sync {
     fn sync(&self) -> BoxFuture<'_, bool>;
 
     /// Returns the current snapshots of the services in `scope`.
-    fn services(&self, scope: &Scope) -> Vec<Arc<ServiceSnapshot>>;
+    fn services(&self, scope: &ServiceScope) -> Vec<Arc<ServiceSnapshot>>;
 
     /// Returns the valid filter bindings that were made through the API.
-    fn cluster_filters(&self) -> Vec<muster_settings::Filter>;
+    fn cluster_filters(&self) -> Vec<muster_settings::FilterSettings>;
 
     /// Discards the cached results of all filters.
     fn clear_filter_cache(&self);
@@ -26,7 +26,7 @@ pub trait Registry: Send + Sync {
     fn rebind_filters(&self) -> BoxFuture<'_, ()>;
 
     /// Sends the lists that `plugin` filters to their subscribers again.
-    fn push_filtered_lists<'a>(&'a self, plugin: &'a Identity) -> BoxFuture<'a, ()>;
+    fn push_filtered_lists<'a>(&'a self, plugin: &'a PluginIdentity) -> BoxFuture<'a, ()>;
 
     /// Returns how many instances the filter `version` selects for an anonymous subscriber, or `None` if the call fails.
     fn count_selected<'a>(

@@ -1,32 +1,32 @@
 //! Status of plugin versions as JSON, for the HTTP API and for other members.
 
 use crate::Rollouts;
-use crate::history::{Story, why};
-use crate::status::{CandidateView, Failed, MembersView, View};
+use crate::history::{VersionHistory, describe_reason};
+use crate::status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 use arc_swap::ArcSwap;
 use muster_base::clock::Clock;
 use muster_base::member::Member;
-use muster_cluster::Subject;
+use muster_cluster::RequestKind;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{Digests, Stage};
+use muster_core::rollout::{PluginDigests, RolloutStage};
 use muster_wasm::{PluginHost, PluginInfo, PluginState};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 /// Request for the status of plugin versions. Supported by all releases.
-pub const VERSIONS: Subject = Subject { name: "versions", is_old: true };
+pub const PLUGIN_VERSIONS: RequestKind = RequestKind { name: "versions", supported_by_all: true };
 
 /// Selects the plugins to report on.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Versions {
+pub struct VersionsRequest {
     /// Plugin name; `None` selects all.
     pub name: Option<String>,
 }
 
 /// Reports the status of this node's plugin versions. Cheap to clone.
 #[derive(Clone)]
-pub struct Lives {
+pub struct VersionReporter {
     plugins: PluginHost,
     rollouts: Rollouts,
     /// The member list, this node first.
@@ -34,13 +34,13 @@ pub struct Lives {
     clock: Clock,
 }
 
-impl std::fmt::Debug for Lives {
+impl std::fmt::Debug for VersionReporter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Lives").finish_non_exhaustive()
     }
 }
 
-impl Lives {
+impl VersionReporter {
     /// Creates the reporter.
     pub fn new(
         plugins: PluginHost,
@@ -52,29 +52,29 @@ impl Lives {
     }
 
     /// Returns the `versions`, `rollout`, `failed`, `hasPrevious` and `previous` fields of one plugin.
-    pub fn of(&self, info: &PluginInfo) -> Map<String, Value> {
-        self.shown(Some(info), view_of(&self.rollouts.views(), info.kind, &info.name))
+    pub fn plugin_status(&self, info: &PluginInfo) -> Map<String, Value> {
+        self.status_fields(Some(info), find_view(&self.rollouts.views(), info.kind, &info.name))
     }
 
     /// Returns the status of all plugins, or of those called `name`, including ones that were never
     /// activated.
     pub fn versions(&self, name: Option<&str>) -> Vec<Value> {
         let (views, infos) = (self.rollouts.views(), self.plugins.list());
-        let is_wanted = |one: &str| name.is_none_or(|wanted| wanted == one);
+        let is_requested = |item: &str| name.is_none_or(|requested| requested == item);
         let mut all = Vec::new();
-        for info in infos.iter().filter(|info| is_wanted(&info.name)) {
-            let view = view_of(&views, info.kind, &info.name);
-            all.push(entry(info.kind, &info.name, self.shown(Some(info), view)));
+        for info in infos.iter().filter(|info| is_requested(&info.name)) {
+            let view = find_view(&views, info.kind, &info.name);
+            all.push(entry(info.kind, &info.name, self.status_fields(Some(info), view)));
         }
         let is_loaded =
-            |view: &&View| infos.iter().any(|info| info.kind == view.kind && info.name == view.name);
-        for view in views.iter().filter(|view| is_wanted(&view.name) && !is_loaded(view)) {
-            all.push(entry(view.kind, &view.name, self.shown(None, Some(view))));
+            |view: &&RolloutView| infos.iter().any(|info| info.kind == view.kind && info.name == view.name);
+        for view in views.iter().filter(|view| is_requested(&view.name) && !is_loaded(view)) {
+            all.push(entry(view.kind, &view.name, self.status_fields(None, Some(view))));
         }
         all
     }
 
-    fn shown(&self, info: Option<&PluginInfo>, view: Option<&View>) -> Map<String, Value> {
+    fn status_fields(&self, info: Option<&PluginInfo>, view: Option<&RolloutView>) -> Map<String, Value> {
         let candidate = view.and_then(|view| view.candidate.as_ref());
         let mut versions: Vec<Value> = info
             .map(|info| {
@@ -83,39 +83,40 @@ impl Lives {
             })
             .into_iter()
             .collect();
-        if let Some(candidate) = candidate.filter(|one| one.rollout.stage() != Stage::Probation) {
+        if let Some(candidate) = candidate.filter(|item| item.rollout.stage() != RolloutStage::Probation) {
             let state = match candidate.rollout.stage() {
-                Stage::Shadow => "shadow",
-                Stage::Canary { .. } => "canary",
+                RolloutStage::Shadow => "shadow",
+                RolloutStage::Canary { .. } => "canary",
                 _ => "ready",
             };
             versions.push(version(state, Some(&candidate.digests), candidate.info().as_ref()));
         }
-        let given_up = view.map(|view| view.given_up.as_slice()).unwrap_or_default();
-        for failed in given_up.iter().rev() {
-            let mut one = version("failed", Some(&failed.digests), None);
-            (one["version"], one["failed"]) = (failed.version.clone().into(), self.failed(failed));
-            versions.push(one);
+        let rolled_back = view.map(|view| view.rolled_back.as_slice()).unwrap_or_default();
+        for failed in rolled_back.iter().rev() {
+            let mut item = version("failed", Some(&failed.digests), None);
+            (item["version"], item["failed"]) = (failed.version.clone().into(), self.failure_json(failed));
+            versions.push(item);
         }
-        let mut former = Vec::new();
-        for story in view.iter().flat_map(|view| view.stories.iter().rev()) {
-            let is_it = |one: &&mut Value| {
-                one["sha256"] == *story.digests.component && one["manifestSha256"] == *story.digests.manifest
+        let mut past_versions = Vec::new();
+        for history in view.iter().flat_map(|view| view.history.iter().rev()) {
+            let matches = |item: &&mut Value| {
+                item["sha256"] == *history.digests.component
+                    && item["manifestSha256"] == *history.digests.manifest
             };
-            match versions.iter_mut().find(is_it) {
-                Some(one) => one["story"] = self.story(story),
-                None => former.push(self.former(story)),
+            match versions.iter_mut().find(matches) {
+                Some(item) => item["story"] = self.history_json(history),
+                None => past_versions.push(self.past_version_json(history)),
             }
         }
         let name = view.map(|view| view.name.as_str()).unwrap_or_default();
-        let members = view.and_then(|view| view.members.as_ref()).map(|members| self.named(members));
+        let members = view.and_then(|view| view.members.as_ref()).map(|members| self.member_names(members));
         let fields = json!({
             "versions": versions,
-            "former": former,
-            "rollout": candidate.map(|candidate| self.rollout(name, candidate, members.as_ref())),
-            "failed": given_up.last().map(|failed| self.failed(failed)),
+            "former": past_versions,
+            "rollout": candidate.map(|candidate| self.rollout_json(name, candidate, members.as_ref())),
+            "failed": rolled_back.last().map(|failed| self.failure_json(failed)),
             "hasPrevious": view.is_some_and(|view| view.has_previous),
-            "previous": view.and_then(|view| view.previous.as_ref()).map(|one| &one.component),
+            "previous": view.and_then(|view| view.previous.as_ref()).map(|item| &item.component),
         });
         match fields {
             Value::Object(fields) => fields,
@@ -123,76 +124,81 @@ impl Lives {
         }
     }
 
-    fn rollout(&self, name: &str, candidate: &CandidateView, members: Option<&Named>) -> Value {
-        let (stage, seen) = (candidate.rollout.stage(), candidate.seen_now());
+    fn rollout_json(
+        &self,
+        name: &str,
+        candidate: &CandidateView,
+        members: Option<&MemberReadiness>,
+    ) -> Value {
+        let (stage, stats) = (candidate.rollout.stage(), candidate.current_stats());
         let share = match stage {
-            Stage::Shadow => Some(candidate.rollout.limits().shadow_share),
-            Stage::Canary { share } => Some(share),
+            RolloutStage::Shadow => Some(candidate.rollout.limits().shadow_share),
+            RolloutStage::Canary { share } => Some(share),
             _ => None,
         };
         json!({
-            "stage": stage.word(),
-            "since": self.clock.date_of(candidate.rollout.entered()),
+            "stage": stage.as_str(),
+            "since": self.clock.date_of(candidate.rollout.entered_at()),
             "sha256": candidate.digests.component,
             "share": share.map(|share| f64::from(share) / 1000.0),
-            "answers": seen.answers,
-            "agreed": seen.agreed,
-            "disagreed": seen.disagreed,
-            "traps": seen.traps,
-            "deadlines": seen.deadlines,
-            "faults": seen.faults,
-            "p99Micros": seen.p99_us,
-            "activeP99Micros": seen.active_p99_us,
-            "quiet": candidate.rollout.is_quiet(),
+            "answers": stats.responses,
+            "agreed": stats.agreed,
+            "disagreed": stats.disagreed,
+            "traps": stats.traps,
+            "deadlines": stats.timeouts,
+            "faults": stats.faults,
+            "p99Micros": stats.p99_us,
+            "activeP99Micros": stats.active_p99_us,
+            "quiet": candidate.rollout.is_stalled(),
             "waitsFor": candidate.waits_for(name, members.map(|members| &*members.waiting)),
             "members": members.map(|members| json!({ "ready": members.ready, "waiting": members.waiting })),
         })
     }
 
-    fn failed(&self, failed: &Failed) -> Value {
+    fn failure_json(&self, failed: &RollbackRecord) -> Value {
         json!({
             "sha256": failed.digests.component,
             "manifestSha256": failed.digests.manifest,
             "version": failed.version,
-            "stage": failed.stage.word(),
-            "reason": failed.reason.word(),
-            "message": why(&failed.reason, |id| self.name(id)),
+            "stage": failed.stage.as_str(),
+            "reason": failed.reason.as_str(),
+            "message": describe_reason(&failed.reason, |id| self.member_name(id)),
             "example": failed.example,
             "time": self.clock.date_of(failed.at),
         })
     }
 
     /// Returns the rollout history of a version.
-    fn story(&self, story: &Story) -> Value {
-        let lines = story.lines(|id| self.name(id));
+    fn history_json(&self, history: &VersionHistory) -> Value {
+        let lines = history.lines(|id| self.member_name(id));
         lines.map(|(at, text)| json!({ "time": at, "text": text })).collect()
     }
 
     /// Describes a version that is not active, not a candidate, and was not rolled back since startup.
-    fn former(&self, story: &Story) -> Value {
+    fn past_version_json(&self, history: &VersionHistory) -> Value {
         json!({
-            "version": story.version,
-            "sha256": story.digests.component,
-            "manifestSha256": story.digests.manifest,
-            "story": self.story(story),
+            "version": history.version,
+            "sha256": history.digests.component,
+            "manifestSha256": history.digests.manifest,
+            "story": self.history_json(history),
         })
     }
 
     /// Returns a member's address, or its Raft id if it has not been reached yet.
-    fn name(&self, id: u64) -> String {
+    fn member_name(&self, id: u64) -> String {
         let list = self.members.load();
         let known = list.iter().find(|member| member.id.is_some_and(|known| known.0 == id));
         known.map_or_else(|| id.to_string(), |member| member.address.clone())
     }
 
-    fn named(&self, members: &MembersView) -> Named {
-        let names = |ids: &[u64]| ids.iter().map(|id| self.name(*id)).collect();
-        Named { ready: names(&members.ready), waiting: names(&members.waiting) }
+    fn member_names(&self, members: &MembersView) -> MemberReadiness {
+        let names = |ids: &[u64]| ids.iter().map(|id| self.member_name(*id)).collect();
+        MemberReadiness { ready: names(&members.ready), waiting: names(&members.waiting) }
     }
 }
 
 /// The members on which a candidate is ready, and those it is waiting for.
-struct Named {
+struct MemberReadiness {
     ready: Vec<String>,
     waiting: Vec<String>,
 }
@@ -203,18 +209,18 @@ fn entry(kind: PluginKind, name: &str, mut fields: Map<String, Value>) -> Value 
     fields.into()
 }
 
-fn view_of<'a>(views: &'a [View], kind: PluginKind, name: &str) -> Option<&'a View> {
+fn find_view<'a>(views: &'a [RolloutView], kind: PluginKind, name: &str) -> Option<&'a RolloutView> {
     views.iter().find(|view| view.kind == kind && view.name == name)
 }
 
 /// Describes a version. `state` is ready, shadow, canary, active, quarantined or failed.
-fn version(state: &str, digests: Option<&Digests>, info: Option<&PluginInfo>) -> Value {
+fn version(state: &str, digests: Option<&PluginDigests>, info: Option<&PluginInfo>) -> Value {
     let counters = info.map(|info| &info.counters);
     json!({
         "state": state,
         "version": info.map(|info| &info.version),
-        "sha256": digests.map(|one| &one.component).or(info.map(|info| &info.inspection.sha256)),
-        "manifestSha256": digests.map(|one| &one.manifest),
+        "sha256": digests.map(|item| &item.component).or(info.map(|info| &info.inspection.sha256)),
+        "manifestSha256": digests.map(|item| &item.manifest),
         "retryInSeconds": info.and_then(retry_in),
         "calls": counters.map(|counters| counters.calls),
         "verdicts": counters.map(|counters| &counters.verdicts),
@@ -229,7 +235,7 @@ fn version(state: &str, digests: Option<&Digests>, info: Option<&PluginInfo>) ->
 /// Returns the seconds until a quarantined plugin is retried.
 pub fn retry_in(info: &PluginInfo) -> Option<f64> {
     match info.state {
-        PluginState::Ready | PluginState::CalledOff => None,
+        PluginState::Ready | PluginState::Disabled => None,
         PluginState::Quarantined { retry_in } => Some(retry_in.as_secs_f64()),
     }
 }

@@ -1,29 +1,29 @@
 //! The rollout task, which owns all plugin versions: handles commands, watches the directory, advances
 //! candidates and switches versions.
 
-use crate::candidate::{Candidate, Plugin};
-use crate::desired_state::Agreed;
-use crate::directory_watcher::{Folder, LOOK};
-use crate::history::{Diary, Event};
-use crate::package::Origin;
-use crate::plugins::{self, Identity};
-use crate::preparation::Begun;
+use crate::candidate::{LocalCandidate, PluginRollouts};
+use crate::desired_state::DesiredPlugins;
+use crate::directory_watcher::{DirectoryWatcher, SCAN_INTERVAL};
+use crate::history::{HistoryEvent, HistorySnapshot};
+use crate::package::VersionOrigin;
+use crate::plugins::{self, PluginIdentity};
+use crate::preparation::PendingStep;
 use crate::registry::Registry;
-use crate::status::View;
-use crate::version_store::{Entry, FOLDER, Kept};
+use crate::status::RolloutView;
+use crate::version_store::{PluginEntry, PluginStore, STORE_DIRECTORY};
 use crate::{Inbox, Rollouts};
-use cluster::Saying;
+use cluster::RolloutProposal;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
-use muster_cluster::Links;
-use muster_core::audit::By;
-use muster_core::rollout::{Digests, Limits};
+use muster_cluster::MemberLinks;
+use muster_core::audit::AuditActor;
+use muster_core::rollout::{PluginDigests, RolloutLimits};
 use muster_raft::Store;
-use muster_settings::plugin_secrets::Secrets;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
-use muster_trust::Trust;
+use muster_trust::TrustPolicy;
 use muster_wasm::{PluginHost, PluginVersion};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -32,27 +32,27 @@ use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
 /// Interval between evaluations of the statistics while there is a candidate.
-const WATCH: Duration = Duration::from_millis(100);
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The dependencies of the rollout task.
-pub struct Parts {
+pub struct RolloutContext {
     /// The plugin host.
     pub plugins: PluginHost,
     /// Resolves secret references in settings.
-    pub secrets: Secrets,
+    pub secrets: SecretStore,
     /// The cluster's desired plugin state.
-    pub agreed: Agreed,
+    pub desired: DesiredPlugins,
     /// Provides the members and the leader.
     pub store: Store,
     /// Connections to the other members; `None` on a standalone node.
-    pub links: Option<Links>,
+    pub links: Option<MemberLinks>,
     /// The services and push filters that use the plugins.
     pub registry: Arc<dyn Registry>,
     /// The clock.
     pub clock: Clock,
 }
 
-impl std::fmt::Debug for Parts {
+impl std::fmt::Debug for RolloutContext {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Parts").finish_non_exhaustive()
     }
@@ -60,54 +60,61 @@ impl std::fmt::Debug for Parts {
 
 impl Rollouts {
     /// Starts the rollout task with the installed plugins.
-    pub fn start(&self, tasks: &Tasks, inbox: Inbox, parts: Parts, kept: Kept, settings: &Settings) {
+    pub fn start(
+        &self,
+        tasks: &Tasks,
+        inbox: Inbox,
+        context: RolloutContext,
+        store: PluginStore,
+        settings: &Settings,
+    ) {
         let bundled = plugins::bundled().unwrap_or_default();
-        let mut task = Task {
-            parts,
+        let mut task = RolloutTask {
+            context,
             shared: self.clone(),
-            kept,
-            limits: settings.plugins.rollout.clone(),
-            trust: Trust::from_settings(settings),
+            store,
+            check_limits: settings.plugins.rollout.clone(),
+            trust: TrustPolicy::from_settings(settings),
             filters: settings.filters.clone(),
             lookup: settings.lookup.clone(),
-            bundled: bundled.iter().map(plugins::Component::identity).collect(),
+            bundled: bundled.iter().map(plugins::PluginComponent::identity).collect(),
             replace_bundled: settings.plugins.replace_bundled,
-            folder: settings.plugins.directory.as_deref().map(Folder::new),
+            watcher: settings.plugins.directory.as_deref().map(DirectoryWatcher::new),
             plugins: BTreeMap::new(),
-            begun: Vec::new(),
-            sayings: Vec::new(),
-            speaking: BTreeSet::new(),
-            sent: None,
-            stories: settings.node.data_dir.join(FOLDER),
+            pending_steps: Vec::new(),
+            proposals: Vec::new(),
+            proposing: BTreeSet::new(),
+            last_installed: None,
+            history_directory: settings.node.data_dir.join(STORE_DIRECTORY),
             serial: 0,
         };
         let Inbox(mut commands) = inbox;
         tasks.spawn("plugin-versions", |stop| async move {
-            let (agreed, registry) = (task.parts.agreed.clone(), task.parts.registry.clone());
-            let store = task.parts.store.clone();
-            let (mut steps, mut said) = (FuturesUnordered::new(), FuturesUnordered::new());
-            let mut looks = tokio::time::interval(LOOK);
-            looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let (agreed, registry) = (task.context.desired.clone(), task.context.registry.clone());
+            let store = task.context.store.clone();
+            let (mut steps, mut finished_proposals) = (FuturesUnordered::new(), FuturesUnordered::new());
+            let mut ticks = tokio::time::interval(SCAN_INTERVAL);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             task.resume().await;
             loop {
-                let (host, secrets) = (task.parts.plugins.clone(), task.parts.secrets.clone());
+                let (host, secrets) = (task.context.plugins.clone(), task.context.secrets.clone());
                 steps.extend(
-                    task.begun.drain(..).map(|begun| begun.run(host.clone(), secrets.clone(), &*registry)),
+                    task.pending_steps.drain(..).map(|begun| begun.run(host.clone(), secrets.clone(), &*registry)),
                 );
-                said.extend(
-                    task.sayings
+                finished_proposals.extend(
+                    task.proposals
                         .drain(..)
-                        .map(|saying| saying.run(&store, &*registry, task.parts.clock.date())),
+                        .map(|saying| saying.run(&store, &*registry, task.context.clock.date())),
                 );
                 task.publish();
                 let is_watched = task.is_watched();
                 tokio::select! {
-                    Some(stepped) = steps.next() => task.stepped(stepped).await,
-                    Some(said) = said.next() => task.said(said).await,
-                    Some(command) = commands.recv() => task.wished(command).await,
-                    () = agreed.changed() => task.follow_all().await,
-                    () = tokio::time::sleep(WATCH), if is_watched => task.observe().await,
-                    _ = looks.tick(), if task.folder.is_some() => task.look().await,
+                    Some(finished) = steps.next() => task.finish_step(finished).await,
+                    Some(finished_proposals) = finished_proposals.next() => task.finish_proposal(finished_proposals).await,
+                    Some(command) = commands.recv() => task.handle_command(command).await,
+                    () = agreed.changed() => task.reconcile_all().await,
+                    () = tokio::time::sleep(OBSERVE_INTERVAL), if is_watched => task.observe().await,
+                    _ = ticks.tick(), if task.watcher.is_some() => task.scan_directory().await,
                     () = stop.cancelled() => return Ok(()),
                 }
             }
@@ -115,125 +122,127 @@ impl Rollouts {
     }
 }
 
-pub(crate) struct Task {
-    pub(crate) parts: Parts,
+pub(crate) struct RolloutTask {
+    pub(crate) context: RolloutContext,
     pub(crate) shared: Rollouts,
-    pub(crate) kept: Kept,
-    limits: Limits,
-    pub(crate) trust: Trust,
-    filters: Vec<settings::Filter>,
-    lookup: settings::Lookup,
-    bundled: BTreeSet<Identity>,
+    pub(crate) store: PluginStore,
+    check_limits: RolloutLimits,
+    pub(crate) trust: TrustPolicy,
+    filters: Vec<settings::FilterSettings>,
+    lookup: settings::LookupSettings,
+    bundled: BTreeSet<PluginIdentity>,
     replace_bundled: bool,
-    folder: Option<Folder>,
-    pub(crate) plugins: BTreeMap<Identity, Plugin>,
-    begun: Vec<Begun>,
+    watcher: Option<DirectoryWatcher>,
+    pub(crate) plugins: BTreeMap<PluginIdentity, PluginRollouts>,
+    pending_steps: Vec<PendingStep>,
     /// Proposals that have not been submitted yet.
-    pub(crate) sayings: Vec<Saying>,
+    pub(crate) proposals: Vec<RolloutProposal>,
     /// Plugins with an automatic proposal in flight.
-    pub(crate) speaking: BTreeSet<Identity>,
+    pub(crate) proposing: BTreeSet<PluginIdentity>,
     /// The version that an operator installed last, until its rollout starts.
-    pub(crate) sent: Option<(Digests, By)>,
-    pub(crate) stories: PathBuf,
+    pub(crate) last_installed: Option<(PluginDigests, AuditActor)>,
+    pub(crate) history_directory: PathBuf,
     serial: u64,
 }
 
-impl Task {
+impl RolloutTask {
     /// Resumes the rollouts that the previous process did not finish.
     async fn resume(&mut self) {
-        if !self.parts.registry.sync().await {
+        if !self.context.registry.sync().await {
             return;
         }
-        let entries: Vec<(Identity, Entry)> =
-            self.kept.all().map(|(whom, entry)| (whom.clone(), entry.clone())).collect();
-        let folder = self.stories.clone();
-        let told = tokio::task::spawn_blocking(move || Diary::read(&folder)).await;
-        let mut told = told.unwrap_or_default();
-        for (whom, entry) in entries {
-            if let Some(stories) = told.remove(&whom) {
-                self.plugins.entry(whom.clone()).or_default().stories = stories;
+        let entries: Vec<(PluginIdentity, PluginEntry)> =
+            self.store.all().map(|(identity, entry)| (identity.clone(), entry.clone())).collect();
+        let directory = self.history_directory.clone();
+        let histories = tokio::task::spawn_blocking(move || HistorySnapshot::read(&directory)).await;
+        let mut histories = histories.unwrap_or_default();
+        for (identity, entry) in entries {
+            if let Some(history) = histories.remove(&identity) {
+                self.plugins.entry(identity.clone()).or_default().history = history;
             }
-            if let Some(active) = entry.active.as_ref().filter(|_| entry.origin == Origin::Folder) {
-                let date = self.parts.clock.date();
-                let plugin = self.plugins.entry(whom.clone()).or_default();
-                if !plugin.stories.has(active) {
-                    plugin.stories.begin(active, date, Event::Loaded);
+            if let Some(active) = entry.active.as_ref().filter(|_| entry.origin == VersionOrigin::Folder) {
+                let date = self.context.clock.date();
+                let plugin = self.plugins.entry(identity.clone()).or_default();
+                if !plugin.history.contains(active) {
+                    plugin.history.begin(active, date, HistoryEvent::Loaded);
                 }
             }
             let Some(digests) = entry.candidate else { continue };
-            if !self.is_own(&whom) || entry.folder.as_ref() != Some(&digests) {
+            if !self.is_local(&identity) || entry.directory_file.as_ref() != Some(&digests) {
                 // Cluster rollouts are resumed below.
-                self.kept.entry(&whom, entry.origin).candidate = None;
+                self.store.entry(&identity, entry.origin).candidate = None;
                 continue;
             }
-            match self.kept.package(&digests) {
-                Ok(package) => self.begin_own(whom, package),
+            match self.store.package(&digests) {
+                Ok(package) => self.begin_local(identity, package),
                 Err(error) => {
-                    tracing::error!(plugin = whom.1, %error, "failed to read the candidate version; install it again");
-                    self.kept.entry(&whom, entry.origin).candidate = None;
+                    tracing::error!(plugin = identity.1, %error, "failed to read the candidate version; install it again");
+                    self.store.entry(&identity, entry.origin).candidate = None;
                     self.save().await;
                 }
             }
         }
-        self.follow_all().await;
+        self.reconcile_all().await;
     }
 
     /// Returns whether the name is reserved for a bundled plugin.
-    pub(crate) fn is_taken(&self, whom: &Identity) -> bool {
-        self.bundled.contains(whom) && !self.replace_bundled
+    pub(crate) fn is_reserved(&self, identity: &PluginIdentity) -> bool {
+        self.bundled.contains(identity) && !self.replace_bundled
     }
 
     /// Returns whether directory files of this plugin are rolled out locally, without Raft.
-    pub(crate) fn is_own(&self, whom: &Identity) -> bool {
-        let row = self.parts.agreed.get(whom);
-        let is_agreed_on = row.is_some_and(|row| row.active.is_some() || row.candidate.is_some());
-        self.parts.links.is_none() && !is_agreed_on
+    pub(crate) fn is_local(&self, identity: &PluginIdentity) -> bool {
+        let row = self.context.desired.get(identity);
+        let is_cluster_managed = row.is_some_and(|row| row.active.is_some() || row.candidate.is_some());
+        self.context.links.is_none() && !is_cluster_managed
     }
 
-    pub(crate) fn active(&self, whom: &Identity) -> Option<PluginVersion> {
-        self.parts.plugins.active(whom.0, &whom.1)
+    pub(crate) fn active(&self, identity: &PluginIdentity) -> Option<PluginVersion> {
+        self.context.plugins.active(identity.0, &identity.1)
     }
 
     fn is_watched(&self) -> bool {
         self.plugins.values().any(|plugin| {
-            let watched = |one: &Candidate| one.agreed().is_some() || one.rollout.stage().is_watched();
+            let watched = |item: &LocalCandidate| {
+                item.cluster_serial().is_some() || item.rollout.stage().is_monitored()
+            };
             plugin.refused.is_some() || plugin.candidate.as_ref().is_some_and(watched)
         })
     }
 
-    pub(crate) fn candidate(&mut self, whom: &Identity) -> Option<&mut Candidate> {
-        self.plugins.get_mut(whom)?.candidate.as_mut()
+    pub(crate) fn candidate(&mut self, identity: &PluginIdentity) -> Option<&mut LocalCandidate> {
+        self.plugins.get_mut(identity)?.candidate.as_mut()
     }
 
     /// Saves the index and the history. A failure is logged as an error, because a restart would use the old
     /// state.
     pub(crate) async fn save(&self) {
-        let (kept, diary) = (self.kept.clone(), self.diary());
-        let saved = tokio::task::spawn_blocking(move || kept.save().map(|()| diary.write())).await;
+        let (store, history) = (self.store.clone(), self.history_snapshot());
+        let saved = tokio::task::spawn_blocking(move || store.save().map(|()| history.write())).await;
         if let Ok(Err(error)) = saved {
             tracing::error!(%error, "failed to save the installed plugin versions");
         }
     }
 
     pub(crate) fn publish(&self) {
-        let mut all: BTreeSet<&Identity> = self.plugins.keys().collect();
-        all.extend(self.kept.all().map(|(whom, _)| whom));
-        let group = self.group();
-        let nothing = Plugin::default();
-        let view = |whom: &Identity| {
-            let plugin = self.plugins.get(whom).unwrap_or(&nothing);
-            let entry = self.kept.get(whom);
-            View {
-                kind: whom.0,
-                name: whom.1.clone(),
+        let mut all: BTreeSet<&PluginIdentity> = self.plugins.keys().collect();
+        all.extend(self.store.all().map(|(identity, _)| identity));
+        let group = self.voter_set();
+        let empty = PluginRollouts::default();
+        let view = |identity: &PluginIdentity| {
+            let plugin = self.plugins.get(identity).unwrap_or(&empty);
+            let entry = self.store.get(identity);
+            RolloutView {
+                kind: identity.0,
+                name: identity.1.clone(),
                 active: entry.and_then(|entry| entry.active.clone()),
                 previous: entry.and_then(|entry| entry.previous.clone()),
                 has_previous: entry.is_some_and(|entry| entry.has_previous),
-                called_off: entry.is_some_and(|entry| entry.called_off),
-                candidate: plugin.candidate.as_ref().map(Candidate::view),
-                given_up: plugin.given_up().to_vec(),
-                stories: plugin.stories.all(),
-                members: self.members(whom, &group),
+                disabled: entry.is_some_and(|entry| entry.disabled),
+                candidate: plugin.candidate.as_ref().map(LocalCandidate::view),
+                rolled_back: plugin.rolled_back().to_vec(),
+                history: plugin.history.all(),
+                members: self.members(identity, &group),
             }
         };
         self.shared.0.views.store(Arc::new(all.into_iter().map(view).collect()));

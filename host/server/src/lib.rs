@@ -3,5 +3,5 @@
 mod http;
 pub mod node;
 mod overview;
-pub mod rights;
+pub mod permissions;
 mod without_data;

@@ -3,12 +3,12 @@
 //! It is needed most when something is wrong, so it never waits long and omits what does not respond.
 
 use arc_swap::ArcSwap;
-use muster_access::Access;
+use muster_access::AccessControl;
 use muster_base::member::Member;
 use muster_base::status::NodeStatus;
-use muster_cluster::Subject;
-use muster_core::naming::Counters;
-use muster_raft::{Progress, RaftStatus, Store};
+use muster_cluster::RequestKind;
+use muster_core::naming::NamingCounters;
+use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_wasm::{PluginHost, PluginState};
 use serde_json::{Value, json};
@@ -18,17 +18,17 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 /// Requests a member's status.
-pub(crate) const STATUS: Subject = Subject { name: "status", is_old: false };
+pub(crate) const STATUS: RequestKind = RequestKind { name: "status", supported_by_all: false };
 
-const NUMBERS_MOST: Duration = Duration::from_secs(2);
+const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Measuring the log reads all of it, so the result is cached.
-const MEASURED_FOR: Duration = Duration::from_secs(60);
+const LOG_SIZE_TTL: Duration = Duration::from_secs(60);
 
-pub(crate) struct Parts {
+pub(crate) struct OverviewSources {
     pub(crate) status: Arc<NodeStatus>,
     pub(crate) store: Store,
     /// Knows which clients fail to authenticate.
-    pub(crate) access: Access,
+    pub(crate) access: AccessControl,
     pub(crate) data_file: PathBuf,
     pub(crate) naming: NamingHandle,
     pub(crate) plugins: PluginHost,
@@ -38,33 +38,33 @@ pub(crate) struct Parts {
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Overview(Arc<Inner>);
+pub(crate) struct NodeOverview(Arc<OverviewInner>);
 
-struct Inner {
-    parts: Parts,
+struct OverviewInner {
+    parts: OverviewSources,
     /// The Raft term at startup.
     first_term: u64,
-    log: Mutex<Measured>,
+    log: Mutex<CachedLogSize>,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Measured {
+struct CachedLogSize {
     at: Option<Instant>,
     bytes: Option<u64>,
 }
 
 /// The state of the store and its Raft group.
-pub(crate) struct Durable {
+pub(crate) struct RaftOverview {
     pub(crate) raft: RaftStatus,
-    pub(crate) progress: Progress,
+    pub(crate) progress: ReplicationStatus,
     /// Terms that began since startup.
     pub(crate) elections: u64,
     pub(crate) writable: bool,
-    pub(crate) disk: Disk,
+    pub(crate) disk: DiskUsage,
 }
 
 /// Sizes in bytes; `None` where unknown.
-pub(crate) struct Disk {
+pub(crate) struct DiskUsage {
     /// The data file.
     pub(crate) file: Option<u64>,
     /// The log entries; up to a minute old.
@@ -75,23 +75,23 @@ pub(crate) struct Disk {
     pub(crate) total: Option<u64>,
 }
 
-impl std::fmt::Debug for Overview {
+impl std::fmt::Debug for NodeOverview {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Overview").finish_non_exhaustive()
     }
 }
 
-impl Overview {
-    pub(crate) fn new(parts: Parts) -> Self {
+impl NodeOverview {
+    pub(crate) fn new(parts: OverviewSources) -> Self {
         let first_term = parts.store.status().term;
-        Self(Arc::new(Inner { parts, first_term, log: Mutex::default() }))
+        Self(Arc::new(OverviewInner { parts, first_term, log: Mutex::default() }))
     }
 
-    pub(crate) async fn durable(&self) -> Durable {
-        let Parts { status, store, .. } = &self.0.parts;
+    pub(crate) async fn durable(&self) -> RaftOverview {
+        let OverviewSources { status, store, .. } = &self.0.parts;
         let (progress, disk) = tokio::join!(store.progress(), self.disk());
         let raft = store.status();
-        Durable {
+        RaftOverview {
             elections: raft.term.saturating_sub(self.0.first_term),
             writable: status.writes_possible.failure().is_none(),
             raft,
@@ -101,45 +101,45 @@ impl Overview {
     }
 
     /// Returns the naming statistics, or `None` on a timeout.
-    pub(crate) async fn numbers(&self) -> Option<Counters> {
-        let asked = self.0.parts.naming.step(|naming, _| naming.counters());
-        timeout(NUMBERS_MOST, asked).await.ok()?.ok()
+    pub(crate) async fn counters(&self) -> Option<NamingCounters> {
+        let requested = self.0.parts.naming.step(|naming, _| naming.counters());
+        timeout(NAMING_TIMEOUT, requested).await.ok()?.ok()
     }
 
     /// Returns the status as the API shows it.
-    pub(crate) async fn shown(&self) -> Value {
-        let (durable, numbers) = tokio::join!(self.durable(), self.numbers());
-        let Parts { status, store, plugins, members, .. } = &self.0.parts;
-        let mut shown = status.shown();
-        let off = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
+    pub(crate) async fn to_json(&self) -> Value {
+        let (durable, counters) = tokio::join!(self.durable(), self.counters());
+        let OverviewSources { status, store, plugins, members, .. } = &self.0.parts;
+        let mut json = status.to_json();
+        let quarantined = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
         let members = members.load();
-        shown["address"] = members.first().map(|member| member.address.as_str()).into();
-        shown["version"] = concat!("muster-", env!("CARGO_PKG_VERSION")).into();
-        shown["raft"] = of_raft(&durable, store.group().map(|group| group.to_string()), store.quarantined());
-        shown["raft"]["corruption"] = json!(store.corruption());
-        shown["disk"] = json!({
+        json["address"] = members.first().map(|member| member.address.as_str()).into();
+        json["version"] = concat!("muster-", env!("CARGO_PKG_VERSION")).into();
+        json["raft"] = raft_json(&durable, store.group().map(|group| group.to_string()), store.quarantined());
+        json["raft"]["corruption"] = json!(store.corruption());
+        json["disk"] = json!({
             "fileBytes": durable.disk.file, "logBytes": durable.disk.log,
             "freeBytes": durable.disk.free, "totalBytes": durable.disk.total,
         });
-        shown["registry"] = numbers.map_or(Value::Null, |numbers| {
-            let warned = numbers.warned.iter().map(|(service, count)| (service.to_string(), json!(count)));
+        json["registry"] = counters.map_or(Value::Null, |counters| {
+            let warned = counters.warned.iter().map(|(service, count)| (service.to_string(), json!(count)));
             json!({
                 "warnings": warned.collect::<serde_json::Map<_, _>>(),
-                "services": numbers.services, "instances": numbers.instances,
-                "clients": numbers.clients, "subscriptions": numbers.subscriptions,
+                "services": counters.services, "instances": counters.instances,
+                "clients": counters.clients, "subscriptions": counters.subscriptions,
             })
         });
-        shown["access"] = self.0.parts.access.status();
-        shown["quarantinedPlugins"] = off.map(|info| info.name).collect();
-        shown
+        json["access"] = self.0.parts.access.status();
+        json["quarantinedPlugins"] = quarantined.map(|info| info.name).collect();
+        json
     }
 
-    async fn disk(&self) -> Disk {
+    async fn disk(&self) -> DiskUsage {
         let file = &self.0.parts.data_file;
         let size = tokio::fs::metadata(file).await.ok().map(|data| data.len());
-        let system = file.parent().and_then(|folder| rustix::fs::statvfs(folder).ok());
+        let system = file.parent().and_then(|directory| rustix::fs::statvfs(directory).ok());
         let blocks = |count: u64, size: u64| count.saturating_mul(size);
-        Disk {
+        DiskUsage {
             file: size,
             log: self.log_bytes().await,
             free: system.as_ref().map(|system| blocks(system.f_bavail, system.f_frsize)),
@@ -152,7 +152,7 @@ impl Overview {
         let now = Instant::now();
         {
             let mut log = self.log();
-            if log.at.is_some_and(|at| now.duration_since(at) < MEASURED_FOR) {
+            if log.at.is_some_and(|at| now.duration_since(at) < LOG_SIZE_TTL) {
                 return log.bytes;
             }
             log.at = Some(now);
@@ -164,17 +164,17 @@ impl Overview {
         self.log().bytes
     }
 
-    fn log(&self) -> MutexGuard<'_, Measured> {
+    fn log(&self) -> MutexGuard<'_, CachedLogSize> {
         self.0.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn of_raft(durable: &Durable, group: Option<String>, quarantined: u64) -> Value {
-    let Durable { raft, progress, elections, .. } = durable;
+fn raft_json(durable: &RaftOverview, group: Option<String>, quarantined: u64) -> Value {
+    let RaftOverview { raft, progress, elections, .. } = durable;
     json!({
         "id": raft.node_id,
         "group": group,
-        "role": raft.role.word(),
+        "role": raft.role.as_str(),
         "term": raft.term,
         "elections": elections,
         "leader": raft.leader,
@@ -183,7 +183,7 @@ fn of_raft(durable: &Durable, group: Option<String>, quarantined: u64) -> Value 
         "committed": progress.committed,
         "lastApplied": raft.last_applied,
         "snapshot": raft.snapshot_index,
-        "majorityAgoMs": progress.majority_ago_ms,
+        "majorityAgoMs": progress.since_quorum_ack_ms,
         "lag": progress.lag,
         "quarantined": quarantined,
     })

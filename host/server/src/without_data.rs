@@ -3,10 +3,10 @@
 //! The front ends refuse every other request until then, so that a member with a new disk or with corrupt data never reports that
 //! something does not exist. A new route or gRPC request is refused, too, unless it is added here.
 
-use muster_core::access::{Right, Thing};
+use muster_core::access::{AccessRequirement, ResourceKind};
 
 /// Health, monitoring, and what the command line needs in order to sign its requests.
-const ABOUT_THE_NODE: &[&str] = &[
+const NODE_ROUTES: &[&str] = &[
     "GET /actuator/health",
     "GET /actuator/health/liveness",
     "GET /actuator/health/readiness",
@@ -33,8 +33,8 @@ const ABOUT_THE_NODE: &[&str] = &[
 ];
 
 /// Ephemeral instances need no quorum. A persistent one is written by the leader, and a list that may depend on durable data is
-/// refused by `Lists::is_known`.
-const INSTANCES: &[&str] = &[
+/// refused by `Lists::ensure_current`.
+const INSTANCE_ROUTES: &[&str] = &[
     "POST /v1/ns/instance",
     "DELETE /v1/ns/instance",
     "PUT /v1/ns/instance/beat",
@@ -59,7 +59,8 @@ pub(crate) const REQUESTS: &[&str] = &[
 
 /// Returns whether this HTTP route is served. All member and Raft routes are, since they diagnose and repair
 /// a member that does not load.
-pub(crate) fn has_route(method: &str, path: &str, right: Right) -> bool {
+pub(crate) fn has_route(method: &str, path: &str, permission: AccessRequirement) -> bool {
     let is_listed = |listed: &&str| listed.split_once(' ') == Some((method, path));
-    matches!(right, Right::To(_, Thing::Members)) || ABOUT_THE_NODE.iter().chain(INSTANCES).any(is_listed)
+    matches!(permission, AccessRequirement::Permission(_, ResourceKind::Members))
+        || NODE_ROUTES.iter().chain(INSTANCE_ROUTES).any(is_listed)
 }

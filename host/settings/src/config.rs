@@ -1,32 +1,32 @@
 //! `[config]`: the configuration centre.
 
-use super::reader::Section;
-use super::values::{Bytes, words};
-use muster_core::config::{Pattern, SyntaxCheck, SyntaxRule, SyntaxRules, canonical_namespace};
+use super::reader::SectionReader;
+use super::values::{ByteSize, words};
+use muster_core::config::{SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// `[config]`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Config {
+pub struct ConfigSettings {
     /// Retention period of the history. Source: Nacos `nacos.config.retention.days` (30).
     pub history: Duration,
     /// Most bytes of texts of the past, of all configurations together. The largest namespace loses its oldest first.
-    pub history_size: Bytes,
+    pub history_size: ByteSize,
     /// Size of the in-memory content cache.
-    pub cache: Bytes,
+    pub cache: ByteSize,
     /// Maximum number of configuration listeners from one address, over all its connections and long polls.
     pub max_listeners_per_client: usize,
     /// How content with syntax errors is handled: `syntax`, overridden by `[[config.rule]]`.
     pub syntax: SyntaxRules,
 }
 
-impl Default for Config {
+impl Default for ConfigSettings {
     fn default() -> Self {
         Self {
             history: 30 * 24 * HOUR,
-            history_size: Bytes::mib(256),
-            cache: Bytes::mib(32),
+            history_size: ByteSize::mib(256),
+            cache: ByteSize::mib(32),
             max_listeners_per_client: 500_000,
             syntax: SyntaxRules::default(),
         }
@@ -34,14 +34,14 @@ impl Default for Config {
 }
 
 const HOUR: Duration = Duration::from_secs(3600);
-const YEARS: RangeInclusive<Duration> = HOUR..=Duration::from_secs(10 * 366 * 24 * 3600);
+const HISTORY_RANGE: RangeInclusive<Duration> = HOUR..=Duration::from_secs(10 * 366 * 24 * 3600);
 
-impl Config {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl ConfigSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let sizes = Bytes::mib(1)..=Bytes::mib(64 << 10);
+        let sizes = ByteSize::mib(1)..=ByteSize::mib(64 << 10);
         Self {
-            history: section.within("history", default.history, &YEARS),
+            history: section.within("history", default.history, &HISTORY_RANGE),
             history_size: section.within("history-size", default.history_size, &sizes),
             cache: section.within("cache", default.cache, &sizes),
             max_listeners_per_client: section.within(
@@ -50,21 +50,23 @@ impl Config {
                 &(1..=100_000_000),
             ),
             syntax: SyntaxRules {
-                otherwise: section.get("syntax", SyntaxCheck::default()),
+                fallback: section.get("syntax", SyntaxCheck::default()),
                 rules: section.list("rule", rule),
             },
         }
     }
 }
 
-words!(SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Refuse });
+words!(SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Reject });
 
-fn rule(section: &mut Section<'_>) -> SyntaxRule {
-    let mut pattern =
-        |key| section.optional::<String>(key).map(|text| Pattern::wild(&text)).unwrap_or_default();
+fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
+    let mut pattern = |key| {
+        section.optional::<String>(key).map(|text| WildcardPattern::wildcard(&text)).unwrap_or_default()
+    };
     let (group, data_id) = (pattern("group"), pattern("data-id"));
     let namespace: Option<String> = section.optional("namespace");
-    let namespace = namespace.map(|id| Pattern::wild(canonical_namespace(&id))).unwrap_or_default();
+    let namespace =
+        namespace.map(|id| WildcardPattern::wildcard(canonical_namespace(&id))).unwrap_or_default();
     SyntaxRule { namespace, group, data_id, check: section.required("syntax").unwrap_or_default() }
 }
 
@@ -83,7 +85,7 @@ mod tests {
                 .config
                 .syntax;
             ["public", "prod", "prod-eu"]
-                .map(|id| rules.of(&ConfigKey::new(id, "G", "a")) == SyntaxCheck::Refuse)
+                .map(|id| rules.resolve(&ConfigKey::new(id, "G", "a")) == SyntaxCheck::Reject)
         };
         assert_eq!(refused_in("*"), [true, true, true]);
         assert_eq!(refused_in("prod-*"), [false, false, true]);

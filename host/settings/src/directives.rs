@@ -4,7 +4,7 @@
 //! silence a node. Levels are therefore validated here.
 
 use super::reader::nearest;
-use super::tree::Node;
+use super::tree::SettingValue;
 use super::values::FromSetting;
 use tracing_subscriber::EnvFilter;
 
@@ -81,19 +81,19 @@ const MOVED: &[(&str, &[&str])] = &[
 
 /// Validated and normalised directives for `EnvFilter`.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Directives(pub(super) String);
+pub(super) struct LogDirectives(pub(super) String);
 
-impl FromSetting for Directives {
-    fn read(node: &Node) -> Result<Self, String> {
-        let wanted = |hint: String| {
+impl FromSetting for LogDirectives {
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let expected = |hint: String| {
             format!("a level ({}) or directives such as \"info,muster::http=debug\"{hint}", LEVELS.join(", "))
         };
-        let text = node.text().ok_or_else(|| wanted(String::new()))?;
-        let pieces = text.split(',').map(str::trim).filter(|piece| !piece.is_empty());
-        let pieces: Vec<String> = pieces.map(directive).collect::<Result<_, _>>().map_err(wanted)?;
-        let all = expand(&pieces, MOVED).join(",");
+        let text = node.text().ok_or_else(|| expected(String::new()))?;
+        let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
+        let parts: Vec<String> = parts.map(directive).collect::<Result<_, _>>().map_err(expected)?;
+        let all = expand(&parts, MOVED).join(",");
         if all.is_empty() || EnvFilter::try_new(&all).is_err() {
-            return Err(wanted(String::new()));
+            return Err(expected(String::new()));
         }
         Ok(Self(all))
     }
@@ -105,11 +105,11 @@ impl FromSetting for Directives {
 
 /// Parses one directive: `level`, `target=level` or `target[span]=level`. The error is a hint to append to
 /// the expected form.
-fn directive(piece: &str) -> Result<String, String> {
-    let (target, word) = match piece.rsplit_once('=') {
+fn directive(part: &str) -> Result<String, String> {
+    let (target, word) = match part.rsplit_once('=') {
         Some((target, word)) if !word.contains(']') => (Some(target.trim()), word.trim()),
-        _ if piece.contains('[') => return Ok(piece.to_owned()), // All levels of a span.
-        _ => (None, piece),
+        _ if part.contains('[') => return Ok(part.to_owned()), // All levels of a span.
+        _ => (None, part),
     };
     let level = level(word).ok_or_else(|| match nearest(word, &LEVELS) {
         Some(near) => format!(" (did you mean \"{near}\"?)"),
@@ -166,12 +166,12 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<String, String> {
-        Directives::read(&Node::Text(text.to_owned())).map(|read| read.0)
+        LogDirectives::read(&SettingValue::Text(text.to_owned())).map(|read| read.0)
     }
 
     #[test]
-    fn levels_are_understood_as_other_loggers_call_them() {
-        for (text, meant) in [
+    fn level_aliases_are_accepted() {
+        for (text, expected) in [
             ("info", "info"),
             (" WARN ", "warn"),
             ("warning", "warn"),
@@ -180,12 +180,12 @@ mod tests {
             ("off,muster[request{id=5}]=debug", "off,muster[request{id=5}]=debug"),
             ("warn,[request]", "warn,[request]"),
         ] {
-            assert_eq!(read(text).as_deref(), Ok(meant), "{text}");
+            assert_eq!(read(text).as_deref(), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn a_module_of_an_earlier_release_is_found_where_it_is_now() {
+    fn legacy_targets_map_to_current_ones() {
         assert_eq!(read("muster::naming::effects=debug").unwrap(), "muster_registry::naming::effects=debug");
         let http = read("muster::http=debug").unwrap();
         assert!(
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn other_words_are_refused_with_what_was_meant() {
+    fn unknown_levels_are_rejected_with_a_hint() {
         for (text, hint) in [
             ("wran", "(did you mean \"warn\"?)"),
             ("info,muster::http=debgu", "(did you mean \"debug\"?)"),

@@ -1,7 +1,7 @@
 //! `[grpc]`: the port of 2.x and 3.x clients.
 
-use super::reader::Section;
-use super::values::{Bytes, words};
+use super::reader::SectionReader;
+use super::values::{ByteSize, words};
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ pub const GRPC_OFFSET: u16 = 1_000;
 
 /// `[grpc]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Grpc {
+pub struct GrpcSettings {
     /// Whether the gRPC port is open.
     pub enabled: bool,
     /// Listen address. Defaults to `http.bind` with its port plus 1000, where all SDKs expect it.
@@ -23,9 +23,9 @@ pub struct Grpc {
     pub cluster_bind: Option<SocketAddr>,
     /// Maximum size of a client message. Source: Nacos `…remote.server.grpc.sdk.max-inbound-message-size` (10
     /// MiB, which a configuration alone may reach).
-    pub max_message: Bytes,
+    pub max_message: ByteSize,
     /// Maximum total size of the requests in flight from all clients. Further ones are refused.
-    pub max_held: Bytes,
+    pub max_buffered: ByteSize,
     /// Maximum number of connections. Further ones are closed immediately.
     pub max_connections: NonZeroUsize,
     /// Maximum number of connections per client address.
@@ -64,14 +64,14 @@ pub enum TlsVersion {
 
 words!(TlsVersion { "1.2" => TlsVersion::Tls12, "1.3" => TlsVersion::Tls13 });
 
-static FROM_12: [&SupportedProtocolVersion; 2] = [&TLS12, &TLS13];
+static TLS12_AND_LATER: [&SupportedProtocolVersion; 2] = [&TLS12, &TLS13];
 
 impl TlsVersion {
     /// Returns this version and all newer ones.
     pub fn versions(self) -> &'static [&'static SupportedProtocolVersion] {
         match self {
-            Self::Tls12 => &FROM_12,
-            Self::Tls13 => &FROM_12[1..],
+            Self::Tls12 => &TLS12_AND_LATER,
+            Self::Tls13 => &TLS12_AND_LATER[1..],
         }
     }
 }
@@ -91,7 +91,7 @@ impl Default for PortTls {
 }
 
 impl PortTls {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         let enabled = section.get("enabled", default.enabled);
         let mutual = section.get("mutual", default.mutual);
@@ -116,14 +116,14 @@ impl PortTls {
     }
 }
 
-impl Default for Grpc {
+impl Default for GrpcSettings {
     fn default() -> Self {
         Self {
             enabled: true,
             bind: None,
             cluster_bind: None,
-            max_message: Bytes::mib(16),
-            max_held: Bytes::mib(256),
+            max_message: ByteSize::mib(16),
+            max_buffered: ByteSize::mib(256),
             max_connections: NonZeroUsize::MIN.saturating_add(49_999),
             max_connections_per_client: NonZeroUsize::MIN.saturating_add(9_999),
             tls: PortTls::default(),
@@ -131,8 +131,8 @@ impl Default for Grpc {
     }
 }
 
-impl Grpc {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl GrpcSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         Self {
             enabled: section.get("enabled", default.enabled),
@@ -141,12 +141,12 @@ impl Grpc {
             max_message: section.within(
                 "max-message",
                 default.max_message,
-                &(Bytes(1024)..=Bytes::mib(1024)),
+                &(ByteSize(1024)..=ByteSize::mib(1024)),
             ),
-            max_held: section.within(
+            max_buffered: section.within(
                 "max-buffered",
-                default.max_held,
-                &(Bytes::mib(1)..=Bytes::mib(1 << 20)),
+                default.max_buffered,
+                &(ByteSize::mib(1)..=ByteSize::mib(1 << 20)),
             ),
             max_connections: section.get("max-connections", default.max_connections),
             max_connections_per_client: section

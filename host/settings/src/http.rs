@@ -1,28 +1,28 @@
 //! `[http]` and `[udp]`: the ports.
 
 use super::grpc::PortTls;
-use super::reader::Section;
-use super::values::Bytes;
-use muster_core::targets::Targets;
+use super::reader::SectionReader;
+use super::values::ByteSize;
+use muster_core::targets::TargetAllowList;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// Allowed range of client timeouts.
-const WAIT: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(3600);
+const TIMEOUT_RANGE: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(3600);
 
 /// `[http]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Http {
+pub struct HttpSettings {
     /// Listen address of all HTTP APIs. Port 0 picks a free port, which is printed in the ready line.
     pub bind: SocketAddr,
     /// Prefix of every path, starting with `/`; empty for none.
     pub context_path: String,
     /// Proxies that are trusted to report the client's address.
-    pub proxies: Targets,
+    pub proxies: TargetAllowList,
     /// Maximum size of a request body.
-    pub max_body: Bytes,
+    pub max_body: ByteSize,
     /// Connections at a time; beyond that, the address with the most gives one up.
     pub max_connections: NonZeroUsize,
     /// Timeout for receiving the request headers.
@@ -30,41 +30,41 @@ pub struct Http {
     /// Timeout from the request headers to the response.
     pub request_timeout: Duration,
     /// Maximum time from a stop signal until the process exits.
-    pub grace: Duration,
+    pub shutdown_timeout: Duration,
     /// `[http.tls]`
     pub tls: PortTls,
 }
 
-impl Default for Http {
+impl Default for HttpSettings {
     fn default() -> Self {
         Self {
             bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 8848)),
             context_path: "/nacos".into(),
-            proxies: Targets::loopback(),
-            max_body: Bytes::mib(32),
+            proxies: TargetAllowList::loopback(),
+            max_body: ByteSize::mib(32),
             max_connections: NonZeroUsize::MIN.saturating_add(9_999),
             header_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),
-            grace: Duration::from_secs(10),
+            shutdown_timeout: Duration::from_secs(10),
             tls: PortTls::default(),
         }
     }
 }
 
-impl Http {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl HttpSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         let mut read = Self {
             bind: section.get("bind", default.bind),
             context_path: section.get("context-path", default.context_path),
             proxies: section.get("proxies", default.proxies),
-            max_body: section.within("max-body", default.max_body, &(Bytes(1024)..=Bytes::mib(1024))),
+            max_body: section.within("max-body", default.max_body, &(ByteSize(1024)..=ByteSize::mib(1024))),
             max_connections: section.get("max-connections", default.max_connections),
-            header_timeout: section.within("header-timeout", default.header_timeout, &WAIT),
-            request_timeout: section.within("request-timeout", default.request_timeout, &WAIT),
-            grace: section.within(
+            header_timeout: section.within("header-timeout", default.header_timeout, &TIMEOUT_RANGE),
+            request_timeout: section.within("request-timeout", default.request_timeout, &TIMEOUT_RANGE),
+            shutdown_timeout: section.within(
                 "shutdown-timeout",
-                default.grace,
+                default.shutdown_timeout,
                 &(Duration::ZERO..=Duration::from_secs(3600)),
             ),
             tls: section.section("tls", PortTls::read),
@@ -83,7 +83,7 @@ impl Http {
 
 /// `[udp]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Udp {
+pub struct UdpSettings {
     /// Source address of pushes. Defaults to the IP address of `http.bind` and any free port.
     pub bind: Option<SocketAddr>,
     /// Time after which an unacknowledged packet is resent, once. Source: Nacos `Constants.ACK_TIMEOUT_NANOS`
@@ -93,7 +93,7 @@ pub struct Udp {
     pub max_pending: NonZeroUsize,
 }
 
-impl Default for Udp {
+impl Default for UdpSettings {
     fn default() -> Self {
         Self {
             bind: None,
@@ -103,12 +103,12 @@ impl Default for Udp {
     }
 }
 
-impl Udp {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl UdpSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         Self {
             bind: section.optional("bind"),
-            ack_timeout: section.within("ack-timeout", default.ack_timeout, &WAIT),
+            ack_timeout: section.within("ack-timeout", default.ack_timeout, &TIMEOUT_RANGE),
             max_pending: section.get("max-pending", default.max_pending),
         }
     }

@@ -24,30 +24,32 @@ mod secrets;
 mod tree;
 mod values;
 
-pub use access::{Access, Entry};
-pub use cluster::Cluster;
-pub use config::Config;
+pub use access::{AccessMode, AccessSettings};
+pub use cluster::MembershipSettings;
+pub use config::ConfigSettings;
 pub use grpc::GRPC_OFFSET;
-pub use grpc::{Grpc, PortTls, TlsVersion};
-pub use health::Health;
-pub use http::{Http, Udp};
-pub use limits::Limits;
-pub use naming::Naming;
-pub use node::{Compat, Log, LogFormat, Node, Raft};
-pub use plugins::{FILTER_TIMEOUT, FILTER_TIMEOUTS, STANDALONE};
-pub use plugins::{Filter, FilterPolicy, Grants, Lookup, Plugins, Subscriber};
-pub use tree::{Place, Problem};
-pub use values::Bytes;
+pub use grpc::{GrpcSettings, PortTls, TlsVersion};
+pub use health::HealthSettings;
+pub use http::{HttpSettings, UdpSettings};
+pub use limits::RateLimitSettings;
+pub use naming::NamingSettings;
+pub use node::{CompatSettings, LogFormat, LogSettings, NodeSettings, RaftSettings};
+pub use plugins::{FILTER_TIMEOUT, FILTER_TIMEOUT_RANGE, STANDALONE};
+pub use plugins::{
+    FilterPolicy, FilterSettings, GrantSettings, LookupSettings, PluginSettings, SubscriberSettings,
+};
+pub use tree::{InvalidSetting, SettingLocation};
+pub use values::ByteSize;
 
 pub use health::millis;
 pub use reader::nearest;
-pub use values::duration;
+pub use values::parse_duration;
 
 use muster_base::member::PORT_OFFSET;
 use muster_base::secret::SecretSource;
-use muster_base::text::unmarked;
-use muster_base::trust::Unsigned;
-use reader::{Notes, Section};
+use muster_base::text::decode_bom;
+use muster_base::trust::UnsignedPolicy;
+use reader::{ReadDiagnostics, SectionReader};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -56,43 +58,43 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settings {
     /// `[node]`
-    pub node: Node,
+    pub node: NodeSettings,
     /// `[http]`
-    pub http: Http,
+    pub http: HttpSettings,
     /// `[udp]`
-    pub udp: Udp,
+    pub udp: UdpSettings,
     /// `[grpc]`
-    pub grpc: Grpc,
+    pub grpc: GrpcSettings,
     /// `[access]`
-    pub access: Access,
+    pub access: AccessSettings,
     /// `[limits]`
-    pub limits: Limits,
+    pub limits: RateLimitSettings,
     /// `[cluster]`
-    pub cluster: Cluster,
+    pub cluster: MembershipSettings,
     /// `[naming]`
-    pub naming: Naming,
+    pub naming: NamingSettings,
     /// `[config]`
-    pub config: Config,
+    pub config: ConfigSettings,
     /// `[raft]`
-    pub raft: Raft,
+    pub raft: RaftSettings,
     /// `[health]`
-    pub health: Health,
+    pub health: HealthSettings,
     /// `[plugins]`
-    pub plugins: Plugins,
+    pub plugins: PluginSettings,
     /// `[lookup]`
-    pub lookup: Lookup,
+    pub lookup: LookupSettings,
     /// `[[filter]]`
-    pub filters: Vec<Filter>,
+    pub filters: Vec<FilterSettings>,
     /// `[[subscriber]]`
-    pub subscribers: Vec<Subscriber>,
+    pub subscribers: Vec<SubscriberSettings>,
     /// `[secrets]`
     pub secrets: BTreeMap<String, SecretSource>,
     /// `[log]`
-    pub log: Log,
+    pub log: LogSettings,
     /// `[compat]`
-    pub compat: Compat,
+    pub compat: CompatSettings,
     /// The directory of the file, against which relative paths are resolved.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// The settings file, if any. Some settings are reloaded from it at runtime.
     pub file: Option<PathBuf>,
     /// Warnings about likely mistakes, one sentence each.
@@ -113,32 +115,32 @@ pub enum SettingsError {
     },
     /// The file or the environment contains invalid settings.
     #[error(transparent)]
-    Wrong(#[from] Problems),
+    Invalid(#[from] SettingsProblems),
 }
 
 /// All errors in the settings, displayed one per line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problems {
+pub struct SettingsProblems {
     /// The file name, or a placeholder.
     pub file: String,
     /// The errors; never empty.
-    pub problems: Vec<Problem>,
+    pub problems: Vec<InvalidSetting>,
 }
 
-impl std::error::Error for Problems {}
+impl std::error::Error for SettingsProblems {}
 
-impl fmt::Display for Problems {
+impl fmt::Display for SettingsProblems {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (nth, problem) in self.problems.iter().enumerate() {
             if nth > 0 {
                 f.write_str("\n")?;
             }
-            match &problem.place {
-                Some(Place::Line(line)) => {
+            match &problem.location {
+                Some(SettingLocation::Line(line)) => {
                     write!(f, "{}:{line}: ", self.file)?;
-                    Problem { place: None, ..problem.clone() }.fmt(f)?;
+                    InvalidSetting { location: None, ..problem.clone() }.fmt(f)?;
                 }
-                Some(Place::Variable(_)) => problem.fmt(f)?,
+                Some(SettingLocation::Variable(_)) => problem.fmt(f)?,
                 None => write!(f, "{}: {problem}", self.file)?,
             }
         }
@@ -154,7 +156,7 @@ impl Settings {
     pub fn load(path: &Path) -> Result<Self, SettingsError> {
         let unreadable = |source| SettingsError::Unreadable { path: path.to_owned(), source };
         let bytes = std::fs::read(path).map_err(unreadable)?;
-        let text = String::from_utf8(unmarked(&bytes).into_owned()).map_err(|_| {
+        let text = String::from_utf8(decode_bom(&bytes).into_owned()).map_err(|_| {
             unreadable(std::io::Error::new(
                 std::io::ErrorKind::InvalidData,
                 "not valid UTF-8; save it as UTF-8",
@@ -162,8 +164,8 @@ impl Settings {
         })?;
         let mut settings = Self::parse(&path.display().to_string(), &text, environment())?;
         // The parent of a bare file name is empty and cannot be opened.
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        settings.start_paths_at(folder.unwrap_or_else(|| Path::new(".")));
+        let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
+        settings.resolve_paths(directory.unwrap_or_else(|| Path::new(".")));
         settings.split_member_file();
         settings.file = Some(path.to_owned());
         Ok(settings)
@@ -177,66 +179,70 @@ impl Settings {
         file: &str,
         text: &str,
         variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Self, Problems> {
-        let notes = Notes::default();
-        let settings = Self::read(text, variables, &notes);
-        let mut problems = notes.problems.into_inner();
+    ) -> Result<Self, SettingsProblems> {
+        let diagnostics = ReadDiagnostics::default();
+        let settings = Self::read(text, variables, &diagnostics);
+        let mut problems = diagnostics.problems.into_inner();
         if problems.is_empty() {
             return Ok(settings);
         }
-        problems.sort_by(|a, b| a.place.cmp(&b.place));
-        Err(Problems { file: file.to_owned(), problems })
+        problems.sort_by(|a, b| a.location.cmp(&b.location));
+        Err(SettingsProblems { file: file.to_owned(), problems })
     }
 
-    fn read(text: &str, variables: impl IntoIterator<Item = (String, String)>, notes: &Notes) -> Self {
+    fn read(
+        text: &str,
+        variables: impl IntoIterator<Item = (String, String)>,
+        diagnostics: &ReadDiagnostics,
+    ) -> Self {
         let mut table = match tree::parse(text) {
             Ok(table) => table,
             Err(problem) => {
-                notes.problems.borrow_mut().push(problem);
+                diagnostics.problems.borrow_mut().push(problem);
                 return Self::default();
             }
         };
         let variables: Vec<(String, String)> = variables.into_iter().collect();
-        notes.problems.borrow_mut().extend(tree::overlay(&mut table, &variables));
-        notes.problems.borrow_mut().extend(renamed::normalize(&mut table));
-        let mut root = Section::root(table, notes);
+        diagnostics.problems.borrow_mut().extend(tree::overlay(&mut table, &variables));
+        diagnostics.problems.borrow_mut().extend(renamed::normalize(&mut table));
+        let mut root = SectionReader::root(table, diagnostics);
         let mut settings = Self {
-            node: root.section("node", Node::read),
-            http: root.section("http", Http::read),
-            udp: root.section("udp", Udp::read),
-            grpc: root.section("grpc", Grpc::read),
-            access: root.section("access", Access::read),
-            limits: root.section("limits", Limits::read),
-            cluster: root.section("cluster", Cluster::read),
-            naming: root.section("naming", Naming::read),
-            config: root.section("config", Config::read),
-            raft: root.section("raft", Raft::read),
-            health: root.section("health", Health::read),
-            plugins: root.section("plugins", Plugins::read),
-            lookup: root.section("lookup", Lookup::read),
-            filters: root.list("filter", Filter::read),
-            subscribers: root.list("subscriber", Subscriber::read).into_iter().flatten().collect(),
+            node: root.section("node", NodeSettings::read),
+            http: root.section("http", HttpSettings::read),
+            udp: root.section("udp", UdpSettings::read),
+            grpc: root.section("grpc", GrpcSettings::read),
+            access: root.section("access", AccessSettings::read),
+            limits: root.section("limits", RateLimitSettings::read),
+            cluster: root.section("cluster", MembershipSettings::read),
+            naming: root.section("naming", NamingSettings::read),
+            config: root.section("config", ConfigSettings::read),
+            raft: root.section("raft", RaftSettings::read),
+            health: root.section("health", HealthSettings::read),
+            plugins: root.section("plugins", PluginSettings::read),
+            lookup: root.section("lookup", LookupSettings::read),
+            filters: root.list("filter", FilterSettings::read),
+            subscribers: root.list("subscriber", SubscriberSettings::read).into_iter().flatten().collect(),
             secrets: secrets::read(&mut root),
-            log: root.section("log", Log::read),
-            compat: root.section("compat", Compat::read),
-            folder: PathBuf::new(),
+            log: root.section("log", LogSettings::read),
+            compat: root.section("compat", CompatSettings::read),
+            directory: PathBuf::new(),
             file: None,
             hints: Vec::new(),
         };
-        settings.hints = settings.overlooked(&variables, notes);
-        if settings.is_clustered() && settings.plugins.unsigned == Some(Unsigned::Allow) {
+        settings.hints = settings.misspelled_variables(&variables, diagnostics);
+        if settings.is_clustered() && settings.plugins.unsigned == Some(UnsignedPolicy::Allow) {
             root.problem(
                 "plugins.unsigned",
                 "\"allow\" is only for standalone nodes. On a cluster member, sign the plugins \
                  (`muster plugin sign`) and add the key to plugins.trust-keys, or use \"warn\"",
             );
         }
-        for (is_wanted, key, offset) in [
+        for (is_needed, key, offset) in [
             (settings.grpc.enabled && settings.grpc.bind.is_none(), "grpc.bind", GRPC_OFFSET),
             (settings.is_clustered() && settings.cluster.bind.is_none(), "cluster.bind", PORT_OFFSET),
         ] {
             let port = settings.http.bind.port();
-            if is_wanted && port.checked_add(offset).is_none() {
+            if is_needed && port.checked_add(offset).is_none() {
                 let message =
                     format!("port {port} plus {offset} is out of range; choose a lower port, or set {key}");
                 root.problem("http.bind", message);
@@ -248,20 +254,26 @@ impl Settings {
 
     /// Returns hints for variables that lack a double underscore. Ignores other variables with our prefix and
     /// those that hold a secret.
-    fn overlooked(&self, variables: &[(String, String)], notes: &Notes) -> Vec<String> {
-        let known = notes.known.borrow();
+    fn misspelled_variables(
+        &self,
+        variables: &[(String, String)],
+        diagnostics: &ReadDiagnostics,
+    ) -> Vec<String> {
+        let known = diagnostics.known.borrow();
         let is_secret = |name: &String| {
-            self.secrets.values().any(|source| matches!(source, SecretSource::Variable(of) if of == name))
+            self.secrets
+                .values()
+                .any(|source| matches!(source, SecretSource::Variable(variable) if variable == name))
         };
         let names = variables.iter().map(|(name, _)| name).filter(|name| !is_secret(name));
         let hint = |name: &String| {
-            let meant = tree::meant(name, known.iter())?;
-            Some(format!("the environment variable {name} has no effect; did you mean {meant}?"))
+            let intended = tree::intended_variable(name, known.iter())?;
+            Some(format!("the environment variable {name} has no effect; did you mean {intended}?"))
         };
         names.filter_map(hint).collect()
     }
 
-    fn start_paths_at(&mut self, folder: &Path) {
+    fn resolve_paths(&mut self, directory: &Path) {
         let paths =
             [Some(&mut self.node.data_dir), self.plugins.directory.as_mut(), self.plugins.cache_dir.as_mut()];
         let files = self.secrets.values_mut().filter_map(|source| match source {
@@ -271,9 +283,9 @@ impl Settings {
         for path in
             paths.into_iter().flatten().chain(files).chain(self.grpc.tls.files()).chain(self.http.tls.files())
         {
-            *path = folder.join(&path);
+            *path = directory.join(&path);
         }
-        self.folder = folder.to_owned();
+        self.directory = directory.to_owned();
     }
 
     /// Splits an absolute member file path into directory and name, because a lookup can read from only one
@@ -281,11 +293,11 @@ impl Settings {
     fn split_member_file(&mut self) {
         let Some(file) = self.lookup.settings.get_mut("file") else { return };
         let path = PathBuf::from(&*file);
-        if let (true, Some(folder), Some(name)) =
+        if let (true, Some(directory), Some(name)) =
             (path.is_absolute(), path.parent(), path.file_name().and_then(|name| name.to_str()))
         {
             name.clone_into(file);
-            self.folder = folder.to_owned();
+            self.directory = directory.to_owned();
         }
     }
 

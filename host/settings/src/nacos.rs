@@ -1,6 +1,6 @@
 //! Maps Nacos property names to Muster settings, for error hints.
 
-use super::tree::{Entry, Node, Place};
+use super::tree::{SettingEntry, SettingLocation, SettingValue};
 
 /// Returns what to use instead of the Nacos property `name`, or `None` if it is not one.
 pub(super) fn hint(name: &str) -> Option<String> {
@@ -33,7 +33,10 @@ const RENAMED: &[(&str, &str)] = &[
         "address.server.domain",
         "write lookup.type = \"address-server\" and put its address in [lookup.settings]",
     ),
-    ("address.server.port", "write lookup.type = \"address-server\" and put its address in [lookup.settings]"),
+    (
+        "address.server.port",
+        "write lookup.type = \"address-server\" and put its address in [lookup.settings]",
+    ),
     ("address.server.url", "write lookup.type = \"address-server\" and put its address in [lookup.settings]"),
     ("nacos.core.auth.enabled", "write access.clients = \"login\""),
     ("nacos.core.auth.plugin.nacos.token.expire.seconds", "write access.token-ttl = \"5h\""),
@@ -63,7 +66,10 @@ const RENAMED: &[(&str, &str)] = &[
     ("nacos.naming.clean.empty-service.interval", "write naming.empty-service-interval = \"60s\""),
     ("nacos.naming.clean.empty-service.expired-time", "write naming.empty-service-expiry = \"60s\""),
     ("nacos.naming.clean.expired-metadata.expired-time", "write naming.metadata-expiry = \"60s\""),
-    ("nacos.naming.clean.expired-metadata.interval", "this interval is not configurable; see naming.metadata-expiry"),
+    (
+        "nacos.naming.clean.expired-metadata.interval",
+        "this interval is not configurable; see naming.metadata-expiry",
+    ),
     ("nacos.core.api.compatibility.client.enabled", "write compat.client"),
     ("nacos.core.api.compatibility.admin.enabled", "write compat.admin"),
     ("nacos.core.api.compatibility.console.enabled", "write compat.console"),
@@ -80,13 +86,13 @@ const RENAMED: &[(&str, &str)] = &[
 const PREFIXES: &[&str] = &["nacos.", "server.", "spring.", "management.", "db.", "logging."];
 
 /// Calls `visit` with the dotted name and location of every value below `entry`.
-pub(super) fn leaves(path: &str, entry: &Entry, found: &mut dyn FnMut(&str, &Place)) {
+pub(super) fn visit_leaves(path: &str, entry: &SettingEntry, visit: &mut dyn FnMut(&str, &SettingLocation)) {
     match &entry.node {
-        Node::Table(table) => {
+        SettingValue::SettingTable(table) => {
             for (key, inner) in table {
-                leaves(&format!("{path}.{key}"), inner, found);
+                visit_leaves(&format!("{path}.{key}"), inner, visit);
             }
         }
-        _ => found(path, &entry.place),
+        _ => visit(path, &entry.location),
     }
 }

@@ -1,17 +1,17 @@
 //! `[naming]`: behaviour of the service registry.
 
 use super::health::millis;
-use super::reader::Section;
+use super::reader::SectionReader;
 use super::values::words;
 use muster_core::naming::{
-    CLIENT_EXPIRY, Options, PUSH_DELAY, Protection, Quotas, RECONNECT_GRACE, RESTART_HOLD,
+    CLIENT_EXPIRY, NamingOptions, PUSH_DELAY, Protection, Quotas, RECONNECT_GRACE, RESTART_HOLD,
 };
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// `[naming]`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Naming {
+pub struct NamingSettings {
     /// Delay from a change to its push; changes in between are coalesced. Source: Nacos
     /// `nacos.naming.push.pushTaskDelay`.
     pub push_delay: Duration,
@@ -44,7 +44,7 @@ pub struct Naming {
 
 words!(Protection { "nacos" => Protection::Nacos, "strict" => Protection::Strict, "off" => Protection::Off });
 
-impl Default for Naming {
+impl Default for NamingSettings {
     fn default() -> Self {
         let minute = Duration::from_secs(60);
         Self {
@@ -64,13 +64,14 @@ impl Default for Naming {
 }
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-const PUSH: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(60);
-const CLEAN: RangeInclusive<Duration> = Duration::from_millis(100)..=DAY;
-const KEEP: RangeInclusive<Duration> = Duration::ZERO..=DAY;
+const PUSH_DELAY_RANGE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(60);
+const CLEANUP_INTERVAL_RANGE: RangeInclusive<Duration> = Duration::from_millis(100)..=DAY;
+const RETENTION_RANGE: RangeInclusive<Duration> = Duration::ZERO..=DAY;
 /// The connections of a member that stays down expire after [`CLIENT_EXPIRY`] in any case.
-const RECONNECT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_millis(CLIENT_EXPIRY.0);
+const RECONNECT_GRACE_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_millis(CLIENT_EXPIRY.0);
 
-fn read_quotas(section: &mut Section<'_>) -> Quotas {
+fn read_quotas(section: &mut SectionReader<'_>) -> Quotas {
     let default = Quotas::default();
     let mut read = |key, default: usize| section.within(key, default, &(1..=1_000_000_000));
     Quotas {
@@ -98,20 +99,28 @@ fn read_quotas(section: &mut Section<'_>) -> Quotas {
     }
 }
 
-impl Naming {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl NamingSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         Self {
-            push_delay: section.within("push-delay", default.push_delay, &PUSH),
-            restart_hold: section.within("restart-hold", default.restart_hold, &KEEP),
-            reconnect_grace: section.within("reconnect-grace", default.reconnect_grace, &RECONNECT),
+            push_delay: section.within("push-delay", default.push_delay, &PUSH_DELAY_RANGE),
+            restart_hold: section.within("restart-hold", default.restart_hold, &RETENTION_RANGE),
+            reconnect_grace: section.within(
+                "reconnect-grace",
+                default.reconnect_grace,
+                &RECONNECT_GRACE_RANGE,
+            ),
             empty_service_interval: section.within(
                 "empty-service-interval",
                 default.empty_service_interval,
-                &CLEAN,
+                &CLEANUP_INTERVAL_RANGE,
             ),
-            empty_service_expiry: section.within("empty-service-expiry", default.empty_service_expiry, &KEEP),
-            metadata_expiry: section.within("metadata-expiry", default.metadata_expiry, &KEEP),
+            empty_service_expiry: section.within(
+                "empty-service-expiry",
+                default.empty_service_expiry,
+                &RETENTION_RANGE,
+            ),
+            metadata_expiry: section.within("metadata-expiry", default.metadata_expiry, &RETENTION_RANGE),
             expire_instance: section.get("expire-instance", default.expire_instance),
             param_check: section.get("param-check", default.param_check),
             metadata_limit: section.within("metadata-limit", default.metadata_limit, &(0..=1024 * 1024)),
@@ -121,8 +130,8 @@ impl Naming {
     }
 
     /// Converts the settings to options for the naming core. Other options have their defaults.
-    pub fn options(&self) -> Options {
-        Options {
+    pub fn options(&self) -> NamingOptions {
+        NamingOptions {
             push_delay: millis(self.push_delay),
             restart_hold: millis(self.restart_hold),
             reconnect_grace: millis(self.reconnect_grace),
@@ -131,7 +140,7 @@ impl Naming {
             metadata_expiry: millis(self.metadata_expiry),
             expire_instance: self.expire_instance,
             quotas: self.quotas,
-            ..Options::default()
+            ..NamingOptions::default()
         }
     }
 }

@@ -1,14 +1,14 @@
 //! `[node]`, `[raft]`, `[log]` and `[compat]`: identity, storage, logging and legacy APIs.
 
-use super::directives::Directives;
-use super::reader::Section;
+use super::directives::LogDirectives;
+use super::reader::SectionReader;
 use super::values::words;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 
 /// `[node]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
+pub struct NodeSettings {
     /// Directory for all durable data. Only one node can use it at a time.
     pub data_dir: PathBuf,
     /// IP address or host name advertised to clients and other members. Defaults to that of `http.bind`, or
@@ -19,14 +19,14 @@ pub struct Node {
     pub id: Option<NonZeroU64>,
 }
 
-impl Default for Node {
+impl Default for NodeSettings {
     fn default() -> Self {
         Self { data_dir: "data".into(), address: None, id: None }
     }
 }
 
-impl Node {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl NodeSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         let read = Self {
             data_dir: section.get("data-dir", default.data_dir),
@@ -47,26 +47,26 @@ fn is_host(text: &str) -> bool {
 
 /// `[raft]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Raft {
+pub struct RaftSettings {
     /// Number of log entries after which a snapshot is taken and the log is compacted.
     pub snapshot_after: NonZeroU64,
 }
 
-impl Default for Raft {
+impl Default for RaftSettings {
     fn default() -> Self {
         Self { snapshot_after: NonZeroU64::MIN.saturating_add(9_999) }
     }
 }
 
-impl Raft {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl RaftSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         Self { snapshot_after: section.get("snapshot-after", Self::default().snapshot_after) }
     }
 }
 
 /// `[log]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Log {
+pub struct LogSettings {
     /// `error` to `trace`, or directives such as `info,muster::http=debug`.
     pub level: String,
     /// Output format.
@@ -85,23 +85,23 @@ pub enum LogFormat {
 
 words!(LogFormat { "text" => LogFormat::Text, "json" => LogFormat::Json });
 
-impl Default for Log {
+impl Default for LogSettings {
     fn default() -> Self {
         Self { level: "info".into(), format: LogFormat::Text }
     }
 }
 
-impl Log {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl LogSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let Directives(level) = section.get("level", Directives(default.level));
+        let LogDirectives(level) = section.get("level", LogDirectives(default.level));
         Self { level, format: section.get("format", default.format) }
     }
 }
 
 /// `[compat]`: legacy APIs, each of which can be disabled (N190).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Compat {
+pub struct CompatSettings {
     /// v1 and v2 client APIs.
     pub client: bool,
     /// v1 and v2 operator APIs.
@@ -110,14 +110,14 @@ pub struct Compat {
     pub console: bool,
 }
 
-impl Default for Compat {
+impl Default for CompatSettings {
     fn default() -> Self {
         Self { client: true, admin: true, console: true }
     }
 }
 
-impl Compat {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl CompatSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         Self {
             client: section.get("client", default.client),

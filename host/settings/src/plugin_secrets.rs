@@ -1,8 +1,8 @@
 //! Named secrets. Their values are passed only to the plugin that is called with them.
 
 use arc_swap::ArcSwap;
-use muster_base::secret::{Secret, SecretSource, variable};
-use muster_base::text::unmarked;
+use muster_base::secret::{Secret, SecretSource, env_var};
+use muster_base::text::decode_bom;
 use muster_core::plugin::{Descriptor, Settings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -44,7 +44,7 @@ pub enum SecretError {
     #[error(
         "{plugin} is not granted the secret {name:?}; to grant it, add to [plugins.grants.{plugin}] \
          in the node's settings: secrets = [{name:?}]{}",
-        command(plugin, name)
+        grant_command_hint(plugin, name)
     )]
     NotGranted {
         /// Plugin name.
@@ -56,7 +56,7 @@ pub enum SecretError {
 
 /// The secrets of this node.
 #[derive(Clone, Debug, Default)]
-pub struct Secrets {
+pub struct SecretStore {
     /// The values last loaded.
     all: Arc<ArcSwap<BTreeMap<String, Secret>>>,
     granted: Arc<ArcSwap<SecretGrants>>,
@@ -67,7 +67,7 @@ pub type SecretGrants = BTreeMap<String, BTreeSet<String>>;
 
 /// Returns a hint with the `plugin grant` command. The names come from whoever registers a service, so the
 /// hint is omitted if they are unsafe to paste into a shell.
-fn command(plugin: &str, name: &str) -> String {
+fn grant_command_hint(plugin: &str, name: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let is_plain =
         |text: &str| text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(plain);
@@ -78,7 +78,7 @@ fn command(plugin: &str, name: &str) -> String {
     }
 }
 
-impl Secrets {
+impl SecretStore {
     /// Loads the secrets from their sources.
     ///
     /// # Errors
@@ -86,7 +86,7 @@ impl Secrets {
     pub fn load(sources: &BTreeMap<String, SecretSource>) -> Result<Self, SecretError> {
         let (mut all, mut missing) = (BTreeMap::new(), Vec::new());
         for (name, source) in sources {
-            match secret_of(name, source) {
+            match load_secret(name, source) {
                 Ok(secret) => drop(all.insert(name.clone(), secret)),
                 Err(error) => missing.push(error),
             }
@@ -105,7 +105,7 @@ impl Secrets {
     ///
     /// # Errors
     /// As for [`SecretStore::load`]. The previous values stay in use.
-    pub fn read_again(&self, sources: &BTreeMap<String, SecretSource>) -> Result<(), SecretError> {
+    pub fn reload(&self, sources: &BTreeMap<String, SecretSource>) -> Result<(), SecretError> {
         self.all.store(Self::load(sources)?.all.load_full());
         // A new `Arc` invalidates the cached resolved settings.
         self.granted.rcu(|granted| SecretGrants::clone(granted));
@@ -114,7 +114,7 @@ impl Secrets {
 
     /// Sets the secrets granted to health checks.
     #[must_use]
-    pub fn granting(self, granted: BTreeMap<String, BTreeSet<String>>) -> Self {
+    pub fn with_grants(self, granted: BTreeMap<String, BTreeSet<String>>) -> Self {
         Self { granted: Arc::new(ArcSwap::from_pointee(granted)), ..self }
     }
 
@@ -170,14 +170,14 @@ impl Secrets {
         &self,
         descriptor: &Descriptor,
         settings: &Settings,
-        may_have: impl Fn(&str) -> Result<(), SecretError>,
+        authorize: impl Fn(&str) -> Result<(), SecretError>,
     ) -> Result<Settings, SecretError> {
         let mut resolved = settings.clone();
         for key in descriptor.secrets() {
             if let Some(text) = resolved.get_mut(key)
-                && let Some(name) = reference(text)
+                && let Some(name) = parse_reference(text)
             {
-                may_have(name)?;
+                authorize(name)?;
                 let secret = self.get(name).ok_or_else(|| SecretError::Unknown { name: name.to_owned() })?;
                 *text = secret.reveal().to_owned();
             }
@@ -186,13 +186,13 @@ impl Secrets {
     }
 }
 
-impl Secrets {
+impl SecretStore {
     /// Returns the value of a setting that may reference a secret.
     ///
     /// # Errors
     /// [`SecretError::Unknown`].
-    pub fn follow(&self, setting: &Secret) -> Result<Secret, SecretError> {
-        match reference(setting.reveal()) {
+    pub fn resolve_reference(&self, setting: &Secret) -> Result<Secret, SecretError> {
+        match parse_reference(setting.reveal()) {
             None => Ok(setting.clone()),
             Some(name) => self.get(name).ok_or_else(|| SecretError::Unknown { name: name.to_owned() }),
         }
@@ -200,26 +200,26 @@ impl Secrets {
 }
 
 /// Returns the `NAME` in `secret:NAME` or `${secret.NAME}`, or `None` for any other text.
-pub fn reference(text: &str) -> Option<&str> {
+pub fn parse_reference(text: &str) -> Option<&str> {
     let braced = || text.strip_prefix("${secret.").and_then(|rest| rest.strip_suffix('}'));
     text.strip_prefix("secret:").or_else(braced)
 }
 
-fn secret_of(name: &str, source: &SecretSource) -> Result<Secret, SecretError> {
+fn load_secret(name: &str, source: &SecretSource) -> Result<Secret, SecretError> {
     match source {
         SecretSource::Value(secret) => Ok(secret.clone()),
-        SecretSource::File(path) => of_file(name, path),
-        SecretSource::Variable(variable_name) => match variable(variable_name) {
+        SecretSource::File(path) => read_secret_file(name, path),
+        SecretSource::Variable(variable_name) => match env_var(variable_name) {
             Some(text) => Ok(Secret::new(&text)),
             None => Err(SecretError::Variable { name: name.to_owned(), variable: variable_name.clone() }),
         },
     }
 }
 
-fn of_file(name: &str, path: &Path) -> Result<Secret, SecretError> {
+fn read_secret_file(name: &str, path: &Path) -> Result<Secret, SecretError> {
     let unreadable = |source| SecretError::File { name: name.to_owned(), path: path.to_owned(), source };
     let bytes = std::fs::read(path).map_err(unreadable)?;
-    let text = String::from_utf8(unmarked(&bytes).into_owned())
+    let text = String::from_utf8(decode_bom(&bytes).into_owned())
         .map_err(|_| unreadable(io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-8")))?;
     let line = text.strip_suffix('\n').unwrap_or(&text);
     Ok(Secret::new(line.strip_suffix('\r').unwrap_or(line)))
@@ -246,7 +246,7 @@ mod tests {
         }
     }
 
-    fn resolve(secrets: &Secrets, pwd: &str) -> Result<String, String> {
+    fn resolve(secrets: &SecretStore, pwd: &str) -> Result<String, String> {
         let settings = Settings::from([("user".into(), "secret:db".into()), ("pwd".into(), pwd.into())]);
         let resolved = secrets.resolve(&descriptor(), &settings).map_err(|error| error.to_string())?;
         assert_eq!(resolved["user"], "secret:db", "only settings of kind secret are resolved");
@@ -255,14 +255,14 @@ mod tests {
 
     #[test]
     fn references_are_resolved_and_other_text_is_the_password() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("password");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("password");
         std::fs::write(&path, "\u{feff}from file\r\n").unwrap();
         let sources = BTreeMap::from([
             ("db".to_owned(), SecretSource::Value(Secret::new("hunter2"))),
             ("file".to_owned(), SecretSource::File(path)),
         ]);
-        let secrets = Secrets::load(&sources).unwrap();
+        let secrets = SecretStore::load(&sources).unwrap();
         assert_eq!(resolve(&secrets, "secret:db").unwrap(), "hunter2");
         assert_eq!(resolve(&secrets, "${secret.file}").unwrap(), "from file");
         assert_eq!(resolve(&secrets, "literal").unwrap(), "literal");
@@ -274,28 +274,28 @@ mod tests {
     }
 
     #[test]
-    fn they_are_read_again_for_everybody_or_stay_as_they_were() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("password");
+    fn reload_updates_all_clones_or_keeps_old_values() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("password");
         let write = |text: &str| std::fs::write(&path, text).unwrap();
         let sources = BTreeMap::from([("db".to_owned(), SecretSource::File(path.clone()))]);
         write("old");
-        let secrets = Secrets::load(&sources).unwrap();
+        let secrets = SecretStore::load(&sources).unwrap();
         let (other, granted) = (secrets.clone(), secrets.granted());
         write("new");
-        secrets.read_again(&sources).unwrap();
+        secrets.reload(&sources).unwrap();
         assert_eq!(resolve(&other, "secret:db").unwrap(), "new");
         assert!(!Arc::ptr_eq(&granted, &other.granted()), "resolved settings are invalidated");
         std::fs::remove_file(&path).unwrap();
-        assert!(secrets.read_again(&sources).is_err());
+        assert!(secrets.reload(&sources).is_err());
         assert_eq!(resolve(&other, "secret:db").unwrap(), "new");
     }
 
     #[test]
-    fn a_check_has_the_secrets_that_are_granted_to_it() {
+    fn checks_resolve_only_granted_secrets() {
         let sources = ["db", "members"].map(|name| (name.to_owned(), SecretSource::Value(Secret::new(name))));
         let grants = BTreeMap::from([("MYSQL".to_owned(), BTreeSet::from(["db".to_owned()]))]);
-        let secrets = Secrets::load(&BTreeMap::from(sources)).unwrap().granting(grants);
+        let secrets = SecretStore::load(&BTreeMap::from(sources)).unwrap().with_grants(grants);
         let with = |pwd: &str| {
             let settings = Settings::from([("pwd".into(), pwd.into())]);
             let resolved = secrets.resolve_granted(&descriptor(), &settings);
@@ -315,15 +315,15 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_that_is_not_there_stops_the_start() {
-        let missing = |source| Secrets::load(&BTreeMap::from([("db".to_owned(), source)])).unwrap_err();
+    fn missing_secret_prevents_startup() {
+        let missing = |source| SecretStore::load(&BTreeMap::from([("db".to_owned(), source)])).unwrap_err();
         let error = missing(SecretSource::File("/nowhere/secret".into())).to_string();
         assert!(error.starts_with("secrets.db: cannot read /nowhere/secret: "), "{error}");
         let error = missing(SecretSource::Variable("MUSTER_TEST_UNSET".into())).to_string();
         assert_eq!(error, "secrets.db: the environment variable MUSTER_TEST_UNSET is not set");
         let sources =
             ["a", "b"].map(|name| (name.to_owned(), SecretSource::Variable("MUSTER_TEST_UNSET".into())));
-        let error = Secrets::load(&BTreeMap::from(sources)).unwrap_err().to_string();
+        let error = SecretStore::load(&BTreeMap::from(sources)).unwrap_err().to_string();
         assert_eq!(error.lines().map(|line| &line[..10]).collect::<Vec<_>>(), ["secrets.a:", "secrets.b:"]);
     }
 }

@@ -1,16 +1,16 @@
 //! `[plugins]`, `[lookup]`, `[[filter]]` and `[[subscriber]]`: WebAssembly plugins and their uses.
 
 use super::health::millis;
-use super::reader::Section;
-use super::tree::Node;
-use super::values::{Bytes, FromSetting, words};
+use super::reader::SectionReader;
+use super::tree::SettingValue;
+use super::values::{ByteSize, FromSetting, words};
 use ipnet::IpNet;
-use muster_base::trust::{TrustKey, Unsigned};
+use muster_base::trust::{TrustKey, UnsignedPolicy};
 use muster_core::Millis;
-use muster_core::health::Scope;
-use muster_core::host_rule::{HostRule, NotAHost};
-use muster_core::plugin::{self, Bounds};
-use muster_core::rollout::Limits;
+use muster_core::health::ServiceScope;
+use muster_core::host_rule::{HostRule, InvalidHostRule};
+use muster_core::plugin::{self, PluginLimitCaps};
+use muster_core::rollout::RolloutLimits;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// `[plugins]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plugins {
+pub struct PluginSettings {
     /// Directory with `NAME.wasm` and `NAME.toml` files; `None` means only the bundled plugins.
     pub directory: Option<PathBuf>,
     /// Whether a plugin in the directory may replace a bundled one of the same name.
@@ -28,7 +28,7 @@ pub struct Plugins {
     /// Public keys of the trusted signers.
     pub trust_keys: Vec<TrustKey>,
     /// Policy for plugins without a trusted signature. The default is set by `muster_trust::Trust::new`.
-    pub unsigned: Option<Unsigned>,
+    pub unsigned: Option<UnsignedPolicy>,
     /// Cache for compiled code; defaults to `plugin-cache` in the data directory. Only this node writes to
     /// it.
     pub cache_dir: Option<PathBuf>,
@@ -40,16 +40,16 @@ pub struct Plugins {
     /// Maximum number of concurrent calls across all plugins.
     pub max_in_flight: NonZeroUsize,
     /// The stages that a new version passes before it becomes active.
-    pub rollout: Limits,
+    pub rollout: RolloutLimits,
     /// Whether cluster-wide grants apply on this node, in addition to `grants`.
     pub cluster_grants: bool,
     /// Additional access granted to plugins, by name.
-    pub grants: BTreeMap<String, Grants>,
+    pub grants: BTreeMap<String, GrantSettings>,
 }
 
 /// `[plugins.grants.NAME]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Grants {
+pub struct GrantSettings {
     /// Hosts other than its targets that the plugin may connect to, if its manifest also requests them.
     pub hosts: Vec<HostRule>,
     /// Secrets that a service's check settings may reference.
@@ -57,10 +57,10 @@ pub struct Grants {
     /// Files next to the settings that a lookup may read, if its manifest also requests them.
     pub files: BTreeSet<String>,
     /// Resource limits that cap those in its manifest.
-    pub bounds: Bounds,
+    pub bounds: PluginLimitCaps,
 }
 
-impl Default for Plugins {
+impl Default for PluginSettings {
     fn default() -> Self {
         Self {
             directory: None,
@@ -71,14 +71,14 @@ impl Default for Plugins {
             pool: NonZeroUsize::MIN.saturating_add(1023),
             guest_threads: None,
             max_in_flight: NonZeroUsize::MIN.saturating_add(511),
-            rollout: Limits::default(),
+            rollout: RolloutLimits::default(),
             cluster_grants: false,
             grants: BTreeMap::new(),
         }
     }
 }
 
-impl Plugins {
+impl PluginSettings {
     /// Returns the granted hosts, by plugin name.
     pub fn granted_hosts(&self) -> BTreeMap<String, Vec<HostRule>> {
         self.grants.iter().map(|(name, grants)| (name.clone(), grants.hosts.clone())).collect()
@@ -90,25 +90,25 @@ impl Plugins {
     }
 
     /// Returns the resource limits, by plugin name.
-    pub fn bounds(&self) -> BTreeMap<String, Bounds> {
+    pub fn bounds(&self) -> BTreeMap<String, PluginLimitCaps> {
         self.grants.iter().map(|(name, grants)| (name.clone(), grants.bounds)).collect()
     }
 
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let most = NonZeroUsize::MIN.saturating_add(4095); // Beyond this, the kernel runs out of memory mappings.
+        let max_pool = NonZeroUsize::MIN.saturating_add(4095); // Beyond this, the kernel runs out of memory mappings.
         let read = Self {
             directory: section.optional("directory"),
             replace_bundled: section.get("replace-bundled", default.replace_bundled),
             trust_keys: section.get("trust-keys", default.trust_keys),
             unsigned: section.optional("unsigned"),
             cache_dir: section.optional("cache-dir"),
-            pool: section.within("pool", default.pool, &(NonZeroUsize::MIN..=most)),
+            pool: section.within("pool", default.pool, &(NonZeroUsize::MIN..=max_pool)),
             guest_threads: section.optional("guest-threads"),
             max_in_flight: section.get("max-in-flight", default.max_in_flight),
             rollout: section.section("rollout", rollout),
             cluster_grants: section.get("cluster-grants", default.cluster_grants),
-            grants: section.tables("grants", |grants| Grants {
+            grants: section.tables("grants", |grants| GrantSettings {
                 hosts: grants.get("hosts", Vec::new()),
                 secrets: grants.get("secrets", BTreeSet::new()),
                 files: grants.get("files", BTreeSet::new()),
@@ -126,31 +126,31 @@ impl Plugins {
 }
 
 /// Reads resource limits, in the units of a manifest's `[limits]`.
-fn bounds(grants: &mut Section<'_>) -> Bounds {
-    let size = |Bytes(size): Bytes| size;
-    Bounds {
-        memory: grants.optional_within("memory", &MEMORY).map(size),
-        cpu: grants.optional_within("cpu", &CPU),
+fn bounds(grants: &mut SectionReader<'_>) -> PluginLimitCaps {
+    let size = |ByteSize(size): ByteSize| size;
+    PluginLimitCaps {
+        memory: grants.optional_within("memory", &MEMORY_RANGE).map(size),
+        cpu: grants.optional_within("cpu", &CPU_RANGE),
         connections: grants.optional("connections"),
         traffic: grants.optional("traffic").map(size),
     }
 }
 
 /// From the minimum that a component needs to the maximum size of an instance.
-const MEMORY: RangeInclusive<Bytes> = Bytes(64 << 10)..=Bytes::mib(128);
+const MEMORY_RANGE: RangeInclusive<ByteSize> = ByteSize(64 << 10)..=ByteSize::mib(128);
 /// CPU time is counted in ticks of 1 ms.
-const CPU: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(60);
+const CPU_RANGE: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(60);
 
-words!(Unsigned { "deny" => Unsigned::Deny, "warn" => Unsigned::Warn, "allow" => Unsigned::Allow });
+words!(UnsignedPolicy { "deny" => UnsignedPolicy::Deny, "warn" => UnsignedPolicy::Warn, "allow" => UnsignedPolicy::Allow });
 
 impl FromSetting for Vec<TrustKey> {
-    fn read(node: &Node) -> Result<Self, String> {
-        let texts: Option<Vec<&str>> = match node {
-            Node::List(entries) => entries.iter().map(|entry| entry.node.text()).collect(),
-            Node::Raw(text) => Some(text.split(',').filter(|part| !part.trim().is_empty()).collect()),
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let strings: Option<Vec<&str>> = match node {
+            SettingValue::List(entries) => entries.iter().map(|entry| entry.node.text()).collect(),
+            SettingValue::Raw(text) => Some(text.split(',').filter(|part| !part.trim().is_empty()).collect()),
             _ => None,
         };
-        let keys = texts.and_then(|texts| texts.iter().map(|text| text.parse().ok()).collect());
+        let keys = strings.and_then(|strings| strings.iter().map(|text| text.parse().ok()).collect());
         keys.ok_or_else(|| {
             "a list of public keys, each \"ed25519:BASE64 NAME\" as `muster plugin keygen` prints it".into()
         })
@@ -162,12 +162,14 @@ impl FromSetting for Vec<TrustKey> {
 }
 
 impl FromSetting for BTreeSet<String> {
-    fn read(node: &Node) -> Result<Self, String> {
-        let texts: Option<Self> = match node {
-            Node::List(entries) => entries.iter().map(|entry| entry.node.text().map(str::to_owned)).collect(),
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let strings: Option<Self> = match node {
+            SettingValue::List(entries) => {
+                entries.iter().map(|entry| entry.node.text().map(str::to_owned)).collect()
+            }
             _ => None,
         };
-        texts.ok_or_else(|| "a list of names, such as [\"probe-password\"]".to_owned())
+        strings.ok_or_else(|| "a list of names, such as [\"probe-password\"]".to_owned())
     }
 
     fn show(&self) -> String {
@@ -176,17 +178,17 @@ impl FromSetting for BTreeSet<String> {
 }
 
 impl FromSetting for Vec<HostRule> {
-    fn read(node: &Node) -> Result<Self, String> {
-        let texts: Option<Vec<&str>> = match node {
-            Node::List(entries) => entries.iter().map(|entry| entry.node.text()).collect(),
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let strings: Option<Vec<&str>> = match node {
+            SettingValue::List(entries) => entries.iter().map(|entry| entry.node.text()).collect(),
             _ => None,
         };
-        let texts =
-            texts.ok_or("a list of hosts with ports, such as [\"auth.example:443\", \"10.1.0.0/16:443\"]")?;
+        let strings = strings
+            .ok_or("a list of hosts with ports, such as [\"auth.example:443\", \"10.1.0.0/16:443\"]")?;
         let rule = |text: &str| {
-            text.parse().map_err(|error: NotAHost| format!("a list of hosts with ports, but {error}"))
+            text.parse().map_err(|error: InvalidHostRule| format!("a list of hosts with ports, but {error}"))
         };
-        texts.into_iter().map(rule).collect()
+        strings.into_iter().map(rule).collect()
     }
 
     fn show(&self) -> String {
@@ -195,33 +197,33 @@ impl FromSetting for Vec<HostRule> {
 }
 
 /// `[plugins.rollout]`.
-fn rollout(section: &mut Section<'_>) -> Limits {
-    let default = Limits::default();
-    Limits {
+fn rollout(section: &mut SectionReader<'_>) -> RolloutLimits {
+    let default = RolloutLimits::default();
+    RolloutLimits {
         shadow_share: share(section, "shadow-share", default.shadow_share),
         shadow_runs: section.get("shadow-runs", default.shadow_runs),
         shadow_time: time(section, "shadow-time", default.shadow_time),
         canary_share: share(section, "canary-share", default.canary_share),
         canary_runs: section.get("canary-runs", default.canary_runs),
         canary_time: time(section, "canary-time", default.canary_time),
-        mismatches: share(section, "mismatches", default.mismatches),
-        faults: share(section, "faults", default.faults),
-        slowdown: section.get("slowdown", default.slowdown),
-        slack: time(section, "latency-tolerance", default.slack),
-        patience: time(section, "stall-timeout", default.patience),
+        max_mismatches: share(section, "mismatches", default.max_mismatches),
+        max_faults: share(section, "faults", default.max_faults),
+        max_slowdown: section.get("slowdown", default.max_slowdown),
+        latency_slack: time(section, "latency-tolerance", default.latency_slack),
+        stall_timeout: time(section, "stall-timeout", default.stall_timeout),
         probation: time(section, "probation", default.probation),
     }
 }
 
 /// Reads a fraction from 0 to 1 and returns it in thousandths.
-fn share(section: &mut Section<'_>, key: &'static str, default: u16) -> u16 {
-    let given = section.within(key, f64::from(default) / 1000.0, &(0.0..=1.0));
+fn share(section: &mut SectionReader<'_>, key: &'static str, default: u16) -> u16 {
+    let value = section.within(key, f64::from(default) / 1000.0, &(0.0..=1.0));
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "from 0 to 1000")]
-    let parts = (given * 1000.0).round() as u16;
+    let parts = (value * 1000.0).round() as u16;
     parts
 }
 
-fn time(section: &mut Section<'_>, key: &'static str, default: Millis) -> Millis {
+fn time(section: &mut SectionReader<'_>, key: &'static str, default: Millis) -> Millis {
     millis(section.get(key, Duration::from_millis(default.0)))
 }
 
@@ -230,7 +232,7 @@ pub const STANDALONE: &str = "standalone";
 
 /// `[lookup]`: the source of the member list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lookup {
+pub struct LookupSettings {
     /// `standalone`, `file`, `address-server`, `dns`, or the name of a plugin.
     pub kind: String,
     /// Minimum interval between lookups, whatever the plugin requests.
@@ -245,7 +247,7 @@ pub struct Lookup {
     pub settings: plugin::Settings,
 }
 
-impl Default for Lookup {
+impl Default for LookupSettings {
     fn default() -> Self {
         Self {
             kind: "standalone".into(),
@@ -259,17 +261,17 @@ impl Default for Lookup {
 }
 
 /// The intervals that a plugin may request, as defined in the WIT.
-const INTERVAL: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
-const TIMEOUT: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(60);
+const INTERVAL_RANGE: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
+const TIMEOUT_RANGE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(60);
 
-impl Lookup {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl LookupSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         let read = Self {
             kind: section.get("type", default.kind),
-            min_interval: section.within("min-interval", default.min_interval, &INTERVAL),
-            max_interval: section.within("max-interval", default.max_interval, &INTERVAL),
-            timeout: section.within("timeout", default.timeout, &TIMEOUT),
+            min_interval: section.within("min-interval", default.min_interval, &INTERVAL_RANGE),
+            max_interval: section.within("max-interval", default.max_interval, &INTERVAL_RANGE),
+            timeout: section.within("timeout", default.timeout, &TIMEOUT_RANGE),
             name_server: section.optional("name-server"),
             settings: free_settings(section),
         };
@@ -282,11 +284,11 @@ impl Lookup {
 
 /// `[[filter]]`: a push filter and the services it applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Filter {
+pub struct FilterSettings {
     /// Name of the plugin.
     pub plugin: String,
     /// Where it applies; `cluster` is not used.
-    pub scope: Scope,
+    pub scope: ServiceScope,
     /// Policy for failed calls. Defaults to the one in the manifest.
     pub on_fault: Option<FilterPolicy>,
     /// Wall-clock timeout for one call, which delays the list. The manifest may set a lower one.
@@ -310,12 +312,12 @@ words!(FilterPolicy { "all" => FilterPolicy::All, "none" => FilterPolicy::None, 
 
 impl FilterPolicy {
     /// Parses the name used in the settings.
-    pub fn of_word(word: &str) -> Option<Self> {
-        [Self::All, Self::None, Self::Last].into_iter().find(|policy| policy.word() == word)
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::All, Self::None, Self::Last].into_iter().find(|policy| policy.as_str() == name)
     }
 
     /// Returns the name used in the settings.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::All => "all",
             Self::None => "none",
@@ -327,20 +329,20 @@ impl FilterPolicy {
 /// Default wall-clock timeout for a filter call.
 pub const FILTER_TIMEOUT: Duration = Duration::from_millis(200);
 /// Allowed range of the filter timeout.
-pub const FILTER_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(5);
+pub const FILTER_TIMEOUT_RANGE: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(5);
 
-impl Filter {
-    pub(super) fn read(section: &mut Section<'_>) -> Self {
+impl FilterSettings {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         Self {
             plugin: section.required("plugin").unwrap_or_default(),
-            scope: Scope {
+            scope: ServiceScope {
                 namespace: section.optional("namespace"),
                 group: section.optional("group"),
                 service: section.optional("service"),
                 cluster: None,
             },
             on_fault: section.optional("on-fault"),
-            timeout: section.within("timeout", FILTER_TIMEOUT, &FILTER_TIMEOUTS),
+            timeout: section.within("timeout", FILTER_TIMEOUT, &FILTER_TIMEOUT_RANGE),
             settings: free_settings(section),
         }
     }
@@ -348,24 +350,25 @@ impl Filter {
 
 /// `[[subscriber]]`: the labels that filters see for subscribers in a network.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Subscriber {
+pub struct SubscriberSettings {
     /// Their addresses.
     pub cidr: IpNet,
     /// Their labels.
     pub labels: BTreeMap<String, String>,
 }
 
-impl Subscriber {
+impl SubscriberSettings {
     /// Returns `None` and records a problem if the network is missing or invalid.
-    pub(super) fn read(section: &mut Section<'_>) -> Option<Self> {
+    pub(super) fn read(section: &mut SectionReader<'_>) -> Option<Self> {
         let cidr = section.required("cidr");
-        let labels = section.free("labels").into_iter().map(|(key, entry)| (key, entry.node.flattened()));
+        let labels =
+            section.free_form("labels").into_iter().map(|(key, entry)| (key, entry.node.flattened()));
         let labels = labels.collect();
         Some(Self { cidr: cidr?, labels })
     }
 }
 
 /// Reads the free-form table `settings`, flattened to strings.
-fn free_settings(section: &mut Section<'_>) -> plugin::Settings {
-    section.free("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened())).collect()
+fn free_settings(section: &mut SectionReader<'_>) -> plugin::Settings {
+    section.free_form("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened())).collect()
 }

@@ -1,7 +1,7 @@
 //! Reads typed settings from a tree and collects all errors, so that one run reports them all.
 
 use super::nacos;
-use super::tree::{Entry, Node, Place, Problem, Table};
+use super::tree::{InvalidSetting, SettingEntry, SettingLocation, SettingTable, SettingValue};
 use super::values::FromSetting;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,50 +9,50 @@ use std::ops::RangeInclusive;
 
 /// Errors and known keys collected while reading.
 #[derive(Debug, Default)]
-pub(super) struct Notes {
-    pub(super) problems: RefCell<Vec<Problem>>,
+pub(super) struct ReadDiagnostics {
+    pub(super) problems: RefCell<Vec<InvalidSetting>>,
     /// The full path of every key that was read.
     pub(super) known: RefCell<BTreeSet<String>>,
 }
 
-impl Notes {
-    fn problem(&self, place: Option<Place>, key: String, message: impl Into<String>) {
-        self.problems.borrow_mut().push(Problem { place, key, message: message.into() });
+impl ReadDiagnostics {
+    fn problem(&self, location: Option<SettingLocation>, key: String, message: impl Into<String>) {
+        self.problems.borrow_mut().push(InvalidSetting { location, key, message: message.into() });
     }
 }
 
 /// Reads one table. Each key is consumed once; leftover keys are unknown.
-pub(super) struct Section<'a> {
+pub(super) struct SectionReader<'a> {
     path: String,
-    table: Table,
-    place: Option<Place>,
-    asked: Vec<&'static str>,
-    notes: &'a Notes,
+    table: SettingTable,
+    location: Option<SettingLocation>,
+    known_keys: Vec<&'static str>,
+    diagnostics: &'a ReadDiagnostics,
 }
 
-impl<'a> Section<'a> {
-    pub(super) fn root(table: Table, notes: &'a Notes) -> Self {
-        Self { path: String::new(), table, place: None, asked: Vec::new(), notes }
+impl<'a> SectionReader<'a> {
+    pub(super) fn root(table: SettingTable, diagnostics: &'a ReadDiagnostics) -> Self {
+        Self { path: String::new(), table, location: None, known_keys: Vec::new(), diagnostics }
     }
 
     fn key(&self, key: &str) -> String {
         if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
     }
 
-    fn remove(&mut self, key: &'static str) -> Option<Entry> {
-        self.asked.push(key);
-        self.notes.known.borrow_mut().insert(self.key(key));
+    fn remove(&mut self, key: &'static str) -> Option<SettingEntry> {
+        self.known_keys.push(key);
+        self.diagnostics.known.borrow_mut().insert(self.key(key));
         self.table.remove(key)
     }
 
     /// Returns the value of `key`, or `None` if it is unset or invalid.
     pub(super) fn optional<T: FromSetting>(&mut self, key: &'static str) -> Option<T> {
-        let Entry { node, place } = self.remove(key)?;
+        let SettingEntry { node, location } = self.remove(key)?;
         match T::read(&node) {
             Ok(value) => Some(value),
-            Err(wanted) => {
-                let message = format!("must be {wanted}, is {}", node.kind());
-                self.notes.problem(Some(place), self.key(key), message);
+            Err(expected) => {
+                let message = format!("must be {expected}, is {}", node.describe());
+                self.diagnostics.problem(Some(location), self.key(key), message);
                 None
             }
         }
@@ -69,12 +69,12 @@ impl<'a> Section<'a> {
         key: &'static str,
         bounds: &RangeInclusive<T>,
     ) -> Option<T> {
-        let place = self.table.get(key).map(|entry| entry.place.clone());
+        let location = self.table.get(key).map(|entry| entry.location.clone());
         let value: T = self.optional(key)?;
         if !bounds.contains(&value) {
             let (low, high) = (bounds.start().show(), bounds.end().show());
-            self.notes.problem(
-                place,
+            self.diagnostics.problem(
+                location,
                 self.key(key),
                 format!("must be from {low} to {high}, is {}", value.show()),
             );
@@ -97,66 +97,70 @@ impl<'a> Section<'a> {
     pub(super) fn required<T: FromSetting>(&mut self, key: &'static str) -> Option<T> {
         if !self.table.contains_key(key) {
             self.remove(key);
-            self.notes.problem(self.place.clone(), self.key(key), "is required");
+            self.diagnostics.problem(self.location.clone(), self.key(key), "is required");
             return None;
         }
         self.optional(key)
     }
 
     /// Reads the table `key`, which may be missing.
-    pub(super) fn section<T>(&mut self, key: &'static str, read: impl FnOnce(&mut Section<'_>) -> T) -> T {
+    pub(super) fn section<T>(
+        &mut self,
+        key: &'static str,
+        read: impl FnOnce(&mut SectionReader<'_>) -> T,
+    ) -> T {
         let entry = self.remove(key);
         let path = self.key(key);
-        let place = entry.as_ref().map(|entry| entry.place.clone());
-        let table = entry.and_then(|entry| self.table_of(&path, entry)).unwrap_or_default();
-        self.inner(path, place, table, read)
+        let location = entry.as_ref().map(|entry| entry.location.clone());
+        let table = entry.and_then(|entry| self.expect_table(&path, entry)).unwrap_or_default();
+        self.inner(path, location, table, read)
     }
 
     /// Reads every table of the list `key`, which may be missing.
     pub(super) fn list<T>(
         &mut self,
         key: &'static str,
-        mut read: impl FnMut(&mut Section<'_>) -> T,
+        mut read: impl FnMut(&mut SectionReader<'_>) -> T,
     ) -> Vec<T> {
         let path = self.key(key);
         let entries = match self.remove(key) {
             None => return Vec::new(),
-            Some(Entry { node: Node::List(entries), .. }) => entries,
-            Some(Entry { node, place }) => {
-                let message = format!("must be a list of tables, written [[{path}]], is {}", node.kind());
-                self.notes.problem(Some(place), path, message);
+            Some(SettingEntry { node: SettingValue::List(entries), .. }) => entries,
+            Some(SettingEntry { node, location }) => {
+                let message = format!("must be a list of tables, written [[{path}]], is {}", node.describe());
+                self.diagnostics.problem(Some(location), path, message);
                 return Vec::new();
             }
         };
         let mut all = Vec::new();
         for entry in entries {
-            let place = Some(entry.place.clone());
-            if let Some(table) = self.table_of(&path, entry) {
-                all.push(self.inner(path.clone(), place, table, &mut read));
+            let location = Some(entry.location.clone());
+            if let Some(table) = self.expect_table(&path, entry) {
+                all.push(self.inner(path.clone(), location, table, &mut read));
             }
         }
         all
     }
 
     /// Returns the entries of the table `key`, whose keys are user-defined.
-    pub(super) fn free(&mut self, key: &'static str) -> Table {
+    pub(super) fn free_form(&mut self, key: &'static str) -> SettingTable {
         let path = self.key(key);
-        self.remove(key).and_then(|entry| self.table_of(&path, entry)).unwrap_or_default()
+        self.remove(key).and_then(|entry| self.expect_table(&path, entry)).unwrap_or_default()
     }
 
     /// Reads every subtable of the table `key`, whose keys are user-defined.
     pub(super) fn tables<T>(
         &mut self,
         key: &'static str,
-        read: impl Fn(&mut Section<'_>) -> T,
+        read: impl Fn(&mut SectionReader<'_>) -> T,
     ) -> BTreeMap<String, T> {
         let outer = self.key(key);
         let mut all = BTreeMap::new();
-        for (name, entry) in self.free(key) {
+        for (name, entry) in self.free_form(key) {
             let path = format!("{outer}.{name}");
-            let place = Some(entry.place.clone());
-            if let Some(table) = self.table_of(&path, entry) {
-                all.insert(name, self.inner(path, place, table, &read));
+            let location = Some(entry.location.clone());
+            if let Some(table) = self.expect_table(&path, entry) {
+                all.insert(name, self.inner(path, location, table, &read));
             }
         }
         all
@@ -164,33 +168,34 @@ impl<'a> Section<'a> {
 
     /// Records a problem with a value that parsed but is invalid.
     pub(super) fn problem(&self, key: &str, message: impl Into<String>) {
-        self.notes.problem(self.place.clone(), self.key(key), message);
+        self.diagnostics.problem(self.location.clone(), self.key(key), message);
     }
 
     /// Records a problem with an entry of [`SectionReader::free_form`].
-    pub(super) fn problem_at(&self, place: &Place, key: &str, message: impl Into<String>) {
-        self.notes.problem(Some(place.clone()), self.key(key), message);
+    pub(super) fn problem_at(&self, location: &SettingLocation, key: &str, message: impl Into<String>) {
+        self.diagnostics.problem(Some(location.clone()), self.key(key), message);
     }
 
     fn inner<T>(
         &self,
         path: String,
-        place: Option<Place>,
-        table: Table,
-        read: impl FnOnce(&mut Section<'_>) -> T,
+        location: Option<SettingLocation>,
+        table: SettingTable,
+        read: impl FnOnce(&mut SectionReader<'_>) -> T,
     ) -> T {
-        let mut section = Section { path, table, place, asked: Vec::new(), notes: self.notes };
+        let mut section =
+            SectionReader { path, table, location, known_keys: Vec::new(), diagnostics: self.diagnostics };
         let value = read(&mut section);
         section.finish();
         value
     }
 
-    fn table_of(&self, path: &str, entry: Entry) -> Option<Table> {
+    fn expect_table(&self, path: &str, entry: SettingEntry) -> Option<SettingTable> {
         match entry.node {
-            Node::Table(table) => Some(table),
+            SettingValue::SettingTable(table) => Some(table),
             node => {
-                let message = format!("must be a table, written [{path}], is {}", node.kind());
-                self.notes.problem(Some(entry.place), path.to_owned(), message);
+                let message = format!("must be a table, written [{path}], is {}", node.describe());
+                self.diagnostics.problem(Some(entry.location), path.to_owned(), message);
                 None
             }
         }
@@ -199,28 +204,28 @@ impl<'a> Section<'a> {
     /// Reports all unread keys as unknown.
     pub(super) fn finish(mut self) {
         for (key, entry) in std::mem::take(&mut self.table) {
-            self.unknown(&key, &entry);
+            self.report_unknown(&key, &entry);
         }
     }
 
-    fn unknown(&self, key: &str, entry: &Entry) {
+    fn report_unknown(&self, key: &str, entry: &SettingEntry) {
         let path = self.key(key);
-        let mut of_nacos = false;
-        nacos::leaves(key, entry, &mut |name, place| {
+        let mut is_nacos_property = false;
+        nacos::visit_leaves(key, entry, &mut |name, location| {
             if let Some(hint) = nacos::hint(name) {
-                of_nacos = true;
+                is_nacos_property = true;
                 let message = format!("is the Nacos property {name}; in Muster {hint}");
-                self.notes.problem(Some(place.clone()), self.key(key), message);
+                self.diagnostics.problem(Some(location.clone()), self.key(key), message);
             }
         });
-        if of_nacos {
+        if is_nacos_property {
             return;
         }
-        let message = match nearest(key, &self.asked) {
+        let message = match nearest(key, &self.known_keys) {
             Some(near) => format!("unknown key; did you mean {}?", self.key(near)),
-            None => format!("unknown key; {} has: {}", self.name(), self.asked.join(", ")),
+            None => format!("unknown key; {} has: {}", self.name(), self.known_keys.join(", ")),
         };
-        self.notes.problem(Some(entry.place.clone()), path, message);
+        self.diagnostics.problem(Some(entry.location.clone()), path, message);
     }
 
     fn name(&self) -> String {
@@ -232,13 +237,13 @@ impl<'a> Section<'a> {
 pub fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<&'k str> {
     let plain = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
     let word = plain(word);
-    let scored = known.iter().map(|known| (distance(&word, known), *known));
+    let scored = known.iter().map(|known| (edit_distance(&word, known), *known));
     let limit = (word.chars().count() / 3).max(1);
     scored.filter(|(distance, _)| *distance <= limit).min().map(|(_, known)| known)
 }
 
 /// Returns the number of insertions, deletions, substitutions and adjacent transpositions between two words.
-fn distance(a: &str, b: &str) -> usize {
+fn edit_distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];
     for i in 1..=a.len() {
@@ -261,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_word_is_found_within_reason() {
+    fn nearest_suggests_only_close_matches() {
         let known = ["bind", "max-body", "header-timeout"];
         assert_eq!(nearest("bnid", &known), Some("bind"));
         assert_eq!(nearest("max_body", &known), Some("max-body"));

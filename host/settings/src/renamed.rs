@@ -1,6 +1,6 @@
 //! Accepts the names that settings had in earlier releases.
 
-use super::tree::{Node, Place, Problem, Table};
+use super::tree::{InvalidSetting, SettingLocation, SettingTable, SettingValue};
 
 /// Section, former key and current key.
 const RENAMED: [(&str, &str, &str); 7] = [
@@ -16,18 +16,18 @@ const RENAMED: [(&str, &str, &str); 7] = [
 /// Moves values from former keys to the current ones.
 ///
 /// An environment variable overrides the file under either name. Setting both names in the same source is an error.
-pub(super) fn normalize(root: &mut Table) -> Vec<Problem> {
-    let is_variable = |place: &Place| matches!(place, Place::Variable(_));
+pub(super) fn normalize(root: &mut SettingTable) -> Vec<InvalidSetting> {
+    let is_variable = |place: &SettingLocation| matches!(place, SettingLocation::Variable(_));
     let mut problems = Vec::new();
-    for (path, former, current) in RENAMED {
+    for (path, previous, current) in RENAMED {
         let Some(table) = section(root, path) else { continue };
-        let Some(entry) = table.remove(former) else { continue };
-        match table.get(current).map(|other| (is_variable(&entry.place), is_variable(&other.place))) {
+        let Some(entry) = table.remove(previous) else { continue };
+        match table.get(current).map(|other| (is_variable(&entry.location), is_variable(&other.location))) {
             None | Some((true, false)) => drop(table.insert(current.to_owned(), entry)),
             Some((false, true)) => {}
-            Some(_) => problems.push(Problem {
-                place: Some(entry.place),
-                key: format!("{path}.{former}"),
+            Some(_) => problems.push(InvalidSetting {
+                location: Some(entry.location),
+                key: format!("{path}.{previous}"),
                 message: format!(
                     "is the former name of {path}.{current}, which is also set; remove one of them"
                 ),
@@ -37,9 +37,9 @@ pub(super) fn normalize(root: &mut Table) -> Vec<Problem> {
     problems
 }
 
-fn section<'a>(root: &'a mut Table, path: &str) -> Option<&'a mut Table> {
+fn section<'a>(root: &'a mut SettingTable, path: &str) -> Option<&'a mut SettingTable> {
     path.split('.').try_fold(root, |table, key| match &mut table.get_mut(key)?.node {
-        Node::Table(inner) => Some(inner),
+        SettingValue::SettingTable(inner) => Some(inner),
         _ => None,
     })
 }
@@ -54,10 +54,10 @@ mod tests {
     fn every_former_key_sets_the_same_value_as_the_current_one() {
         let values = ["\"Xq7-long-enough\"", "\"7m\"", "7", "\"7MiB\"", "\"7s\"", "\"7s\"", "\"7s\""];
         assert_eq!(values.len(), RENAMED.len());
-        for ((section, former, current), value) in RENAMED.into_iter().zip(values) {
+        for ((section, previous, current), value) in RENAMED.into_iter().zip(values) {
             let read = |key| Settings::parse("m.toml", &format!("[{section}]\n{key} = {value}"), []).unwrap();
-            assert_eq!(read(former), read(current), "{former}");
-            assert_ne!(read(former), Settings::default(), "{former}");
+            assert_eq!(read(previous), read(current), "{previous}");
+            assert_ne!(read(previous), Settings::default(), "{previous}");
         }
     }
 
@@ -66,7 +66,7 @@ mod tests {
         for (key, variable) in [("grace", "SHUTDOWN_TIMEOUT"), ("shutdown-timeout", "GRACE")] {
             let variables = [(format!("MUSTER_HTTP__{variable}"), "7s".to_owned())];
             let settings = Settings::parse("m.toml", &format!("[http]\n{key} = \"3s\""), variables).unwrap();
-            assert_eq!(settings.http.grace, Duration::from_secs(7));
+            assert_eq!(settings.http.shutdown_timeout, Duration::from_secs(7));
         }
     }
 

@@ -1,33 +1,35 @@
 //! `[secrets]`: named secrets that other settings reference.
 
-use super::reader::Section;
-use super::tree::{Node, Table};
+use super::reader::SectionReader;
+use super::tree::{SettingTable, SettingValue};
 use muster_base::secret::{Secret, SecretSource};
 use std::collections::BTreeMap;
 
-const WANTED: &str =
+const EXPECTED_FORM: &str =
     "must be a string, or one of { value = \"…\" }, { file = \"PATH\" } and { env = \"NAME\" }";
 
 /// Reads `[secrets]` from `root`. Error messages never include a value.
-pub(super) fn read(root: &mut Section<'_>) -> BTreeMap<String, SecretSource> {
+pub(super) fn read(root: &mut SectionReader<'_>) -> BTreeMap<String, SecretSource> {
     let mut sources = BTreeMap::new();
-    for (name, entry) in root.free("secrets") {
+    for (name, entry) in root.free_form("secrets") {
         let source = match &entry.node {
-            Node::Text(text) | Node::Raw(text) => Some(SecretSource::Value(Secret::new(text.as_str()))),
-            Node::Table(table) => of_table(table),
+            SettingValue::Text(text) | SettingValue::Raw(text) => {
+                Some(SecretSource::Value(Secret::new(text.as_str())))
+            }
+            SettingValue::SettingTable(table) => source_from_table(table),
             _ => None,
         };
         match source {
             Some(source) => {
                 sources.insert(name, source);
             }
-            None => root.problem_at(&entry.place, &format!("secrets.{name}"), WANTED),
+            None => root.problem_at(&entry.location, &format!("secrets.{name}"), EXPECTED_FORM),
         }
     }
     sources
 }
 
-fn of_table(table: &Table) -> Option<SecretSource> {
+fn source_from_table(table: &SettingTable) -> Option<SecretSource> {
     let mut entries = table.iter();
     let (Some((key, entry)), None) = (entries.next(), entries.next()) else { return None };
     let text = entry.node.text().filter(|text| !text.is_empty())?;

@@ -2,10 +2,10 @@ use super::*;
 use std::time::Duration;
 
 fn read(text: &str) -> Result<Settings, String> {
-    with(text, &[])
+    read_with_env(text, &[])
 }
 
-fn with(text: &str, variables: &[(&str, &str)]) -> Result<Settings, String> {
+fn read_with_env(text: &str, variables: &[(&str, &str)]) -> Result<Settings, String> {
     let variables = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
     Settings::parse("m.toml", text, variables).map_err(|problems| problems.to_string())
 }
@@ -20,38 +20,39 @@ fn reference_with_examples() -> String {
 }
 
 #[test]
-fn an_empty_file_is_good_and_keeps_to_the_loopback() {
+fn empty_file_is_valid_and_binds_to_loopback() {
     let settings = read("").unwrap();
     assert_eq!(settings, Settings::default());
     assert!(settings.http.bind.ip().is_loopback() && settings.udp.bind.is_none());
 }
 
 #[test]
-fn the_reference_file_says_exactly_the_defaults() {
+fn reference_file_matches_the_defaults() {
     assert_eq!(read(&reference()).unwrap(), Settings::default());
 }
 
 #[test]
 fn the_reference_file_shows_every_key() {
-    let notes = Notes::default();
-    Settings::read(&reference_with_examples(), [], &notes);
-    assert_eq!(notes.problems.into_inner(), []);
+    let diagnostics = ReadDiagnostics::default();
+    Settings::read(&reference_with_examples(), [], &diagnostics);
+    assert_eq!(diagnostics.problems.into_inner(), []);
     let mut table = tree::parse(&reference_with_examples()).unwrap();
     let shown = &mut std::collections::BTreeSet::new();
-    paths("", &mut table, shown);
-    let missing: Vec<_> = notes.known.into_inner().into_iter().filter(|key| !shown.contains(key)).collect();
+    collect_paths("", &mut table, shown);
+    let missing: Vec<_> =
+        diagnostics.known.into_inner().into_iter().filter(|key| !shown.contains(key)).collect();
     assert_eq!(missing, [""; 0], "keys that reference.toml does not show");
 }
 
-fn paths(at: &str, table: &mut tree::Table, all: &mut std::collections::BTreeSet<String>) {
+fn collect_paths(prefix: &str, table: &mut tree::SettingTable, all: &mut std::collections::BTreeSet<String>) {
     for (key, entry) in table {
-        let path = if at.is_empty() { key.clone() } else { format!("{at}.{key}") };
+        let path = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
         match &mut entry.node {
-            tree::Node::Table(inner) => paths(&path, inner, all),
-            tree::Node::List(items) => {
+            tree::SettingValue::SettingTable(inner) => collect_paths(&path, inner, all),
+            tree::SettingValue::List(items) => {
                 for item in items {
-                    if let tree::Node::Table(inner) = &mut item.node {
-                        paths(&path, inner, all);
+                    if let tree::SettingValue::SettingTable(inner) = &mut item.node {
+                        collect_paths(&path, inner, all);
                     }
                 }
             }
@@ -62,7 +63,7 @@ fn paths(at: &str, table: &mut tree::Table, all: &mut std::collections::BTreeSet
 }
 
 #[test]
-fn grants_are_read_by_the_name_of_the_plugin() {
+fn grants_are_keyed_by_plugin_name() {
     let settings =
         read("[plugins.grants.\"my check\"]\nhosts = [\"Auth.example:443\"]\nsecrets = [\"db\"]\n[plugins.grants.b]")
             .unwrap();
@@ -76,7 +77,7 @@ fn grants_are_read_by_the_name_of_the_plugin() {
     let ms = |count| Some(Duration::from_millis(count));
     assert_eq!((bounds.memory, bounds.cpu), (Some(8 << 20), ms(20)));
     assert_eq!((bounds.connections, bounds.traffic), (Some(4), Some(512 << 10)));
-    for (text, says) in [
+    for (text, expected) in [
         ("memory = \"1KiB\"", "plugins.grants.x.memory: must be from 64KiB to 128MiB, is 1KiB"),
         ("cpu = 20", "plugins.grants.x.cpu: must be a whole number with a unit"),
         (
@@ -88,39 +89,37 @@ fn grants_are_read_by_the_name_of_the_plugin() {
         ("host = []", "plugins.grants.x.host: unknown key; did you mean plugins.grants.x.hosts?"),
     ] {
         let error = read(&format!("[plugins.grants.x]\n{text}")).unwrap_err();
-        assert!(error.contains(says), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn targets_are_words_and_networks_in_the_file_and_in_the_environment() {
-    let allows = |settings: &Settings, ip: &str| settings.health.targets.judge(ip.parse().unwrap()).is_ok();
+fn targets_parse_from_file_and_environment() {
+    let allows = |settings: &Settings, ip: &str| settings.health.targets.check(ip.parse().unwrap()).is_ok();
     let file = read("[health]\ntargets = [\"private\", \"!10.1.0.0/16\"]").unwrap();
-    let environment = with("", &[("MUSTER_HEALTH__TARGETS", "private, !10.1.0.0/16")]).unwrap();
+    let environment = read_with_env("", &[("MUSTER_HEALTH__TARGETS", "private, !10.1.0.0/16")]).unwrap();
     assert_eq!(file.health, environment.health);
     assert!(allows(&file, "10.2.0.1") && !allows(&file, "10.1.0.1") && !allows(&file, "127.0.0.1"));
-    for (text, says) in [
+    for (text, expected) in [
         (
             "\"any\"",
             "must be a list of networks, such as [\"any\", \"loopback\", \"!10.1.0.0/16\"], is the string",
         ),
-        (
-            "[\"10.1.2.3/16\"]",
-            "\"10.1.2.3/16\" has bits set beyond the prefix length; write \"10.1.0.0/16\"",
-        ),
+        ("[\"10.1.2.3/16\"]", "\"10.1.2.3/16\" has bits set beyond the prefix length; write \"10.1.0.0/16\""),
         ("[\"db.example\"]", "but \"db.example\" is none of \"any\", \"private\", \"loopback\""),
         ("[\"!10.1.0.0/16\"]", "but it has only exclusions and allows nothing; add \"any\" and \"loopback\""),
     ] {
         let error = read(&format!("[health]\ntargets = {text}")).unwrap_err();
         assert!(
-            error.starts_with("m.toml:2: health.targets: must be a list of networks") && error.contains(says),
+            error.starts_with("m.toml:2: health.targets: must be a list of networks")
+                && error.contains(expected),
             "{error}"
         );
     }
 }
 
 #[test]
-fn every_mistake_names_its_line_its_key_and_the_fix() {
+fn errors_name_line_key_and_fix() {
     let table = [
         ("[http]\nbnd = \"x\"", "m.toml:2: http.bnd: unknown key; did you mean http.bind?"),
         ("[htpp]\nbind = \"x\"", "m.toml:1: htpp: unknown key; did you mean http?"),
@@ -221,15 +220,15 @@ fn every_mistake_names_its_line_its_key_and_the_fix() {
 }
 
 #[test]
-fn all_mistakes_are_told_at_once_in_the_order_of_the_file() {
+fn all_errors_are_reported_in_file_order() {
     let error = read("[http]\nbind = 1\n[udp]\nack-timeout = \"x\"").unwrap_err();
     let lines: Vec<&str> = error.lines().map(|line| line.split(": ").nth(1).unwrap()).collect();
     assert_eq!(lines, ["http.bind", "udp.ack-timeout"]);
 }
 
 #[test]
-fn variables_override_the_file_and_are_judged_like_it() {
-    let set = |name, value| with("[http]\nbind = \"127.0.0.1:1\"", &[(name, value)]);
+fn variables_override_the_file_and_are_validated() {
+    let set = |name, value| read_with_env("[http]\nbind = \"127.0.0.1:1\"", &[(name, value)]);
     let settings = set("MUSTER_HTTP__BIND", "0.0.0.0:8848").unwrap();
     assert_eq!(settings.http.bind, "0.0.0.0:8848".parse().unwrap());
     assert_eq!(set("MUSTER_NAMING__PUSH_DELAY", "1s").unwrap().naming.push_delay, Duration::from_secs(1));
@@ -254,10 +253,10 @@ fn variables_override_the_file_and_are_judged_like_it() {
 }
 
 #[test]
-fn the_variable_of_the_log_wins_unless_it_is_empty() {
+fn log_variable_takes_precedence_unless_empty() {
     let level = |value| {
         let variables = [("MUSTER_LOG", value), ("MUSTER_LOG__LEVEL", "warn")];
-        with("[log]\nlevel = \"info\"", &variables).map(|settings| settings.log.level)
+        read_with_env("[log]\nlevel = \"info\"", &variables).map(|settings| settings.log.level)
     };
     assert_eq!((level("debug").as_deref(), level(" ").as_deref()), (Ok("debug"), Ok("warn")));
     let error = level("degub").unwrap_err();
@@ -265,8 +264,8 @@ fn the_variable_of_the_log_wins_unless_it_is_empty() {
 }
 
 #[test]
-fn a_variable_that_lacks_an_underscore_is_a_hint() {
-    let hints = |text, name| with(text, &[(name, "x")]).unwrap().hints;
+fn variable_with_missing_underscore_produces_a_hint() {
+    let hints = |text, name| read_with_env(text, &[(name, "x")]).unwrap().hints;
     let hint = "the environment variable MUSTER_GRPC_TLS_MIN_VERSION has no effect; did you mean MUSTER_GRPC__TLS__MIN_VERSION?";
     assert_eq!(hints("", "MUSTER_GRPC_TLS_MIN_VERSION"), [hint]);
     for name in ["MUSTER_PORT", "MUSTER_HTTP", "MUSTER_HTTP_PORT_8848_TCP", "MUSTER_CONFIG"] {
@@ -277,7 +276,7 @@ fn a_variable_that_lacks_an_underscore_is_a_hint() {
 }
 
 #[test]
-fn secrets_come_from_three_places_and_show_nowhere() {
+fn secrets_have_three_sources_and_are_redacted() {
     let text = "[secrets]\na = \"hunter2\"\nb = { value = \"hunter2\" }\nc = { file = \"/run/c\" }\nd = { env = \"D\" }";
     let settings = read(text).unwrap();
     assert_eq!(settings.secrets.len(), 4);
@@ -308,18 +307,18 @@ fn rules_and_filters_are_read_in_order() {
 }
 
 #[test]
-fn relative_paths_start_at_the_folder_of_the_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("muster.toml");
+fn relative_paths_resolve_against_the_settings_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("muster.toml");
     std::fs::write(&file, "[plugins]\ndirectory = \"/opt/plugins\"").unwrap();
     let settings = Settings::load(&file).unwrap();
-    assert_eq!(settings.node.data_dir, folder.path().join("data"));
-    assert_eq!(settings.plugin_cache(), folder.path().join("data/plugin-cache"));
+    assert_eq!(settings.node.data_dir, directory.path().join("data"));
+    assert_eq!(settings.plugin_cache(), directory.path().join("data/plugin-cache"));
     assert_eq!(settings.plugins.directory.as_deref(), Some(Path::new("/opt/plugins")));
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named() {
+fn missing_file_error_names_the_path() {
     let error = Settings::load(Path::new("/nowhere/muster.toml")).unwrap_err().to_string();
     assert!(error.starts_with("cannot read /nowhere/muster.toml: "), "{error}");
 }

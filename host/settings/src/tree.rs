@@ -7,23 +7,23 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 /// Prefix of the variables that override the file. Section and key follow, joined by [`SEPARATOR`].
-pub(super) const PREFIX: &str = "MUSTER_";
+pub(super) const ENV_PREFIX: &str = "MUSTER_";
 /// Separates section and key in a variable name. Names without it are ignored, because an orchestrator may
 /// set `MUSTER_PORT` and the like.
-const LEVEL: &str = "__";
+const SEPARATOR: &str = "__";
 /// Sets `log.level` and takes precedence over all other sources.
-const LOG: &str = "MUSTER_LOG";
+const LOG_VARIABLE: &str = "MUSTER_LOG";
 
 /// Where a value was written.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum SettingLocation {
     /// Line in the file, starting at 1.
     Line(usize),
     /// An environment variable.
     Variable(String),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for SettingLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(line) => write!(f, "line {line}"),
@@ -34,19 +34,19 @@ impl fmt::Display for Place {
 
 /// An error in the settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub struct InvalidSetting {
     /// Where the value was written, if it was.
-    pub place: Option<Place>,
+    pub location: Option<SettingLocation>,
     /// The key with its path, such as `http.bind`.
     pub key: String,
     /// The error and the expected form.
     pub message: String,
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for InvalidSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(place) = &self.place {
-            write!(f, "{place}: ")?;
+        if let Some(location) = &self.location {
+            write!(f, "{location}: ")?;
         }
         if !self.key.is_empty() {
             write!(f, "{}: ", self.key)?;
@@ -57,37 +57,37 @@ impl fmt::Display for Problem {
 
 /// A value and where it was written.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub(super) node: Node,
-    pub(super) place: Place,
+pub(super) struct SettingEntry {
+    pub(super) node: SettingValue,
+    pub(super) location: SettingLocation,
 }
 
 /// A table of a settings file.
-pub(super) type Table = BTreeMap<String, Entry>;
+pub(super) type SettingTable = BTreeMap<String, SettingEntry>;
 
 /// A value of a settings file.
 #[derive(Clone, Debug)]
-pub(super) enum Node {
+pub(super) enum SettingValue {
     Text(String),
     Integer(i64),
     Float(f64),
     Boolean(bool),
-    List(Vec<Entry>),
-    Table(Table),
+    List(Vec<SettingEntry>),
+    SettingTable(SettingTable),
     /// From the environment, where everything is text.
     Raw(String),
 }
 
-impl Node {
+impl SettingValue {
     /// Describes the value for error messages.
-    pub(super) fn kind(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match self {
             Self::Text(text) | Self::Raw(text) => format!("the string {text:?}"),
             Self::Integer(number) => format!("the number {number}"),
             Self::Float(number) => format!("the number {number}"),
             Self::Boolean(flag) => format!("{flag}"),
             Self::List(_) => "a list".into(),
-            Self::Table(_) => "a table".into(),
+            Self::SettingTable(_) => "a table".into(),
         }
     }
 
@@ -139,28 +139,30 @@ impl Node {
             Self::Float(number) => (*number).into(),
             Self::Boolean(flag) => (*flag).into(),
             Self::List(entries) => entries.iter().map(|entry| entry.node.json()).collect(),
-            Self::Table(table) => table.iter().map(|(key, entry)| (key.clone(), entry.node.json())).collect(),
+            Self::SettingTable(table) => {
+                table.iter().map(|(key, entry)| (key.clone(), entry.node.json())).collect()
+            }
         }
     }
 }
 
 /// Parses a TOML document.
-pub(super) fn parse(text: &str) -> Result<Table, Problem> {
+pub(super) fn parse(text: &str) -> Result<SettingTable, InvalidSetting> {
     let document = DeTable::parse(text).map_err(|error| {
-        let line = error.span().map(|span| line_of(text, span.start));
-        let quoted = line.and_then(|line| quoted(text, line));
-        let message = match quoted {
-            Some(quoted) => format!("not valid TOML: strings need quotes, write {quoted}"),
+        let line = error.span().map(|span| line_number(text, span.start));
+        let suggestion = line.and_then(|line| suggest_quotes(text, line));
+        let message = match suggestion {
+            Some(suggestion) => format!("not valid TOML: strings need quotes, write {suggestion}"),
             None => format!("not valid TOML: {}", error.message()),
         };
-        Problem { place: line.map(Place::Line), key: String::new(), message }
+        InvalidSetting { location: line.map(SettingLocation::Line), key: String::new(), message }
     })?;
-    Ok(table_of(text, document.get_ref()))
+    Ok(convert_table(text, document.get_ref()))
 }
 
 /// Returns the line with its value quoted, if that makes it valid. Users of `.properties` or YAML omit
 /// quotes, and word processors insert curly ones.
-fn quoted(text: &str, line: usize) -> Option<String> {
+fn suggest_quotes(text: &str, line: usize) -> Option<String> {
     let (key, rest) = text.lines().nth(line - 1)?.split_once('=')?;
     let value = rest.split_once(" #").map_or(rest, |(value, _)| value).trim();
     let value = value.trim_matches(['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}']);
@@ -172,78 +174,94 @@ fn quoted(text: &str, line: usize) -> Option<String> {
     (DeTable::parse(&bare).is_err() && DeTable::parse(&quoted).is_ok()).then_some(quoted)
 }
 
-fn table_of(text: &str, table: &DeTable<'_>) -> Table {
+fn convert_table(text: &str, table: &DeTable<'_>) -> SettingTable {
     table
         .iter()
-        .map(|(key, value)| (key.get_ref().to_string(), entry_of(text, key.span().start, value)))
+        .map(|(key, value)| (key.get_ref().to_string(), convert_entry(text, key.span().start, value)))
         .collect()
 }
 
-fn entry_of(text: &str, start: usize, value: &Spanned<DeValue<'_>>) -> Entry {
+fn convert_entry(text: &str, start: usize, value: &Spanned<DeValue<'_>>) -> SettingEntry {
     let node = match value.get_ref() {
-        DeValue::String(string) => Node::Text(string.to_string()),
+        DeValue::String(string) => SettingValue::Text(string.to_string()),
         DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
-            Ok(number) => Node::Integer(number),
-            Err(_) => Node::Text(number.to_string()), // Too large: rejected when read as a number.
+            Ok(number) => SettingValue::Integer(number),
+            Err(_) => SettingValue::Text(number.to_string()), // Too large: rejected when read as a number.
         },
-        DeValue::Float(number) => {
-            number.as_str().parse().map_or_else(|_| Node::Text(number.to_string()), Node::Float)
-        }
-        DeValue::Boolean(flag) => Node::Boolean(*flag),
-        DeValue::Datetime(date) => Node::Text(date.to_string()),
-        DeValue::Array(array) => {
-            Node::List(array.iter().map(|item| entry_of(text, item.span().start, item)).collect())
-        }
-        DeValue::Table(table) => Node::Table(table_of(text, table)),
+        DeValue::Float(number) => number
+            .as_str()
+            .parse()
+            .map_or_else(|_| SettingValue::Text(number.to_string()), SettingValue::Float),
+        DeValue::Boolean(flag) => SettingValue::Boolean(*flag),
+        DeValue::Datetime(date) => SettingValue::Text(date.to_string()),
+        DeValue::Array(array) => SettingValue::List(
+            array.iter().map(|item| convert_entry(text, item.span().start, item)).collect(),
+        ),
+        DeValue::Table(table) => SettingValue::SettingTable(convert_table(text, table)),
     };
-    Entry { node, place: Place::Line(line_of(text, start)) }
+    SettingEntry { node, location: SettingLocation::Line(line_number(text, start)) }
 }
 
-fn line_of(text: &str, offset: usize) -> usize {
+fn line_number(text: &str, offset: usize) -> usize {
     text.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
 }
 
 /// Applies environment overrides: `MUSTER_HTTP__BIND` sets `http.bind`.
-pub(super) fn overlay(tree: &mut Table, variables: &[(String, String)]) -> Vec<Problem> {
+pub(super) fn overlay(tree: &mut SettingTable, variables: &[(String, String)]) -> Vec<InvalidSetting> {
     let mut problems = Vec::new();
     let sections = variables.iter().filter_map(|(name, value)| {
-        let path = name.strip_prefix(PREFIX).filter(|path| path.contains(LEVEL))?;
-        let keys = path.split(LEVEL).map(|part| part.to_lowercase().replace('_', "-"));
+        let path = name.strip_prefix(ENV_PREFIX).filter(|path| path.contains(SEPARATOR))?;
+        let keys = path.split(SEPARATOR).map(|part| part.to_lowercase().replace('_', "-"));
         Some((name, value, keys.collect::<Vec<_>>()))
     });
     // Shells and orchestrators write `MUSTER_LOG=` to mean unset.
-    let log = variables.iter().filter(|(name, value)| name == LOG && !value.trim().is_empty());
+    let log = variables.iter().filter(|(name, value)| name == LOG_VARIABLE && !value.trim().is_empty());
     let log = log.map(|(name, value)| (name, value, vec!["log".to_owned(), "level".to_owned()]));
     for (name, value, keys) in sections.chain(log) {
-        let place = Place::Variable(name.clone());
-        if let Err(message) = put(tree, &keys, value, &place) {
-            problems.push(Problem { place: Some(place), key: keys.join("."), message });
+        let location = SettingLocation::Variable(name.clone());
+        if let Err(message) = put(tree, &keys, value, &location) {
+            problems.push(InvalidSetting { location: Some(location), key: keys.join("."), message });
         }
     }
     problems
 }
 
 /// Returns the variable for a `known` key that differs from `name` only by doubled underscores.
-pub(super) fn meant<'k>(name: &str, known: impl IntoIterator<Item = &'k String>) -> Option<String> {
+pub(super) fn intended_variable<'k>(
+    name: &str,
+    known: impl IntoIterator<Item = &'k String>,
+) -> Option<String> {
     let variables = known.into_iter().filter(|key| key.contains('.')).map(|key| {
-        let path = key.to_uppercase().replace('.', LEVEL).replace('-', "_");
-        format!("{PREFIX}{path}")
+        let path = key.to_uppercase().replace('.', SEPARATOR).replace('-', "_");
+        format!("{ENV_PREFIX}{path}")
     });
-    let mut meant = variables.filter(|variable| variable != name && variable.replace(LEVEL, "_") == name);
-    meant.next()
+    let mut matches =
+        variables.filter(|variable| variable != name && variable.replace(SEPARATOR, "_") == name);
+    matches.next()
 }
 
-fn put(table: &mut Table, keys: &[String], value: &str, place: &Place) -> Result<(), String> {
+fn put(
+    table: &mut SettingTable,
+    keys: &[String],
+    value: &str,
+    location: &SettingLocation,
+) -> Result<(), String> {
     match keys {
         [] => Ok(()),
         [last] => {
-            table.insert(last.clone(), Entry { node: Node::Raw(value.to_owned()), place: place.clone() });
+            table.insert(
+                last.clone(),
+                SettingEntry { node: SettingValue::Raw(value.to_owned()), location: location.clone() },
+            );
             Ok(())
         }
         [first, rest @ ..] => {
-            let empty = || Entry { node: Node::Table(Table::new()), place: place.clone() };
+            let empty = || SettingEntry {
+                node: SettingValue::SettingTable(SettingTable::new()),
+                location: location.clone(),
+            };
             match &mut table.entry(first.clone()).or_insert_with(empty).node {
-                Node::Table(inner) => put(inner, rest, value, place),
+                SettingValue::SettingTable(inner) => put(inner, rest, value, location),
                 _ => Err(format!("{first} is not a section, so it has no keys that could be overridden")),
             }
         }

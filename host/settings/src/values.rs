@@ -1,6 +1,6 @@
 //! Parsing and formatting of single values: durations, sizes and addresses.
 
-use super::tree::Node;
+use super::tree::SettingValue;
 use ipnet::IpNet;
 use std::net::{IpAddr, SocketAddr};
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
@@ -13,7 +13,7 @@ pub(super) trait FromSetting: Sized {
     ///
     /// # Errors
     /// Returns the expected form, to follow "must be".
-    fn read(node: &Node) -> Result<Self, String>;
+    fn read(node: &SettingValue) -> Result<Self, String>;
 
     /// Formats the value as it is written in the settings.
     fn show(&self) -> String;
@@ -21,9 +21,9 @@ pub(super) trait FromSetting: Sized {
 
 /// A number of bytes, written `64KiB`, `16MiB` or `1GiB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Bytes(pub u64);
+pub struct ByteSize(pub u64);
 
-impl Bytes {
+impl ByteSize {
     /// Returns `count` mebibytes.
     pub const fn mib(count: u64) -> Self {
         Self(count * 1024 * 1024)
@@ -40,8 +40,8 @@ impl Bytes {
     }
 }
 
-const DURATION: &str = "a whole number with a unit, such as \"500ms\", \"5s\", \"2m\" or \"1h\"";
-const SIZE: &str = "a whole number with a unit, such as \"64KiB\", \"16MiB\" or \"1GiB\"";
+const EXPECTED_DURATION: &str = "a whole number with a unit, such as \"500ms\", \"5s\", \"2m\" or \"1h\"";
+const EXPECTED_SIZE: &str = "a whole number with a unit, such as \"64KiB\", \"16MiB\" or \"1GiB\"";
 
 /// Splits `12ms` into (12, "ms").
 fn number_and_unit(text: &str) -> Option<(u64, &str)> {
@@ -52,7 +52,7 @@ fn number_and_unit(text: &str) -> Option<(u64, &str)> {
 }
 
 /// Parses a duration such as `500ms`, `5s`, `2m` or `1h`.
-pub fn duration(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     let (number, unit) = number_and_unit(text)?;
     let millis = match unit {
         "ms" => 1,
@@ -65,7 +65,7 @@ pub fn duration(text: &str) -> Option<Duration> {
 }
 
 /// Formats a duration as it is written in the settings.
-pub(crate) fn show_duration(duration: Duration) -> String {
+pub(crate) fn format_duration(duration: Duration) -> String {
     let millis = duration.as_millis();
     match millis {
         0 => "0s".into(),
@@ -77,17 +77,17 @@ pub(crate) fn show_duration(duration: Duration) -> String {
 }
 
 impl FromSetting for Duration {
-    fn read(node: &Node) -> Result<Self, String> {
-        node.text().and_then(duration).ok_or_else(|| DURATION.into())
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        node.text().and_then(parse_duration).ok_or_else(|| EXPECTED_DURATION.into())
     }
 
     fn show(&self) -> String {
-        show_duration(*self)
+        format_duration(*self)
     }
 }
 
-impl FromSetting for Bytes {
-    fn read(node: &Node) -> Result<Self, String> {
+impl FromSetting for ByteSize {
+    fn read(node: &SettingValue) -> Result<Self, String> {
         let read = |text: &str| {
             let (number, unit) = number_and_unit(text)?;
             let factor = match unit {
@@ -99,7 +99,7 @@ impl FromSetting for Bytes {
             };
             number.checked_mul(factor).map(Self)
         };
-        node.text().and_then(read).ok_or_else(|| SIZE.into())
+        node.text().and_then(read).ok_or_else(|| EXPECTED_SIZE.into())
     }
 
     fn show(&self) -> String {
@@ -113,9 +113,9 @@ impl FromSetting for Bytes {
 }
 
 impl FromSetting for SocketAddr {
-    fn read(node: &Node) -> Result<Self, String> {
-        let wanted = "an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\"";
-        node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| wanted.into())
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let expected = "an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\"";
+        node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| expected.into())
     }
 
     fn show(&self) -> String {
@@ -124,9 +124,9 @@ impl FromSetting for SocketAddr {
 }
 
 impl FromSetting for IpAddr {
-    fn read(node: &Node) -> Result<Self, String> {
-        let wanted = "an IP address without a port, such as \"10.0.0.1\"";
-        node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| wanted.into())
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let expected = "an IP address without a port, such as \"10.0.0.1\"";
+        node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| expected.into())
     }
 
     fn show(&self) -> String {
@@ -135,9 +135,9 @@ impl FromSetting for IpAddr {
 }
 
 impl FromSetting for IpNet {
-    fn read(node: &Node) -> Result<Self, String> {
-        let wanted = "a network such as \"10.1.0.0/16\" or \"fd00::/8\"";
-        node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| wanted.into())
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let expected = "a network such as \"10.1.0.0/16\" or \"fd00::/8\"";
+        node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| expected.into())
     }
 
     fn show(&self) -> String {
@@ -146,7 +146,7 @@ impl FromSetting for IpNet {
 }
 
 impl FromSetting for String {
-    fn read(node: &Node) -> Result<Self, String> {
+    fn read(node: &SettingValue) -> Result<Self, String> {
         node.text().map(ToOwned::to_owned).ok_or_else(|| "a quoted string".into())
     }
 
@@ -156,7 +156,7 @@ impl FromSetting for String {
 }
 
 impl FromSetting for PathBuf {
-    fn read(node: &Node) -> Result<Self, String> {
+    fn read(node: &SettingValue) -> Result<Self, String> {
         let path = node.text().filter(|text| !text.trim().is_empty()).map(Self::from);
         path.ok_or_else(|| "a path in quotes".into())
     }
@@ -167,7 +167,7 @@ impl FromSetting for PathBuf {
 }
 
 impl FromSetting for bool {
-    fn read(node: &Node) -> Result<Self, String> {
+    fn read(node: &SettingValue) -> Result<Self, String> {
         node.boolean().ok_or_else(|| "true or false".into())
     }
 
@@ -177,7 +177,7 @@ impl FromSetting for bool {
 }
 
 impl FromSetting for f64 {
-    fn read(node: &Node) -> Result<Self, String> {
+    fn read(node: &SettingValue) -> Result<Self, String> {
         node.float().filter(|number| number.is_finite()).ok_or_else(|| "a number".into())
     }
 
@@ -189,7 +189,7 @@ impl FromSetting for f64 {
 macro_rules! whole_numbers {
     ($($type:ty: $wanted:literal),*) => {$(
         impl FromSetting for $type {
-            fn read(node: &Node) -> Result<Self, String> {
+            fn read(node: &SettingValue) -> Result<Self, String> {
                 node.integer().and_then(|number| Self::try_from(number).ok()).ok_or_else(|| $wanted.into())
             }
 
@@ -204,7 +204,7 @@ whole_numbers!(u16: "a whole number from 0 to 65535", u32: "a whole number", u64
 macro_rules! counts {
     ($($type:ty),*) => {$(
         impl FromSetting for $type {
-            fn read(node: &Node) -> Result<Self, String> {
+            fn read(node: &SettingValue) -> Result<Self, String> {
                 let number = node.integer().and_then(|number| number.try_into().ok()).and_then(Self::new);
                 number.ok_or_else(|| "a whole number above 0".into())
             }
@@ -221,7 +221,7 @@ counts!(NonZeroU32, NonZeroU64, NonZeroUsize);
 macro_rules! words {
     ($type:ty { $($word:literal => $value:path),+ $(,)? }) => {
         impl $crate::values::FromSetting for $type {
-            fn read(node: &$crate::tree::Node) -> Result<Self, String> {
+            fn read(node: &$crate::tree::SettingValue) -> Result<Self, String> {
                 match node.text() {
                     $(Some($word) => Ok($value),)+
                     _ => Err(format!("one of {}", [$(concat!("\"", $word, "\"")),+].join(", "))),
@@ -243,35 +243,35 @@ mod tests {
     use super::*;
 
     fn raw<T: FromSetting>(text: &str) -> Result<T, String> {
-        T::read(&Node::Raw(text.to_owned()))
+        T::read(&SettingValue::Raw(text.to_owned()))
     }
 
     #[test]
-    fn durations_need_a_unit_and_show_as_they_are_written() {
+    fn durations_require_a_unit_and_round_trip() {
         for text in ["500ms", "5s", "2m", "1h", "1500ms"] {
             assert_eq!(raw::<Duration>(text).unwrap().show(), text);
         }
         for bad in
             ["5", "5 seconds", "s", "-5s", "1.5s", "", "99999999999999999999s", "18446744073709551615h"]
         {
-            assert_eq!(raw::<Duration>(bad).unwrap_err(), DURATION, "{bad}");
+            assert_eq!(raw::<Duration>(bad).unwrap_err(), EXPECTED_DURATION, "{bad}");
         }
-        assert_eq!(Duration::read(&Node::Integer(5)).unwrap_err(), DURATION);
+        assert_eq!(Duration::read(&SettingValue::Integer(5)).unwrap_err(), EXPECTED_DURATION);
     }
 
     #[test]
-    fn sizes_need_a_unit_and_show_as_they_are_written() {
+    fn sizes_require_a_unit_and_round_trip() {
         for text in ["12B", "64KiB", "16MiB"] {
-            assert_eq!(raw::<Bytes>(text).unwrap().show(), text);
+            assert_eq!(raw::<ByteSize>(text).unwrap().show(), text);
         }
-        assert_eq!(raw::<Bytes>("1GiB").unwrap(), Bytes::mib(1024));
+        assert_eq!(raw::<ByteSize>("1GiB").unwrap(), ByteSize::mib(1024));
         for bad in ["16", "16MB", "16 mib", "-1B"] {
-            assert_eq!(raw::<Bytes>(bad).unwrap_err(), SIZE, "{bad}");
+            assert_eq!(raw::<ByteSize>(bad).unwrap_err(), EXPECTED_SIZE, "{bad}");
         }
     }
 
     #[test]
-    fn values_of_the_environment_read_like_those_of_the_file() {
+    fn environment_values_parse_like_file_values() {
         assert_eq!(raw("true"), Ok(true));
         assert_eq!(raw("0.5"), Ok(0.5));
         assert_eq!(raw("7"), Ok(7_u32));

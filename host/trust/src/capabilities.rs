@@ -3,7 +3,10 @@
 //! An operator must approve an upgrade that requests more, by the digest of the package they reviewed.
 
 use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
-use muster_wasm::{Faults, Grants, HostRule, Inspection, InstanceMode, Instances, Limits, Manifest};
+use muster_wasm::{
+    ComponentInfo, FaultPolicy, HostRule, InstanceMode, InstancePolicy, ManifestGrants, ManifestLimits,
+    PluginManifest,
+};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
@@ -12,16 +15,16 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct Capabilities<'a> {
     /// Its grants and limits.
-    pub manifest: &'a Manifest,
+    pub manifest: &'a PluginManifest,
     /// Its imports and world.
-    pub inspection: &'a Inspection,
+    pub inspection: &'a ComponentInfo,
     /// Its settings.
     pub descriptor: &'a Descriptor,
 }
 
 /// Direction of a difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Way {
+pub enum CapabilityChange {
     /// The new version requests more.
     More,
     /// The new version requests less.
@@ -32,19 +35,19 @@ pub enum Way {
 
 /// One difference between two versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Difference {
+pub struct CapabilityDifference {
     /// Direction of the change.
-    pub way: Way,
+    pub change: CapabilityChange,
     /// Description, such as `grants.dial = true`.
     pub text: String,
 }
 
-impl fmt::Display for Difference {
+impl fmt::Display for CapabilityDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let sign = match self.way {
-            Way::More => '+',
-            Way::Less => '-',
-            Way::Other => '~',
+        let sign = match self.change {
+            CapabilityChange::More => '+',
+            CapabilityChange::Less => '-',
+            CapabilityChange::Other => '~',
         };
         write!(f, "{sign} {}", self.text)
     }
@@ -61,7 +64,7 @@ pub struct NotApproved {
     pub name: String,
     /// The additional capabilities.
     pub more: Vec<String>,
-    /// Package digest of the new version; see [`super::Statement::digest`].
+    /// Package digest of the new version; see [`super::PackageStatement::digest`].
     pub digest: String,
 }
 
@@ -69,14 +72,14 @@ pub struct NotApproved {
 ///
 /// # Errors
 /// Returns [`NotApproved`] if it requests more and `approved` is not its digest.
-pub fn upgrade(
+pub fn check_upgrade(
     active: &Capabilities<'_>,
     new: &Capabilities<'_>,
     digest: &str,
     approved: Option<&str>,
-) -> Result<Vec<Difference>, NotApproved> {
+) -> Result<Vec<CapabilityDifference>, NotApproved> {
     let all = differences(active, new);
-    let more = all.iter().filter(|one| one.way == Way::More).map(|one| one.text.clone());
+    let more = all.iter().filter(|one| one.change == CapabilityChange::More).map(|one| one.text.clone());
     let more: Vec<String> = more.collect();
     if more.is_empty() || approved == Some(digest) {
         return Ok(all);
@@ -86,8 +89,8 @@ pub fn upgrade(
 }
 
 /// Returns all differences, additions first.
-pub fn differences(old: &Capabilities<'_>, new: &Capabilities<'_>) -> Vec<Difference> {
-    let mut list = List::default();
+pub fn differences(old: &Capabilities<'_>, new: &Capabilities<'_>) -> Vec<CapabilityDifference> {
+    let mut list = DifferenceList::default();
     list.world(old, new);
     list.grants(&old.manifest.grants, &new.manifest.grants);
     list.imports(old, &new.inspection.imports);
@@ -95,37 +98,40 @@ pub fn differences(old: &Capabilities<'_>, new: &Capabilities<'_>) -> Vec<Differ
     list.instances(&old.manifest.instances, &new.manifest.instances);
     list.faults(&old.manifest.faults, &new.manifest.faults);
     list.settings(&old.descriptor.settings, &new.descriptor.settings, &new.manifest.grants);
-    list.0.sort_by_key(|one| one.way);
+    list.0.sort_by_key(|one| one.change);
     list.0
 }
 
 #[derive(Default)]
-struct List(Vec<Difference>);
+struct DifferenceList(Vec<CapabilityDifference>);
 
-impl List {
-    fn add(&mut self, way: Way, text: impl Into<String>) {
-        self.0.push(Difference { way, text: text.into() });
+impl DifferenceList {
+    fn add(&mut self, change: CapabilityChange, text: impl Into<String>) {
+        self.0.push(CapabilityDifference { change, text: text.into() });
     }
 
     fn world(&mut self, old: &Capabilities<'_>, new: &Capabilities<'_>) {
         let (before, after) = (old.inspection, new.inspection);
         if before.kind != after.kind {
             // Another kind of plugin receives different data and has different effects.
-            self.add(Way::More, format!("world: {}, was {}", after.world, before.world));
+            self.add(CapabilityChange::More, format!("world: {}, was {}", after.world, before.world));
         } else if before.api != after.api {
-            self.add(Way::Other, format!("built for muster:plugin@{}, was @{}", after.api, before.api));
+            self.add(
+                CapabilityChange::Other,
+                format!("built for muster:plugin@{}, was @{}", after.api, before.api),
+            );
         }
         let (before, after) = (&old.manifest.plugin.name, &new.manifest.plugin.name);
         if before != after {
-            self.add(Way::Other, format!("name: {after}, was {before}"));
+            self.add(CapabilityChange::Other, format!("name: {after}, was {before}"));
         }
     }
 
-    fn grants(&mut self, old: &Grants, new: &Grants) {
+    fn grants(&mut self, old: &ManifestGrants, new: &ManifestGrants) {
         // No `..`: every new grant must be handled here.
-        let Grants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = new;
-        self.switch("grants.dial", old.dial, *dial);
-        self.switch("grants.wasi-sockets", old.wasi_sockets, *wasi_sockets);
+        let ManifestGrants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = new;
+        self.flag("grants.dial", old.dial, *dial);
+        self.flag("grants.wasi-sockets", old.wasi_sockets, *wasi_sockets);
         self.names("grants.fetch", &old.fetch, fetch);
         let written = |rules: &[HostRule]| rules.iter().map(ToString::to_string).collect::<Vec<_>>();
         self.names("grants.hosts", &written(&old.hosts), &written(hosts));
@@ -137,17 +143,23 @@ impl List {
     /// Sealed secrets are hidden from the plugin, so unsealing one is an addition.
     fn sealed(&mut self, old: &[String], new: &[String]) {
         for key in old.iter().filter(|key| !new.contains(key)) {
-            self.add(Way::More, format!("grants.sealed-secrets: no longer {key:?}, so the plugin can read that secret"));
+            self.add(
+                CapabilityChange::More,
+                format!("grants.sealed-secrets: no longer {key:?}, so the plugin can read that secret"),
+            );
         }
         for key in new.iter().filter(|key| !old.contains(key)) {
-            self.add(Way::Less, format!("grants.sealed-secrets: {key:?}, which the plugin cannot read"));
+            self.add(
+                CapabilityChange::Less,
+                format!("grants.sealed-secrets: {key:?}, which the plugin cannot read"),
+            );
         }
     }
 
-    fn switch(&mut self, key: &str, old: bool, new: bool) {
+    fn flag(&mut self, key: &str, old: bool, new: bool) {
         match (old, new) {
-            (false, true) => self.add(Way::More, format!("{key} = true")),
-            (true, false) => self.add(Way::Less, format!("{key} = true")),
+            (false, true) => self.add(CapabilityChange::More, format!("{key} = true")),
+            (true, false) => self.add(CapabilityChange::Less, format!("{key} = true")),
             _ => {}
         }
     }
@@ -155,10 +167,10 @@ impl List {
     fn names(&mut self, key: &str, old: &[String], new: &[String]) {
         let (old, new): (BTreeSet<_>, BTreeSet<_>) = (old.iter().collect(), new.iter().collect());
         for name in new.difference(&old) {
-            self.add(Way::More, format!("{key}: {name:?}"));
+            self.add(CapabilityChange::More, format!("{key}: {name:?}"));
         }
         for name in old.difference(&new) {
-            self.add(Way::Less, format!("{key}: {name:?}"));
+            self.add(CapabilityChange::Less, format!("{key}: {name:?}"));
         }
     }
 
@@ -170,116 +182,126 @@ impl List {
         for import in new.difference(&old) {
             // Using an existing grant is not an addition.
             let known = is_inert(import) || is_granted(before.manifest, import);
-            self.add(if known { Way::Other } else { Way::More }, format!("imports {import}"));
+            self.add(
+                if known { CapabilityChange::Other } else { CapabilityChange::More },
+                format!("imports {import}"),
+            );
         }
         for import in old.difference(&new) {
-            let way = if is_inert(import) { Way::Other } else { Way::Less };
-            self.add(way, format!("no longer imports {import}"));
+            let change = if is_inert(import) { CapabilityChange::Other } else { CapabilityChange::Less };
+            self.add(change, format!("no longer imports {import}"));
         }
     }
 
-    fn limits(&mut self, old: &Manifest, new: &Manifest) {
+    fn limits(&mut self, old: &PluginManifest, new: &PluginManifest) {
         let kind = new.plugin.kind;
-        let Limits { memory, deadline, cpu, in_flight, connections, traffic } = &new.limits;
+        let ManifestLimits { memory, deadline, cpu, in_flight, connections, traffic } = &new.limits;
         let before = &old.limits;
         let bytes = |count: &u64| format!("{count} bytes");
-        self.amount("limits.memory", &before.memory, memory, bytes);
-        self.amount("limits.traffic", &before.traffic, traffic, bytes);
-        self.amount("limits.in-flight", &before.in_flight, in_flight, u32::to_string);
-        self.amount("limits.connections", &before.connections, connections, u32::to_string);
-        let (was, is) = (cpu_of(old.plugin.kind, before.cpu), cpu_of(kind, *cpu));
-        self.amount("limits.cpu", &was, &is, |time| format!("{time:?}"));
+        self.limit("limits.memory", &before.memory, memory, bytes);
+        self.limit("limits.traffic", &before.traffic, traffic, bytes);
+        self.limit("limits.in-flight", &before.in_flight, in_flight, u32::to_string);
+        self.limit("limits.connections", &before.connections, connections, u32::to_string);
+        let (was, is) = (cpu_limit(old.plugin.kind, before.cpu), cpu_limit(kind, *cpu));
+        self.limit("limits.cpu", &was, &is, |time| format!("{time:?}"));
         // Without a limit the caller sets the deadline, which may be arbitrarily long.
         let ceiling = |deadline: Option<Duration>| deadline.unwrap_or(Duration::MAX);
-        self.amount("limits.deadline", &ceiling(before.deadline), &ceiling(*deadline), |time| {
+        self.limit("limits.deadline", &ceiling(before.deadline), &ceiling(*deadline), |time| {
             if *time == Duration::MAX { "the caller's".into() } else { format!("{time:?}") }
         });
     }
 
-    fn amount<T: PartialOrd>(&mut self, key: &str, old: &T, new: &T, show: impl Fn(&T) -> String) {
+    fn limit<T: PartialOrd>(&mut self, key: &str, old: &T, new: &T, show: impl Fn(&T) -> String) {
         let text = || format!("{key} = {}, was {}", show(new), show(old));
         if new > old {
-            self.add(Way::More, text());
+            self.add(CapabilityChange::More, text());
         } else if new < old {
-            self.add(Way::Less, text());
+            self.add(CapabilityChange::Less, text());
         }
     }
 
-    fn instances(&mut self, old: &Instances, new: &Instances) {
-        let Instances { mode, calls, idle, pure } = new;
+    fn instances(&mut self, old: &InstancePolicy, new: &InstancePolicy) {
+        let InstancePolicy { mode, calls, idle, pure } = new;
         match (old.mode, mode) {
             (InstanceMode::Fresh, InstanceMode::Reuse) => {
-                self.add(Way::More, "instances.mode = \"reuse\": state persists across calls");
+                self.add(CapabilityChange::More, "instances.mode = \"reuse\": state persists across calls");
             }
             (InstanceMode::Reuse, InstanceMode::Fresh) => {
-                self.add(Way::Less, "instances.mode = \"fresh\"");
+                self.add(CapabilityChange::Less, "instances.mode = \"fresh\"");
             }
             _ => {}
         }
-        self.amount("instances.idle", &old.idle, idle, usize::to_string);
+        self.limit("instances.idle", &old.idle, idle, usize::to_string);
         if old.calls != *calls {
-            self.add(Way::Other, format!("instances.calls = {calls}, was {}", old.calls));
+            self.add(CapabilityChange::Other, format!("instances.calls = {calls}, was {}", old.calls));
         }
         if old.pure != *pure {
-            self.add(Way::Other, format!("instances.pure = {pure}"));
+            self.add(CapabilityChange::Other, format!("instances.pure = {pure}"));
         }
     }
 
-    fn faults(&mut self, old: &Faults, new: &Faults) {
+    fn faults(&mut self, old: &FaultPolicy, new: &FaultPolicy) {
         if old != new {
-            self.add(Way::Other, format!("[faults]: {new:?}, was {old:?}"));
+            self.add(CapabilityChange::Other, format!("[faults]: {new:?}, was {old:?}"));
         }
     }
 
-    fn settings(&mut self, old: &[SettingSpec], new: &[SettingSpec], grants: &Grants) {
+    fn settings(&mut self, old: &[SettingSpec], new: &[SettingSpec], grants: &ManifestGrants) {
         let find = |specs: &[SettingSpec], key: &str| specs.iter().find(|spec| spec.key == key).cloned();
         for spec in new {
             let before = find(old, &spec.key);
-            if let Some((way, text)) = setting(before.as_ref(), spec, grants) {
-                self.add(way, format!("setting {}: {text}", spec.key));
+            if let Some((change, text)) = setting(before.as_ref(), spec, grants) {
+                self.add(change, format!("setting {}: {text}", spec.key));
             }
         }
         for spec in old.iter().filter(|spec| find(new, &spec.key).is_none()) {
             let text = format!("setting {}: removed; checks that use it will be rejected", spec.key);
-            self.add(Way::Other, text);
+            self.add(CapabilityChange::Other, text);
         }
     }
 }
 
 /// Returns a setting's default if it selects a granted URL, DNS name or file.
-fn default_place<'a>(spec: &'a SettingSpec, grants: &Grants) -> Option<&'a String> {
-    let Grants { fetch, names, files, .. } = grants;
+fn default_destination<'a>(spec: &'a SettingSpec, grants: &ManifestGrants) -> Option<&'a String> {
+    let ManifestGrants { fetch, names, files, .. } = grants;
     let default = spec.default.as_ref().filter(|default| !default.is_empty())?;
-    let leads = fetch.contains(&spec.key) || names.contains(&spec.key) || files.contains(default);
-    leads.then_some(default)
+    let is_destination = fetch.contains(&spec.key) || names.contains(&spec.key) || files.contains(default);
+    is_destination.then_some(default)
 }
 
 /// Classifies the change to one setting.
-fn setting(before: Option<&SettingSpec>, spec: &SettingSpec, grants: &Grants) -> Option<(Way, String)> {
+fn setting(
+    before: Option<&SettingSpec>,
+    spec: &SettingSpec,
+    grants: &ManifestGrants,
+) -> Option<(CapabilityChange, String)> {
     fn is_secret(spec: &SettingSpec) -> bool {
         matches!(spec.kind, SettingKind::Secret)
     }
-    fn is_needed(spec: &SettingSpec) -> bool {
+    fn is_required(spec: &SettingSpec) -> bool {
         spec.required && spec.default.is_none()
     }
-    let asks = |wants: fn(&SettingSpec) -> bool| wants(spec) && !before.is_some_and(wants);
-    if asks(is_secret) {
-        return Some((Way::More, "a secret".into()));
+    let newly = |predicate: fn(&SettingSpec) -> bool| predicate(spec) && !before.is_some_and(predicate);
+    if newly(is_secret) {
+        return Some((CapabilityChange::More, "a secret".into()));
     }
-    if asks(is_needed) {
-        return Some((Way::More, "required".into()));
+    if newly(is_required) {
+        return Some((CapabilityChange::More, "required".into()));
     }
-    if let Some(place) = default_place(spec, grants)
-        && before.and_then(|before| before.default.as_ref()) != Some(place)
+    if let Some(destination) = default_destination(spec, grants)
+        && before.and_then(|before| before.default.as_ref()) != Some(destination)
     {
-        return Some((Way::More, format!("points to {place:?} by default")));
+        return Some((CapabilityChange::More, format!("points to {destination:?} by default")));
     }
-    let Some(before) = before else { return Some((Way::Other, "new, optional".into())) };
+    let Some(before) = before else { return Some((CapabilityChange::Other, "new, optional".into())) };
     if before.kind != spec.kind {
-        return Some((Way::Other, format!("{:?}, was {:?}", spec.kind, before.kind)));
+        return Some((CapabilityChange::Other, format!("{:?}, was {:?}", spec.kind, before.kind)));
     }
     if before.default != spec.default {
-        return Some((Way::Other, format!("default {:?}, was {:?}", spec.default, before.default)));
+        return Some((
+            CapabilityChange::Other,
+            format!("default {:?}, was {:?}", spec.default, before.default),
+        ));
     }
     None
 }
@@ -291,7 +313,7 @@ fn is_inert(import: &str) -> bool {
 }
 
 /// Whether the grants of a manifest let it import this (`host/wasm/src/sandbox/linker.rs`).
-fn is_granted(manifest: &Manifest, import: &str) -> bool {
+fn is_granted(manifest: &PluginManifest, import: &str) -> bool {
     let grants = &manifest.grants;
     match (import, manifest.plugin.kind) {
         ("muster:plugin/dial" | "muster:plugin/fetch", PluginKind::HealthCheck) => grants.dial,
@@ -303,8 +325,8 @@ fn is_granted(manifest: &Manifest, import: &str) -> bool {
 }
 
 /// Returns the CPU limit per call: the manifest's, or the default for the kind.
-fn cpu_of(kind: PluginKind, said: Option<Duration>) -> Duration {
-    said.unwrap_or(Duration::from_millis(match kind {
+fn cpu_limit(kind: PluginKind, configured: Option<Duration>) -> Duration {
+    configured.unwrap_or(Duration::from_millis(match kind {
         PluginKind::HealthCheck => 50,
         PluginKind::MemberLookup => 200,
         PluginKind::PushFilter => 10,
@@ -317,11 +339,11 @@ mod tests {
 
     const MANIFEST: &str = "[plugin]\nname = \"x\"\nkind = \"health-check\"\n";
 
-    struct Version(Manifest, Inspection, Descriptor);
+    struct TestVersion(PluginManifest, ComponentInfo, Descriptor);
 
-    impl Version {
+    impl TestVersion {
         fn new(more: &str) -> Self {
-            let inspection = Inspection {
+            let inspection = ComponentInfo {
                 kind: PluginKind::HealthCheck,
                 world: "muster:plugin/health-check@0.1.0".into(),
                 api: "0.1.0".into(),
@@ -336,7 +358,7 @@ mod tests {
                 summary: String::new(),
                 settings: vec![spec("path", SettingKind::Text, false)],
             };
-            Self(Manifest::parse(&format!("{MANIFEST}{more}")).unwrap(), inspection, descriptor)
+            Self(PluginManifest::parse(&format!("{MANIFEST}{more}")).unwrap(), inspection, descriptor)
         }
 
         fn capabilities(&self) -> Capabilities<'_> {
@@ -348,24 +370,25 @@ mod tests {
         SettingSpec { key: key.into(), summary: String::new(), kind, required, default: None }
     }
 
-    fn shown(old: &Version, new: &Version) -> Vec<String> {
+    fn diff_lines(old: &TestVersion, new: &TestVersion) -> Vec<String> {
         differences(&old.capabilities(), &new.capabilities()).iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn what_is_the_same_asks_for_nothing() {
-        assert_eq!(shown(&Version::new(""), &Version::new("")), [""; 0]);
+    fn identical_versions_have_no_differences() {
+        assert_eq!(diff_lines(&TestVersion::new(""), &TestVersion::new("")), [""; 0]);
         // An explicit default equals an omitted value.
-        let said = Version::new("[limits]\ncpu = \"50ms\"\nmemory = \"16MiB\"\n");
-        assert_eq!(shown(&Version::new(""), &said), [""; 0]);
+        let configured = TestVersion::new("[limits]\ncpu = \"50ms\"\nmemory = \"16MiB\"\n");
+        assert_eq!(diff_lines(&TestVersion::new(""), &configured), [""; 0]);
     }
 
     #[test]
-    fn more_comes_first_and_everything_has_its_side() {
-        let old = Version::new(
+    fn differences_are_classified_and_additions_come_first() {
+        let old = TestVersion::new(
             "[limits]\nmemory = \"32MiB\"\ndeadline = \"1s\"\ncpu = \"20ms\"\n[instances]\nmode = \"fresh\"\n",
         );
-        let mut new = Version::new("[grants]\ndial = true\nwasi-sockets = true\n[limits]\nconnections = 4\n");
+        let mut new =
+            TestVersion::new("[grants]\ndial = true\nwasi-sockets = true\n[limits]\nconnections = 4\n");
         new.1.imports =
             ["muster:plugin/types@0.1.1", "muster:plugin/dial@0.1.1", "wasi:clocks/wall-clock@0.2.9"]
                 .map(str::to_owned)
@@ -377,7 +400,7 @@ mod tests {
             spec("mode", SettingKind::Text, false),
         ];
         assert_eq!(
-            shown(&old, &new),
+            diff_lines(&old, &new),
             [
                 "+ grants.dial = true",
                 "+ grants.wasi-sockets = true",
@@ -399,15 +422,15 @@ mod tests {
     }
 
     #[test]
-    fn places_beyond_the_target_and_secrets_that_it_sees_are_more() {
-        let old = Version::new(
+    fn new_hosts_and_unsealed_secrets_are_additions() {
+        let old = TestVersion::new(
             "[grants]\ndial = true\nfetch = [\"url\"]\nhosts = [\"a.example:443\"]\nsealed-secrets = [\"token\"]\n",
         );
-        let new = Version::new(
+        let new = TestVersion::new(
             "[grants]\ndial = true\nfetch = [\"url\", \"other\"]\nhosts = [\"A.example.:443\", \"10.0.0.0/8:*\"]\n",
         );
         assert_eq!(
-            shown(&old, &new),
+            diff_lines(&old, &new),
             [
                 "+ grants.fetch: \"other\"",
                 "+ grants.hosts: \"10.0.0.0/8:*\"",
@@ -415,7 +438,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            shown(&new, &old),
+            diff_lines(&new, &old),
             [
                 "- grants.fetch: \"other\"",
                 "- grants.hosts: \"10.0.0.0/8:*\"",
@@ -425,9 +448,9 @@ mod tests {
     }
 
     #[test]
-    fn a_default_that_leads_elsewhere_is_more() {
+    fn changed_default_destination_is_an_addition() {
         let version = |defaults: [Option<&str>; 4]| {
-            let mut version = Version::new("");
+            let mut version = TestVersion::new("");
             let grants = &mut version.0.grants;
             (grants.fetch, grants.names) = (vec!["url".into()], vec!["name".into()]);
             grants.files = vec!["a".into(), "b".into()];
@@ -442,7 +465,7 @@ mod tests {
         let old = version([Some("http://a/"), None, Some("a"), Some("a.")]);
         let new = version([Some("http://127.0.0.1/"), Some("b.example"), Some("b"), Some("b.")]);
         assert_eq!(
-            shown(&old, &new),
+            diff_lines(&old, &new),
             [
                 "+ setting url: points to \"http://127.0.0.1/\" by default",
                 "+ setting name: points to \"b.example\" by default",
@@ -453,26 +476,26 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_that_is_used_at_last_is_no_more() {
+    fn using_an_existing_grant_is_not_an_addition() {
         let granted = "[grants]\ndial = true\n";
-        let (old, mut new) = (Version::new(granted), Version::new(granted));
+        let (old, mut new) = (TestVersion::new(granted), TestVersion::new(granted));
         new.1.imports.push("muster:plugin/dial@0.1.1".into());
-        assert_eq!(shown(&old, &new), ["~ imports muster:plugin/dial"]);
+        assert_eq!(diff_lines(&old, &new), ["~ imports muster:plugin/dial"]);
     }
 
     #[test]
-    fn an_upgrade_that_asks_for_more_is_approved_by_its_digest() {
-        let (old, new) = (Version::new(""), Version::new("[grants]\ndial = true\n"));
-        let ask = |approved| upgrade(&old.capabilities(), &new.capabilities(), "sha256:ab", approved);
-        let refused = ask(None).unwrap_err();
+    fn additional_capabilities_require_approval_by_digest() {
+        let (old, new) = (TestVersion::new(""), TestVersion::new("[grants]\ndial = true\n"));
+        let check = |approved| check_upgrade(&old.capabilities(), &new.capabilities(), "sha256:ab", approved);
+        let refused = check(None).unwrap_err();
         assert_eq!(
             refused.to_string(),
             "x requests more capabilities than the active version: grants.dial = true. To allow them, pass \
              --approve sha256:ab"
         );
-        assert_eq!(ask(Some("sha256:cd")).unwrap_err(), refused, "another version was approved");
-        assert_eq!(ask(Some("sha256:ab")).unwrap().len(), 1);
-        let back = upgrade(&new.capabilities(), &old.capabilities(), "sha256:cd", None).unwrap();
+        assert_eq!(check(Some("sha256:cd")).unwrap_err(), refused, "another version was approved");
+        assert_eq!(check(Some("sha256:ab")).unwrap().len(), 1);
+        let back = check_upgrade(&new.capabilities(), &old.capabilities(), "sha256:cd", None).unwrap();
         assert_eq!(back[0].to_string(), "- grants.dial = true");
     }
 }

@@ -17,10 +17,10 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// PKCS#8 encoding of an Ed25519 key up to the seed (RFC 8410, section 7).
-const PKCS8: [u8; 16] =
+const PKCS8_PREFIX: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 /// Maximum size of a key file.
-const MAX_FILE: u64 = 16 << 10;
+const MAX_KEY_FILE_BYTES: u64 = 16 << 10;
 
 /// Returns whether `signature` is a valid signature of `message` by `key`.
 pub(super) fn verify(key: &PublicKey, message: &[u8], signature: &[u8]) -> bool {
@@ -47,7 +47,7 @@ pub enum KeyFileError {
     },
     /// Users other than the owner can access the file.
     #[error("{path} is accessible to other users; run: chmod 600 {path}", path = path.display())]
-    Open {
+    InsecurePermissions {
         /// The key file.
         path: PathBuf,
     },
@@ -84,7 +84,7 @@ impl SigningKey {
         let mut seed = [0; 32];
         SystemRandom::new().fill(&mut seed).map_err(|_| KeyFileError::NoRandom)?;
         let pair = Ed25519KeyPair::from_seed_unchecked(&seed).map_err(|_| KeyFileError::NoRandom)?;
-        let pem = STANDARD.encode([&PKCS8[..], &seed].concat());
+        let pem = STANDARD.encode([&PKCS8_PREFIX[..], &seed].concat());
         let text = format!("-----BEGIN PRIVATE KEY-----\n{pem}\n-----END PRIVATE KEY-----\n");
         let failed = |source: io::Error| match source.kind() {
             io::ErrorKind::AlreadyExists => KeyFileError::Exists { path: path.to_owned() },
@@ -104,10 +104,10 @@ impl SigningKey {
         let failed = |source| KeyFileError::Io { path: path.to_owned(), source };
         let file = std::fs::File::open(path).map_err(failed)?;
         if file.metadata().map_err(failed)?.mode() & 0o077 != 0 {
-            return Err(KeyFileError::Open { path: path.to_owned() });
+            return Err(KeyFileError::InsecurePermissions { path: path.to_owned() });
         }
         let mut text = Vec::new();
-        file.take(MAX_FILE).read_to_end(&mut text).map_err(failed)?;
+        file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut text).map_err(failed)?;
         let no_key = || KeyFileError::NoKey { path: path.to_owned() };
         let der = PrivatePkcs8KeyDer::from_pem_slice(&text).map_err(|_| no_key())?;
         let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(der.secret_pkcs8_der());
@@ -137,27 +137,27 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_key_is_kept_for_its_owner_and_reads_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("own.key");
-        let made = SigningKey::create(&path).unwrap();
+    fn key_file_is_private_and_round_trips() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("own.key");
+        let created = SigningKey::create(&path).unwrap();
         assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o600);
-        assert_eq!(SigningKey::load(&path).unwrap().public(), made.public());
+        assert_eq!(SigningKey::load(&path).unwrap().public(), created.public());
         assert!(matches!(SigningKey::create(&path), Err(KeyFileError::Exists { .. })));
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o640)).unwrap();
         let error = SigningKey::load(&path).unwrap_err().to_string();
         assert!(error.ends_with(&format!("run: chmod 600 {}", path.display())), "{error}");
-        assert!(!format!("{made:?}").contains("PRIVATE"));
+        assert!(!format!("{created:?}").contains("PRIVATE"));
     }
 
     /// Test vector 2 of RFC 8032, section 7.1, with the key in OpenSSL's format.
     #[test]
-    fn rfc_8032_is_followed() {
+    fn signatures_match_rfc_8032() {
         let hex = |text: &str| hex::decode(text).unwrap();
         let seed = hex("4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb");
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("rfc.key");
-        let pem = STANDARD.encode([&PKCS8[..], &seed].concat());
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("rfc.key");
+        let pem = STANDARD.encode([&PKCS8_PREFIX[..], &seed].concat());
         std::fs::write(&path, format!("-----BEGIN PRIVATE KEY-----\n{pem}\n-----END PRIVATE KEY-----\n"))
             .unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
@@ -174,9 +174,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("no.key");
+    fn invalid_key_file_is_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("no.key");
         std::fs::write(&path, "hello").unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
         assert!(matches!(SigningKey::load(&path), Err(KeyFileError::NoKey { .. })));

@@ -1,7 +1,7 @@
 //! Plugin signatures, trust policy and distribution.
 //!
-//! A signature covers a [`Statement`]: the digests of the component and of the manifest's exact bytes, so the
-//! node enforces what was signed. Every plugin that is not bundled must pass [`Trust::admit`] before it is
+//! A signature covers a [`PackageStatement`]: the digests of the component and of the manifest's exact bytes, so the
+//! node enforces what was signed. Every plugin that is not bundled must pass [`TrustPolicy::admit`] before it is
 //! compiled. Bundled plugins need no signature.
 //!
 //! - `key`: signing keys and signature verification
@@ -19,11 +19,13 @@ pub mod ship;
 mod signature;
 mod statement;
 
-pub use capabilities::{Capabilities, Difference, NotApproved, Way, differences, upgrade};
+pub use capabilities::{
+    Capabilities, CapabilityChange, CapabilityDifference, NotApproved, check_upgrade, differences,
+};
 pub use key::{KeyFileError, SigningKey};
-pub use muster_base::trust::{KeyError, PublicKey, TrustKey, Unsigned};
+pub use muster_base::trust::{KeyError, PublicKey, TrustKey, UnsignedPolicy};
 pub use package::{MAX_MANIFEST, Package, PackageError};
-pub use policy::{Source, Standing, Trust, TrustError};
+pub use policy::{PluginOrigin, TrustError, TrustPolicy, TrustStatus};
 pub use signature::{MAX_SIGNATURES, Signature, SignatureError, Signatures};
-pub use statement::Statement;
+pub use statement::PackageStatement;
 pub use statement::sha256;

@@ -1,9 +1,9 @@
 //! The three files of a plugin. Each is read once, so the verified bytes are the bytes that are used.
 
-use super::signature::MAX_FILE;
-use super::statement::Statement;
+use super::signature::MAX_SIGNATURE_FILE_BYTES;
+use super::statement::PackageStatement;
 use bytes::Bytes;
-use muster_wasm::{LoadError, MAX_COMPONENT, Manifest};
+use muster_wasm::{LoadError, MAX_COMPONENT_BYTES, PluginManifest};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -69,8 +69,8 @@ impl Package {
     pub fn read(path: &Path) -> Result<Self, PackageError> {
         let manifest = path.with_extension("toml");
         let component = || path.to_owned();
-        let found = bounded(&manifest, MAX_MANIFEST)?;
-        let wasm = bounded(path, MAX_COMPONENT)?;
+        let found = read_limited(&manifest, MAX_MANIFEST)?;
+        let wasm = read_limited(path, MAX_COMPONENT_BYTES)?;
         let Some(text) = found else {
             // Report a core module first: it is the more common and more basic error.
             let wasm = wasm.filter(|wasm| wasm.starts_with(b"\0asm")).unwrap_or_default();
@@ -81,9 +81,9 @@ impl Package {
                 _ => PackageError::NoManifest { component: component(), manifest },
             });
         };
-        let not_there = || io::Error::from(io::ErrorKind::NotFound);
-        let wasm = wasm.ok_or_else(|| PackageError::Unreadable { path: component(), source: not_there() })?;
-        let signature = bounded(&path.with_extension("sig"), MAX_FILE)?;
+        let not_found = || io::Error::from(io::ErrorKind::NotFound);
+        let wasm = wasm.ok_or_else(|| PackageError::Unreadable { path: component(), source: not_found() })?;
+        let signature = read_limited(&path.with_extension("sig"), MAX_SIGNATURE_FILE_BYTES)?;
         Ok(Self { wasm, manifest: text, signature })
     }
 
@@ -91,19 +91,19 @@ impl Package {
     ///
     /// # Errors
     /// Returns [`LoadError::Manifest`] if it is invalid.
-    pub fn parse_manifest(&self) -> Result<Manifest, LoadError> {
+    pub fn parse_manifest(&self) -> Result<PluginManifest, LoadError> {
         let text = std::str::from_utf8(&self.manifest);
-        Manifest::parse(text.map_err(|error| LoadError::Manifest(format!("not UTF-8: {error}")))?)
+        PluginManifest::parse(text.map_err(|error| LoadError::Manifest(format!("not UTF-8: {error}")))?)
     }
 
     /// Returns the statement that signatures cover.
-    pub fn statement(&self) -> Statement {
-        Statement::of(&self.wasm, &self.manifest)
+    pub fn statement(&self) -> PackageStatement {
+        PackageStatement::new(&self.wasm, &self.manifest)
     }
 }
 
 /// Reads a file of at most `max` bytes. Returns `None` if it does not exist.
-fn bounded(path: &Path, max: usize) -> Result<Option<Bytes>, PackageError> {
+fn read_limited(path: &Path, max: usize) -> Result<Option<Bytes>, PackageError> {
     let unreadable = |source| PackageError::Unreadable { path: path.to_owned(), source };
     let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -123,21 +123,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_read_as_they_are_and_within_bounds() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a.wasm");
+    fn files_are_read_verbatim_and_size_limited() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.wasm");
         assert!(matches!(Package::read(&path), Err(PackageError::NoManifest { .. })));
         std::fs::write(&path, b"\0asm\x01\0\0\0").unwrap();
         let error = Package::read(&path).unwrap_err().to_string();
         assert!(error.contains("it is a core module"), "{error}");
         std::fs::remove_file(&path).unwrap();
-        std::fs::write(folder.path().join("a.toml"), b"\xff").unwrap();
+        std::fs::write(directory.path().join("a.toml"), b"\xff").unwrap();
         assert!(matches!(Package::read(&path), Err(PackageError::Unreadable { .. })));
         std::fs::write(&path, b"wasm").unwrap();
         let package = Package::read(&path).unwrap();
         assert!(package.manifest == b"\xff"[..] && package.signature.is_none());
         assert!(package.parse_manifest().unwrap_err().to_string().contains("UTF-8"));
-        std::fs::write(folder.path().join("a.sig"), vec![b'x'; MAX_FILE + 1]).unwrap();
+        std::fs::write(directory.path().join("a.sig"), vec![b'x'; MAX_SIGNATURE_FILE_BYTES + 1]).unwrap();
         let error = Package::read(&path).unwrap_err().to_string();
         assert!(error.ends_with("a.sig exceeds the limit of 4096 bytes"), "{error}");
     }

@@ -2,14 +2,14 @@
 
 use super::package::Package;
 use super::signature::{SignatureError, Signatures};
-use muster_base::trust::{PublicKey, TrustKey, Unsigned};
+use muster_base::trust::{PublicKey, TrustKey, UnsignedPolicy};
 use muster_settings::Settings;
 
 /// Where a plugin comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum PluginOrigin {
     /// The configured plugin directory.
-    Folder,
+    Directory,
     /// Installed at runtime by an operator or another member.
     Installed,
 }
@@ -26,7 +26,7 @@ pub enum TrustError {
          modified after signing. Get all three from the signer, or review and sign them yourself: \
          muster plugin sign FILE --key KEY"
     )]
-    Wrong {
+    InvalidSignature {
         /// The claimed signer.
         key: PublicKey,
     },
@@ -43,7 +43,7 @@ pub enum TrustError {
         signers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         signers.first().map(ToString::to_string).unwrap_or_default()
     )]
-    Stranger {
+    UntrustedSigner {
         /// The untrusted signers.
         signers: Vec<PublicKey>,
     },
@@ -51,7 +51,7 @@ pub enum TrustError {
 
 /// Trust status of an admitted plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum TrustStatus {
     /// Signed by these trusted keys.
     Trusted(Vec<TrustKey>),
     /// Has no trusted signature, but the policy allows it.
@@ -65,28 +65,29 @@ pub enum Standing {
 
 /// Decides which plugins a node accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trust {
+pub struct TrustPolicy {
     keys: Vec<TrustKey>,
     /// Policy for the plugin directory.
-    unsigned: Unsigned,
+    unsigned: UnsignedPolicy,
     /// Policy for plugins installed at runtime.
-    installed: Unsigned,
+    installed: UnsignedPolicy,
 }
 
-impl Trust {
+impl TrustPolicy {
     /// Creates a policy.
     ///
     /// `unsigned` defaults to `deny` if there is a trust key, otherwise to `warn` in a cluster and `allow` on
     /// a standalone node. Anyone who can reach the API might install a plugin, so unsigned installs are
     /// denied unless `warn` is set explicitly.
-    pub fn new(keys: Vec<TrustKey>, unsigned: Option<Unsigned>, is_clustered: bool) -> Self {
-        let left_out = match (keys.is_empty(), is_clustered) {
-            (false, _) => Unsigned::Deny,
-            (true, true) => Unsigned::Warn,
-            (true, false) => Unsigned::Allow,
+    pub fn new(keys: Vec<TrustKey>, unsigned: Option<UnsignedPolicy>, is_clustered: bool) -> Self {
+        let default_policy = match (keys.is_empty(), is_clustered) {
+            (false, _) => UnsignedPolicy::Deny,
+            (true, true) => UnsignedPolicy::Warn,
+            (true, false) => UnsignedPolicy::Allow,
         };
-        let installed = if unsigned == Some(Unsigned::Warn) { Unsigned::Warn } else { Unsigned::Deny };
-        Self { keys, unsigned: unsigned.unwrap_or(left_out), installed }
+        let installed =
+            if unsigned == Some(UnsignedPolicy::Warn) { UnsignedPolicy::Warn } else { UnsignedPolicy::Deny };
+        Self { keys, unsigned: unsigned.unwrap_or(default_policy), installed }
     }
 
     /// Returns the policy of a node with these settings.
@@ -97,7 +98,7 @@ impl Trust {
     /// Returns a policy that requires a signature by one of `keys`. With no keys, it rejects only invalid
     /// signatures.
     pub fn requiring(keys: Vec<TrustKey>) -> Self {
-        let unsigned = if keys.is_empty() { Unsigned::Warn } else { Unsigned::Deny };
+        let unsigned = if keys.is_empty() { UnsignedPolicy::Warn } else { UnsignedPolicy::Deny };
         Self { keys, unsigned, installed: unsigned }
     }
 
@@ -105,21 +106,21 @@ impl Trust {
     ///
     /// # Errors
     /// See [`TrustError`]. An invalid signature is rejected under every policy.
-    pub fn admit(&self, package: &Package, source: Source) -> Result<Standing, TrustError> {
+    pub fn admit(&self, package: &Package, source: PluginOrigin) -> Result<TrustStatus, TrustError> {
         let signers = signers(package)?;
         let trusted: Vec<_> = self.keys.iter().filter(|one| signers.contains(&one.key)).cloned().collect();
         if !trusted.is_empty() {
-            return Ok(Standing::Trusted(trusted));
+            return Ok(TrustStatus::Trusted(trusted));
         }
         let policy = match source {
-            Source::Folder => self.unsigned,
-            Source::Installed => self.installed,
+            PluginOrigin::Directory => self.unsigned,
+            PluginOrigin::Installed => self.installed,
         };
         match policy {
-            Unsigned::Deny if signers.is_empty() => Err(TrustError::Unsigned),
-            Unsigned::Deny => Err(TrustError::Stranger { signers }),
-            Unsigned::Warn => Ok(Standing::Tolerated { signers, warn: true }),
-            Unsigned::Allow => Ok(Standing::Tolerated { signers, warn: false }),
+            UnsignedPolicy::Deny if signers.is_empty() => Err(TrustError::Unsigned),
+            UnsignedPolicy::Deny => Err(TrustError::UntrustedSigner { signers }),
+            UnsignedPolicy::Warn => Ok(TrustStatus::Tolerated { signers, warn: true }),
+            UnsignedPolicy::Allow => Ok(TrustStatus::Tolerated { signers, warn: false }),
         }
     }
 
@@ -132,13 +133,17 @@ impl Trust {
 /// Verifies every signature and returns the signers.
 ///
 /// # Errors
-/// Returns [`TrustError::Malformed`] or [`TrustError::Wrong`].
+/// Returns [`TrustError::Malformed`] or [`TrustError::InvalidSignature`].
 pub(crate) fn signers(package: &Package) -> Result<Vec<PublicKey>, TrustError> {
     let Some(text) = &package.signature else { return Ok(Vec::new()) };
     let statement = package.statement();
     let signatures = Signatures::parse(text)?;
     let check = |one: &super::Signature| {
-        if one.is_of(&statement) { Ok(one.key) } else { Err(TrustError::Wrong { key: one.key }) }
+        if one.verifies(&statement) {
+            Ok(one.key)
+        } else {
+            Err(TrustError::InvalidSignature { key: one.key })
+        }
     };
     signatures.iter().map(check).collect()
 }
@@ -149,8 +154,8 @@ mod tests {
     use crate::SigningKey;
 
     fn key() -> SigningKey {
-        let folder = tempfile::tempdir().unwrap();
-        SigningKey::create(&folder.path().join("key")).unwrap()
+        let directory = tempfile::tempdir().unwrap();
+        SigningKey::create(&directory.path().join("key")).unwrap()
     }
 
     fn signed(by: &[&SigningKey]) -> Package {
@@ -161,28 +166,33 @@ mod tests {
         package
     }
 
-    fn trust(keys: &[&SigningKey], unsigned: Unsigned) -> Trust {
+    fn trust(keys: &[&SigningKey], unsigned: UnsignedPolicy) -> TrustPolicy {
         let named = |key: &&SigningKey| TrustKey { key: key.public(), name: "team".into() };
-        Trust { keys: keys.iter().map(named).collect(), unsigned, installed: unsigned }
+        TrustPolicy { keys: keys.iter().map(named).collect(), unsigned, installed: unsigned }
     }
 
     #[test]
-    fn a_trusted_signature_is_enough_and_a_strangers_is_none() {
-        let (team, stranger) = (key(), key());
-        let deny = trust(&[&team], Unsigned::Deny);
-        let admit = |package: &Package| deny.admit(package, Source::Folder);
-        let Ok(Standing::Trusted(by)) = admit(&signed(&[&stranger, &team])) else { panic!("not trusted") };
+    fn one_trusted_signature_is_required_and_sufficient() {
+        let (team, untrusted) = (key(), key());
+        let deny = trust(&[&team], UnsignedPolicy::Deny);
+        let admit = |package: &Package| deny.admit(package, PluginOrigin::Directory);
+        let Ok(TrustStatus::Trusted(by)) = admit(&signed(&[&untrusted, &team])) else {
+            panic!("not trusted")
+        };
         assert_eq!(by, [TrustKey { key: team.public(), name: "team".into() }]);
         assert_eq!(admit(&signed(&[])), Err(TrustError::Unsigned));
-        let error = admit(&signed(&[&stranger])).unwrap_err();
-        assert_eq!(error, TrustError::Stranger { signers: vec![stranger.public()] });
-        assert!(error.to_string().ends_with(&format!("trust-keys = [\"{}\"]", stranger.public())), "{error}");
+        let error = admit(&signed(&[&untrusted])).unwrap_err();
+        assert_eq!(error, TrustError::UntrustedSigner { signers: vec![untrusted.public()] });
+        assert!(
+            error.to_string().ends_with(&format!("trust-keys = [\"{}\"]", untrusted.public())),
+            "{error}"
+        );
     }
 
     #[test]
-    fn a_wrong_signature_is_refused_whatever_the_policy_is() {
-        let (team, stranger) = (key(), key());
-        for unsigned in [Unsigned::Deny, Unsigned::Warn, Unsigned::Allow] {
+    fn invalid_signature_is_rejected_under_every_policy() {
+        let (team, untrusted) = (key(), key());
+        for unsigned in [UnsignedPolicy::Deny, UnsignedPolicy::Warn, UnsignedPolicy::Allow] {
             for keys in [&[][..], &[&team]] {
                 let trust = trust(keys, unsigned);
                 for change in
@@ -190,55 +200,60 @@ mod tests {
                         package.manifest = "m ".into()
                     }]
                 {
-                    let mut package = signed(&[&team, &stranger]);
+                    let mut package = signed(&[&team, &untrusted]);
                     change(&mut package);
-                    let error = trust.admit(&package, Source::Folder).unwrap_err();
-                    assert_eq!(error, TrustError::Wrong { key: team.public() });
+                    let error = trust.admit(&package, PluginOrigin::Directory).unwrap_err();
+                    assert_eq!(error, TrustError::InvalidSignature { key: team.public() });
                 }
                 let mut package = signed(&[&team]);
                 package.signature = Some("none".into());
-                let error = trust.admit(&package, Source::Installed).unwrap_err();
+                let error = trust.admit(&package, PluginOrigin::Installed).unwrap_err();
                 assert_eq!(error, TrustError::Malformed(SignatureError::Version));
             }
         }
         // One invalid signature rejects the package even if another is valid.
         let mut package = signed(&[&team]);
-        let other = Signatures::sign(&stranger, &super::super::Statement::of(b"", b""), None).to_string();
+        let other =
+            Signatures::sign(&untrusted, &super::super::PackageStatement::new(b"", b""), None).to_string();
         let text = format!(
             "{}{}\n",
             std::str::from_utf8(package.signature.as_ref().unwrap()).unwrap(),
             other.lines().nth(1).unwrap()
         );
         package.signature = Some(text.into());
-        let error = trust(&[&team], Unsigned::Allow).admit(&package, Source::Folder).unwrap_err();
-        assert_eq!(error, TrustError::Wrong { key: stranger.public() });
+        let error =
+            trust(&[&team], UnsignedPolicy::Allow).admit(&package, PluginOrigin::Directory).unwrap_err();
+        assert_eq!(error, TrustError::InvalidSignature { key: untrusted.public() });
     }
 
     #[test]
-    fn what_is_not_signed_is_taken_as_the_policy_says() {
+    fn unsigned_plugins_follow_the_policy() {
         let warned = |unsigned, source| match trust(&[], unsigned).admit(&signed(&[]), source) {
-            Ok(Standing::Tolerated { warn, .. }) => Some(warn),
+            Ok(TrustStatus::Tolerated { warn, .. }) => Some(warn),
             _ => None,
         };
-        assert_eq!(warned(Unsigned::Warn, Source::Folder), Some(true));
-        assert_eq!(warned(Unsigned::Allow, Source::Folder), Some(false));
-        assert_eq!(warned(Unsigned::Deny, Source::Folder), None);
+        assert_eq!(warned(UnsignedPolicy::Warn, PluginOrigin::Directory), Some(true));
+        assert_eq!(warned(UnsignedPolicy::Allow, PluginOrigin::Directory), Some(false));
+        assert_eq!(warned(UnsignedPolicy::Deny, PluginOrigin::Directory), None);
     }
 
     #[test]
-    fn deny_comes_with_the_first_trust_key() {
+    fn default_policy_is_deny_once_a_key_is_trusted() {
         let keys = || vec![TrustKey { key: key().public(), name: "team".into() }];
-        let read = |keys, unsigned, is_clustered| Trust::new(keys, unsigned, is_clustered).unsigned;
-        assert_eq!(read(Vec::new(), None, false), Unsigned::Allow);
-        assert_eq!(read(Vec::new(), None, true), Unsigned::Warn);
-        assert_eq!(read(keys(), None, false), Unsigned::Deny);
-        assert_eq!(read(keys(), None, true), Unsigned::Deny);
-        assert_eq!(read(keys(), Some(Unsigned::Warn), false), Unsigned::Warn);
-        assert_eq!(read(Vec::new(), Some(Unsigned::Deny), false), Unsigned::Deny);
-        for (unsigned, is_clustered) in [(None, false), (None, true), (Some(Unsigned::Allow), false)] {
-            let installed = Trust::new(Vec::new(), unsigned, is_clustered).installed;
-            assert_eq!(installed, Unsigned::Deny, "what is sent has to be signed");
+        let read = |keys, unsigned, is_clustered| TrustPolicy::new(keys, unsigned, is_clustered).unsigned;
+        assert_eq!(read(Vec::new(), None, false), UnsignedPolicy::Allow);
+        assert_eq!(read(Vec::new(), None, true), UnsignedPolicy::Warn);
+        assert_eq!(read(keys(), None, false), UnsignedPolicy::Deny);
+        assert_eq!(read(keys(), None, true), UnsignedPolicy::Deny);
+        assert_eq!(read(keys(), Some(UnsignedPolicy::Warn), false), UnsignedPolicy::Warn);
+        assert_eq!(read(Vec::new(), Some(UnsignedPolicy::Deny), false), UnsignedPolicy::Deny);
+        for (unsigned, is_clustered) in [(None, false), (None, true), (Some(UnsignedPolicy::Allow), false)] {
+            let installed = TrustPolicy::new(Vec::new(), unsigned, is_clustered).installed;
+            assert_eq!(installed, UnsignedPolicy::Deny, "what is sent has to be signed");
         }
-        assert_eq!(Trust::new(Vec::new(), Some(Unsigned::Warn), false).installed, Unsigned::Warn);
+        assert_eq!(
+            TrustPolicy::new(Vec::new(), Some(UnsignedPolicy::Warn), false).installed,
+            UnsignedPolicy::Warn
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! The `NAME.sig` file: a version line, then one line per signature with its public key.
 
 use super::key::{SigningKey, verify};
-use super::statement::Statement;
+use super::statement::PackageStatement;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use muster_base::trust::PublicKey;
@@ -12,7 +12,7 @@ const VERSION: &str = "muster plugin signature v1";
 /// Maximum number of signatures in a file. Several allow key rotation and co-signing.
 pub const MAX_SIGNATURES: usize = 16;
 /// Maximum size of a signature file.
-pub(super) const MAX_FILE: usize = 4 << 10;
+pub(super) const MAX_SIGNATURE_FILE_BYTES: usize = 4 << 10;
 
 /// A signature and its public key.
 #[derive(Clone, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub struct Signature {
 
 impl Signature {
     /// Returns whether the signature is valid for `statement`.
-    pub fn is_of(&self, statement: &Statement) -> bool {
+    pub fn verifies(&self, statement: &PackageStatement) -> bool {
         verify(&self.key, statement.bytes(), &self.bytes)
     }
 }
@@ -52,7 +52,7 @@ pub enum SignatureError {
     TooMany,
     /// A key occurs twice.
     #[error("line {0}: duplicate key")]
-    Twice(usize),
+    DuplicateKey(usize),
 }
 
 /// The signatures of a file; never empty.
@@ -74,7 +74,7 @@ impl Signatures {
         for (at, line) in lines {
             let signature = parse_line(line).ok_or(SignatureError::Line(at + 1))?;
             if all.iter().any(|other| other.key == signature.key) {
-                return Err(SignatureError::Twice(at + 1));
+                return Err(SignatureError::DuplicateKey(at + 1));
             }
             if all.len() == MAX_SIGNATURES {
                 return Err(SignatureError::TooMany);
@@ -85,11 +85,11 @@ impl Signatures {
     }
 
     /// Signs `statement` with `key`, keeping those of `others` that are still valid.
-    pub fn sign(key: &SigningKey, statement: &Statement, others: Option<Self>) -> Self {
+    pub fn sign(key: &SigningKey, statement: &PackageStatement, others: Option<Self>) -> Self {
         let own = Signature { key: key.public(), bytes: key.sign(statement.bytes()) };
         let others = others.map_or_else(Vec::new, |others| others.0);
-        let stay = others.into_iter().filter(|one| one.key != own.key && one.is_of(statement));
-        Self(stay.take(MAX_SIGNATURES - 1).chain([own.clone()]).collect())
+        let retained = others.into_iter().filter(|one| one.key != own.key && one.verifies(statement));
+        Self(retained.take(MAX_SIGNATURES - 1).chain([own.clone()]).collect())
     }
 
     /// Returns an iterator over the signatures.
@@ -116,30 +116,32 @@ mod tests {
     use super::*;
 
     fn key(name: &str) -> SigningKey {
-        let folder = tempfile::tempdir().unwrap();
-        SigningKey::create(&folder.path().join(name)).unwrap()
+        let directory = tempfile::tempdir().unwrap();
+        SigningKey::create(&directory.path().join(name)).unwrap()
     }
 
     #[test]
-    fn what_is_written_reads_back_and_is_of_these_bytes_only() {
+    fn signatures_round_trip_and_match_only_the_signed_bytes() {
         let (one, two) = (key("one"), key("two"));
-        let statement = Statement::of(b"wasm", b"manifest");
+        let statement = PackageStatement::new(b"wasm", b"manifest");
         let first = Signatures::sign(&one, &statement, None);
         let both = Signatures::sign(&two, &statement, Some(first));
         let read = Signatures::parse(both.to_string().as_bytes()).unwrap();
         assert_eq!(read, both);
         assert_eq!(read.iter().map(|one| one.key).collect::<Vec<_>>(), [one.public(), two.public()]);
-        assert!(read.iter().all(|one| one.is_of(&statement)));
-        for other in [Statement::of(b"wasn", b"manifest"), Statement::of(b"wasm", b"manifest ")] {
-            assert!(!read.iter().any(|one| one.is_of(&other)));
+        assert!(read.iter().all(|one| one.verifies(&statement)));
+        for other in
+            [PackageStatement::new(b"wasn", b"manifest"), PackageStatement::new(b"wasm", b"manifest ")]
+        {
+            assert!(!read.iter().any(|one| one.verifies(&other)));
             let again = Signatures::sign(&one, &other, Some(read.clone()));
             assert_eq!(again.iter().count(), 1, "what is of other bytes does not stay");
         }
     }
 
     #[test]
-    fn what_holds_no_signatures_is_refused() {
-        let statement = Statement::of(b"", b"");
+    fn malformed_signature_files_are_rejected() {
+        let statement = PackageStatement::new(b"", b"");
         let good = Signatures::sign(&key("one"), &statement, None).to_string();
         let line = good.lines().nth(1).unwrap();
         let refused = |text: &str| Signatures::parse(text.as_bytes()).unwrap_err();
@@ -147,7 +149,7 @@ mod tests {
         assert_eq!(refused(&good.replace("v1", "v2")), SignatureError::Version);
         assert_eq!(refused(VERSION), SignatureError::Empty);
         assert_eq!(refused(&format!("{VERSION}\n{line}\nx")), SignatureError::Line(3));
-        assert_eq!(refused(&format!("{VERSION}\n{line}\n{line}")), SignatureError::Twice(3));
+        assert_eq!(refused(&format!("{VERSION}\n{line}\n{line}")), SignatureError::DuplicateKey(3));
         assert_eq!(refused(&good.replace("ed25519", "ed448")), SignatureError::Line(2));
         assert_eq!(Signatures::parse(&[0xff]), Err(SignatureError::Version));
     }

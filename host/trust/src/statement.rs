@@ -8,16 +8,16 @@ use std::fmt;
 
 /// The digests of a component and its manifest, in the form that is signed.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Statement(String);
+pub struct PackageStatement(String);
 
-impl Statement {
+impl PackageStatement {
     /// Creates the statement for a component and its manifest.
-    pub fn of(wasm: &[u8], manifest: &[u8]) -> Self {
-        Self::of_digests(&sha256(wasm), &sha256(manifest))
+    pub fn new(wasm: &[u8], manifest: &[u8]) -> Self {
+        Self::from_digests(&sha256(wasm), &sha256(manifest))
     }
 
     /// Creates the statement from lower-case hex digests.
-    pub fn of_digests(component: &str, manifest: &str) -> Self {
+    pub fn from_digests(component: &str, manifest: &str) -> Self {
         Self(format!(
             "muster plugin statement v1\ncomponent sha256:{component}\nmanifest sha256:{manifest}\n"
         ))
@@ -34,7 +34,7 @@ impl Statement {
     }
 }
 
-impl fmt::Debug for Statement {
+impl fmt::Debug for PackageStatement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0.trim_end())
     }
@@ -51,14 +51,14 @@ mod tests {
 
     /// Existing signatures must stay valid, so this text must never change.
     #[test]
-    fn the_text_is_fixed() {
-        let statement = Statement::of(b"", b"abc");
+    fn statement_format_is_stable() {
+        let statement = PackageStatement::new(b"", b"abc");
         assert_eq!(
             statement.bytes(),
             b"muster plugin statement v1\n\
               component sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855\n\
               manifest sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad\n"
         );
-        assert_ne!(statement, Statement::of(b"abc", b""), "the two are not interchangeable");
+        assert_ne!(statement, PackageStatement::new(b"abc", b""), "the two are not interchangeable");
     }
 }

@@ -83,21 +83,21 @@ pub(crate) fn random(bytes: &mut [u8]) {
 
 /// Records whether a guest read a clock or a random source.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Noticed(Arc<AtomicBool>);
+pub(crate) struct NondeterminismFlag(Arc<AtomicBool>);
 
-impl Noticed {
+impl NondeterminismFlag {
     /// Installs real clocks and random sources that set the flag when read.
-    pub(crate) fn watch(&self, builder: &mut WasiCtxBuilder) {
-        let began = Instant::now();
+    pub(crate) fn install(&self, builder: &mut WasiCtxBuilder) {
+        let started = Instant::now();
         let [wall, monotonic, secure, insecure] = std::array::from_fn(|_| self.clone());
         builder
-            .wall_clock(WallClock(move || wall.then(wall_time)))
-            .monotonic_clock(MonotonicClock(move || monotonic.then(|| nanos(began.elapsed()))))
-            .secure_random(RandomBytes(move |bytes: &mut [u8]| secure.then(|| random(bytes))))
-            .insecure_random(RandomBytes(move |bytes: &mut [u8]| insecure.then(|| random(bytes))));
+            .wall_clock(WallClock(move || wall.track(wall_time)))
+            .monotonic_clock(MonotonicClock(move || monotonic.track(|| nanos(started.elapsed()))))
+            .secure_random(RandomBytes(move |bytes: &mut [u8]| secure.track(|| random(bytes))))
+            .insecure_random(RandomBytes(move |bytes: &mut [u8]| insecure.track(|| random(bytes))));
     }
 
-    fn then<T>(&self, source: impl FnOnce() -> T) -> T {
+    fn track<T>(&self, source: impl FnOnce() -> T) -> T {
         self.0.store(true, Ordering::Relaxed);
         source()
     }

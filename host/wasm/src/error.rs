@@ -160,7 +160,7 @@ pub enum PluginError {
     },
     /// The guest failed after an access was denied for lack of a grant.
     #[error("{plugin}: {message}: access is not granted; {grant}")]
-    Refused {
+    NotGranted {
         /// Plugin name.
         plugin: String,
         /// The guest's message.
@@ -177,18 +177,18 @@ pub enum PluginError {
         text: String,
     },
     /// The plugin is quarantined after repeated faults.
-    #[error("{plugin}: quarantined for another {retry_in:?}{}", if *is_for_all { "" } else { ", for this service only" })]
+    #[error("{plugin}: quarantined for another {retry_in:?}{}", if *is_global { "" } else { ", for this service only" })]
     Quarantined {
         /// Plugin name.
         plugin: String,
         /// `false` if the quarantine applies only to the service for which the plugin keeps failing.
-        is_for_all: bool,
+        is_global: bool,
         /// Time until a trial call is admitted.
         retry_in: Duration,
     },
     /// An operator has disabled the plugin.
     #[error("{plugin}: disabled by an operator")]
-    CalledOff {
+    Disabled {
         /// Plugin name.
         plugin: String,
     },
@@ -202,7 +202,7 @@ pub enum PluginError {
     },
     /// The output is invalid, such as an index past the end of the list.
     #[error("{plugin}: answered wrongly: {text}")]
-    WrongAnswer {
+    InvalidOutput {
         /// Plugin name.
         plugin: String,
         /// Description of the problem.
@@ -235,12 +235,12 @@ impl PluginError {
             Self::Fault { kind: FaultKind::BadSettings, .. } => "plugin.fault.bad-settings",
             Self::Fault { kind: FaultKind::Unsupported, .. } => "plugin.fault.unsupported",
             Self::Fault { kind: FaultKind::Internal, .. } => "plugin.fault.internal",
-            Self::Refused { .. } => "plugin.refused",
+            Self::NotGranted { .. } => "plugin.refused",
             Self::Overloaded { .. } => "plugin.overloaded",
             Self::Quarantined { .. } => "plugin.quarantined",
-            Self::CalledOff { .. } => "plugin.called-off",
+            Self::Disabled { .. } => "plugin.called-off",
             Self::OutputTooLarge { .. } => "plugin.output-too-large",
-            Self::WrongAnswer { .. } => "plugin.wrong-answer",
+            Self::InvalidOutput { .. } => "plugin.wrong-answer",
             Self::EndpointTimedOut { .. } => "plugin.endpoint-timed-out",
             Self::Stopped { .. } => "plugin.stopped",
         }
@@ -269,7 +269,7 @@ impl PluginError {
     /// Bad settings do not: one tenant's mistake must not disable the plugin for all others. Nor do faults
     /// reported by a member lookup: they mean that its source is unavailable, and recovery must be noticed
     /// immediately.
-    pub const fn counts_against(&self, kind: PluginKind) -> bool {
+    pub const fn counts_toward_quarantine(&self, kind: PluginKind) -> bool {
         match self {
             Self::Fault { .. } if matches!(kind, PluginKind::MemberLookup) => false,
             Self::Trap { .. }
@@ -277,12 +277,12 @@ impl PluginError {
             | Self::Cpu { .. }
             | Self::Fault { kind: FaultKind::Internal | FaultKind::Unsupported, .. }
             | Self::OutputTooLarge { .. }
-            | Self::WrongAnswer { .. } => true,
+            | Self::InvalidOutput { .. } => true,
             Self::Fault { kind: FaultKind::BadSettings, .. }
-            | Self::Refused { .. }
+            | Self::NotGranted { .. }
             | Self::Overloaded { .. }
             | Self::Quarantined { .. }
-            | Self::CalledOff { .. }
+            | Self::Disabled { .. }
             | Self::EndpointTimedOut { .. }
             | Self::Stopped { .. } => false,
         }

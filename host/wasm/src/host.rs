@@ -4,15 +4,17 @@ use crate::error::{HostError, LoadError};
 use crate::kinds::health_check::HealthCheck;
 use crate::kinds::member_lookup::MemberLookup;
 use crate::kinds::push_filter::PushFilter;
-use crate::net::egress::{HostRule, Operator};
-use crate::policy::manifest::Manifest;
-use crate::policy::operator_limits::Bounds;
-use crate::runtime::code_cache::Cache;
-use crate::runtime::engine::{self, Ticker};
+use crate::net::egress::{HostGrants, HostRule};
+use crate::policy::manifest::PluginManifest;
+use crate::policy::operator_limits::PluginLimitCaps;
+use crate::runtime::code_cache::CodeCache;
+use crate::runtime::engine::{self, EpochTicker};
 use crate::runtime::loader;
-use crate::runtime::plugin::{Core, IdleRoom, Plugin};
-use crate::runtime::registry::{HostInner, Of, PluginInfo, Registry, each, infos, names, slot};
-use crate::sandbox::world::World;
+use crate::runtime::plugin::{HostShared, IdleSlots, LoadedPlugin};
+use crate::runtime::registry::{
+    HostInner, PluginInfo, PluginRegistry, VersionRef, for_each_plugin, infos, names, slot,
+};
+use crate::sandbox::world::PluginWorld;
 use crate::version::PluginVersion;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
@@ -35,16 +37,16 @@ use tokio::{
 
 /// Niceness of the thread that compiles a replacement version. On Linux niceness is per thread, from -20 to
 /// 19, default 0.
-const BACKGROUND: i32 = 10;
+const BACKGROUND_NICENESS: i32 = 10;
 /// Maximum number of plugins loaded concurrently. Cached code loads in milliseconds, and a starting node
 /// serves no clients yet.
-const LOADERS: usize = 4;
+const MAX_CONCURRENT_LOADS: usize = 4;
 /// Interval between sweeps for idle instances.
-const SWEEP: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Host-wide options and limits.
 #[derive(Clone, Debug)]
-pub struct HostOptions {
+pub struct PluginHostOptions {
     /// Directory for compiled code, created with mode 0700. `None` compiles at every start.
     pub cache_dir: Option<PathBuf>,
     /// Maximum number of live instances, from 16 to [`crate::MAX_POOL`].
@@ -57,12 +59,12 @@ pub struct HostOptions {
     /// name.
     pub hosts: BTreeMap<String, Vec<HostRule>>,
     /// Resource caps, by plugin name.
-    pub bounds: BTreeMap<String, Bounds>,
+    pub bounds: BTreeMap<String, PluginLimitCaps>,
     /// DNS server for resolving those hosts. `None` uses the servers in `/etc/resolv.conf`.
     pub name_server: Option<SocketAddr>,
 }
 
-impl Default for HostOptions {
+impl Default for PluginHostOptions {
     fn default() -> Self {
         let guest_threads = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
         Self {
@@ -88,7 +90,7 @@ impl PluginHost {
     /// # Errors
     /// Returns [`HostError`] if the options are invalid or the machine lacks the resources. An untrusted
     /// cache directory only logs a warning; the host then compiles at every start.
-    pub fn new(options: HostOptions) -> Result<Self, HostError> {
+    pub fn new(options: PluginHostOptions) -> Result<Self, HostError> {
         if options.max_in_flight == 0 || options.max_in_flight > options.pool as usize {
             return Err(HostError::Options("max_in_flight must be from 1 to the size of the pool".into()));
         }
@@ -96,25 +98,25 @@ impl PluginHost {
         let max_in_flight = (options.max_in_flight * slots as usize).div_ceil(options.pool as usize);
         let runtime = runtime(options.guest_threads)?;
         let handle = runtime.handle().clone();
-        let core = Core {
-            ticker: Ticker::start(&engine)?,
+        let core = HostShared {
+            ticker: EpochTicker::start(&engine)?,
             engine,
             compiling: Mutex::new(()),
             in_flight: Semaphore::new(max_in_flight),
-            idle: IdleRoom::new(slots as usize - max_in_flight),
-            began: Instant::now(),
-            granted: Operator::new(options.hosts),
+            idle: IdleSlots::new(slots as usize - max_in_flight),
+            started: Instant::now(),
+            host_grants: HostGrants::new(options.hosts),
             bounds: options.bounds,
             name_server: options.name_server,
         };
         let inner = Arc::new(HostInner {
             core: Arc::new(core),
             cache: options.cache_dir.as_deref().and_then(open_cache),
-            loading: Semaphore::new(LOADERS),
-            checks: Registry::default(),
-            lookups: Registry::default(),
-            filters: Registry::default(),
-            asked: ArcSwapOption::empty(),
+            loading: Semaphore::new(MAX_CONCURRENT_LOADS),
+            checks: PluginRegistry::default(),
+            lookups: PluginRegistry::default(),
+            filters: PluginRegistry::default(),
+            last_lookup: ArcSwapOption::empty(),
             max_in_flight,
             handle,
             runtime: Some(runtime),
@@ -128,7 +130,11 @@ impl PluginHost {
     ///
     /// # Errors
     /// Returns [`LoadError`] and leaves the previous version active.
-    pub fn load(&self, wasm: Bytes, manifest: Manifest) -> BoxFuture<'_, Result<PluginInfo, LoadError>> {
+    pub fn load(
+        &self,
+        wasm: Bytes,
+        manifest: PluginManifest,
+    ) -> BoxFuture<'_, Result<PluginInfo, LoadError>> {
         Box::pin(async move {
             let version = self.prepare(wasm, manifest).await?;
             let info = version.info();
@@ -151,7 +157,7 @@ impl PluginHost {
     pub fn prepare(
         &self,
         wasm: Bytes,
-        manifest: Manifest,
+        manifest: PluginManifest,
     ) -> BoxFuture<'_, Result<PluginVersion, LoadError>> {
         Box::pin(async move {
             let inner = Arc::clone(&self.0);
@@ -191,11 +197,11 @@ impl PluginHost {
     /// Replaces the hosts besides its targets that the named health check may reach, provided that its
     /// manifest requests them. Applies from the next dial, to all current and future versions.
     pub fn grant_hosts(&self, name: &str, hosts: Vec<HostRule>) {
-        self.0.core.granted.grant(name, hosts);
+        self.0.core.host_grants.grant(name, hosts);
     }
 
     /// Returns whether background calls may start: at least a quarter of the permits are free.
-    pub fn has_room(&self) -> bool {
+    pub fn has_spare_capacity(&self) -> bool {
         self.0.core.in_flight.available_permits() > self.0.max_in_flight / 4
     }
 
@@ -206,7 +212,7 @@ impl PluginHost {
 
     /// Returns the named health check.
     pub fn health_check(&self, name: &str) -> Option<HealthCheck> {
-        Some(HealthCheck::new(Arc::clone(&self.0), Of::Newest(slot(&self.0.checks, name)?)))
+        Some(HealthCheck::new(Arc::clone(&self.0), VersionRef::Active(slot(&self.0.checks, name)?)))
     }
 
     /// Returns the named member lookup.
@@ -247,43 +253,44 @@ impl HostInner {
         all
     }
 
-    async fn load<W: World>(
+    async fn load<W: PluginWorld>(
         self: &Arc<Self>,
-        registry: &Registry<W>,
+        registry: &PluginRegistry<W>,
         wasm: Bytes,
-        manifest: Manifest,
-    ) -> Result<Arc<Plugin<W>>, LoadError> {
+        manifest: PluginManifest,
+    ) -> Result<Arc<LoadedPlugin<W>>, LoadError> {
         // The semaphore is never closed.
-        let turn = self.loading.acquire().await;
+        let permit = self.loading.acquire().await;
         let inner = Arc::clone(self);
         // Compile at low priority while another version is serving.
-        let in_the_background = slot(registry, &manifest.plugin.name).is_some();
+        let in_background = slot(registry, &manifest.plugin.name).is_some();
         let preparing = move || {
-            if in_the_background {
+            if in_background {
                 // If this is not permitted, compilation just runs at normal priority.
-                let _ = setpriority_process(None, BACKGROUND);
+                let _ = setpriority_process(None, BACKGROUND_NICENESS);
             }
-            let found = loader::examine(&wasm, &manifest)?;
-            let prepared = loader::prepare::<W>(&inner.core, inner.cache.as_ref(), &wasm, manifest, found)?;
+            let inspection = loader::verify_component(&wasm, &manifest)?;
+            let prepared =
+                loader::prepare::<W>(&inner.core, inner.cache.as_ref(), &wasm, manifest, inspection)?;
             if let Some(cache) = &inner.cache {
-                let in_use = || inner.list().into_iter().map(|one| one.inspection.sha256).collect();
-                cache.make_room(&inner.core.engine, in_use);
+                let in_use = || inner.list().into_iter().map(|info| info.inspection.sha256).collect();
+                cache.evict(&inner.core.engine, in_use);
             }
             Ok::<_, LoadError>(prepared)
         };
-        let prepared = on_a_thread(preparing).await.ok_or(LoadError::Stopped)??;
-        drop(turn);
+        let prepared = run_on_new_thread(preparing).await.ok_or(LoadError::Stopped)??;
+        drop(permit);
         Ok(Arc::new(loader::describe(prepared).await?))
     }
 }
 
 /// Runs slow work on a dedicated thread, so that its priority affects nothing else. Returns `None` if the
 /// thread cannot be spawned or panics.
-async fn on_a_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let (done, end) = oneshot::channel();
+async fn run_on_new_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    let (done, result) = oneshot::channel();
     let work = move || drop(done.send(work()));
     thread::Builder::new().name("plugin-compiler".into()).spawn(work).ok()?;
-    end.await.ok()
+    result.await.ok()
 }
 
 fn runtime(threads: usize) -> Result<Runtime, HostError> {
@@ -299,21 +306,21 @@ fn runtime(threads: usize) -> Result<Runtime, HostError> {
         .map_err(HostError::Runtime)
 }
 
-fn open_cache(folder: &std::path::Path) -> Option<Cache> {
-    Cache::open(folder)
+fn open_cache(dir: &std::path::Path) -> Option<CodeCache> {
+    CodeCache::open(dir)
         .inspect_err(|error| {
-            tracing::warn!(folder = %folder.display(), %error, "compiled code cache is disabled");
+            tracing::warn!(folder = %dir.display(), %error, "compiled code cache is disabled");
         })
         .ok()
 }
 
 async fn sweep(host: Weak<HostInner>) {
     loop {
-        tokio::time::sleep(SWEEP).await;
+        tokio::time::sleep(SWEEP_INTERVAL).await;
         let Some(host) = host.upgrade() else { return };
         let now = Instant::now();
-        each(&host.checks, |plugin| plugin.sweep(now));
-        each(&host.lookups, |plugin| plugin.sweep(now));
-        each(&host.filters, |plugin| plugin.sweep(now));
+        for_each_plugin(&host.checks, |plugin| plugin.sweep(now));
+        for_each_plugin(&host.lookups, |plugin| plugin.sweep(now));
+        for_each_plugin(&host.filters, |plugin| plugin.sweep(now));
     }
 }

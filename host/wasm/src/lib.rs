@@ -1,6 +1,6 @@
 //! Everything that knows wasmtime: loading, granting, calling and limiting plugins.
 //!
-//! [`PluginHost::load`] takes a component and the operator's [`Manifest`]; [`HealthCheck`], [`MemberLookup`] and
+//! [`PluginHost::load`] takes a component and the operator's [`PluginManifest`]; [`HealthCheck`], [`MemberLookup`] and
 //! [`PushFilter`] call it, in the words of `muster_core::plugin`. A plugin is untrusted and may be broken: it reaches
 //! what it was given and nothing else, its memory, CPU, time, traffic and output are bounded, and whatever it does
 //! ends as a [`PluginError`], which says nothing about the target of the call.
@@ -42,30 +42,31 @@ mod trace;
 mod version;
 
 pub use error::{FaultKind, HostError, LoadError, PluginError};
-pub use host::{HostOptions, PluginHost};
-pub use input::candidates::{Asked, Candidate, Candidates, Column, FilterSubscriber};
+pub use host::{PluginHost, PluginHostOptions};
+pub use input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber, SubscriberReads};
 pub use input::requests::{CheckCall, FilterCall, LookupCall, LookupFiles, LookupNames, ThisNode};
-pub use kinds::health_check::{CheckRun, Fooled, HealthCheck};
+pub use kinds::health_check::{CheckRun, FaultInjectionError, HealthCheck};
 pub use kinds::member_lookup::MemberLookup;
 pub use kinds::push_filter::PushFilter;
-pub use muster_core::host_rule::{HostRule, NotAHost, in_force};
+pub use muster_core::host_rule::{HostRule, InvalidHostRule, effective_hosts};
 pub use muster_core::plugin::{
-    Bounds, Descriptor, FoundMember, LookupAnswer, Outcome, PluginKind, Selection, SettingProblem, Settings,
-    Target, Verdict,
+    Descriptor, FoundMember, LookupResponse, Outcome, PluginKind, PluginLimitCaps, Selection, SettingError,
+    Settings, Target, Verdict,
 };
 pub use net::resolver::{ResolveError, resolve};
 pub use policy::manifest::{
-    Faults, Grants, InstanceMode, Instances, Limits, MAX_MEMORY, Manifest, OnFault, PluginSection,
+    FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY, ManifestGrants, ManifestLimits, OnFault,
+    PluginManifest, PluginSection,
 };
-pub use runtime::call::Cost;
+pub use runtime::call::CallCost;
 pub use runtime::engine::MAX_POOL;
-pub use runtime::inspect::{Inspection, MAX_COMPONENT, inspect};
-pub use runtime::metrics::{Counters, Meter};
+pub use runtime::inspect::{ComponentInfo, MAX_COMPONENT_BYTES, inspect};
+pub use runtime::metrics::{PluginCounters, PluginMeter};
 pub use runtime::registry::{PluginInfo, PluginState};
 pub use sandbox::guest_state::HostCall;
-pub use test_call::{LiveCall, Trial, TrialError};
+pub use test_call::{LiveCall, TestCallError, TestCallReport};
 pub use trace::{
-    CheckQuestion, Divergence, End, FindQuestion, Head, Illness, MAX_TRACE, Question, SelectQuestion, Step,
-    TRACE_VERSION, Trace, TraceError,
+    CallTrace, CheckTraceInput, FindTraceInput, MAX_TRACE_BYTES, ReplayDivergence, SelectTraceInput,
+    TRACE_VERSION, TargetFault, TraceEnd, TraceError, TraceHeader, TraceInput, TraceStep,
 };
 pub use version::PluginVersion;

@@ -1,15 +1,15 @@
 //! Sanitises guest text for logs and responses.
 
 /// Replaces control characters in `text` and truncates it to `max_len` bytes.
-pub(crate) fn one_line(text: &str, most: usize) -> String {
+pub(crate) fn one_line(text: &str, max_len: usize) -> String {
     let text = text.trim_end();
-    if text.len() <= most && text.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
+    if text.len() <= max_len && text.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
         return text.to_owned();
     }
-    let mut line = String::with_capacity(text.len().min(most));
+    let mut line = String::with_capacity(text.len().min(max_len));
     for c in text.chars() {
         let c = if c.is_control() { ' ' } else { c };
-        if line.len() + c.len_utf8() > most {
+        if line.len() + c.len_utf8() > max_len {
             break;
         }
         line.push(c);
@@ -18,10 +18,10 @@ pub(crate) fn one_line(text: &str, most: usize) -> String {
 }
 
 /// Truncates `text` to at most `max_len` bytes, at a character boundary.
-pub(crate) fn cut(mut text: String, most: usize) -> String {
-    if text.len() > most {
-        let edge = (0..=most).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-        text.truncate(edge);
+pub(crate) fn truncate(mut text: String, max_len: usize) -> String {
+    if text.len() > max_len {
+        let boundary = (0..=max_len).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        text.truncate(boundary);
         text.shrink_to_fit();
     }
     text
@@ -32,9 +32,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_cut_at_characters() {
-        assert_eq!(cut("aéé".into(), 4), "aé");
-        assert_eq!(cut("aéé".into(), 5), "aéé");
+    fn text_is_truncated_at_character_boundaries() {
+        assert_eq!(truncate("aéé".into(), 4), "aé");
+        assert_eq!(truncate("aéé".into(), 5), "aéé");
         assert_eq!(one_line("aé\né", 4), "aé ");
         assert_eq!(one_line("a\u{1b}[31m\r\nfake line\n", 100), "a [31m  fake line");
     }

@@ -2,22 +2,22 @@
 
 use crate::error::PluginError;
 use crate::host::PluginHost;
-use crate::input::candidates::{Candidate, Candidates, Column, FilterSubscriber};
+use crate::input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber};
 use crate::input::requests::{CheckCall, FilterCall, LookupCall, LookupFiles, LookupNames, ThisNode};
 use crate::kinds::{health_check, member_lookup, push_filter};
-use crate::runtime::call::{Cost, Failure, Report};
-use crate::runtime::plugin::Plugin;
-use crate::runtime::registry::{Registry, slot};
-use crate::sandbox::world::World;
-use crate::trace::json::{Bytes, Word};
+use crate::runtime::call::{CallCost, CallFailure, CallReport};
+use crate::runtime::plugin::LoadedPlugin;
+use crate::runtime::registry::{PluginRegistry, slot};
+use crate::sandbox::world::PluginWorld;
+use crate::trace::json::{TraceBytes, TraceValue};
 use crate::trace::{
-    CheckQuestion, Divergence, End, FindQuestion, Head, Question, SelectQuestion, Step, TRACE_VERSION, Tape,
-    Trace,
+    CallTrace, CheckTraceInput, FindTraceInput, ReplayDivergence, SelectTraceInput, TRACE_VERSION, TraceEnd,
+    TraceHeader, TraceInput, TraceStep, TraceTape,
 };
 use futures_util::future::BoxFuture;
 use muster_core::{
     ServiceKey,
-    plugin::{LookupAnswer, PluginKind, Selection, Settings, Target, Verdict},
+    plugin::{LookupResponse, PluginKind, Selection, Settings, Target, Verdict},
 };
 use serde_json::{Value, json};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -38,24 +38,24 @@ pub enum LiveCall {
 
 /// Result of a recorded or replayed call.
 #[derive(Clone, Debug)]
-pub struct Trial {
+pub struct TestCallReport {
     /// Trace of the call. For a replay, of the new run.
-    pub trace: Trace,
+    pub trace: CallTrace,
     /// Wall-clock time of the call, excluding the wait for a permit.
     pub took: Duration,
     /// Resources used.
-    pub cost: Cost,
+    pub cost: CallCost,
     /// The first divergence of a replay.
-    pub diverged: Option<Divergence>,
+    pub diverged: Option<ReplayDivergence>,
     /// Whether a secret setting appears in the result, the error or the log.
-    pub shows_secret: bool,
+    pub leaks_secret: bool,
     /// The line to add, and where, to allow the first access denied by a grant or limit.
-    pub refused: Option<String>,
+    pub denial_hint: Option<String>,
 }
 
 /// Error that prevented a test call.
 #[derive(Debug, thiserror::Error)]
-pub enum TrialError {
+pub enum TestCallError {
     /// No plugin of this name and kind is loaded.
     #[error("no {} named {plugin:?} is loaded", kind.world())]
     Unknown {
@@ -93,14 +93,18 @@ impl PluginHost {
         plugin: &'a str,
         call: LiveCall,
         reuse: bool,
-    ) -> BoxFuture<'a, Result<Trial, TrialError>> {
+    ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
             let mut seed = [0; 16];
             rand::RngCore::fill_bytes(&mut rand::rng(), &mut seed);
             let seed = u128::from_le_bytes(seed);
-            let scene =
-                Scene { reuse, tape: move |secrets| Tape::record(secrets, seed), seed, expected: None };
-            self.play(plugin, call, scene).await
+            let setup = TestCallSetup {
+                reuse,
+                tape: move |secrets| TraceTape::record(secrets, seed),
+                seed,
+                expected: None,
+            };
+            self.run_test_call(plugin, call, setup).await
         })
     }
 
@@ -112,15 +116,15 @@ impl PluginHost {
     pub fn replay<'a>(
         &'a self,
         plugin: &'a str,
-        trace: &'a Trace,
-    ) -> BoxFuture<'a, Result<Trial, TrialError>> {
+        trace: &'a CallTrace,
+    ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
             let (steps, withheld, seed) =
-                (trace.steps.clone(), !trace.head.withheld.is_empty(), seed(&trace.head)?);
-            let tape_of = if trace.head.scripted { Tape::script } else { Tape::replay };
-            let tape = move |_| tape_of(steps, withheld, seed);
-            let scene = Scene { reuse: false, tape, seed, expected: Some(&trace.end) };
-            self.play(plugin, call_of(trace)?, scene).await
+                (trace.steps.clone(), !trace.header.withheld.is_empty(), seed(&trace.header)?);
+            let make_tape = if trace.header.scripted { TraceTape::script } else { TraceTape::replay };
+            let tape = move |_| make_tape(steps, withheld, seed);
+            let setup = TestCallSetup { reuse: false, tape, seed, expected: Some(&trace.end) };
+            self.run_test_call(plugin, call_from_trace(trace)?, setup).await
         })
     }
 
@@ -129,77 +133,90 @@ impl PluginHost {
     ///
     /// # Errors
     /// Returns [`TestCallError`] if the call cannot be made.
-    pub fn improvise<'a>(
+    pub fn replay_lenient<'a>(
         &'a self,
         plugin: &'a str,
-        trace: &'a Trace,
-    ) -> BoxFuture<'a, Result<Trial, TrialError>> {
+        trace: &'a CallTrace,
+    ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
             let (steps, withheld, seed) =
-                (trace.steps.clone(), !trace.head.withheld.is_empty(), seed(&trace.head)?);
-            let tape = move |_| Tape::improvise(steps, withheld, seed);
-            self.play(plugin, call_of(trace)?, Scene { reuse: false, tape, seed, expected: None }).await
+                (trace.steps.clone(), !trace.header.withheld.is_empty(), seed(&trace.header)?);
+            let tape = move |_| TraceTape::lenient(steps, withheld, seed);
+            self.run_test_call(
+                plugin,
+                call_from_trace(trace)?,
+                TestCallSetup { reuse: false, tape, seed, expected: None },
+            )
+            .await
         })
     }
 
-    async fn play<T: FnOnce(Vec<String>) -> Tape + Clone>(
+    async fn run_test_call<T: FnOnce(Vec<String>) -> TraceTape + Clone>(
         &self,
         name: &str,
         call: LiveCall,
-        scene: Scene<'_, T>,
-    ) -> Result<Trial, TrialError> {
+        setup: TestCallSetup<'_, T>,
+    ) -> Result<TestCallReport, TestCallError> {
         let host = self.inner();
         match call {
             LiveCall::Check(call) => {
                 let plugin = find(&host.checks, name)?;
-                let (tape, head) = scene.set(&plugin, check_question(&call), call.deadline);
-                let (its, reuse) = (tape.clone(), scene.reuse);
-                let run = async move { health_check::taped(&plugin, call, its, reuse).await };
-                Ok(scene.close(head, &tape, host.run(name, run).await?, verdict))
+                let (tape, header) = setup.prepare(&plugin, check_input(&call), call.deadline);
+                let (call_tape, reuse) = (tape.clone(), setup.reuse);
+                let run = async move { health_check::call_with_tape(&plugin, call, call_tape, reuse).await };
+                Ok(setup.finish(header, &tape, host.run(name, run).await?, verdict))
             }
             LiveCall::Find(call) => {
                 let plugin = find(&host.lookups, name)?;
-                let (tape, head) = scene.set(&plugin, find_question(&call), call.deadline);
-                let (its, reuse) = (tape.clone(), scene.reuse);
-                let run = async move { member_lookup::taped(&plugin, call, its, reuse).await };
-                Ok(scene.close(head, &tape, host.run(name, run).await?, members))
+                let (tape, header) = setup.prepare(&plugin, find_input(&call), call.deadline);
+                let (call_tape, reuse) = (tape.clone(), setup.reuse);
+                let run = async move { member_lookup::call_with_tape(&plugin, call, call_tape, reuse).await };
+                Ok(setup.finish(header, &tape, host.run(name, run).await?, members))
             }
             LiveCall::Select(call) => {
                 let plugin = find(&host.filters, name)?;
-                let (tape, head) = scene.set(&plugin, select_question(&call), call.deadline);
-                let (its, reuse) = (tape.clone(), scene.reuse);
-                let run = async move { push_filter::taped(&plugin, call, its, reuse).await };
-                Ok(scene.close(head, &tape, host.run(name, run).await?, selection))
+                let (tape, header) = setup.prepare(&plugin, select_input(&call), call.deadline);
+                let (call_tape, reuse) = (tape.clone(), setup.reuse);
+                let run = async move { push_filter::call_with_tape(&plugin, call, call_tape, reuse).await };
+                Ok(setup.finish(header, &tape, host.run(name, run).await?, selection))
             }
         }
     }
 }
 
-fn find<W: World>(registry: &Registry<W>, name: &str) -> Result<Arc<Plugin<W>>, TrialError> {
-    let unknown = || TrialError::Unknown { plugin: name.to_owned(), kind: W::KIND };
+fn find<W: PluginWorld>(
+    registry: &PluginRegistry<W>,
+    name: &str,
+) -> Result<Arc<LoadedPlugin<W>>, TestCallError> {
+    let unknown = || TestCallError::Unknown { plugin: name.to_owned(), kind: W::KIND };
     let plugin = slot(registry, name).ok_or_else(unknown)?.current();
     if plugin.manifest.grants.wasi_sockets {
-        return Err(TrialError::Sockets { plugin: name.to_owned() });
+        return Err(TestCallError::Sockets { plugin: name.to_owned() });
     }
     Ok(plugin)
 }
 
 /// Source of host call results, and the expected outcome.
-struct Scene<'a, T> {
+struct TestCallSetup<'a, T> {
     reuse: bool,
     tape: T,
     seed: u128,
-    expected: Option<&'a End>,
+    expected: Option<&'a TraceEnd>,
 }
 
-impl<T: FnOnce(Vec<String>) -> Tape + Clone> Scene<'_, T> {
-    fn set<W: World>(&self, plugin: &Plugin<W>, question: Question, deadline: Duration) -> (Tape, Head) {
+impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
+    fn prepare<W: PluginWorld>(
+        &self,
+        plugin: &LoadedPlugin<W>,
+        input: TraceInput,
+        deadline: Duration,
+    ) -> (TraceTape, TraceHeader) {
         let secrets: Vec<&str> = plugin.descriptor.secrets().collect();
-        let given = question.settings().clone();
-        let known = |key: &&&str| given.get(**key).is_some_and(|value| !value.is_empty());
-        let withheld: Vec<String> = secrets.iter().filter(known).map(|key| (*key).to_owned()).collect();
-        let values = withheld.iter().filter_map(|key| given.get(key).cloned()).collect();
-        let head = Head {
+        let provided = input.settings().clone();
+        let is_set = |key: &&&str| provided.get(**key).is_some_and(|value| !value.is_empty());
+        let withheld: Vec<String> = secrets.iter().filter(is_set).map(|key| (*key).to_owned()).collect();
+        let values = withheld.iter().filter_map(|key| provided.get(key).cloned()).collect();
+        let header = TraceHeader {
             muster_trace: TRACE_VERSION,
             scripted: false,
             plugin: plugin.name.to_string(),
@@ -207,80 +224,96 @@ impl<T: FnOnce(Vec<String>) -> Tape + Clone> Scene<'_, T> {
             sha256: plugin.inspection.sha256.clone(),
             deadline_ms: u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX),
             seed: format!("{:032x}", self.seed),
-            question: without_secrets(question, &withheld),
+            input: without_secrets(input, &withheld),
             withheld,
         };
-        ((self.tape.clone())(values), head)
+        ((self.tape.clone())(values), header)
     }
 
-    fn close<A>(&self, head: Head, tape: &Tape, report: Report<A>, words: impl FnOnce(&A) -> Value) -> Trial {
+    fn finish<A>(
+        &self,
+        header: TraceHeader,
+        tape: &TraceTape,
+        report: CallReport<A>,
+        encode: impl FnOnce(&A) -> Value,
+    ) -> TestCallReport {
         let end = match &report.result {
-            Ok(answer) => End::Answer(words(answer)),
-            Err(Failure::OutsideTooSlow) => End::TimedOut,
+            Ok(output) => TraceEnd::Answer(encode(output)),
+            Err(CallFailure::OutsideTooSlow) => TraceEnd::TimedOut,
             // Omit the duration, which differs on every run.
-            Err(Failure::EndpointTooSlow) => End::Error {
+            Err(CallFailure::EndpointTooSlow) => TraceEnd::Error {
                 code: "plugin.endpoint-timed-out".to_owned(),
-                message: format!("{}: was still waiting for an endpoint beyond its target", head.plugin),
+                message: format!("{}: was still waiting for an endpoint beyond its target", header.plugin),
             },
-            Err(Failure::Plugin(error)) => {
-                End::Error { code: error.code().to_owned(), message: error.to_string() }
+            Err(CallFailure::Plugin(error)) => {
+                TraceEnd::Error { code: error.code().to_owned(), message: error.to_string() }
             }
         };
-        let said = serde_json::to_string(&end).unwrap_or_default();
-        let shows_secret = tape.shows_secret(&said) || tape.logged_secret();
-        let (steps, off) = tape.finish(matches!(end, End::Answer(_)));
-        let diverged = off.or_else(|| ends_otherwise(&steps, self.expected?, &end));
-        let end = if shows_secret { struck(tape, &said, end) } else { end };
-        Trial {
-            trace: Trace { head, steps, end },
+        let end_json = serde_json::to_string(&end).unwrap_or_default();
+        let leaks_secret = tape.contains_secret(&end_json) || tape.logged_secret();
+        let (steps, divergence) = tape.finish(matches!(end, TraceEnd::Answer(_)));
+        let diverged = divergence.or_else(|| end_divergence(&steps, self.expected?, &end));
+        let end = if leaks_secret { redact_end(tape, &end_json, end) } else { end };
+        TestCallReport {
+            trace: CallTrace { header, steps, end },
             took: report.took,
             cost: report.cost,
             diverged,
-            shows_secret,
-            refused: report.refused,
+            leaks_secret,
+            denial_hint: report.denial_hint,
         }
     }
 }
 
-fn ends_otherwise(steps: &[Step], expected: &End, found: &End) -> Option<Divergence> {
-    let text = |end: &End| crate::sanitize::one_line(&serde_json::to_string(end).unwrap_or_default(), 400);
+fn end_divergence(steps: &[TraceStep], expected: &TraceEnd, found: &TraceEnd) -> Option<ReplayDivergence> {
+    let text =
+        |end: &TraceEnd| crate::sanitize::one_line(&serde_json::to_string(end).unwrap_or_default(), 400);
     let differs = expected != found;
-    differs.then(|| Divergence { step: steps.len() + 1, expected: text(expected), found: text(found) })
+    differs.then(|| ReplayDivergence { step: steps.len() + 1, expected: text(expected), found: text(found) })
 }
 
 /// Redacts secrets from the outcome.
-fn struck(tape: &Tape, said: &str, end: End) -> End {
-    let code = if let End::Error { code, .. } = end { code } else { "answer".to_owned() };
-    let fallback = End::Error { code, message: "shows a secret".to_owned() };
-    serde_json::from_str(&tape.strike_text(said)).unwrap_or(fallback)
+fn redact_end(tape: &TraceTape, end_json: &str, end: TraceEnd) -> TraceEnd {
+    let code = if let TraceEnd::Error { code, .. } = end { code } else { "answer".to_owned() };
+    let fallback = TraceEnd::Error { code, message: "shows a secret".to_owned() };
+    serde_json::from_str(&tape.redact_text(end_json)).unwrap_or(fallback)
 }
 
-fn without_secrets(mut question: Question, withheld: &[String]) -> Question {
-    let settings = match &mut question {
-        Question::Check(CheckQuestion { settings, .. })
-        | Question::Find(FindQuestion { settings, .. })
-        | Question::Select(SelectQuestion { settings, .. }) => settings,
+fn without_secrets(mut input: TraceInput, withheld: &[String]) -> TraceInput {
+    let settings = match &mut input {
+        TraceInput::Check(CheckTraceInput { settings, .. })
+        | TraceInput::Find(FindTraceInput { settings, .. })
+        | TraceInput::Select(SelectTraceInput { settings, .. }) => settings,
     };
     for key in withheld {
         settings.insert(key.clone(), WITHHELD.to_owned());
     }
-    question
+    input
 }
 
-fn seed(head: &Head) -> Result<u128, TrialError> {
-    u128::from_str_radix(&head.seed, 16).map_err(|_| TrialError::Field("seed"))
+fn seed(header: &TraceHeader) -> Result<u128, TestCallError> {
+    u128::from_str_radix(&header.seed, 16).map_err(|_| TestCallError::Field("seed"))
 }
 
-fn check_question(call: &CheckCall) -> Question {
+fn check_input(call: &CheckCall) -> TraceInput {
     let Target { address, port, namespace, group, service, cluster, metadata } = Target::clone(&call.target);
     let settings = Settings::clone(&call.settings);
-    Question::Check(CheckQuestion { address, port, namespace, group, service, cluster, metadata, settings })
+    TraceInput::Check(CheckTraceInput {
+        address,
+        port,
+        namespace,
+        group,
+        service,
+        cluster,
+        metadata,
+        settings,
+    })
 }
 
-fn find_question(call: &LookupCall) -> Question {
+fn find_input(call: &LookupCall) -> TraceInput {
     let ThisNode { address, port, standalone } = call.node.clone();
-    let cookie = call.cookie.clone().map(|cookie| Bytes(cookie).write());
-    Question::Find(FindQuestion {
+    let cookie = call.cookie.clone().map(|cookie| TraceBytes(cookie).write());
+    TraceInput::Find(FindTraceInput {
         address,
         port,
         standalone,
@@ -289,8 +322,8 @@ fn find_question(call: &LookupCall) -> Question {
     })
 }
 
-fn select_question(call: &FilterCall) -> Question {
-    Question::Select(SelectQuestion {
+fn select_input(call: &FilterCall) -> TraceInput {
+    TraceInput::Select(SelectTraceInput {
         namespace: call.service.namespace().to_owned(),
         group: call.service.group().to_owned(),
         service: call.service.name().to_owned(),
@@ -300,40 +333,48 @@ fn select_question(call: &FilterCall) -> Question {
 }
 
 /// Builds the call described by a trace. Its access scope is irrelevant because results come from the tape.
-fn call_of(trace: &Trace) -> Result<LiveCall, TrialError> {
-    let recorded = Duration::from_millis(trace.head.deadline_ms.into());
+fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
+    let recorded = Duration::from_millis(trace.header.deadline_ms.into());
     // Replayed results take no time, but this machine may be slower. A call that hit its deadline must hit it
     // again.
-    let dawdled = matches!(&trace.end, End::Error { code, .. } if code == "plugin.deadline");
-    let deadline = if dawdled { recorded } else { recorded * 2 + Duration::from_secs(1) };
-    Ok(match trace.head.question.clone() {
-        Question::Check(asked) => {
-            let CheckQuestion { address, port, namespace, group, service, cluster, metadata, settings } =
-                asked;
+    let hit_deadline = matches!(&trace.end, TraceEnd::Error { code, .. } if code == "plugin.deadline");
+    let deadline = if hit_deadline { recorded } else { recorded * 2 + Duration::from_secs(1) };
+    Ok(match trace.header.input.clone() {
+        TraceInput::Check(input) => {
+            let CheckTraceInput { address, port, namespace, group, service, cluster, metadata, settings } =
+                input;
             let target = Arc::new(Target { address, port, namespace, group, service, cluster, metadata });
-            let reach = SocketAddr::from(([0, 0, 0, 0], 0));
-            LiveCall::Check(CheckCall { target, reach, settings: Arc::new(settings), deadline, trace: false })
+            let unspecified = SocketAddr::from(([0, 0, 0, 0], 0));
+            LiveCall::Check(CheckCall {
+                target,
+                address: unspecified,
+                settings: Arc::new(settings),
+                deadline,
+                trace: false,
+            })
         }
-        Question::Find(FindQuestion { address, port, standalone, cookie, settings }) => {
+        TraceInput::Find(FindTraceInput { address, port, standalone, cookie, settings }) => {
             LiveCall::Find(LookupCall {
                 node: ThisNode { address, port, standalone },
                 settings: Arc::new(settings),
                 cookie: match cookie {
                     None => None,
-                    Some(written) => Some(Bytes::read(&written).ok_or(TrialError::Field("cookie"))?.0),
+                    Some(written) => {
+                        Some(TraceBytes::read(&written).ok_or(TestCallError::Field("cookie"))?.0)
+                    }
                 },
                 files: LookupFiles::default(),
                 endpoints: Vec::new(),
                 names: LookupNames::default(),
-                lacking: None,
+                denial_hint: None,
                 deadline,
             })
         }
-        Question::Select(SelectQuestion { namespace, group, service, count, settings }) => {
+        TraceInput::Select(SelectTraceInput { namespace, group, service, count, settings }) => {
             LiveCall::Select(FilterCall {
                 service: ServiceKey::new(&namespace, &group, &service),
                 subscriber: FilterSubscriber::default(),
-                candidates: Arc::new(Unseen(count)),
+                candidates: Arc::new(PlaceholderCandidates(count)),
                 settings: Arc::new(settings),
                 deadline,
             })
@@ -341,45 +382,45 @@ fn call_of(trace: &Trace) -> Result<LiveCall, TrialError> {
     })
 }
 
-fn verdict(said: &Verdict) -> Value {
-    let Verdict { outcome, code, message, facts } = said;
-    json!({"outcome": outcome.word(), "code": code, "message": message, "facts": facts})
+fn verdict(output: &Verdict) -> Value {
+    let Verdict { outcome, code, message, facts } = output;
+    json!({"outcome": outcome.as_str(), "code": code, "message": message, "facts": facts})
 }
 
-fn members(said: &LookupAnswer) -> Value {
-    match said {
-        LookupAnswer::Unchanged(next) => json!({"unchanged": {"next-ms": next.0}}),
-        LookupAnswer::Changed { members, cookie, next, .. } => {
+fn members(output: &LookupResponse) -> Value {
+    match output {
+        LookupResponse::Unchanged(next) => json!({"unchanged": {"next-ms": next.0}}),
+        LookupResponse::Changed { members, cookie, next, .. } => {
             let members: Vec<Value> = members
                 .iter()
                 .map(
                     |found| json!({"address": found.address, "port": found.port, "metadata": found.metadata}),
                 )
                 .collect();
-            let cookie = Bytes(cookie.clone()).write();
+            let cookie = TraceBytes(cookie.clone()).write();
             json!({"changed": {"members": members, "cookie": cookie, "next-ms": next.0}})
         }
     }
 }
 
-fn selection(said: &Selection) -> Value {
-    match said {
+fn selection(output: &Selection) -> Value {
+    match output {
         Selection::All => json!("all"),
         Selection::Only(indices) => json!({"only": indices}),
     }
 }
 
 /// An instance list of which only the length is known.
-struct Unseen(u32);
+struct PlaceholderCandidates(u32);
 
-impl Candidates for Unseen {
+impl Candidates for PlaceholderCandidates {
     fn count(&self) -> u32 {
         self.0
     }
-    fn metadata(&self, _: &str) -> Arc<Column> {
+    fn metadata(&self, _: &str) -> Arc<CandidateColumn> {
         Arc::default()
     }
-    fn clusters(&self) -> Arc<Column> {
+    fn clusters(&self) -> Arc<CandidateColumn> {
         Arc::default()
     }
     fn addresses(&self) -> Arc<[String]> {

@@ -4,36 +4,36 @@ use crate::error::PluginError;
 use crate::input::requests::FilterCall;
 use crate::kinds::health_check::HealthCheck;
 use crate::kinds::{member_lookup, push_filter};
-use crate::policy::manifest::Manifest;
-use crate::runtime::plugin::Plugin;
-use crate::runtime::registry::{self, HostInner, Of, PluginInfo};
+use crate::policy::manifest::PluginManifest;
+use crate::runtime::plugin::LoadedPlugin;
+use crate::runtime::registry::{self, HostInner, PluginInfo, VersionRef};
 use crate::runtime::validation;
 use crate::sandbox::world::{CheckWorld, FilterWorld, LookupWorld};
 use futures_util::future::BoxFuture;
-use muster_core::plugin::{Descriptor, LookupAnswer, Selection, SettingProblem, Settings};
+use muster_core::plugin::{Descriptor, LookupResponse, Selection, SettingError, Settings};
 use std::sync::Arc;
 
 /// A compiled, callable plugin version, active or not. Cloning is cheap.
 #[derive(Clone)]
 pub struct PluginVersion {
-    plugin: Kind,
+    plugin: AnyPlugin,
     host: Arc<HostInner>,
 }
 
 #[derive(Clone)]
-enum Kind {
-    Check(Arc<Plugin<CheckWorld>>),
-    Lookup(Arc<Plugin<LookupWorld>>),
-    Filter(Arc<Plugin<FilterWorld>>),
+enum AnyPlugin {
+    Check(Arc<LoadedPlugin<CheckWorld>>),
+    Lookup(Arc<LoadedPlugin<LookupWorld>>),
+    Filter(Arc<LoadedPlugin<FilterWorld>>),
 }
 
 /// Evaluates an expression for any of the three kinds.
 macro_rules! each {
     ($of:expr, $plugin:ident => $what:expr) => {
         match $of {
-            Kind::Check($plugin) => $what,
-            Kind::Lookup($plugin) => $what,
-            Kind::Filter($plugin) => $what,
+            AnyPlugin::Check($plugin) => $what,
+            AnyPlugin::Lookup($plugin) => $what,
+            AnyPlugin::Filter($plugin) => $what,
         }
     };
 }
@@ -46,23 +46,29 @@ impl std::fmt::Debug for PluginVersion {
 }
 
 impl PluginVersion {
-    pub(crate) fn check(plugin: Arc<Plugin<CheckWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: Kind::Check(plugin), host }
+    pub(crate) fn check(plugin: Arc<LoadedPlugin<CheckWorld>>, host: Arc<HostInner>) -> Self {
+        Self { plugin: AnyPlugin::Check(plugin), host }
     }
 
-    pub(crate) fn lookup(plugin: Arc<Plugin<LookupWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: Kind::Lookup(plugin), host }
+    pub(crate) fn lookup(plugin: Arc<LoadedPlugin<LookupWorld>>, host: Arc<HostInner>) -> Self {
+        Self { plugin: AnyPlugin::Lookup(plugin), host }
     }
 
-    pub(crate) fn filter(plugin: Arc<Plugin<FilterWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: Kind::Filter(plugin), host }
+    pub(crate) fn filter(plugin: Arc<LoadedPlugin<FilterWorld>>, host: Arc<HostInner>) -> Self {
+        Self { plugin: AnyPlugin::Filter(plugin), host }
     }
 
     pub(crate) fn register(&self, host: &Arc<HostInner>) -> Option<Self> {
         let plugin = match &self.plugin {
-            Kind::Check(plugin) => Kind::Check(registry::register(&host.checks, Arc::clone(plugin))?),
-            Kind::Lookup(plugin) => Kind::Lookup(registry::register(&host.lookups, Arc::clone(plugin))?),
-            Kind::Filter(plugin) => Kind::Filter(registry::register(&host.filters, Arc::clone(plugin))?),
+            AnyPlugin::Check(plugin) => {
+                AnyPlugin::Check(registry::register(&host.checks, Arc::clone(plugin))?)
+            }
+            AnyPlugin::Lookup(plugin) => {
+                AnyPlugin::Lookup(registry::register(&host.lookups, Arc::clone(plugin))?)
+            }
+            AnyPlugin::Filter(plugin) => {
+                AnyPlugin::Filter(registry::register(&host.filters, Arc::clone(plugin))?)
+            }
         };
         Some(Self { plugin, host: Arc::clone(host) })
     }
@@ -73,7 +79,7 @@ impl PluginVersion {
     }
 
     /// Returns its manifest, with the requested grants and limits.
-    pub fn manifest(&self) -> Manifest {
+    pub fn manifest(&self) -> PluginManifest {
         each!(&self.plugin, plugin => plugin.signed_manifest())
     }
 
@@ -89,7 +95,7 @@ impl PluginVersion {
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
-    ) -> BoxFuture<'a, Result<Vec<SettingProblem>, PluginError>> {
+    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
         Box::pin(async move {
             each!(&self.plugin, plugin => validation::validate(&self.host, Arc::clone(plugin), settings).await)
         })
@@ -98,10 +104,10 @@ impl PluginVersion {
     /// Returns a handle pinned to this version, or `None` if it is not a health check.
     pub fn health_check(&self) -> Option<HealthCheck> {
         match &self.plugin {
-            Kind::Check(plugin) => {
-                Some(HealthCheck::new(Arc::clone(&self.host), Of::This(Arc::clone(plugin))))
+            AnyPlugin::Check(plugin) => {
+                Some(HealthCheck::new(Arc::clone(&self.host), VersionRef::Pinned(Arc::clone(plugin))))
             }
-            Kind::Lookup(_) | Kind::Filter(_) => None,
+            AnyPlugin::Lookup(_) | AnyPlugin::Filter(_) => None,
         }
     }
 
@@ -110,12 +116,12 @@ impl PluginVersion {
     ///
     /// # Errors
     /// Returns [`PluginError`] if the call failed.
-    pub fn leaves(&self, call: FilterCall) -> Option<BoxFuture<'_, Result<usize, PluginError>>> {
-        let Kind::Filter(plugin) = &self.plugin else { return None };
+    pub fn count_selected(&self, call: FilterCall) -> Option<BoxFuture<'_, Result<usize, PluginError>>> {
+        let AnyPlugin::Filter(plugin) = &self.plugin else { return None };
         let (plugin, name, count) = (Arc::clone(plugin), Arc::clone(&plugin.name), call.candidates.count());
         Some(Box::pin(async move {
-            let answer = self.host.run(&name, async move { push_filter::select(&plugin, call).await });
-            Ok(match answer.await??.0 {
+            let result = self.host.run(&name, async move { push_filter::select(&plugin, call).await });
+            Ok(match result.await??.0 {
                 Selection::All => usize::try_from(count).unwrap_or(usize::MAX),
                 Selection::Only(indices) => indices.len(),
             })
@@ -127,11 +133,11 @@ impl PluginVersion {
     ///
     /// # Errors
     /// Returns [`PluginError`] if the call failed.
-    pub fn finds(&self) -> Option<BoxFuture<'_, Result<LookupAnswer, PluginError>>> {
-        let Kind::Lookup(plugin) = &self.plugin else { return None };
+    pub fn repeat_last_lookup(&self) -> Option<BoxFuture<'_, Result<LookupResponse, PluginError>>> {
+        let AnyPlugin::Lookup(plugin) = &self.plugin else { return None };
         let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
-        let asked = self.host.asked.load_full().filter(|asked| asked.0 == name)?;
-        let call = asked.1.clone();
+        let last = self.host.last_lookup.load_full().filter(|last| last.0 == name)?;
+        let call = last.1.clone();
         Some(Box::pin(async move {
             self.host.run(&name, async move { member_lookup::find(&plugin, call).await }).await?
         }))
@@ -143,7 +149,7 @@ impl PluginVersion {
     }
 
     /// Disables or re-enables this version. While it is disabled, every call fails immediately.
-    pub fn call_off(&self, off: bool) {
-        each!(&self.plugin, plugin => plugin.call_off(off));
+    pub fn set_disabled(&self, disabled: bool) {
+        each!(&self.plugin, plugin => plugin.set_disabled(disabled));
     }
 }

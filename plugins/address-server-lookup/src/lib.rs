@@ -21,13 +21,11 @@ impl MemberLookup for AddressServer {
             Setting::integer("interval", 1_000, 3_600_000, "polling interval in milliseconds")
                 .default("5000"),
         )
-        .setting(
-            Setting::integer("timeout", 100, 9_000, "request timeout in milliseconds").default("3000"),
-        )
+        .setting(Setting::integer("timeout", 100, 9_000, "request timeout in milliseconds").default("3000"))
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
-        let bad = path_of(settings.text("url")).is_none();
+        let bad = url_path(settings.text("url")).is_none();
         bad.then(|| Problem::new("url", "must be http://host[:port]/path or https://…")).into_iter().collect()
     }
 
@@ -37,14 +35,14 @@ impl MemberLookup for AddressServer {
         cookie: Option<&[u8]>,
         sources: &impl Sources,
     ) -> Result<Answer, Fault> {
-        let next = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
+        let interval = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
         let timeout = settings.millis("timeout")?.unwrap_or(Duration::from_secs(3));
-        let path = path_of(settings.text("url")).ok_or_else(|| Problem::new("url", "is not an HTTP URL"))?;
+        let path = url_path(settings.text("url")).ok_or_else(|| Problem::new("url", "is not an HTTP URL"))?;
         let request = Request::get(path).header("accept", "text/plain").timeout(timeout);
-        let body = list_of(sources.fetch("url", &request))?;
+        let body = response_body(sources.fetch("url", &request))?;
         let stamp = nacos::stamp(&body);
         if cookie == Some(stamp.as_bytes()) {
-            return Ok(Answer::same(next));
+            return Ok(Answer::same(interval));
         }
         let text = nacos::text(&body);
         let members =
@@ -52,16 +50,16 @@ impl MemberLookup for AddressServer {
         if members.is_empty() && cookie.is_some() {
             // Nacos also ignores an empty list (`ServerMemberManager.memberChange`).
             log::warn("address server returned an empty list; keeping the previous members");
-            return Ok(Answer::same(next));
+            return Ok(Answer::same(interval));
         }
-        Ok(Answer::members(members, stamp, next))
+        Ok(Answer::members(members, stamp, interval))
     }
 }
 
 /// Returns the body of a complete 200 response.
-fn list_of(answer: Result<Response, FetchError>) -> Result<Vec<u8>, Fault> {
+fn response_body(result: Result<Response, FetchError>) -> Result<Vec<u8>, Fault> {
     let fault = |reason: String| Fault::Internal(format!("address server: {reason}"));
-    let response = answer.map_err(|error| fault(error.reason()))?;
+    let response = result.map_err(|error| fault(error.reason()))?;
     match response {
         Response { status: 200, cut: false, body, .. } => Ok(body),
         Response { status: 200, .. } => Err(fault("the list is too long".to_owned())),
@@ -70,7 +68,7 @@ fn list_of(answer: Result<Response, FetchError>) -> Result<Vec<u8>, Fault> {
 }
 
 /// Returns the path and query of an HTTP(S) URL, or `None` if the URL is invalid.
-fn path_of(url: &str) -> Option<String> {
+fn url_path(url: &str) -> Option<String> {
     let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
     let rest = rest.split('#').next().unwrap_or_default();
     let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
@@ -101,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn n309_the_list_is_asked_again_after_five_seconds_and_counts_when_it_differs() {
+    fn n309_polls_every_five_seconds_and_reports_changes() {
         let sources = FakeSources::new()
             .responds(200, "10.0.0.1:8848\n10.0.0.2\n")
             .responds(200, "10.0.0.1:8848\n10.0.0.2\n")
@@ -112,14 +110,14 @@ mod tests {
         assert_eq!(find(Some(&first.cookie), &sources), Ok(Answer::Unchanged(5000)));
         let third = find(Some(&first.cookie), &sources);
         assert!(matches!(third, Ok(Answer::Changed(m)) if m.members.len() == 1));
-        let asked = sources.requests();
-        assert!(asked.iter().all(|(endpoint, request)| endpoint == "url"
+        let requests = sources.requests();
+        assert!(requests.iter().all(|(endpoint, request)| endpoint == "url"
             && request.path == "/nacos/serverlist"
             && request.method == "GET"));
     }
 
     #[test]
-    fn an_answer_that_is_no_list_is_a_fault() {
+    fn invalid_response_is_a_fault() {
         let refused = FakeSources::new().exchange(Err(FetchError::Refused));
         assert!(matches!(find(None, &refused), Err(Fault::Internal(t)) if t.contains("refused")));
         let missing = FakeSources::new().responds(404, "10.0.0.1");
@@ -129,17 +127,17 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_not_believed_once_there_was_a_list() {
+    fn empty_list_is_ignored_after_the_first_list() {
         assert_eq!(find(Some(b"x"), &FakeSources::new().responds(200, "\n")), Ok(Answer::Unchanged(5000)));
     }
 
     #[test]
-    fn a_url_has_a_host_and_no_spaces() {
+    fn url_needs_a_host_and_no_whitespace() {
         for (url, path) in [("http://a:1/b?c=d#e", "/b?c=d"), ("https://a", "/"), ("http://a?c", "/?c")] {
-            assert_eq!(path_of(url).as_deref(), Some(path));
+            assert_eq!(url_path(url).as_deref(), Some(path));
         }
         for bad in ["", "a/b", "ftp://a", "http:///b", "http://a/b c"] {
-            assert_eq!(path_of(bad), None, "{bad}");
+            assert_eq!(url_path(bad), None, "{bad}");
             let settings = Settings::from([("url", bad)].as_slice());
             assert_eq!(AddressServer::validate(&settings).len(), 1);
         }

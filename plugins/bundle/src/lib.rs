@@ -2,7 +2,7 @@
 
 /// A plugin that ships with the node.
 #[derive(Clone, Copy, Debug)]
-pub struct Bundled {
+pub struct BundledPlugin {
     /// Name that selects the plugin, such as `TCP`.
     pub name: &'static str,
     /// Plugin kind: `health-check`, `member-lookup` or `push-filter`.
@@ -13,9 +13,9 @@ pub struct Bundled {
     pub manifest: &'static str,
 }
 
-static PLUGINS: &[Bundled] = include!(concat!(env!("OUT_DIR"), "/bundled.rs"));
+static PLUGINS: &[BundledPlugin] = include!(concat!(env!("OUT_DIR"), "/bundled.rs"));
 
 /// Returns all bundled plugins, sorted by directory name.
-pub fn plugins() -> &'static [Bundled] {
+pub fn plugins() -> &'static [BundledPlugin] {
     PLUGINS
 }

@@ -11,26 +11,30 @@ use std::path::{Path, PathBuf};
 
 const MODULES: [&str; 4] = ["about", "filter", "lookup", "prober"];
 
-fn kept(module: &str) -> PathBuf {
+fn committed_path(module: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk/src/bindings").join(format!("{module}.rs"))
 }
 
-fn made(module: &str) -> String {
+fn generated(module: &str) -> String {
     fs::read_to_string(Path::new(env!("OUT_DIR")).join("bindings").join(format!("{module}.rs"))).unwrap()
 }
 
 #[test]
-fn the_kept_bindings_are_those_of_the_interfaces() {
+fn committed_bindings_are_up_to_date() {
     for module in MODULES {
-        let text = fs::read_to_string(kept(module)).unwrap();
-        assert!(text == made(module), "{} is out of date: see the comment at the top of this file", kept(module).display());
+        let text = fs::read_to_string(committed_path(module)).unwrap();
+        assert!(
+            text == generated(module),
+            "{} is out of date: see the comment at the top of this file",
+            committed_path(module).display()
+        );
     }
 }
 
 #[test]
 #[ignore = "writes sdk/src/bindings"]
-fn the_bindings_are_written_anew() {
+fn regenerate_bindings() {
     for module in MODULES {
-        fs::write(kept(module), made(module)).unwrap();
+        fs::write(committed_path(module), generated(module)).unwrap();
     }
 }

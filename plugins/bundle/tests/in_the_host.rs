@@ -21,9 +21,10 @@ const DEADLINE: Duration = Duration::from_secs(5);
 
 async fn host() -> PluginHost {
     let host =
-        PluginHost::new(HostOptions { pool: 32, max_in_flight: 16, ..HostOptions::default() }).unwrap();
+        PluginHost::new(PluginHostOptions { pool: 32, max_in_flight: 16, ..PluginHostOptions::default() })
+            .unwrap();
     for plugin in plugins() {
-        let manifest = Manifest::parse(plugin.manifest).unwrap();
+        let manifest = PluginManifest::parse(plugin.manifest).unwrap();
         let info = host.load(Bytes::from_static(plugin.wasm), manifest).await.unwrap();
         assert_eq!((info.name.as_str(), info.kind.world()), (plugin.name, plugin.kind));
     }
@@ -36,33 +37,33 @@ fn settings(pairs: &[(&str, &str)]) -> Arc<Settings> {
 
 /// Starts a server that accepts one connection.
 fn serve<T: Send + 'static>(
-    talk: impl FnOnce(&mut TcpStream) -> T + Send + 'static,
+    handler: impl FnOnce(&mut TcpStream) -> T + Send + 'static,
 ) -> (SocketAddr, JoinHandle<T>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let address = listener.local_addr().unwrap();
     let thread = spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
-        talk(&mut stream)
+        handler(&mut stream)
     });
     (address, thread)
 }
 
 /// Returns the bytes of a single read.
-fn hear(stream: &mut TcpStream) -> Vec<u8> {
+fn read_once(stream: &mut TcpStream) -> Vec<u8> {
     let mut bytes = vec![0; 16 << 10];
     let length = stream.read(&mut bytes).unwrap();
     bytes.truncate(length);
     bytes
 }
 
-async fn check(host: &PluginHost, name: &str, reach: SocketAddr, pairs: &[(&str, &str)]) -> Verdict {
+async fn check(host: &PluginHost, name: &str, address: SocketAddr, pairs: &[(&str, &str)]) -> Verdict {
     let check = host.health_check(name).unwrap();
     let settings = settings(pairs);
     assert_eq!(check.validate(&settings).await.unwrap(), []);
     let target = Target {
-        address: reach.ip().to_string(),
-        port: reach.port(),
+        address: address.ip().to_string(),
+        port: address.port(),
         namespace: "public".to_owned(),
         group: "DEFAULT_GROUP".to_owned(),
         service: "web".to_owned(),
@@ -70,14 +71,14 @@ async fn check(host: &PluginHost, name: &str, reach: SocketAddr, pairs: &[(&str,
         metadata: Vec::new(),
     };
     check
-        .check(CheckCall { target: target.into(), reach, settings, deadline: DEADLINE, trace: false })
+        .check(CheckCall { target: target.into(), address, settings, deadline: DEADLINE, trace: false })
         .await
         .result
         .unwrap()
 }
 
 /// Returns an address with no listener.
-fn nobody() -> SocketAddr {
+fn closed_address() -> SocketAddr {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap()
 }
 
@@ -87,7 +88,7 @@ async fn tcp() {
     let (address, server) = serve(|_| ());
     assert_eq!(check(&host, "TCP", address, &[]).await.outcome, Outcome::Passed);
     server.join().unwrap();
-    let verdict = check(&host, "TCP", nobody(), &[]).await;
+    let verdict = check(&host, "TCP", closed_address(), &[]).await;
     assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::FailedNow, "tcp.refused"));
 }
 
@@ -96,7 +97,7 @@ async fn http_n288_n290_n294() {
     let host = host().await;
     for (status, outcome) in [("200 OK", Outcome::Passed), ("204 No Content", Outcome::FailedNow)] {
         let (address, server) = serve(move |stream| {
-            let request = hear(stream);
+            let request = read_once(stream);
             write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n").unwrap();
             String::from_utf8(request).unwrap()
         });
@@ -108,33 +109,34 @@ async fn http_n288_n290_n294() {
         assert!(request.contains(&format!("\r\nhost: {address}\r\n")), "{request}");
         assert!(request.contains("\r\nx-key: abc\r\n") && !request.contains("bad"), "{request}");
     }
-    assert_eq!(check(&host, "HTTP", nobody(), &[]).await.code, "http.refused");
+    assert_eq!(check(&host, "HTTP", closed_address(), &[]).await.code, "http.refused");
 }
 
 /// Serves the longest handshake, full `caching_sha2_password` authentication with the server's RSA key, and
 /// then the query.
-fn mysql(stream: &mut TcpStream, read_only: &str) -> Vec<u8> {
+fn serve_mysql(stream: &mut TcpStream, read_only: &str) -> Vec<u8> {
     use server::*;
-    let mut turn = |say: &[u8]| {
-        stream.write_all(say).unwrap();
-        hear(stream)
+    let mut exchange = |bytes: &[u8]| {
+        stream.write_all(bytes).unwrap();
+        read_once(stream)
     };
-    let login = turn(&greeting("8.4.0", "caching_sha2_password", CAPABILITIES));
+    let login = exchange(&greeting("8.4.0", "caching_sha2_password", CAPABILITIES));
     assert_eq!(Login::parse(&login, 1).proof, SHA2_PROOF);
-    assert_eq!(turn(&packet(2, &[1, 4])), packet(3, &[2]));
+    assert_eq!(exchange(&packet(2, &[1, 4])), packet(3, &[2]));
     let pem = include_bytes!("../../mysql-check/tests/server.pub");
-    let sealed = turn(&packet(4, &[&[1], pem.as_slice()].concat()));
-    assert_eq!(sealed.len(), 260);
-    assert_eq!(turn(&ok(6))[4], 3, "a query");
-    turn(&result(&[["innodb_read_only", "OFF"], ["read_only", read_only]]))
+    let encrypted = exchange(&packet(4, &[&[1], pem.as_slice()].concat()));
+    assert_eq!(encrypted.len(), 260);
+    assert_eq!(exchange(&ok(6))[4], 3, "a query");
+    exchange(&result(&[["innodb_read_only", "OFF"], ["read_only", read_only]]))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mysql_n295_n296() {
     let host = host().await;
-    let full = [0xff, 0x10, 0x04, b'n', b'o'];
+    let too_many_connections = [0xff, 0x10, 0x04, b'n', b'o'];
     for (cmd, outcome) in [("", Outcome::Inconclusive), ("select 1", Outcome::FailedNow)] {
-        let (address, server) = serve(move |stream| stream.write_all(&server::packet(0, &full)).unwrap());
+        let (address, server) =
+            serve(move |stream| stream.write_all(&server::packet(0, &too_many_connections)).unwrap());
         let verdict = check(&host, "MYSQL", address, &[("user", "probe"), ("cmd", cmd)]).await;
         assert_eq!((verdict.outcome, verdict.code.as_str()), (outcome, "mysql.too-many-connections"));
         server.join().unwrap();
@@ -144,7 +146,7 @@ async fn mysql_n295_n296() {
     for (read_only, outcome, role) in
         [("ON", Outcome::Failed, "replica"), ("OFF", Outcome::Passed, "primary")]
     {
-        let (address, server) = serve(move |stream| mysql(stream, read_only));
+        let (address, server) = serve(move |stream| serve_mysql(stream, read_only));
         let verdict = check(&host, "MYSQL", address, &login).await;
         assert_eq!(verdict.outcome, outcome, "{verdict:?}");
         assert_eq!(verdict.facts[0], ("role".to_owned(), role.to_owned()));
@@ -165,13 +167,13 @@ fn lookup(pairs: &[(&str, &str)], cookie: Option<Vec<u8>>) -> LookupCall {
         files: LookupFiles::default(),
         endpoints: vec!["url".to_owned()],
         names: LookupNames::default(),
-        lacking: None,
+        denial_hint: None,
         deadline: DEADLINE,
     }
 }
 
-fn list(answer: LookupAnswer) -> (Vec<(String, Option<u16>)>, Vec<u8>) {
-    let LookupAnswer::Changed { members, cookie, .. } = answer else { panic!("{answer:?}") };
+fn list(answer: LookupResponse) -> (Vec<(String, Option<u16>)>, Vec<u8>) {
+    let LookupResponse::Changed { members, cookie, .. } = answer else { panic!("{answer:?}") };
     (members.into_iter().map(|member| (member.address, member.port)).collect(), cookie)
 }
 
@@ -182,29 +184,29 @@ async fn standalone_and_file_n304_n306() {
     let (members, _) = list(standalone.find(lookup(&[], None)).await.unwrap());
     assert_eq!(members, [("10.0.0.1".to_owned(), Some(8848))]);
 
-    let folder = tempfile::tempdir().unwrap();
-    let conf = folder.path().join("cluster.conf");
+    let dir = tempfile::tempdir().unwrap();
+    let conf = dir.path().join("cluster.conf");
     std::fs::write(&conf, "# us\n10.0.0.1\n10.0.0.2:8850\n").unwrap();
     let file = host.member_lookup("file").unwrap();
-    let ask = |cookie| {
+    let find = |cookie| {
         let names = vec!["cluster.conf".to_owned()];
-        let files = LookupFiles { folder: folder.path().to_owned(), names };
+        let files = LookupFiles { dir: dir.path().to_owned(), names };
         file.find(LookupCall { files, ..lookup(&[], cookie) })
     };
-    let (members, cookie) = list(ask(None).await.unwrap());
+    let (members, cookie) = list(find(None).await.unwrap());
     assert_eq!(members, [("10.0.0.1".to_owned(), None), ("10.0.0.2".to_owned(), Some(8850))]);
-    assert!(matches!(ask(Some(cookie.clone())).await, Ok(LookupAnswer::Unchanged(_))));
+    assert!(matches!(find(Some(cookie.clone())).await, Ok(LookupResponse::Unchanged(_))));
     std::fs::write(&conf, "10.0.0.1\n10.0.0.2:8850\n10.0.0.3\n").unwrap();
-    assert_eq!(list(ask(Some(cookie.clone())).await.unwrap()).0.len(), 3);
+    assert_eq!(list(find(Some(cookie.clone())).await.unwrap()).0.len(), 3);
     std::fs::remove_file(&conf).unwrap();
-    assert!(ask(Some(cookie)).await.is_err());
+    assert!(find(Some(cookie)).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn address_server_n309() {
     let host = host().await;
     let (address, server) = serve(|stream| {
-        let request = hear(stream);
+        let request = read_once(stream);
         stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 18\r\n\r\n10.0.0.1\n10.0.0.2\n").unwrap();
         String::from_utf8(request).unwrap()
     });
@@ -216,22 +218,22 @@ async fn address_server_n309() {
     assert!(server.join().unwrap().starts_with("GET /nacos/serverlist?v=1 HTTP/1.1\r\n"));
 }
 
-struct Two;
+struct TwoCandidates;
 
-impl Candidates for Two {
+impl Candidates for TwoCandidates {
     fn count(&self) -> u32 {
         2
     }
-    fn metadata(&self, key: &str) -> Arc<Column> {
+    fn metadata(&self, key: &str) -> Arc<CandidateColumn> {
         let (values, codes) = match key {
             "canary" => (vec!["true"], vec![0, 1]),
             "version" => (vec!["1.0.0", "2.0.1"], vec![1, 2]),
             _ => (Vec::new(), vec![0, 0]),
         };
-        Arc::new(Column { values: values.into_iter().map(str::to_owned).collect(), codes })
+        Arc::new(CandidateColumn { values: values.into_iter().map(str::to_owned).collect(), codes })
     }
-    fn clusters(&self) -> Arc<Column> {
-        Arc::new(Column { values: vec!["BJ".to_owned(), "SH".to_owned()], codes: vec![1, 2] })
+    fn clusters(&self) -> Arc<CandidateColumn> {
+        Arc::new(CandidateColumn { values: vec!["BJ".to_owned(), "SH".to_owned()], codes: vec![1, 2] })
     }
     fn addresses(&self) -> Arc<[String]> {
         Arc::from(["10.0.0.1".to_owned(), "10.0.0.2".to_owned()])
@@ -265,7 +267,7 @@ async fn select(
             labels: BTreeMap::from([(label.0.to_owned(), label.1.to_owned())]),
             ..FilterSubscriber::default()
         },
-        candidates: Arc::new(Two),
+        candidates: Arc::new(TwoCandidates),
         settings: settings(pairs),
         deadline: DEADLINE,
     };

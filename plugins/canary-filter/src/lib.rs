@@ -20,7 +20,8 @@ impl PushFilter for Canary {
         .setting(Setting::text("key", "metadata key that marks a canary").default("canary"))
         .setting(Setting::text("value", "metadata value that marks a canary").default("true"))
         .setting(
-            Setting::integer("percent", 0, 100, "percentage of subscribers that get the canaries").default("5"),
+            Setting::integer("percent", 0, 100, "percentage of subscribers that get the canaries")
+                .default("5"),
         )
         .setting(
             Setting::choice(
@@ -31,8 +32,11 @@ impl PushFilter for Canary {
             .default("address"),
         )
         .setting(
-            Setting::text("label", "subscriber label whose value `always` or `never` overrides the percentage")
-                .default("canary"),
+            Setting::text(
+                "label",
+                "subscriber label whose value `always` or `never` overrides the percentage",
+            )
+            .default("canary"),
         )
     }
 
@@ -44,24 +48,25 @@ impl PushFilter for Canary {
 
     fn select(
         service: &Service,
-        who: &impl Subscriber,
-        among: &impl View,
+        subscriber: &impl Subscriber,
+        instances: &impl View,
         settings: &Settings,
     ) -> Result<Selection, Fault> {
-        let column = among.metadata(settings.get("key").unwrap_or("canary"));
-        let Some(mark) = column.code(settings.get("value").unwrap_or("true")) else {
+        let column = instances.metadata(settings.get("key").unwrap_or("canary"));
+        let Some(canary_code) = column.code(settings.get("value").unwrap_or("true")) else {
             return Ok(Selection::All);
         };
-        let states = among.states();
-        let part = |canaries: bool| Part::of(&column, &states, |code| (code == mark) == canaries);
-        let (wanted, other) = match gets_canaries(service, who, settings)? {
+        let states = instances.states();
+        let part =
+            |canaries: bool| InstanceGroup::new(&column, &states, |code| (code == canary_code) == canaries);
+        let (preferred, fallback) = match gets_canaries(service, subscriber, settings)? {
             true => (part(true), part(false)),
             false => (part(false), part(true)),
         };
         // Fall back to the other group rather than leave a subscriber without a serving instance.
-        Ok(match (wanted.serving, other.serving) {
-            (true, _) => Selection::Only(wanted.indices),
-            (false, true) => Selection::Only(other.indices),
+        Ok(match (preferred.serving, fallback.serving) {
+            (true, _) => Selection::Only(preferred.indices),
+            (false, true) => Selection::Only(fallback.indices),
             (false, false) => Selection::All,
         })
     }
@@ -69,8 +74,12 @@ impl PushFilter for Canary {
 
 /// Returns whether the subscriber gets the canaries. Reads its address or application only if needed, so that
 /// more subscribers share a cached selection.
-fn gets_canaries(service: &Service, who: &impl Subscriber, settings: &Settings) -> Result<bool, Fault> {
-    match who.label(settings.get("label").unwrap_or("canary")).as_deref() {
+fn gets_canaries(
+    service: &Service,
+    subscriber: &impl Subscriber,
+    settings: &Settings,
+) -> Result<bool, Fault> {
+    match subscriber.label(settings.get("label").unwrap_or("canary")).as_deref() {
         Some(ALWAYS) => return Ok(true),
         Some(NEVER) => return Ok(false),
         _ => {}
@@ -79,19 +88,19 @@ fn gets_canaries(service: &Service, who: &impl Subscriber, settings: &Settings) 
     if percent == 0 || percent >= 100 {
         return Ok(percent > 0);
     }
-    let name = if settings.get("by") == Some("app") { who.app() } else { who.address() };
+    let name = if settings.get("by") == Some("app") { subscriber.app() } else { subscriber.address() };
     Ok(spread(&[&service.namespace, &service.group, &service.name, &name]) % 10_000 < percent * 100)
 }
 
 /// The canaries, or all other instances.
-struct Part {
+struct InstanceGroup {
     indices: Vec<u32>,
     /// Whether at least one instance is healthy and enabled.
     serving: bool,
 }
 
-impl Part {
-    fn of(column: &Column, states: &[u8], keep: impl Fn(u32) -> bool) -> Self {
+impl InstanceGroup {
+    fn new(column: &Column, states: &[u8], keep: impl Fn(u32) -> bool) -> Self {
         let indices = column.rows(keep);
         let serving = any_serves(&indices, states);
         Self { indices, serving }
@@ -110,9 +119,9 @@ mod tests {
         vec![row(1), row(2).metadata("canary", "true"), row(3), row(4).metadata("canary", "no")]
     }
 
-    fn select(who: &FakeSubscriber, rows: Vec<Row>, pairs: &[(&str, &str)]) -> Option<Vec<u32>> {
+    fn select(subscriber: &FakeSubscriber, rows: Vec<Row>, pairs: &[(&str, &str)]) -> Option<Vec<u32>> {
         let settings = Settings::with_defaults(&Canary::describe(), pairs);
-        match Canary::select(&Service::named("web"), who, &FakeView::new(rows), &settings).unwrap() {
+        match Canary::select(&Service::named("web"), subscriber, &FakeView::new(rows), &settings).unwrap() {
             Selection::All => None,
             Selection::Only(indices) => Some(indices),
         }
@@ -123,29 +132,34 @@ mod tests {
     }
 
     #[test]
-    fn the_share_gets_canaries_and_the_others_the_rest() {
+    fn configured_percentage_gets_the_canaries() {
         let mut share = 0;
         for n in 0..1_000 {
-            let who = FakeSubscriber::with(&[]).at(&format!("10.1.{}.{}", n / 250, n % 250));
-            let chosen = select(&who, rows(), &[("percent", "20")]).unwrap();
-            assert!(chosen == [1] || chosen == [0, 2, 3], "{chosen:?}");
-            assert_eq!(select(&who, rows(), &[("percent", "20")]).unwrap(), chosen, "the selection is stable");
-            share += u32::from(chosen == [1]);
+            let subscriber = FakeSubscriber::with(&[]).at(&format!("10.1.{}.{}", n / 250, n % 250));
+            let selected = select(&subscriber, rows(), &[("percent", "20")]).unwrap();
+            assert!(selected == [1] || selected == [0, 2, 3], "{selected:?}");
+            assert_eq!(
+                select(&subscriber, rows(), &[("percent", "20")]).unwrap(),
+                selected,
+                "the selection is stable"
+            );
+            share += u32::from(selected == [1]);
         }
         assert!((160..240).contains(&share), "{share} of 1000");
     }
 
     #[test]
-    fn a_larger_share_keeps_who_was_in_it() {
+    fn raising_the_percentage_keeps_existing_subscribers() {
         for n in 0..200 {
-            let who = FakeSubscriber::with(&[]).at(&format!("10.1.0.{n}"));
-            let of = |percent: &str| select(&who, rows(), &[("percent", percent)]).unwrap() == [1];
-            assert!(!of("10") || of("30"), "{n} fell out");
+            let subscriber = FakeSubscriber::with(&[]).at(&format!("10.1.0.{n}"));
+            let gets_canary =
+                |percent: &str| select(&subscriber, rows(), &[("percent", percent)]).unwrap() == [1];
+            assert!(!gets_canary("10") || gets_canary("30"), "{n} fell out");
         }
     }
 
     #[test]
-    fn a_label_settles_it_and_then_nothing_else_is_asked() {
+    fn label_overrides_percentage_without_reading_other_attributes() {
         let (always, never) = (labelled("always"), labelled("never"));
         assert_eq!(select(&always, rows(), &[("percent", "1")]), Some(vec![1]));
         assert_eq!(select(&never, rows(), &[("percent", "99")]), Some(vec![0, 2, 3]));
@@ -159,21 +173,25 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_left_without_an_instance_that_serves() {
-        let mut sick = rows();
-        sick[1] = sick[1].clone().unhealthy();
-        assert_eq!(select(&labelled("always"), sick.clone(), &[]), Some(vec![0, 2, 3]), "the canary is unhealthy");
+    fn falls_back_when_no_preferred_instance_is_serving() {
+        let mut unhealthy = rows();
+        unhealthy[1] = unhealthy[1].clone().unhealthy();
+        assert_eq!(
+            select(&labelled("always"), unhealthy.clone(), &[]),
+            Some(vec![0, 2, 3]),
+            "the canary is unhealthy"
+        );
         for row in [0, 2, 3] {
-            sick[row] = sick[row].clone().disabled();
+            unhealthy[row] = unhealthy[row].clone().disabled();
         }
-        assert_eq!(select(&labelled("never"), sick.clone(), &[]), None, "no instance is serving");
+        assert_eq!(select(&labelled("never"), unhealthy.clone(), &[]), None, "no instance is serving");
         let canaries = vec![rows()[1].clone(), rows()[0].clone().unhealthy()];
         assert_eq!(select(&labelled("never"), canaries, &[]), Some(vec![0]), "the others are unhealthy");
         assert_eq!(select(&labelled("always"), vec![rows()[0].clone()], &[]), None, "there is no canary");
     }
 
     #[test]
-    fn empty_words_are_refused() {
+    fn empty_settings_are_rejected() {
         let settings = Settings::from([("key", ""), ("value", "x")].as_slice());
         assert_eq!(Canary::validate(&settings).iter().map(|p| p.key.as_str()).collect::<Vec<_>>(), ["key"]);
     }

@@ -14,9 +14,13 @@ impl MemberLookup for Dns {
             env!("CARGO_PKG_VERSION"),
             "discovers members from the SRV or address records of a DNS name",
         )
-        .setting(Setting::text("name", "fully qualified name, such as muster.default.svc.cluster.local").required())
         .setting(
-            Setting::choice("records", &["srv", "address"], "type of the records that list the members").default("srv"),
+            Setting::text("name", "fully qualified name, such as muster.default.svc.cluster.local")
+                .required(),
+        )
+        .setting(
+            Setting::choice("records", &["srv", "address"], "type of the records that list the members")
+                .default("srv"),
         )
         .setting(Setting::integer(
             "port",
@@ -40,9 +44,11 @@ impl MemberLookup for Dns {
 
     fn validate(settings: &Settings) -> Vec<Problem> {
         let mut problems = Vec::new();
-        if !is_name(settings.text("name")) {
-            problems
-                .push(Problem::new("name", "must be a fully qualified name, such as muster.default.svc.cluster.local"));
+        if !is_valid_name(settings.text("name")) {
+            problems.push(Problem::new(
+                "name",
+                "must be a fully qualified name, such as muster.default.svc.cluster.local",
+            ));
         }
         if settings.text("records") == "address" && settings.text("members") == "targets" {
             problems.push(Problem::new("members", "address records have no targets"));
@@ -56,33 +62,35 @@ impl MemberLookup for Dns {
         cookie: Option<&[u8]>,
         sources: &impl Sources,
     ) -> Result<Answer, Fault> {
-        let next = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
+        let interval = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
         let name = settings.text("name");
         let port = settings.number("port")?;
         let found = if settings.text("records") == "address" {
-            sources.addresses("name").map(|found| of_addresses(found, port))
+            sources.addresses("name").map(|found| members_from_addresses(found, port))
         } else {
             let by_target = settings.text("members") == "targets";
-            sources.services("name").map(|found| of_services(found, port, by_target))
+            sources.services("name").map(|found| members_from_srv(found, port, by_target))
         };
-        let members = found.map_err(|error| Fault::internal(format!("{name}: {}", reason(error))))?;
-        let written: Vec<String> =
-            members.iter().map(|one| format!("{}:{}", one.address, one.port.unwrap_or_default())).collect();
-        let stamp = nacos::stamp(written.join("\n").as_bytes());
+        let members = found.map_err(|error| Fault::internal(format!("{name}: {}", error_message(error))))?;
+        let entries: Vec<String> = members
+            .iter()
+            .map(|member| format!("{}:{}", member.address, member.port.unwrap_or_default()))
+            .collect();
+        let stamp = nacos::stamp(entries.join("\n").as_bytes());
         if cookie == Some(stamp.as_bytes()) {
-            return Ok(Answer::same(next));
+            return Ok(Answer::same(interval));
         }
-        Ok(Answer::members(members, stamp, next))
+        Ok(Answer::members(members, stamp, interval))
     }
 }
 
-fn of_addresses(found: Vec<String>, port: Option<u16>) -> Vec<Member> {
+fn members_from_addresses(found: Vec<String>, port: Option<u16>) -> Vec<Member> {
     found.into_iter().map(|address| Member::new(address, port)).collect()
 }
 
 /// Returns one member per target. If a target has several addresses (IPv4 and IPv6, for example), the first
 /// is used.
-fn of_services(found: Vec<Service>, port: Option<u16>, by_target: bool) -> Vec<Member> {
+fn members_from_srv(found: Vec<Service>, port: Option<u16>, by_target: bool) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for service in found {
         let address = if by_target { Some(service.target) } else { service.addresses.into_iter().next() };
@@ -92,7 +100,7 @@ fn of_services(found: Vec<Service>, port: Option<u16>, by_target: bool) -> Vec<M
     members
 }
 
-fn reason(error: NameError) -> String {
+fn error_message(error: NameError) -> String {
     match error {
         NameError::Missing => "no records found".to_owned(),
         NameError::Denied => "the node does not grant it".to_owned(),
@@ -104,10 +112,10 @@ fn reason(error: NameError) -> String {
 }
 
 /// Returns whether `text` is a valid DNS name. The trailing dot is optional.
-fn is_name(text: &str) -> bool {
+fn is_valid_name(text: &str) -> bool {
     let name = text.strip_suffix('.').unwrap_or(text);
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    let label = |label: &str| !label.is_empty() && label.len() <= 63 && label.chars().all(plain);
+    let is_label_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let label = |label: &str| !label.is_empty() && label.len() <= 63 && label.chars().all(is_label_char);
     name.len() <= 253 && name.split('.').all(label)
 }
 
@@ -118,10 +126,10 @@ mod tests {
     use super::*;
     use muster_sdk::fake::FakeSources;
 
-    fn find(told: &[(&str, &str)], cookie: Option<&[u8]>, sources: &FakeSources) -> Result<Answer, Fault> {
+    fn find(pairs: &[(&str, &str)], cookie: Option<&[u8]>, sources: &FakeSources) -> Result<Answer, Fault> {
         let node = ThisNode { address: "10.0.0.1".to_owned(), port: 8848, standalone: false };
-        let told = [&[("name", "muster.example")], told].concat();
-        Dns::find(&node, &Settings::with_defaults(&Dns::describe(), &told), cookie, sources)
+        let pairs = [&[("name", "muster.example")], pairs].concat();
+        Dns::find(&node, &Settings::with_defaults(&Dns::describe(), &pairs), cookie, sources)
     }
 
     fn members(answer: Result<Answer, Fault>) -> Vec<(String, Option<u16>)> {
@@ -135,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn services_are_members_by_address_or_by_name() {
+    fn srv_records_yield_addresses_or_targets() {
         let found = vec![
             service("m-0.example", 8848, &["10.0.0.1", "fd00::1"]),
             service("m-1.example", 8850, &["10.0.0.2"]),
@@ -149,21 +157,21 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_members_at_the_nodes_own_port_or_another() {
+    fn address_records_use_the_default_or_configured_port() {
         let addresses = || vec!["10.0.0.1".to_owned(), "10.0.0.2".to_owned()];
         let sources = FakeSources::new().resolves("name", Ok(addresses()));
-        let told = [("records", "address")];
-        assert_eq!(members(find(&told, None, &sources))[1], ("10.0.0.2".to_owned(), None));
+        let pairs = [("records", "address")];
+        assert_eq!(members(find(&pairs, None, &sources))[1], ("10.0.0.2".to_owned(), None));
         let at_port = [("records", "address"), ("port", "9000")];
         assert_eq!(members(find(&at_port, None, &sources))[1].1, Some(9000));
-        let Ok(Answer::Changed(first)) = find(&told, None, &sources) else { panic!("no list") };
-        assert_eq!(find(&told, Some(&first.cookie), &sources), Ok(Answer::Unchanged(5000)));
+        let Ok(Answer::Changed(first)) = find(&pairs, None, &sources) else { panic!("no list") };
+        assert_eq!(find(&pairs, Some(&first.cookie), &sources), Ok(Answer::Unchanged(5000)));
     }
 
     #[test]
-    fn what_cannot_be_looked_up_is_a_fault_so_the_last_list_stays() {
-        let away = FakeSources::new().serves("name", Err(NameError::TimedOut));
-        let fault = find(&[], Some(b"x"), &away).unwrap_err();
+    fn failed_lookup_is_a_fault() {
+        let timed_out = FakeSources::new().serves("name", Err(NameError::TimedOut));
+        let fault = find(&[], Some(b"x"), &timed_out).unwrap_err();
         assert_eq!(fault, Fault::Internal("muster.example: DNS query timed out".to_owned()));
         assert!(
             matches!(find(&[], None, &FakeSources::new()), Err(Fault::Internal(text)) if text.contains("grant"))
@@ -171,14 +179,14 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_a_full_name_and_addresses_have_no_targets() {
+    fn invalid_names_and_targets_without_srv_are_rejected() {
         for name in ["muster.svc.cluster.local.", "_muster._tcp.svc.cluster.local", "m"] {
-            assert!(is_name(name), "{name}");
+            assert!(is_valid_name(name), "{name}");
         }
         for name in ["", ".", "a..b", "a b", "http://a", &"a".repeat(64)] {
-            assert!(!is_name(name), "{name}");
+            assert!(!is_valid_name(name), "{name}");
         }
-        let told = [("name", "a"), ("records", "address"), ("members", "targets")];
-        assert_eq!(Dns::validate(&Settings::with_defaults(&Dns::describe(), &told)).len(), 1);
+        let pairs = [("name", "a"), ("records", "address"), ("members", "targets")];
+        assert_eq!(Dns::validate(&Settings::with_defaults(&Dns::describe(), &pairs)).len(), 1);
     }
 }

@@ -36,10 +36,10 @@ impl MemberLookup for File {
         sources: &impl Sources,
     ) -> Result<Answer, Fault> {
         let name = settings.get("file").unwrap_or("cluster.conf");
-        let next = settings.millis("interval")?.unwrap_or(Duration::from_secs(1));
-        let content = sources.read(name).map_err(|error| unreadable(name, error))?;
+        let interval = settings.millis("interval")?.unwrap_or(Duration::from_secs(1));
+        let content = sources.read(name).map_err(|error| read_fault(name, error))?;
         if cookie == Some(content.stamp.as_bytes()) {
-            return Ok(Answer::same(next));
+            return Ok(Answer::same(interval));
         }
         let text = nacos::text(&content.bytes);
         let members = nacos::members(&text).map_err(|bad| Fault::internal(format!("{name}: {bad}")))?;
@@ -47,13 +47,13 @@ impl MemberLookup for File {
             // An editor may have just truncated the file. Nacos also ignores an empty list
             // (`ServerMemberManager.memberChange`).
             log::warn("member file is empty; keeping the previous members");
-            return Ok(Answer::same(next));
+            return Ok(Answer::same(interval));
         }
-        Ok(Answer::members(members, content.stamp, next))
+        Ok(Answer::members(members, content.stamp, interval))
     }
 }
 
-fn unreadable(name: &str, error: FileError) -> Fault {
+fn read_fault(name: &str, error: FileError) -> Fault {
     let reason = match error {
         FileError::Missing => "file not found",
         FileError::Denied => "the node does not grant it",
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn n304_n305_the_file_is_the_list_and_a_missing_port_is_left_to_the_node() {
+    fn n304_n305_members_are_read_from_the_file_with_optional_ports() {
         let answer = find(None, &conf("# members\n10.0.0.1\n10.0.0.2:8850, c.example\n", "s1")).unwrap();
         let members = vec![
             Member::new("10.0.0.1", None),
@@ -92,24 +92,24 @@ mod tests {
     }
 
     #[test]
-    fn n306_an_edit_is_seen_at_the_next_look_and_nothing_before() {
+    fn n306_edit_is_detected_on_the_next_poll() {
         assert_eq!(find(Some("s1"), &conf("10.0.0.1", "s1")), Ok(Answer::Unchanged(1000)));
         let edited = find(Some("s1"), &conf("10.0.0.1\n10.0.0.3", "s2")).unwrap();
         assert!(matches!(edited, Answer::Changed(m) if m.members.len() == 2 && m.cookie == b"s2"));
     }
 
     #[test]
-    fn what_cannot_be_read_is_a_fault_so_the_last_list_stays() {
-        let gone = find(Some("s1"), &FakeSources::new()).unwrap_err();
-        assert_eq!(gone, Fault::Internal("cluster.conf: file not found".to_owned()));
+    fn unreadable_file_is_a_fault() {
+        let missing = find(Some("s1"), &FakeSources::new()).unwrap_err();
+        assert_eq!(missing, Fault::Internal("cluster.conf: file not found".to_owned()));
         let denied = FakeSources::new().broken_file("cluster.conf", FileError::Denied);
         assert!(matches!(find(None, &denied), Err(Fault::Internal(text)) if text.contains("grant")));
-        let half = find(Some("s1"), &conf("10.0.0.1\n10.0.0.2:88x", "s2")).unwrap_err();
-        assert!(matches!(half, Fault::Internal(text) if text.contains("line 2")));
+        let malformed = find(Some("s1"), &conf("10.0.0.1\n10.0.0.2:88x", "s2")).unwrap_err();
+        assert!(matches!(malformed, Fault::Internal(text) if text.contains("line 2")));
     }
 
     #[test]
-    fn an_emptied_file_keeps_the_last_list_but_may_be_the_first() {
+    fn empty_file_is_ignored_except_on_the_first_poll() {
         assert_eq!(find(Some("s1"), &conf("\n# nothing\n", "s2")), Ok(Answer::Unchanged(1000)));
         assert!(matches!(find(None, &conf("", "s2")), Ok(Answer::Changed(m)) if m.members.is_empty()));
     }

@@ -17,16 +17,15 @@ impl HealthCheck for Grpc {
             "the server reports SERVING through the gRPC health checking protocol",
         )
         .setting(
-            Setting::text("service", "name of the service to check; empty for the whole server")
-                .default(""),
+            Setting::text("service", "name of the service to check; empty for the whole server").default(""),
         )
         .with_tls()
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
-        let is_long = settings.text("service").len() > LONGEST;
-        let is_long = is_long.then(|| Problem::new("service", "must be at most 256 bytes long"));
-        is_long.into_iter().chain(Tls::of(settings).err()).collect()
+        let too_long = settings.text("service").len() > MAX_SERVICE_NAME_BYTES;
+        let too_long = too_long.then(|| Problem::new("service", "must be at most 256 bytes long"));
+        too_long.into_iter().chain(Tls::of(settings).err()).collect()
     }
 
     fn check(target: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
@@ -39,7 +38,10 @@ impl HealthCheck for Grpc {
             match connection.secure(tls)? {
                 Ok(Some(_)) => {}
                 Ok(None) => {
-                    return Ok(Verdict::failed("grpc.no-http2", "the server did not negotiate h2 (ALPN) over TLS"));
+                    return Ok(Verdict::failed(
+                        "grpc.no-http2",
+                        "the server did not negotiate h2 (ALPN) over TLS",
+                    ));
                 }
                 Err(error) => return Ok(error.verdict("grpc")),
             }
@@ -49,18 +51,22 @@ impl HealthCheck for Grpc {
             Some(name) => name.to_owned(),
             None => format!("{}:{}", target.address, target.port),
         };
-        Ok(match ask(&mut connection, &request(scheme, &authority, settings.text("service"))) {
-            Ok(Answer::Status(1)) => Verdict::passed(),
-            Ok(Answer::Status(2)) => Verdict::failed("grpc.not-serving", "the server reports NOT_SERVING"),
-            Ok(Answer::Status(3)) => {
+        Ok(match call(&mut connection, &request(scheme, &authority, settings.text("service"))) {
+            Ok(HealthResponse::Status(1)) => Verdict::passed(),
+            Ok(HealthResponse::Status(2)) => {
+                Verdict::failed("grpc.not-serving", "the server reports NOT_SERVING")
+            }
+            Ok(HealthResponse::Status(3)) => {
                 Verdict::failed("grpc.unknown-service", "the server has no service with that name")
             }
-            Ok(Answer::Status(_)) => Verdict::failed("grpc.unknown", "the server reports an unknown serving status"),
-            Ok(Answer::None) => Verdict::failed(
+            Ok(HealthResponse::Status(_)) => {
+                Verdict::failed("grpc.unknown", "the server reports an unknown serving status")
+            }
+            Ok(HealthResponse::NoStatus) => Verdict::failed(
                 "grpc.no-status",
                 "the call ended without a status; does the server implement grpc.health.v1.Health?",
             ),
-            Ok(Answer::Other(what)) => Verdict::failed("grpc.bad-response", what),
+            Ok(HealthResponse::Invalid(reason)) => Verdict::failed("grpc.bad-response", reason),
             Err(error) => DialError::from(error).verdict("grpc"),
         })
     }
@@ -68,12 +74,12 @@ impl HealthCheck for Grpc {
 
 /// Maximum length of a service name. The frame limit below is the HTTP/2 default; no larger one is
 /// advertised.
-const LONGEST: usize = 256;
-const FRAME: usize = 16 << 10;
+const MAX_SERVICE_NAME_BYTES: usize = 256;
+const MAX_FRAME_BYTES: usize = 16 << 10;
 /// Maximum number of frames to read. The buffer below fits a whole response, because each read is a host
 /// call.
-const FRAMES: usize = 64;
-const CHUNK: usize = 1 << 10;
+const MAX_FRAMES: usize = 64;
+const READ_BUFFER_BYTES: usize = 1 << 10;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -91,13 +97,13 @@ const HTTP: u8 = 0x86;
 const HTTPS: u8 = 0x87;
 
 /// Result of a `Check` call.
-enum Answer {
+enum HealthResponse {
     /// A `ServingStatus`.
     Status(u64),
     /// The call ended with a gRPC error.
-    None,
+    NoStatus,
     /// The response is not valid gRPC.
-    Other(&'static str),
+    Invalid(&'static str),
 }
 
 fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
@@ -106,18 +112,18 @@ fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Appends an HPACK string literal: the length as an integer with a 7-bit prefix, then the bytes.
-fn text(out: &mut Vec<u8>, text: &str) {
-    match text.len().checked_sub(127) {
-        None => out.extend(u8::try_from(text.len())),
+fn write_hpack_string(out: &mut Vec<u8>, value: &str) {
+    match value.len().checked_sub(127) {
+        None => out.extend(u8::try_from(value.len())),
         Some(more) => {
             out.push(127);
-            varint(out, more);
+            write_varint(out, more);
         }
     }
-    out.extend_from_slice(text.as_bytes());
+    out.extend_from_slice(value.as_bytes());
 }
 
-fn varint(out: &mut Vec<u8>, mut number: usize) {
+fn write_varint(out: &mut Vec<u8>, mut number: usize) {
     while number > 127 {
         out.push(u8::try_from(number & 127).unwrap_or(0) | 128);
         number >>= 7;
@@ -129,23 +135,23 @@ fn varint(out: &mut Vec<u8>, mut number: usize) {
 fn request(scheme: u8, authority: &str, service: &str) -> Vec<u8> {
     // The static table has `:method: POST`, and the names `:path`, `:authority` and `content-type`.
     let mut fields = vec![0x83, scheme, 0x04];
-    text(&mut fields, "/grpc.health.v1.Health/Check");
+    write_hpack_string(&mut fields, "/grpc.health.v1.Health/Check");
     fields.push(0x01);
-    text(&mut fields, authority);
+    write_hpack_string(&mut fields, authority);
     fields.extend([0x0f, 0x10]);
-    text(&mut fields, "application/grpc");
+    write_hpack_string(&mut fields, "application/grpc");
     fields.push(0x00);
-    text(&mut fields, "te");
-    text(&mut fields, "trailers");
+    write_hpack_string(&mut fields, "te");
+    write_hpack_string(&mut fields, "trailers");
     // `string service = 1`, omitted if empty.
-    let mut asked = Vec::new();
+    let mut encoded = Vec::new();
     if !service.is_empty() {
-        asked.push(0x0a);
-        varint(&mut asked, service.len());
-        asked.extend_from_slice(service.as_bytes());
+        encoded.push(0x0a);
+        write_varint(&mut encoded, service.len());
+        encoded.extend_from_slice(service.as_bytes());
     }
-    let [.., a, b, c, d] = asked.len().to_be_bytes();
-    let message = [&[0, a, b, c, d], &asked[..]].concat();
+    let [.., a, b, c, d] = encoded.len().to_be_bytes();
+    let message = [&[0, a, b, c, d], &encoded[..]].concat();
     [
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
         frame(SETTINGS, 0, 0, &[]),
@@ -155,44 +161,44 @@ fn request(scheme: u8, authority: &str, service: &str) -> Vec<u8> {
     .concat()
 }
 
-fn ask(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<Answer> {
+fn call(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<HealthResponse> {
     connection.write_all(request)?;
-    let mut connection = BufReader::with_capacity(CHUNK, connection);
+    let mut connection = BufReader::with_capacity(READ_BUFFER_BYTES, connection);
     // Acknowledgements are sent only before a blocking read: a server that has already responded does not
     // need them.
-    let (mut message, mut owed) = (Vec::new(), Vec::new());
-    for _ in 0..FRAMES {
-        if connection.buffer().is_empty() && !owed.is_empty() {
-            connection.get_mut().write_all(&owed)?;
-            owed.clear();
+    let (mut message, mut pending_acks) = (Vec::new(), Vec::new());
+    for _ in 0..MAX_FRAMES {
+        if connection.buffer().is_empty() && !pending_acks.is_empty() {
+            connection.get_mut().write_all(&pending_acks)?;
+            pending_acks.clear();
         }
-        let mut head = [0; 9];
-        connection.read_exact(&mut head)?;
-        let [a, b, c, kind, flags, ..] = head;
+        let mut header = [0; 9];
+        connection.read_exact(&mut header)?;
+        let [a, b, c, kind, flags, ..] = header;
         let length = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
-        if length > FRAME {
-            return Ok(Answer::Other("the server does not use HTTP/2"));
+        if length > MAX_FRAME_BYTES {
+            return Ok(HealthResponse::Invalid("the server does not use HTTP/2"));
         }
         let mut payload = vec![0; length];
         connection.read_exact(&mut payload)?;
         match kind {
-            SETTINGS if flags & END == 0 => owed.extend(frame(SETTINGS, END, 0, &[])),
-            PING if flags & END == 0 => owed.extend(frame(PING, END, 0, &payload)),
-            DATA => message.extend_from_slice(unpadded(&payload, flags)),
-            RESET | GOAWAY => return Ok(Answer::None),
+            SETTINGS if flags & END == 0 => pending_acks.extend(frame(SETTINGS, END, 0, &[])),
+            PING if flags & END == 0 => pending_acks.extend(frame(PING, END, 0, &payload)),
+            DATA => message.extend_from_slice(strip_padding(&payload, flags)),
+            RESET | GOAWAY => return Ok(HealthResponse::NoStatus),
             _ => {}
         }
-        if let Some(status) = status(&message) {
+        if let Some(status) = parse_status(&message) {
             return Ok(status);
         }
         if matches!(kind, DATA | HEADERS) && flags & END != 0 {
-            return Ok(Answer::None);
+            return Ok(HealthResponse::NoStatus);
         }
     }
-    Ok(Answer::Other("too many frames without a status"))
+    Ok(HealthResponse::Invalid("too many frames without a status"))
 }
 
-fn unpadded(payload: &[u8], flags: u8) -> &[u8] {
+fn strip_padding(payload: &[u8], flags: u8) -> &[u8] {
     match payload.split_first() {
         Some((padding, rest)) if flags & PADDED != 0 => {
             &rest[..rest.len().saturating_sub(usize::from(*padding))]
@@ -202,17 +208,17 @@ fn unpadded(payload: &[u8], flags: u8) -> &[u8] {
 }
 
 /// Parses the status from a gRPC message. Returns `None` if the message is incomplete.
-fn status(message: &[u8]) -> Option<Answer> {
+fn parse_status(message: &[u8]) -> Option<HealthResponse> {
     let (&[compressed, a, b, c, d], rest) = message.split_first_chunk::<5>()?;
     let length = usize::try_from(u32::from_be_bytes([a, b, c, d])).ok()?;
-    if compressed != 0 || length > FRAME {
-        return Some(Answer::Other("the response is compressed or too large"));
+    if compressed != 0 || length > MAX_FRAME_BYTES {
+        return Some(HealthResponse::Invalid("the response is compressed or too large"));
     }
     // `ServingStatus status = 1`, omitted if 0.
     Some(match rest.get(..length)? {
-        [] => Answer::Status(0),
-        [0x08, status, ..] => Answer::Status((*status).into()),
-        _ => Answer::Other("the response is not a serving status"),
+        [] => HealthResponse::Status(0),
+        [0x08, status, ..] => HealthResponse::Status((*status).into()),
+        _ => HealthResponse::Invalid("the response is not a serving status"),
     })
 }
 

@@ -2,7 +2,7 @@ use super::*;
 use muster_sdk::fake::{FakeNet, Script};
 
 /// Returns the frames that a server sends before its response.
-fn greeting() -> Vec<u8> {
+fn server_preface() -> Vec<u8> {
     [
         frame(SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 100]),
         frame(SETTINGS, END, 0, &[]),
@@ -12,7 +12,7 @@ fn greeting() -> Vec<u8> {
 }
 
 /// Returns a response with `message`, followed by trailers.
-fn answer(message: &[u8]) -> Vec<u8> {
+fn response(message: &[u8]) -> Vec<u8> {
     let length = u8::try_from(message.len()).unwrap();
     let data = [&[0, 0, 0, 0, length], message].concat();
     [
@@ -31,7 +31,7 @@ fn check(service: &str, script: Script) -> (Outcome, String) {
 }
 
 #[test]
-fn what_the_server_says_of_itself_counts() {
+fn serving_status_determines_the_verdict() {
     for (message, expected, code) in [
         (&[0x08, 1][..], Outcome::Passed, ""),
         (&[0x08, 2], Outcome::Failed, "grpc.not-serving"),
@@ -39,43 +39,43 @@ fn what_the_server_says_of_itself_counts() {
         (&[], Outcome::Failed, "grpc.unknown"),
         (&[0x12, 0], Outcome::Failed, "grpc.bad-response"),
     ] {
-        let script = Script::new().send(greeting()).send(answer(message));
+        let script = Script::new().send(server_preface()).send(response(message));
         assert_eq!(check("", script), (expected, code.to_owned()), "{message:?}");
     }
 }
 
 #[test]
-fn a_server_without_the_protocol_fails_and_says_what_it_lacks() {
-    let refusal = frame(HEADERS, END | END_HEADERS, 1, &[0x88]);
-    let gone = frame(GOAWAY, 0, 0, &[0; 8]);
-    for last in [refusal, gone, frame(RESET, 0, 1, &[0; 4])] {
-        let script = Script::new().send(greeting()).send(last);
+fn server_without_health_service_fails() {
+    let error_trailers = frame(HEADERS, END | END_HEADERS, 1, &[0x88]);
+    let goaway = frame(GOAWAY, 0, 0, &[0; 8]);
+    for last in [error_trailers, goaway, frame(RESET, 0, 1, &[0; 4])] {
+        let script = Script::new().send(server_preface()).send(last);
         assert_eq!(check("", script), (Outcome::Failed, "grpc.no-status".into()));
     }
 }
 
 #[test]
-fn what_is_no_http2_is_a_failure_and_no_fault() {
+fn non_http2_response_is_a_failure_not_a_fault() {
     for bytes in [&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], &[0xff; 64], b"SSH-2.0-OpenSSH_9.2\r\n"] {
         assert_eq!(check("", Script::new().send(bytes)).0, Outcome::Failed);
     }
     assert_eq!(check("", Script::new().close()), (Outcome::Failed, "grpc.closed".into()));
-    let many = Script::new().send(frame(8, 0, 0, &[0, 0, 0, 1]).repeat(FRAMES + 1));
+    let many = Script::new().send(frame(8, 0, 0, &[0, 0, 0, 1]).repeat(MAX_FRAMES + 1));
     assert_eq!(check("", many), (Outcome::Failed, "grpc.bad-response".into()));
 }
 
 #[test]
-fn padding_is_no_part_of_the_answer() {
+fn padding_is_stripped() {
     let padded = frame(DATA, PADDED, 1, &[2, 0, 0, 0, 0, 2, 0x08, 1, 0, 0]);
     assert_eq!(check("", Script::new().send(padded)).0, Outcome::Passed);
 }
 
 #[test]
-fn the_service_is_named_and_long_names_keep_their_length() {
+fn service_name_and_long_strings_are_encoded() {
     let sent = request(HTTP, "10.0.0.1:50051", "orders.v1.Orders");
     assert!(sent.ends_with(&[&[0, 0, 0, 0, 18, 0x0a, 16], &b"orders.v1.Orders"[..]].concat()));
     let mut long = Vec::new();
-    text(&mut long, &"a".repeat(300));
+    write_hpack_string(&mut long, &"a".repeat(300));
     assert_eq!(long[..3], [127, 0xad, 1]);
     let settings = |name: &str| Settings::with_defaults(&Grpc::describe(), &[("service", name)]);
     assert_eq!(
@@ -85,7 +85,7 @@ fn the_service_is_named_and_long_names_keep_their_length() {
 }
 
 #[test]
-fn without_a_connection_it_is_as_for_every_check() {
+fn connect_errors_use_the_standard_outcomes() {
     let check = |error| {
         let net = FakeNet::new().fails(error);
         Grpc::check(&Target::at("10.0.0.1", 1), &Settings::with_defaults(&Grpc::describe(), &[]), &net)
@@ -96,7 +96,7 @@ fn without_a_connection_it_is_as_for_every_check() {
 }
 
 #[test]
-fn over_tls_it_asks_for_http2_and_names_the_server_as_its_certificate_does() {
+fn tls_negotiates_h2_and_uses_the_server_name_as_authority() {
     let check = |pairs: &[(&str, &str)], script: Script| {
         let net = FakeNet::new().accepts(script);
         let pairs = [&[("tls", "true")], pairs].concat();
@@ -105,11 +105,11 @@ fn over_tls_it_asks_for_http2_and_names_the_server_as_its_certificate_does() {
         let verdict = Grpc::check(&Target::at("10.0.0.1", 443), &settings, &net).unwrap();
         (verdict.code, net)
     };
-    let serves = || Script::new().tls().send(greeting()).send(answer(&[0x08, 1]));
+    let serves = || Script::new().tls().send(server_preface()).send(response(&[0x08, 1]));
     let (code, net) = check(&[("tls-server-name", "rpc.example")], serves());
-    let wishes = Tls::new().authorities("tls-ca").identity("tls-certificate", "tls-key");
-    let wishes = wishes.server_name("rpc.example").protocols(&["h2"]);
-    assert_eq!((code.as_str(), net.encrypted(0), net.wishes()), ("", true, vec![wishes]));
+    let tls_options = Tls::new().authorities("tls-ca").identity("tls-certificate", "tls-key");
+    let tls_options = tls_options.server_name("rpc.example").protocols(&["h2"]);
+    assert_eq!((code.as_str(), net.encrypted(0), net.wishes()), ("", true, vec![tls_options]));
     assert!(net.written(0).starts_with(&request(HTTPS, "rpc.example", "")));
     let (_, net) = check(&[], serves());
     assert!(net.written(0).starts_with(&request(HTTPS, "10.0.0.1:443", "")));

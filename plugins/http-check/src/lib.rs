@@ -2,7 +2,7 @@
 
 mod codes;
 
-use codes::Codes;
+use codes::StatusCodes;
 use muster_sdk::health_check::*;
 
 /// Health check that sends one GET request and follows no redirects. Source of the outcomes: Nacos
@@ -13,11 +13,16 @@ impl HealthCheck for Http {
     fn describe() -> Descriptor {
         Descriptor::new("HTTP", env!("CARGO_PKG_VERSION"), "a GET request returns an expected status")
             .setting(Setting::text("path", "request path").default(""))
-            .setting(Setting::text("headers", "request headers as name:value pairs, separated by |").default(""))
+            .setting(
+                Setting::text("headers", "request headers as name:value pairs, separated by |").default(""),
+            )
             .setting(Setting::secret("token", "secret that replaces ${secret.token} in the headers"))
             .setting(
-                Setting::text("expectedResponseCode", "healthy status codes for rule `expected`, such as 200,204 or 2xx")
-                    .default("200"),
+                Setting::text(
+                    "expectedResponseCode",
+                    "healthy status codes for rule `expected`, such as 200,204 or 2xx",
+                )
+                .default("200"),
             )
             .setting(
                 Setting::choice(
@@ -31,72 +36,76 @@ impl HealthCheck for Http {
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
-        let mut problems: Vec<Problem> = unusable(settings).into_iter().collect();
-        problems.extend(Rule::of(settings).err());
+        let mut problems: Vec<Problem> = request_problem(settings).into_iter().collect();
+        problems.extend(StatusRule::from_settings(settings).err());
         problems.extend(Tls::of(settings).err());
-        if settings.text("headers").contains(TOKEN) && settings.get("token").is_none_or(str::is_empty) {
+        if settings.text("headers").contains(TOKEN_PLACEHOLDER)
+            && settings.get("token").is_none_or(str::is_empty)
+        {
             problems.push(Problem::new("token", "is required because the headers refer to it"));
         }
         problems
     }
 
     fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
-        let (rule, tls) = (Rule::of(settings)?, Tls::of(settings)?);
-        if let Some(Problem { key, message }) = unusable(settings) {
+        let (rule, tls) = (StatusRule::from_settings(settings)?, Tls::of(settings)?);
+        if let Some(Problem { key, message }) = request_problem(settings) {
             // These settings were stored before validation rejected them, so the instance is not at fault.
             return Ok(Verdict::inconclusive("http.settings", format!("the setting {key} {message}")));
         }
         let request = request(settings);
-        let answer = match &tls {
+        let result = match &tls {
             None => net.status(&request),
             Some(tls) => net.status_tls(tls, &request)?,
         };
-        Ok(match answer {
+        Ok(match result {
             Ok(status) => rule.verdict(status).fact("status", status.to_string()),
-            Err(error) => failure(error),
+            Err(error) => error_verdict(error),
         })
     }
 }
 
 /// Exclusive limit of the path length in bytes. With a leading slash added, this is the host's maximum.
-const TOO_LONG: usize = 8 << 10;
+const PATH_LENGTH_LIMIT: usize = 8 << 10;
 
 /// Returns the problem that prevents building a valid request, if any.
-fn unusable(settings: &Settings) -> Option<Problem> {
-    let path = unusable_path(settings.text("path")).map(|why| Problem::new("path", why));
+fn request_problem(settings: &Settings) -> Option<Problem> {
+    let path = path_problem(settings.text("path")).map(|reason| Problem::new("path", reason));
     path.or_else(|| {
-        let is_sent =
-            |(name, value): (&str, &str)| name.bytes().all(in_a_name) && value.bytes().all(in_a_value);
-        let why = "must have names of letters, digits and -, and values of printable ASCII";
-        (!headers(settings.text("headers")).all(is_sent)).then(|| Problem::new("headers", why))
+        let is_valid = |(name, value): (&str, &str)| {
+            name.bytes().all(is_header_name_byte) && value.bytes().all(is_header_value_byte)
+        };
+        let reason = "must have names of letters, digits and -, and values of printable ASCII";
+        (!headers(settings.text("headers")).all(is_valid)).then(|| Problem::new("headers", reason))
     })
 }
 
-fn unusable_path(path: &str) -> Option<&'static str> {
-    let odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '"' | '`' | '<' | '>' | '\\');
+fn path_problem(path: &str) -> Option<&'static str> {
+    let is_forbidden =
+        |c: char| c.is_whitespace() || c.is_control() || matches!(c, '"' | '`' | '<' | '>' | '\\');
     // Nacos would send the request to the host in such a path.
     let names_a_host =
         path.starts_with("//") || path.split(['/', '?', '#']).next().is_some_and(|first| first.contains(':'));
     if names_a_host {
         Some("must be a path such as /health, without a scheme or host")
-    } else if path.contains(odd) {
+    } else if path.contains(is_forbidden) {
         Some("must not contain spaces, control characters, quotes, <, > or \\; write a space as %20")
     } else {
-        (path.len() >= TOO_LONG).then_some("must be shorter than 8192 bytes")
+        (path.len() >= PATH_LENGTH_LIMIT).then_some("must be shorter than 8192 bytes")
     }
 }
 
 /// Source: RFC 9110, section 5.6.2.
-fn in_a_name(byte: u8) -> bool {
+fn is_header_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`~".contains(&byte)
 }
 
-fn in_a_value(byte: u8) -> bool {
+fn is_header_value_byte(byte: u8) -> bool {
     matches!(byte, b' '..=b'~' | b'\t')
 }
 
 /// Placeholder that the host replaces with the secret.
-const TOKEN: &str = "${secret.token}";
+const TOKEN_PLACEHOLDER: &str = "${secret.token}";
 
 fn request(settings: &Settings) -> Request {
     let path = settings.text("path").split('#').next().unwrap_or_default();
@@ -115,30 +124,30 @@ fn headers(text: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Decides which status codes are healthy.
-enum Rule {
+enum StatusRule {
     Nacos,
-    Expected(Codes),
+    Expected(StatusCodes),
 }
 
-impl Rule {
-    fn of(settings: &Settings) -> Result<Self, Problem> {
+impl StatusRule {
+    fn from_settings(settings: &Settings) -> Result<Self, Problem> {
         if settings.get("rule") != Some("expected") {
             return Ok(Self::Nacos);
         }
         let text = settings.get("expectedResponseCode").unwrap_or("200");
-        let codes = Codes::parse(text).ok_or_else(|| {
+        let codes = StatusCodes::parse(text).ok_or_else(|| {
             Problem::new("expectedResponseCode", "must be codes such as 200, 200,204, 200-299 or 2xx")
         })?;
         Ok(Self::Expected(codes))
     }
 
     fn verdict(&self, status: u16) -> Verdict {
-        let good = match self {
+        let is_expected = match self {
             Self::Nacos => status == 200,
-            Self::Expected(codes) => codes.contain(status),
+            Self::Expected(codes) => codes.contains(status),
         };
         match status {
-            _ if good => Verdict::passed(),
+            _ if is_expected => Verdict::passed(),
             503 => Verdict::failed("http.unavailable", "status 503"),
             302 => Verdict::failed("http.redirect", "status 302"),
             _ => Verdict::failed_now("http.status", format!("status {status}")),
@@ -146,7 +155,7 @@ impl Rule {
     }
 }
 
-fn failure(error: FetchError) -> Verdict {
+fn error_verdict(error: FetchError) -> Verdict {
     let reason = error.reason();
     match error {
         FetchError::Refused => Verdict::failed_now("http.refused", reason),

@@ -17,14 +17,14 @@ fn n288_200_is_healthy() {
 }
 
 #[test]
-fn n289_404_is_unhealthy_at_once() {
+fn n289_404_fails_immediately() {
     let verdict = check(&[], &FakeNet::new().responds(404));
     assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::FailedNow, "http.status"));
     assert_eq!(verdict.facts, [("status".to_owned(), "404".to_owned())]);
 }
 
 #[test]
-fn n290_204_is_unhealthy_at_once_since_only_200_counts() {
+fn n290_204_fails_immediately() {
     for status in [204, 201, 301, 304, 500, 502] {
         assert_eq!(outcome(&[], status), Outcome::FailedNow, "{status}");
     }
@@ -43,13 +43,13 @@ fn n292_302_is_a_soft_failure_and_not_followed() {
 }
 
 #[test]
-fn n293_an_expected_404_stays_unhealthy_by_nacos_rule() {
+fn n293_nacos_rule_ignores_the_expected_code() {
     assert_eq!(outcome(&[("expectedResponseCode", "404")], 404), Outcome::FailedNow);
     assert_eq!(outcome(&[("expectedResponseCode", "404")], 200), Outcome::Passed);
 }
 
 #[test]
-fn the_expected_rule_takes_the_codes_it_is_given() {
+fn expected_rule_accepts_the_configured_codes() {
     let rule = [("rule", "expected"), ("expectedResponseCode", "204,3xx")];
     for (status, expected) in
         [(204, Outcome::Passed), (302, Outcome::Passed), (200, Outcome::FailedNow), (503, Outcome::Failed)]
@@ -69,7 +69,7 @@ fn n294_the_configured_headers_are_sent() {
 }
 
 #[test]
-fn a_header_may_refer_to_the_token_if_there_is_one() {
+fn token_placeholder_requires_a_token() {
     let headers = ("headers", "Authorization:Bearer ${secret.token}");
     let net = FakeNet::new().responds(200);
     check(&[headers, ("token", "${secret.token}")], &net);
@@ -82,14 +82,14 @@ fn a_header_may_refer_to_the_token_if_there_is_one() {
 }
 
 #[test]
-fn n030_a_piece_without_exactly_one_colon_is_skipped() {
+fn n030_header_without_exactly_one_colon_is_skipped() {
     assert_eq!(headers("a:b|c:d").collect::<Vec<_>>(), [("a", "b"), ("c", "d")]);
     assert_eq!(headers("a|b:c:d|:e|f:g|").collect::<Vec<_>>(), [("f", "g")]);
     assert_eq!(headers("").count(), 0);
 }
 
 #[test]
-fn a_path_needs_no_slash_and_its_fragment_stays_here() {
+fn path_gets_a_leading_slash_and_loses_its_fragment() {
     for (path, sent) in [("", "/"), ("health", "/health"), ("/a/b?c#d", "/a/b?c")] {
         let net = FakeNet::new().responds(200);
         check(&[("path", path)], &net);
@@ -98,7 +98,7 @@ fn a_path_needs_no_slash_and_its_fragment_stays_here() {
 }
 
 #[test]
-fn without_a_response_only_refusal_is_unhealthy_at_once() {
+fn only_connection_refused_fails_immediately() {
     for (error, expected, code) in [
         (FetchError::Refused, Outcome::FailedNow, "http.refused"),
         (FetchError::TimedOut, Outcome::Failed, "http.timed-out"),
@@ -113,7 +113,7 @@ fn without_a_response_only_refusal_is_unhealthy_at_once() {
 }
 
 #[test]
-fn what_was_stored_before_it_was_refused_is_inconclusive_and_nobody_is_asked() {
+fn stored_invalid_settings_are_inconclusive_and_send_no_request() {
     for pair in [("path", "http://127.0.0.1:18080/"), ("path", "//other.example"), ("headers", "X Key:abc")] {
         let net = FakeNet::new().responds(404);
         let settings = Settings::with_defaults(&Http::describe(), &[pair]);
@@ -124,7 +124,7 @@ fn what_was_stored_before_it_was_refused_is_inconclusive_and_nobody_is_asked() {
 }
 
 #[test]
-fn what_could_never_work_is_refused_when_it_is_stored() {
+fn invalid_settings_are_rejected() {
     let problems = |pairs: &[(&str, &str)]| {
         let found = Http::validate(&Settings::with_defaults(&Http::describe(), pairs));
         found.into_iter().map(|problem| problem.key).collect::<Vec<_>>()
@@ -156,11 +156,11 @@ fn what_could_never_work_is_refused_when_it_is_stored() {
 }
 
 #[test]
-fn it_asks_over_tls_when_it_is_told_to() {
+fn uses_tls_when_enabled() {
     let net = FakeNet::new().responds(200);
     assert_eq!(check(&[("tls", "true"), ("tls-verify", "chain")], &net).outcome, Outcome::Passed);
-    let wishes = Tls::new().authorities("tls-ca").identity("tls-certificate", "tls-key").any_name();
-    assert_eq!(net.wishes(), [wishes]);
+    let tls_options = Tls::new().authorities("tls-ca").identity("tls-certificate", "tls-key").any_name();
+    assert_eq!(net.wishes(), [tls_options]);
     let net = FakeNet::new().responds(200);
     check(&[("tls-verify", "chain")], &net);
     assert_eq!(net.wishes(), []);

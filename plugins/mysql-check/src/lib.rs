@@ -8,19 +8,19 @@
 //! writes the packets; its readers panic on some hostile input and are used only where they cannot.
 
 mod auth;
-mod judge;
+mod error;
 mod login;
 mod options;
 mod query;
 mod rsa;
-mod trouble;
+mod verdict;
 mod wire;
 
-use login::Opened;
+use error::MySqlError;
+use login::LoginResult;
 use muster_sdk::health_check::*;
-use options::{Mode, Options};
+use options::{CheckOptions, VerdictMode};
 use query::{Rows, Session};
-use trouble::Trouble;
 
 /// The statement that Nacos documents for distinguishing a primary from a replica.
 ///
@@ -36,100 +36,111 @@ pub struct MySql;
 
 impl HealthCheck for MySql {
     fn describe() -> Descriptor {
-        Descriptor::new("MYSQL", env!("CARGO_PKG_VERSION"), "the server accepts writes, or the statement succeeds")
-            .setting(Setting::text("user", "user name").default(""))
-            .setting(Setting::secret("pwd", "the user's password"))
-            .setting(
-                Setting::text("cmd", "statement that must succeed; empty for the master check").default(""),
+        Descriptor::new(
+            "MYSQL",
+            env!("CARGO_PKG_VERSION"),
+            "the server accepts writes, or the statement succeeds",
+        )
+        .setting(Setting::text("user", "user name").default(""))
+        .setting(Setting::secret("pwd", "the user's password"))
+        .setting(Setting::text("cmd", "statement that must succeed; empty for the master check").default(""))
+        .setting(Setting::choice(
+            "mode",
+            &["master", "nacos"],
+            "verdict rules; defaults to `nacos` if cmd is set, otherwise to `master`",
+        ))
+        .setting(
+            Setting::choice(
+                "tls",
+                &["disabled", "preferred", "required"],
+                "`preferred` uses TLS if the server supports it and falls back to plaintext if it fails",
             )
-            .setting(Setting::choice(
-                "mode",
-                &["master", "nacos"],
-                "verdict rules; defaults to `nacos` if cmd is set, otherwise to `master`",
-            ))
-            .setting(
-                Setting::choice(
-                    "tls",
-                    &["disabled", "preferred", "required"],
-                    "`preferred` uses TLS if the server supports it and falls back to plaintext if it fails",
-                )
-                .default("preferred"),
+            .default("preferred"),
+        )
+        .setting(
+            Setting::boolean("tls-verify", "whether to verify the server's certificate").default("false"),
+        )
+        .setting(
+            Setting::boolean(
+                "public-key-retrieval",
+                "whether to send the password without TLS, encrypted with a public key from the server",
             )
-            .setting(
-                Setting::boolean("tls-verify", "whether to verify the server's certificate")
-                    .default("false"),
-            )
-            .setting(
-                Setting::boolean(
-                    "public-key-retrieval",
-                    "whether to send the password without TLS, encrypted with a public key from the server",
-                )
-                .default("false"),
-            )
-            .setting(Setting::integer("connect-timeout", 1, 60_000, "TCP connect timeout in milliseconds"))
+            .default("false"),
+        )
+        .setting(Setting::integer(
+            "connect-timeout",
+            1,
+            60_000,
+            "TCP connect timeout in milliseconds",
+        ))
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
-        options::problems(settings)
+        options::validate(settings)
     }
 
     /// Reuses the connection of a passed check, because a login costs much more than a statement. A failure
     /// on a reused connection is retried on a new one, which a proxy may route to another server.
     fn check(target: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
-        let options = Options::of(settings)?;
-        let left = net.kept().map(|connection| look(&options, Session::new(connection), net));
-        if let Some(verdict) = left.filter(is_well) {
+        let options = CheckOptions::from_settings(settings)?;
+        let pooled_verdict = net.kept().map(|connection| probe(&options, Session::new(connection), net));
+        if let Some(verdict) = pooled_verdict.filter(is_passed) {
             return Ok(verdict);
         }
-        let Opened { session, tls_failed } = login::open(&options, net);
+        let LoginResult { session, tls_failed } = login::open(&options, net);
         let verdict = match session {
-            Ok(session) => look(&options, session, net),
-            Err(trouble) => judge(&options, Err(trouble)),
+            Ok(session) => probe(&options, session, net),
+            Err(error) => evaluate(&options, Err(error)),
         };
         Ok(match tls_failed {
             None => verdict,
-            Some(why) => {
+            Some(reason) => {
                 let (address, port) = (&target.address, target.port);
-                log::warn(&format!("MySQL at {address}, port {port}: TLS failed, fell back to plaintext: {why}"));
-                verdict.fact("tls", format!("failed, went on without: {why}"))
+                log::warn(&format!(
+                    "MySQL at {address}, port {port}: TLS failed, fell back to plaintext: {reason}"
+                ));
+                verdict.fact("tls", format!("failed, went on without: {reason}"))
             }
         })
     }
 }
 
 /// Runs the statements, then keeps the connection for the next check or closes it.
-fn look<N: Net>(options: &Options<'_>, mut session: Session<N::Connection>, net: &N) -> Verdict {
-    let verdict = judge(options, run(&mut session, options));
-    if is_well(&verdict) && session.is_clean() {
-        net.keep(session.into_connection(), query::GOODBYE);
+fn probe<N: Net>(options: &CheckOptions<'_>, mut session: Session<N::Connection>, net: &N) -> Verdict {
+    let verdict = evaluate(options, run_statements(&mut session, options));
+    if is_passed(&verdict) && session.is_reusable() {
+        net.keep(session.into_connection(), query::QUIT_PACKET);
     } else {
         session.quit();
     }
     verdict
 }
 
-fn is_well(verdict: &Verdict) -> bool {
+fn is_passed(verdict: &Verdict) -> bool {
     verdict.outcome == Outcome::Passed
 }
 
-fn judge(options: &Options<'_>, seen: Result<Rows, Trouble>) -> Verdict {
-    let seen = seen.map_err(|trouble| trouble.without(options.password));
+fn evaluate(options: &CheckOptions<'_>, result: Result<Rows, MySqlError>) -> Verdict {
+    let result = result.map_err(|error| error.redact_password(options.password));
     match options.mode {
-        Mode::Master => judge::master(seen, options.password),
-        Mode::Nacos => judge::nacos(options.command, seen),
+        VerdictMode::Master => verdict::master(result, options.password),
+        VerdictMode::Nacos => verdict::nacos(options.command, result),
     }
 }
 
 /// Runs the configured statements and returns the rows of the first.
-fn run(session: &mut Session<impl Connection>, options: &Options<'_>) -> Result<Rows, Trouble> {
-    let role = if options.mode == Mode::Master { ROLE_STATEMENT } else { "" };
+fn run_statements(
+    session: &mut Session<impl Connection>,
+    options: &CheckOptions<'_>,
+) -> Result<Rows, MySqlError> {
+    let role = if options.mode == VerdictMode::Master { ROLE_STATEMENT } else { "" };
     let mut first = None;
     for statement in [role, options.command].into_iter().filter(|statement| !statement.is_empty()) {
         let rows = session.query(statement)?;
         first.get_or_insert(rows);
     }
     // Nacos's driver rejects an empty statement without sending it.
-    first.ok_or(Trouble::Server { code: 1065, message: "Query was empty".to_owned() })
+    first.ok_or(MySqlError::Server { code: 1065, message: "Query was empty".to_owned() })
 }
 
 muster_sdk::export_health_check!(MySql);

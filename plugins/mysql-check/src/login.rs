@@ -1,10 +1,10 @@
 //! Connection phase: handshake, TLS and authentication.
 
-use crate::auth::{Login, Method, NONCE};
-use crate::options::{Mode, Options, Tls};
-use crate::query::{Session, error_of};
-use crate::trouble::Trouble;
-use crate::wire::{Cursor, Wire};
+use crate::auth::{AuthMethod, Authenticator, NONCE_LEN};
+use crate::error::MySqlError;
+use crate::options::{CheckOptions, TlsMode, VerdictMode};
+use crate::query::{Session, parse_error};
+use crate::wire::{PacketCursor, PacketStream};
 use muster_sdk::health_check::{Connection, Duration, Net};
 use mysql_common::constants::CapabilityFlags;
 use mysql_common::packets::{AuthPlugin, HandshakeResponse, SslRequest};
@@ -15,30 +15,30 @@ const MAX_PACKET: u32 = 1 << 20;
 /// `utf8mb4_general_ci`, available on every supported server.
 const CHARACTER_SET: u8 = 45;
 /// Maximum number of server packets during authentication.
-const MAX_ROUNDS: usize = 8;
+const MAX_AUTH_ROUNDS: usize = 8;
 
 /// Result of connecting and logging in.
-pub(crate) struct Opened<C> {
-    pub(crate) session: Result<Session<C>, Trouble>,
+pub(crate) struct LoginResult<C> {
+    pub(crate) session: Result<Session<C>, MySqlError>,
     /// The TLS error, if the login fell back to plaintext.
     pub(crate) tls_failed: Option<String>,
 }
 
 /// Connects and logs in. If TLS is only preferred and fails, as with servers that have only obsolete
 /// versions, retries on a plaintext connection.
-pub(crate) fn open<N: Net>(options: &Options<'_>, net: &N) -> Opened<N::Connection> {
-    let mut session = attempt(options, net);
-    let failed = session.as_ref().err().and_then(Trouble::of_tls).map(str::to_owned);
-    let tls_failed = failed.filter(|_| options.tls == Tls::Preferred);
+pub(crate) fn open<N: Net>(options: &CheckOptions<'_>, net: &N) -> LoginResult<N::Connection> {
+    let mut session = try_login(options, net);
+    let failed = session.as_ref().err().and_then(MySqlError::tls_failure).map(str::to_owned);
+    let tls_failed = failed.filter(|_| options.tls == TlsMode::Preferred);
     if tls_failed.is_some() {
-        session = attempt(&Options { tls: Tls::Disabled, ..*options }, net);
+        session = try_login(&CheckOptions { tls: TlsMode::Disabled, ..*options }, net);
     }
-    Opened { session: session.map_err(Trouble::at_login), tls_failed }
+    LoginResult { session: session.map_err(MySqlError::into_login_error), tls_failed }
 }
 
-fn attempt<N: Net>(options: &Options<'_>, net: &N) -> Result<Session<N::Connection>, Trouble> {
-    let mut wire = Wire::new(net.connect(connect_timeout(options, net))?);
-    let greeting = Greeting::parse(wire.receive()?)?;
+fn try_login<N: Net>(options: &CheckOptions<'_>, net: &N) -> Result<Session<N::Connection>, MySqlError> {
+    let mut wire = PacketStream::new(net.connect(connect_timeout(options, net))?);
+    let greeting = ServerGreeting::parse(wire.receive()?)?;
     let capabilities = capabilities(&greeting, options)?;
     let encrypted = capabilities.contains(CapabilityFlags::CLIENT_SSL);
     if encrypted {
@@ -47,32 +47,37 @@ fn attempt<N: Net>(options: &Options<'_>, net: &N) -> Result<Session<N::Connecti
         wire.send(&request)?;
         wire.start_tls(options.verify)?;
     }
-    let mut login = Login::new(*options, encrypted, greeting.method, greeting.nonce);
-    let answer = login.first()?;
-    wire.send(&response(options.user, capabilities, &login, answer))?;
-    finish(&mut wire, &mut login)?;
-    Ok(Session::over(wire))
+    let mut login = Authenticator::new(*options, encrypted, greeting.method, greeting.nonce);
+    let auth_response = login.initial_response()?;
+    wire.send(&handshake_response(options.user, capabilities, &login, auth_response))?;
+    authenticate(&mut wire, &mut login)?;
+    Ok(Session::from_wire(wire))
 }
 
 /// Returns the connect timeout. In `nacos` mode a connect timeout fails the instance immediately, so it must
 /// expire shortly before the host's deadline. Source: Nacos `MysqlHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
-fn connect_timeout(options: &Options<'_>, net: &impl Net) -> Option<Duration> {
-    const NACOS: Duration = Duration::from_millis(500);
-    const BEFORE_THE_END: Duration = Duration::from_millis(20);
+fn connect_timeout(options: &CheckOptions<'_>, net: &impl Net) -> Option<Duration> {
+    const NACOS_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+    const DEADLINE_MARGIN: Duration = Duration::from_millis(20);
     match (options.connect_timeout, options.mode) {
         (Some(time), _) => Some(time),
-        (None, Mode::Master) => None,
-        (None, Mode::Nacos) => Some(NACOS.min(net.remaining().saturating_sub(BEFORE_THE_END))),
+        (None, VerdictMode::Master) => None,
+        (None, VerdictMode::Nacos) => {
+            Some(NACOS_CONNECT_TIMEOUT.min(net.remaining().saturating_sub(DEADLINE_MARGIN)))
+        }
     }
 }
 
 /// Negotiates the capability flags.
-fn capabilities(greeting: &Greeting, options: &Options<'_>) -> Result<CapabilityFlags, Trouble> {
-    let needed = CapabilityFlags::CLIENT_PROTOCOL_41 | CapabilityFlags::CLIENT_SECURE_CONNECTION;
-    if !greeting.capabilities.contains(needed) {
-        return Err(Trouble::Protocol("the server is older than 4.1"));
+fn capabilities(
+    greeting: &ServerGreeting,
+    options: &CheckOptions<'_>,
+) -> Result<CapabilityFlags, MySqlError> {
+    let required = CapabilityFlags::CLIENT_PROTOCOL_41 | CapabilityFlags::CLIENT_SECURE_CONNECTION;
+    if !greeting.capabilities.contains(required) {
+        return Err(MySqlError::Protocol("the server is older than 4.1"));
     }
-    let wanted = needed
+    let wanted = required
         | CapabilityFlags::CLIENT_LONG_PASSWORD
         | CapabilityFlags::CLIENT_LONG_FLAG
         | CapabilityFlags::CLIENT_TRANSACTIONS
@@ -80,19 +85,24 @@ fn capabilities(greeting: &Greeting, options: &Options<'_>) -> Result<Capability
         | CapabilityFlags::CLIENT_PLUGIN_AUTH
         | CapabilityFlags::CLIENT_PLUGIN_AUTH_LENENC_CLIENT_DATA;
     let tls = match (options.tls, greeting.capabilities.contains(CapabilityFlags::CLIENT_SSL)) {
-        (Tls::Required, false) => return Err(Trouble::NoTls),
-        (Tls::Preferred | Tls::Required, true) => CapabilityFlags::CLIENT_SSL,
-        (Tls::Disabled, _) | (Tls::Preferred, false) => CapabilityFlags::empty(),
+        (TlsMode::Required, false) => return Err(MySqlError::NoTls),
+        (TlsMode::Preferred | TlsMode::Required, true) => CapabilityFlags::CLIENT_SSL,
+        (TlsMode::Disabled, _) | (TlsMode::Preferred, false) => CapabilityFlags::empty(),
     };
     Ok((wanted & greeting.capabilities) | tls)
 }
 
-fn response(user: &str, capabilities: CapabilityFlags, login: &Login<'_>, answer: Vec<u8>) -> Vec<u8> {
+fn handshake_response(
+    user: &str,
+    capabilities: CapabilityFlags,
+    login: &Authenticator<'_>,
+    auth_response: Vec<u8>,
+) -> Vec<u8> {
     let plugin = capabilities
         .contains(CapabilityFlags::CLIENT_PLUGIN_AUTH)
         .then(|| AuthPlugin::from_bytes(login.method().name()));
     let packet = HandshakeResponse::new(
-        Some(answer),
+        Some(auth_response),
         (5, 7, 0), // only selects utf8mb4
         Some(user.as_bytes()),
         None::<Vec<u8>>,
@@ -107,50 +117,57 @@ fn response(user: &str, capabilities: CapabilityFlags, login: &Login<'_>, answer
 }
 
 /// Responds to authentication packets until the server accepts or rejects the login.
-fn finish<C: Connection>(wire: &mut Wire<C>, login: &mut Login<'_>) -> Result<(), Trouble> {
-    for _ in 0..MAX_ROUNDS {
+fn authenticate<C: Connection>(
+    wire: &mut PacketStream<C>,
+    login: &mut Authenticator<'_>,
+) -> Result<(), MySqlError> {
+    for _ in 0..MAX_AUTH_ROUNDS {
         let packet = wire.receive()?;
         match packet.split_first() {
             Some((0x00, _)) => return Ok(()),
-            Some((0xff, _)) => return Err(error_of(packet)),
-            Some((0xfe, [])) => return Err(Trouble::UnknownAuth("mysql_old_password".to_owned())),
+            Some((0xff, _)) => return Err(parse_error(packet)),
+            Some((0xfe, [])) => return Err(MySqlError::UnknownAuth("mysql_old_password".to_owned())),
             Some((0xfe, rest)) => {
-                let mut cursor = Cursor::new(rest);
-                let name = cursor.until_zero().ok_or(Trouble::Protocol("authentication switch request without a method name"))?;
-                let answer = login.switch(Method::named(name), cursor.rest())?;
-                wire.send(&answer)?;
+                let mut cursor = PacketCursor::new(rest);
+                let name = cursor
+                    .until_nul()
+                    .ok_or(MySqlError::Protocol("authentication switch request without a method name"))?;
+                let auth_response = login.switch(AuthMethod::from_name(name), cursor.rest())?;
+                wire.send(&auth_response)?;
             }
             Some((0x01, rest)) => {
-                if let Some(answer) = login.more(rest)? {
-                    wire.send(&answer)?;
+                if let Some(auth_response) = login.handle_more_data(rest)? {
+                    wire.send(&auth_response)?;
                 }
             }
-            _ => return Err(Trouble::Protocol("unexpected packet during authentication")),
+            _ => return Err(MySqlError::Protocol("unexpected packet during authentication")),
         }
     }
-    Err(Trouble::Protocol("too many authentication rounds"))
+    Err(MySqlError::Protocol("too many authentication rounds"))
 }
 
 /// The server's first packet.
-struct Greeting {
+struct ServerGreeting {
     capabilities: CapabilityFlags,
-    nonce: [u8; NONCE],
-    method: Method,
+    nonce: [u8; NONCE_LEN],
+    method: AuthMethod,
 }
 
-impl Greeting {
-    fn parse(packet: &[u8]) -> Result<Self, Trouble> {
+impl ServerGreeting {
+    fn parse(packet: &[u8]) -> Result<Self, MySqlError> {
         match packet.first() {
-            Some(0xff) => Err(error_of(packet)),
-            Some(10) => Self::version_10(&packet[1..]).ok_or(Trouble::Protocol("the greeting is too short")),
-            _ => Err(Trouble::Protocol("the response is not a MySQL greeting")),
+            Some(0xff) => Err(parse_error(packet)),
+            Some(10) => {
+                Self::parse_v10(&packet[1..]).ok_or(MySqlError::Protocol("the greeting is too short"))
+            }
+            _ => Err(MySqlError::Protocol("the response is not a MySQL greeting")),
         }
     }
 
     /// Source: "Protocol::HandshakeV10" of MySQL's internals documentation.
-    fn version_10(bytes: &[u8]) -> Option<Self> {
-        let mut cursor = Cursor::new(bytes);
-        cursor.until_zero()?; // version
+    fn parse_v10(bytes: &[u8]) -> Option<Self> {
+        let mut cursor = PacketCursor::new(bytes);
+        cursor.until_nul()?; // version
         cursor.take(4)?; // connection id
         let first = cursor.take(8)?;
         cursor.take(1)?; // filler
@@ -161,11 +178,11 @@ impl Greeting {
         cursor.take(10)?;
         let second = cursor.take(challenge.saturating_sub(8).max(13))?;
         let bits = u32::from(high) << 16 | u32::from(low);
-        let name = cursor.until_zero().unwrap_or_else(|| cursor.rest()); // some servers omit the NUL
+        let name = cursor.until_nul().unwrap_or_else(|| cursor.rest()); // some servers omit the NUL
         Some(Self {
             capabilities: CapabilityFlags::from_bits_truncate(bits),
-            nonce: [first, second.get(..NONCE - 8)?].concat().try_into().ok()?,
-            method: if name.is_empty() { Method::Native } else { Method::named(name) },
+            nonce: [first, second.get(..NONCE_LEN - 8)?].concat().try_into().ok()?,
+            method: if name.is_empty() { AuthMethod::Native } else { AuthMethod::from_name(name) },
         })
     }
 }

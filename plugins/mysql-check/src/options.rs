@@ -4,7 +4,7 @@ use muster_sdk::health_check::*;
 
 /// The rules that map a result to a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(crate) enum VerdictMode {
     /// A writable server is healthy; errors that say nothing about its health are inconclusive.
     Master,
     /// The same verdicts as Nacos.
@@ -13,7 +13,7 @@ pub(crate) enum Mode {
 
 /// Whether the connection uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Tls {
+pub(crate) enum TlsMode {
     Disabled,
     Preferred,
     Required,
@@ -21,19 +21,19 @@ pub(crate) enum Tls {
 
 /// Parsed settings. Does not implement `Debug` because it holds the password.
 #[derive(Clone, Copy)]
-pub(crate) struct Options<'a> {
-    pub(crate) mode: Mode,
+pub(crate) struct CheckOptions<'a> {
+    pub(crate) mode: VerdictMode,
     pub(crate) user: &'a str,
     pub(crate) password: &'a str,
     pub(crate) command: &'a str,
-    pub(crate) tls: Tls,
+    pub(crate) tls: TlsMode,
     pub(crate) verify: bool,
     pub(crate) key_retrieval: bool,
     pub(crate) connect_timeout: Option<Duration>,
 }
 
-impl<'a> Options<'a> {
-    pub(crate) fn of(settings: &'a Settings) -> Result<Self, Problem> {
+impl<'a> CheckOptions<'a> {
+    pub(crate) fn from_settings(settings: &'a Settings) -> Result<Self, Problem> {
         Ok(Self {
             mode: mode(settings)?,
             user: settings.text("user"),
@@ -52,32 +52,32 @@ fn command(settings: &Settings) -> &str {
     if settings.text("cmd").trim().is_empty() { "" } else { settings.text("cmd") }
 }
 
-fn mode(settings: &Settings) -> Result<Mode, Problem> {
+fn mode(settings: &Settings) -> Result<VerdictMode, Problem> {
     match settings.get("mode") {
-        Some("master") => Ok(Mode::Master),
-        Some("nacos") => Ok(Mode::Nacos),
+        Some("master") => Ok(VerdictMode::Master),
+        Some("nacos") => Ok(VerdictMode::Nacos),
         Some(_) => Err(Problem::new("mode", "must be master or nacos")),
-        None if command(settings).is_empty() => Ok(Mode::Master),
-        None => Ok(Mode::Nacos),
+        None if command(settings).is_empty() => Ok(VerdictMode::Master),
+        None => Ok(VerdictMode::Nacos),
     }
 }
 
-fn tls(settings: &Settings) -> Result<Tls, Problem> {
+fn tls(settings: &Settings) -> Result<TlsMode, Problem> {
     match settings.get("tls") {
-        Some("disabled") => Ok(Tls::Disabled),
-        None | Some("preferred") => Ok(Tls::Preferred),
-        Some("required") => Ok(Tls::Required),
+        Some("disabled") => Ok(TlsMode::Disabled),
+        None | Some("preferred") => Ok(TlsMode::Preferred),
+        Some("required") => Ok(TlsMode::Required),
         Some(_) => Err(Problem::new("tls", "must be disabled, preferred or required")),
     }
 }
 
 /// Returns the problems of settings that conflict with each other.
-pub(crate) fn problems(settings: &Settings) -> Vec<Problem> {
+pub(crate) fn validate(settings: &Settings) -> Vec<Problem> {
     let mut problems = Vec::new();
     if settings.get("mode") == Some("nacos") && command(settings).is_empty() {
         problems.push(Problem::new("cmd", "is required in mode nacos"));
     }
-    if settings.flag("tls-verify") == Ok(true) && tls(settings) != Ok(Tls::Required) {
+    if settings.flag("tls-verify") == Ok(true) && tls(settings) != Ok(TlsMode::Required) {
         problems.push(Problem::new("tls-verify", "requires tls = required"));
     }
     problems

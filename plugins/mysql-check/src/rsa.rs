@@ -6,23 +6,23 @@ use mysql_common::crypto::rsa::{GetRandom, Pkcs1OaepPadding, PublicKey};
 use mysql_common::num_bigint::BigUint;
 
 /// Accepted modulus sizes: 1024 to 8192 bits. Smaller keys are unsafe; larger ones make a check too slow.
-const MODULUS: std::ops::RangeInclusive<usize> = 128..=1024;
+const MODULUS_BYTES: std::ops::RangeInclusive<usize> = 128..=1024;
 /// Padding overhead of OAEP with SHA-1, in bytes.
-const OAEP: usize = 42;
+const OAEP_OVERHEAD: usize = 42;
 
 /// XORs the NUL-terminated password with the challenge and encrypts it, as MySQL 8.0.5 and later expect.
-pub(crate) fn seal(password: &[u8], nonce: &[u8], pem: &[u8]) -> Option<Vec<u8>> {
-    let key = public_key(pem)?;
-    let covered: Vec<u8> =
-        password.iter().chain([&0]).zip(nonce.iter().cycle()).map(|(byte, cover)| byte ^ cover).collect();
-    if covered.len() + OAEP > key.num_octets() {
+pub(crate) fn encrypt_password(password: &[u8], nonce: &[u8], pem: &[u8]) -> Option<Vec<u8>> {
+    let key = parse_pem(pem)?;
+    let masked: Vec<u8> =
+        password.iter().chain([&0]).zip(nonce.iter().cycle()).map(|(byte, mask)| byte ^ mask).collect();
+    if masked.len() + OAEP_OVERHEAD > key.num_octets() {
         return None;
     }
-    key.encrypt_block(covered, Pkcs1OaepPadding::new(GetRandom)).ok()
+    key.encrypt_block(masked, Pkcs1OaepPadding::new(GetRandom)).ok()
 }
 
 /// Reads `-----BEGIN PUBLIC KEY-----` (PKCS #8) and `-----BEGIN RSA PUBLIC KEY-----` (PKCS #1).
-fn public_key(pem: &[u8]) -> Option<PublicKey> {
+fn parse_pem(pem: &[u8]) -> Option<PublicKey> {
     let text = std::str::from_utf8(pem).ok()?.trim_matches(['\0', ' ', '\r', '\n', '\t']);
     let (wrapped, body) = match between(text, "-----BEGIN PUBLIC KEY-----", "-----END PUBLIC KEY-----") {
         Some(body) => (true, body),
@@ -30,7 +30,7 @@ fn public_key(pem: &[u8]) -> Option<PublicKey> {
     };
     let base64: Vec<u8> = body.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
     let der = STANDARD.decode(base64).ok()?;
-    if wrapped { unwrap_key(&der) } else { rsa_key(&der) }
+    if wrapped { parse_spki(&der) } else { parse_pkcs1(&der) }
 }
 
 fn between<'a>(text: &'a str, begin: &str, end: &str) -> Option<&'a str> {
@@ -42,27 +42,27 @@ const BIT_STRING: u8 = 0x03;
 const SEQUENCE: u8 = 0x30;
 
 /// `SEQUENCE { algorithm, BIT STRING { key } }`
-fn unwrap_key(der: &[u8]) -> Option<PublicKey> {
-    let (outer, _) = element(der, SEQUENCE)?;
-    let (_algorithm, rest) = element(outer, SEQUENCE)?;
-    let (bits, _) = element(rest, BIT_STRING)?;
-    rsa_key(bits.strip_prefix(&[0])?)
+fn parse_spki(der: &[u8]) -> Option<PublicKey> {
+    let (outer, _) = der_element(der, SEQUENCE)?;
+    let (_algorithm, rest) = der_element(outer, SEQUENCE)?;
+    let (bits, _) = der_element(rest, BIT_STRING)?;
+    parse_pkcs1(bits.strip_prefix(&[0])?)
 }
 
 /// `SEQUENCE { modulus, exponent }`
-fn rsa_key(der: &[u8]) -> Option<PublicKey> {
-    let (fields, _) = element(der, SEQUENCE)?;
-    let (modulus, rest) = element(fields, INTEGER)?;
-    let (exponent, _) = element(rest, INTEGER)?;
+fn parse_pkcs1(der: &[u8]) -> Option<PublicKey> {
+    let (fields, _) = der_element(der, SEQUENCE)?;
+    let (modulus, rest) = der_element(fields, INTEGER)?;
+    let (exponent, _) = der_element(rest, INTEGER)?;
     let modulus = modulus.strip_prefix(&[0]).unwrap_or(modulus);
     let odd = modulus.last().is_some_and(|last| last & 1 == 1);
     let full = modulus.first().is_some_and(|first| *first >= 0x80);
-    let fits = MODULUS.contains(&modulus.len()) && odd && full && (1..=4).contains(&exponent.len());
-    fits.then(|| PublicKey::new(BigUint::from_bytes_be(modulus), BigUint::from_bytes_be(exponent)))
+    let is_valid = MODULUS_BYTES.contains(&modulus.len()) && odd && full && (1..=4).contains(&exponent.len());
+    is_valid.then(|| PublicKey::new(BigUint::from_bytes_be(modulus), BigUint::from_bytes_be(exponent)))
 }
 
 /// Returns the content of a DER element with this tag, and the remaining input.
-fn element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
+fn der_element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let (&found, rest) = der.split_first()?;
     let (&first, rest) = rest.split_first()?;
     let (length, rest) = match first {
@@ -84,22 +84,24 @@ mod tests {
     const PEM: &[u8] = include_bytes!("../tests/server.pub");
 
     #[test]
-    fn a_real_key_seals_a_password_into_one_block() {
-        let sealed = seal(b"secret", &[7; 20], PEM).unwrap();
-        assert_eq!(sealed.len(), 256);
-        assert_ne!(seal(b"secret", &[7; 20], PEM).unwrap(), sealed, "the padding is random");
+    fn password_is_encrypted_into_one_block() {
+        let encrypted = encrypt_password(b"secret", &[7; 20], PEM).unwrap();
+        assert_eq!(encrypted.len(), 256);
+        assert_ne!(encrypt_password(b"secret", &[7; 20], PEM).unwrap(), encrypted, "the padding is random");
     }
 
     #[test]
-    fn a_password_too_long_for_the_key_is_refused() {
-        assert!(seal(&[b'x'; 213], &[7; 20], PEM).is_some());
-        assert!(seal(&[b'x'; 214], &[7; 20], PEM).is_none());
+    fn password_too_long_for_the_key_is_rejected() {
+        assert!(encrypt_password(&[b'x'; 213], &[7; 20], PEM).is_some());
+        assert!(encrypt_password(&[b'x'; 214], &[7; 20], PEM).is_none());
     }
 
     #[test]
-    fn no_key_however_broken_traps() {
+    fn malformed_keys_do_not_panic() {
         for length in 0..PEM.len() {
-            assert!(seal(b"secret", &[7; 20], &PEM[..length]).is_none() || length + 2 > PEM.len());
+            assert!(
+                encrypt_password(b"secret", &[7; 20], &PEM[..length]).is_none() || length + 2 > PEM.len()
+            );
         }
         let der = STANDARD.decode(
             between(std::str::from_utf8(PEM).unwrap(), "-----BEGIN PUBLIC KEY-----", "-----END")
@@ -107,13 +109,13 @@ mod tests {
                 .replace('\n', ""),
         );
         let der = der.unwrap();
-        for place in 0..der.len() {
+        for index in 0..der.len() {
             for value in [0, 1, 0x7f, 0x80, 0x82, 0xff] {
                 let mut broken = der.clone();
-                broken[place] = value;
+                broken[index] = value;
                 let text = STANDARD.encode(&broken);
                 let pem = format!("-----BEGIN PUBLIC KEY-----\n{text}\n-----END PUBLIC KEY-----\n");
-                let _ = seal(b"secret", &[7; 20], pem.as_bytes()); // any result is fine, but not a panic
+                let _ = encrypt_password(b"secret", &[7; 20], pem.as_bytes()); // any result is fine, but not a panic
             }
         }
     }

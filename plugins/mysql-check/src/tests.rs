@@ -12,12 +12,12 @@ fn check(pairs: &[(&str, &str)], net: &FakeNet) -> Verdict {
     let login = [("user", "probe"), ("pwd", PASSWORD)];
     let settings = Settings::with_defaults(&MySql::describe(), &[pairs, &login].concat());
     let verdict = MySql::check(&Target::at("10.0.0.1", 3306), &settings, net).unwrap();
-    let told = format!("{verdict:?} {:?}", muster_sdk::fake::logged());
-    assert!(!told.contains(PASSWORD), "the password leaked: {told}");
+    let output = format!("{verdict:?} {:?}", muster_sdk::fake::logged());
+    assert!(!output.contains(PASSWORD), "the password leaked: {output}");
     verdict
 }
 
-fn of(verdict: &Verdict) -> (Outcome, &str) {
+fn outcome_and_code(verdict: &Verdict) -> (Outcome, &str) {
     (verdict.outcome, &verdict.code)
 }
 
@@ -26,89 +26,94 @@ fn fact<'a>(verdict: &'a Verdict, key: &str) -> Option<&'a str> {
 }
 
 /// Scripts a `mysql_native_password` server that responds to one statement and expects `COM_QUIT`.
-fn native(statement: &'static str, answer: Vec<u8>) -> FakeNet {
+fn native_auth_server(statement: &'static str, response: Vec<u8>) -> FakeNet {
     FakeNet::new().accepts(
         Script::new()
             .send(greeting("8.0.36", "mysql_native_password", CAPABILITIES))
             .answer(|login| {
-                assert_eq!(Login::parse(login, 1).proof, NATIVE_PROOF);
+                assert_eq!(LoginPacket::parse(login, 1).proof, NATIVE_PROOF);
                 ok(2)
             })
             .answer(move |query| {
                 assert_eq!(query, packet(0, &[&[3], statement.as_bytes()].concat()));
-                answer
+                response
             })
             .expect(QUIT),
     )
 }
 
-fn roles(rows: &[[&str; 2]]) -> FakeNet {
-    native(ROLE_STATEMENT, result(rows))
+fn server_with_variables(rows: &[[&str; 2]]) -> FakeNet {
+    native_auth_server(ROLE_STATEMENT, result(rows))
 }
 
 #[test]
-fn a_server_that_takes_writes_is_a_healthy_primary() {
-    let net = roles(&[
+fn writable_server_is_a_healthy_primary() {
+    let net = server_with_variables(&[
         ["innodb_read_only", "OFF"],
         ["read_only", "OFF"],
         ["super_read_only", "OFF"],
         ["version", "8.0.36"],
     ]);
     let verdict = check(&[], &net);
-    assert_eq!(of(&verdict), (Outcome::Passed, ""));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Passed, ""));
     assert_eq!((fact(&verdict, "role"), fact(&verdict, "version")), (Some("primary"), Some("8.0.36")));
     assert_eq!((net.unplayed(), net.connections()), (0, 1), "one connection, closed with COM_QUIT");
     assert_eq!(net.kept_with(), Some(QUIT.to_vec()), "sent by the host when it closes the pooled connection");
 }
 
 /// Scripts a pooled connection that responds to the role query.
-fn left(answer: Vec<u8>) -> Script {
+fn pooled_script(response: Vec<u8>) -> Script {
     Script::new().answer(move |query| {
         assert_eq!(query, packet(0, &[&[3], ROLE_STATEMENT.as_bytes()].concat()));
-        answer
+        response
     })
 }
 
 #[test]
-fn the_next_check_does_not_log_in_again() {
-    let net = FakeNet::new().has_kept(left(result(&[["read_only", "OFF"], ["version", "8.0.36"]])));
+fn pooled_connection_skips_the_login() {
+    let net = FakeNet::new().has_kept(pooled_script(result(&[["read_only", "OFF"], ["version", "8.0.36"]])));
     let verdict = check(&[], &net);
-    assert_eq!((of(&verdict).0, fact(&verdict, "version")), (Outcome::Passed, Some("8.0.36")));
+    assert_eq!((outcome_and_code(&verdict).0, fact(&verdict, "version")), (Outcome::Passed, Some("8.0.36")));
     assert_eq!((net.connections(), net.kept_with()), (1, Some(QUIT.to_vec())));
 }
 
 #[test]
-fn what_is_not_well_on_an_old_connection_is_looked_at_on_a_new_one() {
+fn failure_on_a_pooled_connection_is_retried_on_a_new_one() {
     let ended = error(0, 4031, "The client was disconnected by the server because of inactivity.");
-    for old in [left(result(&[["read_only", "ON"]])), left(ended), Script::new().close()] {
-        let verdict = check(&[], &roles(&[["read_only", "OFF"]]).has_kept(old));
+    for old in [pooled_script(result(&[["read_only", "ON"]])), pooled_script(ended), Script::new().close()] {
+        let verdict = check(&[], &server_with_variables(&[["read_only", "OFF"]]).has_kept(old));
         assert_eq!(fact(&verdict, "role"), Some("primary"));
     }
-    let demoted = roles(&[["read_only", "ON"]]).has_kept(left(result(&[["read_only", "OFF"]])));
-    assert_eq!(of(&check(&[], &demoted)).0, Outcome::Passed, "the pooled connection still reports a primary");
+    let demoted = server_with_variables(&[["read_only", "ON"]])
+        .has_kept(pooled_script(result(&[["read_only", "OFF"]])));
+    assert_eq!(
+        outcome_and_code(&check(&[], &demoted)).0,
+        Outcome::Passed,
+        "the pooled connection still reports a primary"
+    );
 }
 
 #[test]
-fn nothing_is_left_that_would_disturb_the_next_check() {
+fn only_clean_connections_are_pooled() {
     let with_status = |status: u8| packet(1, &[0, 0, 0, status, 0, 0, 0]);
-    for (answer, is_kept) in [
+    for (response, is_kept) in [
         (with_status(2), true),
         (with_status(2 | 1), false), // a transaction is open
         (with_status(2 | 8), false), // more results follow
         ([with_status(2), with_status(2)].concat(), false),
         (error(1, 1064, "You have an error in your SQL syntax"), false),
     ] {
-        let net = native("do 1", answer);
+        let net = native_auth_server("do 1", response);
         check(&[("cmd", "do 1")], &net);
         assert_eq!(net.kept_with().is_some(), is_kept);
     }
-    let net = roles(&[["read_only", "ON"]]);
+    let net = server_with_variables(&[["read_only", "ON"]]);
     check(&[], &net);
     assert_eq!(net.kept_with(), None, "connections to replicas are not pooled");
 }
 
 #[test]
-fn any_kind_of_read_only_is_a_replica_and_counts_to_the_threshold() {
+fn any_read_only_variable_is_a_soft_failure() {
     for (rows, which) in [
         (vec![["read_only", "ON"], ["super_read_only", "OFF"]], "read_only"),
         (vec![["read_only", "ON"], ["super_read_only", "ON"]], "read_only, super_read_only"),
@@ -116,47 +121,52 @@ fn any_kind_of_read_only_is_a_replica_and_counts_to_the_threshold() {
         (vec![["read_only", "1"]], "read_only"),
         (vec![["read_only", "NO_LOCK_NO_ADMIN"]], "read_only"),
     ] {
-        let verdict = check(&[], &roles(&rows));
-        assert_eq!(of(&verdict), (Outcome::Failed, "mysql.read-only"));
+        let verdict = check(&[], &server_with_variables(&rows));
+        assert_eq!(outcome_and_code(&verdict), (Outcome::Failed, "mysql.read-only"));
         assert_eq!((fact(&verdict, "role"), fact(&verdict, "read-only")), (Some("replica"), Some(which)));
     }
 }
 
 #[test]
 fn mariadb_lacks_two_of_the_variables() {
-    let verdict = check(&[], &roles(&[["read_only", "OFF"]]));
-    assert_eq!((of(&verdict).0, fact(&verdict, "role")), (Outcome::Passed, Some("primary")));
+    let verdict = check(&[], &server_with_variables(&[["read_only", "OFF"]]));
+    assert_eq!((outcome_and_code(&verdict).0, fact(&verdict, "role")), (Outcome::Passed, Some("primary")));
 }
 
 #[test]
-fn a_server_without_any_of_them_is_not_judged() {
-    assert_eq!(of(&check(&[], &roles(&[]))), (Outcome::Inconclusive, "mysql.role-unknown"));
+fn missing_read_only_variables_are_inconclusive() {
+    assert_eq!(
+        outcome_and_code(&check(&[], &server_with_variables(&[]))),
+        (Outcome::Inconclusive, "mysql.role-unknown")
+    );
 }
 
 #[test]
-fn n295_read_only_by_nacos_statement_is_a_soft_failure() {
-    let verdict = check(&[("cmd", READ_ONLY)], &native(READ_ONLY, result(&[["read_only", "ON"]])));
-    assert_eq!(of(&verdict), (Outcome::Failed, "mysql.read-only"));
+fn n295_read_only_is_a_soft_failure_with_the_nacos_statement() {
+    let verdict =
+        check(&[("cmd", READ_ONLY)], &native_auth_server(READ_ONLY, result(&[["read_only", "ON"]])));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Failed, "mysql.read-only"));
     assert_eq!(verdict.message, "current node is slave!");
-    let verdict = check(&[("cmd", READ_ONLY)], &native(READ_ONLY, result(&[["read_only", "OFF"]])));
-    assert_eq!((of(&verdict).0, fact(&verdict, "role")), (Outcome::Passed, Some("primary")));
+    let verdict =
+        check(&[("cmd", READ_ONLY)], &native_auth_server(READ_ONLY, result(&[["read_only", "OFF"]])));
+    assert_eq!((outcome_and_code(&verdict).0, fact(&verdict, "role")), (Outcome::Passed, Some("primary")));
 }
 
 #[test]
-fn n295_the_statement_has_to_be_exactly_that_one() {
+fn n295_nacos_statement_must_match_exactly() {
     let other = "show global variables where variable_name = 'read_only'";
-    let verdict = check(&[("cmd", other)], &native(other, result(&[["read_only", "ON"]])));
-    assert_eq!(of(&verdict), (Outcome::Passed, ""));
+    let verdict = check(&[("cmd", other)], &native_auth_server(other, result(&[["read_only", "ON"]])));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Passed, ""));
 }
 
 #[test]
 fn n295_no_row_is_a_driver_error() {
-    let verdict = check(&[("cmd", READ_ONLY)], &native(READ_ONLY, result(&[])));
-    assert_eq!(of(&verdict), (Outcome::FailedNow, "mysql.no-row"));
+    let verdict = check(&[("cmd", READ_ONLY)], &native_auth_server(READ_ONLY, result(&[])));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::FailedNow, "mysql.no-row"));
 }
 
 /// Scripts a server that rejects the login.
-fn refusing(code: u16, message: &'static str) -> FakeNet {
+fn rejecting_login(code: u16, message: &'static str) -> FakeNet {
     FakeNet::new().accepts(
         Script::new()
             .send(greeting("5.7.44", "mysql_native_password", CAPABILITIES))
@@ -166,15 +176,15 @@ fn refusing(code: u16, message: &'static str) -> FakeNet {
 }
 
 #[test]
-fn n296_a_bad_login_is_unhealthy_at_once_by_nacos_rules() {
-    let net = refusing(1045, "Access denied for user 'probe'@'10.0.0.9' (using password: YES)");
+fn n296_login_error_fails_immediately_in_nacos_mode() {
+    let net = rejecting_login(1045, "Access denied for user 'probe'@'10.0.0.9' (using password: YES)");
     let verdict = check(&[("cmd", "select 1")], &net);
-    assert_eq!(of(&verdict), (Outcome::FailedNow, "mysql.access-denied"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::FailedNow, "mysql.access-denied"));
     assert!(verdict.message.starts_with("error 1045: Access denied for user 'probe'"));
 }
 
 #[test]
-fn a_bad_login_says_nothing_about_the_server_in_the_master_check() {
+fn account_errors_are_inconclusive_in_master_mode() {
     for (code, expected) in [
         (1045, (Outcome::Inconclusive, "mysql.access-denied")),
         (3118, (Outcome::Inconclusive, "mysql.access-denied")),
@@ -194,8 +204,14 @@ fn a_bad_login_says_nothing_about_the_server_in_the_master_check() {
         (2003, (Outcome::Failed, "mysql.error")),
         (9001, (Outcome::Failed, "mysql.error")),
     ] {
-        assert_eq!(of(&check(&[], &refusing(code, "no"))), expected);
-        assert_eq!(of(&check(&[("mode", "master"), ("cmd", "select 1")], &refusing(code, "no"))), expected);
+        assert_eq!(outcome_and_code(&check(&[], &rejecting_login(code, "no"))), expected);
+        assert_eq!(
+            outcome_and_code(&check(
+                &[("mode", "master"), ("cmd", "select 1")],
+                &rejecting_login(code, "no")
+            )),
+            expected
+        );
     }
 }
 
@@ -204,39 +220,39 @@ fn too_many_connections_may_come_before_the_greeting() {
     let early = [&[0xff, 0x10, 0x04], "Too many connections".as_bytes()].concat();
     let net = || FakeNet::new().accepts(Script::new().send(packet(0, &early)).close());
     let verdict = check(&[], &net());
-    assert_eq!(of(&verdict), (Outcome::Inconclusive, "mysql.too-many-connections"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Inconclusive, "mysql.too-many-connections"));
     assert_eq!(verdict.message, "error 1040: Too many connections");
     let verdict = check(&[("cmd", "select 1")], &net());
-    assert_eq!(of(&verdict), (Outcome::FailedNow, "mysql.too-many-connections"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::FailedNow, "mysql.too-many-connections"));
 }
 
 #[test]
-fn without_a_connection_refusal_is_unhealthy_at_once() {
+fn connection_refused_fails_immediately() {
     for (error, master, nacos) in [
         (DialError::Refused, (Outcome::FailedNow, "mysql.refused"), Outcome::FailedNow),
         (DialError::TimedOut, (Outcome::Failed, "mysql.timed-out"), Outcome::FailedNow),
         (DialError::Unreachable, (Outcome::Failed, "mysql.unreachable"), Outcome::FailedNow),
         (DialError::Denied, (Outcome::Inconclusive, "mysql.denied"), Outcome::Inconclusive),
     ] {
-        assert_eq!(of(&check(&[], &FakeNet::new().fails(error.clone()))), master);
+        assert_eq!(outcome_and_code(&check(&[], &FakeNet::new().fails(error.clone()))), master);
         let verdict = check(&[("cmd", "select 1")], &FakeNet::new().fails(error));
-        assert_eq!(of(&verdict), (nacos, master.1));
+        assert_eq!(outcome_and_code(&verdict), (nacos, master.1));
     }
 }
 
 #[test]
-fn a_statement_of_the_operator_must_run_and_no_more() {
-    for answer in [ok(1), result(&[["a", "b"]]), result(&[])] {
-        let verdict = check(&[("cmd", "do 1")], &native("do 1", answer));
-        assert_eq!(of(&verdict), (Outcome::Passed, ""));
+fn custom_statement_only_has_to_succeed() {
+    for response in [ok(1), result(&[["a", "b"]]), result(&[])] {
+        let verdict = check(&[("cmd", "do 1")], &native_auth_server("do 1", response));
+        assert_eq!(outcome_and_code(&verdict), (Outcome::Passed, ""));
     }
-    let verdict = check(&[("cmd", "do 1")], &native("do 1", error(1, 1064, "You have an error")));
-    assert_eq!(of(&verdict), (Outcome::FailedNow, "mysql.error"));
+    let verdict = check(&[("cmd", "do 1")], &native_auth_server("do 1", error(1, 1064, "You have an error")));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::FailedNow, "mysql.error"));
 }
 
 #[test]
-fn in_the_master_check_a_statement_comes_after_the_role() {
-    let server = |answer: Vec<u8>| {
+fn master_mode_runs_the_statement_after_the_role_query() {
+    let server = |response: Vec<u8>| {
         FakeNet::new().accepts(
             Script::new()
                 .send(greeting("8.0.36", "mysql_native_password", CAPABILITIES))
@@ -244,54 +260,54 @@ fn in_the_master_check_a_statement_comes_after_the_role() {
                 .answer(|_| result(&[["read_only", "OFF"]]))
                 .answer(|query| {
                     assert_eq!(query, packet(0, b"\x03select 1"));
-                    answer
+                    response
                 })
                 .expect(QUIT),
         )
     };
     let settings = [("mode", "master"), ("cmd", "select 1")];
     let verdict = check(&settings, &server(result(&[["1", "1"]])));
-    assert_eq!((of(&verdict).0, fact(&verdict, "role")), (Outcome::Passed, Some("primary")));
+    assert_eq!((outcome_and_code(&verdict).0, fact(&verdict, "role")), (Outcome::Passed, Some("primary")));
     let verdict = check(&settings, &server(error(1, 1146, "Table 'a.b' doesn't exist")));
-    assert_eq!(of(&verdict), (Outcome::Failed, "mysql.error"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Failed, "mysql.error"));
 }
 
 #[test]
-fn the_first_packet_of_the_client_is_what_the_protocol_says() {
-    let net = roles(&[["read_only", "OFF"]]);
+fn handshake_response_follows_the_protocol() {
+    let net = server_with_variables(&[["read_only", "OFF"]]);
     check(&[], &net);
     let written = net.written(0);
-    let login = Login::parse(&written, 1);
+    let login = LoginPacket::parse(&written, 1);
     assert_eq!((login.user, login.plugin), ("probe".to_owned(), "mysql_native_password".to_owned()));
     assert_eq!(login.capabilities & CAPABILITIES, login.capabilities, "nothing that the server lacks");
     assert_eq!(login.character_set, 45);
 }
 
 #[test]
-fn caching_sha2_on_its_fast_path() {
+fn caching_sha2_fast_auth() {
     let net = FakeNet::new().accepts(
         Script::new()
             .send(greeting("8.4.0", "caching_sha2_password", CAPABILITIES))
             .answer(|login| {
-                let login = Login::parse(login, 1);
+                let login = LoginPacket::parse(login, 1);
                 assert_eq!((login.proof.as_slice(), &*login.plugin), (SHA2_PROOF, "caching_sha2_password"));
                 [packet(2, &[1, 3]), ok(3)].concat()
             })
             .answer(|_| result(&[["read_only", "OFF"]]))
             .expect(QUIT),
     );
-    assert_eq!(of(&check(&[], &net)).0, Outcome::Passed);
+    assert_eq!(outcome_and_code(&check(&[], &net)).0, Outcome::Passed);
 }
 
 #[test]
-fn caching_sha2_in_full_over_tls_sends_the_password_itself() {
+fn caching_sha2_full_auth_over_tls_sends_cleartext() {
     let net = FakeNet::new().accepts(
         Script::new()
             .send(greeting("8.4.0", "caching_sha2_password", CAPABILITIES | SSL))
             .expect(ssl_request(CAPABILITIES | SSL))
             .tls()
             .answer(|login| {
-                assert_eq!(Login::parse(login, 2).proof, SHA2_PROOF);
+                assert_eq!(LoginPacket::parse(login, 2).proof, SHA2_PROOF);
                 packet(3, &[1, 4])
             })
             .answer(|full| {
@@ -301,59 +317,64 @@ fn caching_sha2_in_full_over_tls_sends_the_password_itself() {
             .answer(|_| result(&[["read_only", "OFF"]]))
             .expect(QUIT),
     );
-    assert_eq!(of(&check(&[], &net)).0, Outcome::Passed);
+    assert_eq!(outcome_and_code(&check(&[], &net)).0, Outcome::Passed);
     assert!(net.encrypted(0));
 }
 
 /// A server without TLS that has not cached the password.
-fn in_full_without_tls() -> Script {
+fn full_auth_without_tls() -> Script {
     Script::new()
         .send(greeting("8.4.0", "caching_sha2_password", CAPABILITIES))
         .answer(|_| packet(2, &[1, 4]))
 }
 
 #[test]
-fn caching_sha2_in_full_without_tls_needs_leave() {
-    let net = FakeNet::new().accepts(in_full_without_tls());
-    assert_eq!(of(&check(&[], &net)), (Outcome::Inconclusive, "mysql.tls-needed"));
-    assert_eq!(net.written(0).len(), Login::packet_length(&net.written(0)), "nothing follows the login");
+fn caching_sha2_full_auth_without_tls_requires_key_retrieval() {
+    let net = FakeNet::new().accepts(full_auth_without_tls());
+    assert_eq!(outcome_and_code(&check(&[], &net)), (Outcome::Inconclusive, "mysql.tls-needed"));
+    assert_eq!(
+        net.written(0).len(),
+        LoginPacket::packet_length(&net.written(0)),
+        "nothing follows the login"
+    );
 }
 
 #[test]
-fn caching_sha2_in_full_without_tls_seals_the_password_under_the_servers_key() {
+fn caching_sha2_full_auth_without_tls_encrypts_the_password() {
     let pem = include_bytes!("../tests/server.pub");
     let net = FakeNet::new().accepts(
-        in_full_without_tls()
-            .answer(|ask| {
-                assert_eq!(ask, packet(3, &[2]));
+        full_auth_without_tls()
+            .answer(|request| {
+                assert_eq!(request, packet(3, &[2]));
                 packet(4, &[&[1], pem.as_slice()].concat())
             })
-            .answer(|sealed| {
-                assert_eq!((sealed.len(), &sealed[..4]), (260, [0, 1, 0, 5].as_slice()));
+            .answer(|encrypted| {
+                assert_eq!((encrypted.len(), &encrypted[..4]), (260, [0, 1, 0, 5].as_slice()));
                 ok(6)
             })
             .answer(|_| result(&[["read_only", "OFF"]]))
             .expect(QUIT),
     );
-    assert_eq!(of(&check(&[("public-key-retrieval", "true")], &net)).0, Outcome::Passed);
+    assert_eq!(outcome_and_code(&check(&[("public-key-retrieval", "true")], &net)).0, Outcome::Passed);
 }
 
 #[test]
-fn a_key_that_is_none_is_the_servers_fault_not_ours() {
-    let net = FakeNet::new().accepts(in_full_without_tls().answer(|_| packet(4, b"\x01-----BEGIN NONSENSE")));
+fn invalid_public_key_is_a_protocol_failure() {
+    let net =
+        FakeNet::new().accepts(full_auth_without_tls().answer(|_| packet(4, b"\x01-----BEGIN NONSENSE")));
     let verdict = check(&[("public-key-retrieval", "true")], &net);
-    assert_eq!(of(&verdict), (Outcome::Failed, "mysql.protocol"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Failed, "mysql.protocol"));
 }
 
 fn switching(plugin: &str, capabilities: u32) -> Script {
     let switch = [b"\xfe", plugin.as_bytes(), &[0], NONCE, &[0]].concat();
     Script::new()
-        .send(other_greeting("10.11.6-MariaDB", "caching_sha2_password", capabilities))
+        .send(greeting_with_stale_nonce("10.11.6-MariaDB", "caching_sha2_password", capabilities))
         .answer(move |_| packet(2, &switch))
 }
 
 #[test]
-fn a_switch_to_another_way_has_a_challenge_of_its_own() {
+fn auth_switch_uses_the_new_challenge() {
     let net = FakeNet::new().accepts(
         switching("mysql_native_password", CAPABILITIES)
             .answer(|proof| {
@@ -363,35 +384,38 @@ fn a_switch_to_another_way_has_a_challenge_of_its_own() {
             .answer(|_| result(&[["read_only", "OFF"]]))
             .expect(QUIT),
     );
-    assert_eq!(of(&check(&[], &net)).0, Outcome::Passed);
+    assert_eq!(outcome_and_code(&check(&[], &net)).0, Outcome::Passed);
 }
 
 #[test]
-fn a_way_of_logging_in_that_is_not_known_is_inconclusive() {
+fn unknown_auth_method_is_inconclusive() {
     let net = FakeNet::new().accepts(switching("client_ed25519", CAPABILITIES));
     let verdict = check(&[], &net);
-    assert_eq!(of(&verdict), (Outcome::Inconclusive, "mysql.unknown-auth"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Inconclusive, "mysql.unknown-auth"));
     assert!(verdict.message.contains("client_ed25519"));
     let old = Script::new()
         .send(greeting("5.7.44", "mysql_native_password", CAPABILITIES))
         .answer(|_| packet(2, &[0xfe]));
     let verdict = check(&[], &FakeNet::new().accepts(old));
-    assert_eq!(of(&verdict), (Outcome::Inconclusive, "mysql.unknown-auth"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Inconclusive, "mysql.unknown-auth"));
 }
 
 #[test]
-fn nobody_gets_the_password_by_asking_for_it_in_clear() {
-    let asked = FakeNet::new().accepts(switching("mysql_clear_password", CAPABILITIES));
-    assert_eq!(of(&check(&[], &asked)), (Outcome::Inconclusive, "mysql.tls-needed"));
-    let written = asked.written(0);
+fn cleartext_auth_without_tls_is_refused() {
+    let net = FakeNet::new().accepts(switching("mysql_clear_password", CAPABILITIES));
+    assert_eq!(outcome_and_code(&check(&[], &net)), (Outcome::Inconclusive, "mysql.tls-needed"));
+    let written = net.written(0);
     assert!(!written.windows(PASSWORD.len()).any(|part| part == PASSWORD.as_bytes()));
 }
 
 #[test]
-fn tls_is_used_when_the_server_has_it_and_refused_only_when_required() {
+fn tls_can_be_required_or_disabled() {
     let plain = || greeting("8.0.36", "mysql_native_password", CAPABILITIES);
     let net = FakeNet::new().accepts(Script::new().send(plain()));
-    assert_eq!(of(&check(&[("tls", "required")], &net)), (Outcome::Inconclusive, "mysql.no-tls"));
+    assert_eq!(
+        outcome_and_code(&check(&[("tls", "required")], &net)),
+        (Outcome::Inconclusive, "mysql.no-tls")
+    );
     let with_tls = greeting("8.0.36", "mysql_native_password", CAPABILITIES | SSL);
     let net = FakeNet::new().accepts(
         Script::new()
@@ -400,12 +424,12 @@ fn tls_is_used_when_the_server_has_it_and_refused_only_when_required() {
             .answer(|_| result(&[["read_only", "OFF"]]))
             .expect(QUIT),
     );
-    assert_eq!(of(&check(&[("tls", "disabled")], &net)).0, Outcome::Passed);
+    assert_eq!(outcome_and_code(&check(&[("tls", "disabled")], &net)).0, Outcome::Passed);
     assert!(!net.encrypted(0));
 }
 
 #[test]
-fn where_tls_is_only_preferred_its_failure_costs_a_second_connection() {
+fn preferred_tls_falls_back_to_a_plaintext_connection() {
     let broken = || {
         Script::new()
             .send(greeting("5.7.20", "mysql_native_password", CAPABILITIES | SSL))
@@ -419,15 +443,18 @@ fn where_tls_is_only_preferred_its_failure_costs_a_second_connection() {
         .expect(QUIT);
     let net = FakeNet::new().accepts(broken()).accepts(plain);
     let verdict = check(&[], &net);
-    assert_eq!(of(&verdict).0, Outcome::Passed);
+    assert_eq!(outcome_and_code(&verdict).0, Outcome::Passed);
     assert_eq!((net.connections(), net.unplayed()), (2, 0));
     assert_eq!(fact(&verdict, "tls"), Some("failed, went on without: protocol version"));
     let net = FakeNet::new().accepts(broken());
-    assert_eq!(of(&check(&[("tls", "required")], &net)), (Outcome::Inconclusive, "mysql.tls-failed"));
+    assert_eq!(
+        outcome_and_code(&check(&[("tls", "required")], &net)),
+        (Outcome::Inconclusive, "mysql.tls-failed")
+    );
 }
 
 #[test]
-fn a_servers_words_are_told_without_the_password() {
+fn password_is_redacted_from_server_messages() {
     let net = FakeNet::new().accepts(
         Script::new()
             .send(greeting("8.0.36", "mysql_native_password", CAPABILITIES))
@@ -437,17 +464,17 @@ fn a_servers_words_are_told_without_the_password() {
 }
 
 #[test]
-fn whatever_a_server_says_is_a_verdict() {
+fn malformed_packets_yield_a_verdict() {
     let good = greeting("8.0.36", "caching_sha2_password", CAPABILITIES);
     for length in 0..good.len() {
         let verdict = check(&[], &FakeNet::new().accepts(Script::new().send(&good[..length]).close()));
-        assert_eq!(of(&verdict).0, Outcome::Failed, "cut at {length}");
+        assert_eq!(outcome_and_code(&verdict).0, Outcome::Failed, "cut at {length}");
     }
     let bytes: Vec<u8> = (0..=255).collect();
-    for place in 4..good.len() {
+    for index in 4..good.len() {
         for &byte in &bytes {
             let mut bad = good.clone();
-            bad[place] = byte;
+            bad[index] = byte;
             let net =
                 FakeNet::new().accepts(Script::new().send(bad).answer(move |_| packet(2, &[byte, 1, 2])));
             check(&[("public-key-retrieval", "true")], &net);
@@ -457,32 +484,35 @@ fn whatever_a_server_says_is_a_verdict() {
         for tail in [&[][..], &[0], &[0xff; 9], &[0xfe, 0xff, 0xff], &[0xfc, 1]] {
             let packets =
                 [packet(1, &[&[*head], tail].concat()), packet(2, tail), packet(3, &[*head])].concat();
-            check(&[], &native(ROLE_STATEMENT, packets));
+            check(&[], &native_auth_server(ROLE_STATEMENT, packets));
         }
     }
 }
 
 #[test]
-fn something_else_on_the_port_is_told_apart() {
+fn non_mysql_servers_get_distinct_codes() {
     let http = FakeNet::new().accepts(Script::new().send(*b"HTTP/1.1 400 Bad Request\r\n\r\n").close());
-    assert_eq!(of(&check(&[], &http)), (Outcome::Failed, "mysql.protocol"));
+    assert_eq!(outcome_and_code(&check(&[], &http)), (Outcome::Failed, "mysql.protocol"));
     let silent = FakeNet::new().accepts(Script::new().wait(Duration::from_secs(1)));
-    assert_eq!(of(&check(&[], &silent)), (Outcome::Failed, "mysql.timed-out"));
-    let gone = FakeNet::new().accepts(Script::new().close());
-    assert_eq!(of(&check(&[], &gone)), (Outcome::Failed, "mysql.closed"));
+    assert_eq!(outcome_and_code(&check(&[], &silent)), (Outcome::Failed, "mysql.timed-out"));
+    let closed = FakeNet::new().accepts(Script::new().close());
+    assert_eq!(outcome_and_code(&check(&[], &closed)), (Outcome::Failed, "mysql.closed"));
 }
 
 #[test]
-fn a_long_answer_is_heard_only_so_far() {
+fn large_result_is_read_only_up_to_the_limit() {
     let long = "x".repeat(60_000);
     let rows: Vec<[&str; 2]> = vec![["a", &long]; 5];
-    let mut answer = result(&rows);
-    answer.truncate(answer.len() - 9); // drop the EOF packet
-    assert_eq!(of(&check(&[("cmd", "do 1")], &native("do 1", answer))).0, Outcome::Passed);
+    let mut response = result(&rows);
+    response.truncate(response.len() - 9); // drop the EOF packet
+    assert_eq!(
+        outcome_and_code(&check(&[("cmd", "do 1")], &native_auth_server("do 1", response))).0,
+        Outcome::Passed
+    );
 }
 
 #[test]
-fn settings_that_do_not_fit_together_are_refused_when_they_are_stored() {
+fn conflicting_settings_are_rejected() {
     let problems = |pairs: &[(&str, &str)]| {
         let settings = Settings::with_defaults(&MySql::describe(), pairs);
         MySql::validate(&settings).into_iter().map(|problem| problem.key).collect::<Vec<_>>()

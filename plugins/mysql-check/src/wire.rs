@@ -1,31 +1,31 @@
 //! MySQL packet framing and a bounds-checked cursor.
 
-use crate::trouble::Trouble;
+use crate::error::MySqlError;
 use muster_sdk::health_check::{Connection, DialError};
 
 /// Maximum packet size in bytes. The protocol allows 16 MiB, but a check needs little.
 const MAX_PACKET: usize = 256 << 10;
 /// Read size in bytes, enough for all responses of a typical check.
-const CHUNK: usize = 1 << 10;
+const READ_CHUNK_BYTES: usize = 1 << 10;
 
 /// A connection with MySQL packet framing.
-pub(crate) struct Wire<C> {
+pub(crate) struct PacketStream<C> {
     connection: C,
-    read: Vec<u8>,
+    buffer: Vec<u8>,
     /// Number of buffered bytes already consumed.
-    taken: usize,
+    consumed: usize,
     /// Sequence id of the next packet.
     sequence: u8,
 }
 
-impl<C: Connection> Wire<C> {
+impl<C: Connection> PacketStream<C> {
     pub(crate) const fn new(connection: C) -> Self {
-        Self { connection, read: Vec::new(), taken: 0, sequence: 0 }
+        Self { connection, buffer: Vec::new(), consumed: 0, sequence: 0 }
     }
 
     /// Returns whether all buffered bytes were consumed.
     pub(crate) const fn is_empty(&self) -> bool {
-        self.taken == self.read.len()
+        self.consumed == self.buffer.len()
     }
 
     pub(crate) fn into_connection(self) -> C {
@@ -33,41 +33,41 @@ impl<C: Connection> Wire<C> {
     }
 
     /// Reads the next packet and returns its payload.
-    pub(crate) fn receive(&mut self) -> Result<&[u8], Trouble> {
+    pub(crate) fn receive(&mut self) -> Result<&[u8], MySqlError> {
         let &[low, middle, high, sequence] = self.take(4)? else {
-            return Err(Trouble::Protocol("truncated packet header"));
+            return Err(MySqlError::Protocol("truncated packet header"));
         };
         let length = usize::from(low) | usize::from(middle) << 8 | usize::from(high) << 16;
         if length > MAX_PACKET {
-            return Err(Trouble::Protocol("packet too large"));
+            return Err(MySqlError::Protocol("packet too large"));
         }
         self.sequence = sequence.wrapping_add(1);
         self.take(length)
     }
 
     /// Reads exactly `length` bytes.
-    fn take(&mut self, length: usize) -> Result<&[u8], Trouble> {
-        if self.read.len() - self.taken < length {
-            self.read.drain(..self.taken);
-            self.taken = 0;
+    fn take(&mut self, length: usize) -> Result<&[u8], MySqlError> {
+        if self.buffer.len() - self.consumed < length {
+            self.buffer.drain(..self.consumed);
+            self.consumed = 0;
         }
-        while self.read.len() - self.taken < length {
-            let mut chunk = [0; CHUNK];
+        while self.buffer.len() - self.consumed < length {
+            let mut chunk = [0; READ_CHUNK_BYTES];
             match self.connection.read(&mut chunk)? {
                 0 => return Err(DialError::Closed.into()),
-                count => self.read.extend_from_slice(&chunk[..count]),
+                count => self.buffer.extend_from_slice(&chunk[..count]),
             }
         }
-        let from = self.taken;
-        self.taken += length;
-        Ok(&self.read[from..self.taken])
+        let from = self.consumed;
+        self.consumed += length;
+        Ok(&self.buffer[from..self.consumed])
     }
 
     /// Sends a packet in the current exchange.
-    pub(crate) fn send(&mut self, payload: &[u8]) -> Result<(), Trouble> {
+    pub(crate) fn send(&mut self, payload: &[u8]) -> Result<(), MySqlError> {
         let length = u32::try_from(payload.len()).unwrap_or(u32::MAX).to_le_bytes();
         if payload.len() > MAX_PACKET {
-            return Err(Trouble::Protocol("the statement is too long"));
+            return Err(MySqlError::Protocol("the statement is too long"));
         }
         let mut packet = Vec::with_capacity(payload.len() + 4);
         packet.extend_from_slice(&[length[0], length[1], length[2], self.sequence]);
@@ -77,15 +77,15 @@ impl<C: Connection> Wire<C> {
     }
 
     /// Sends the first packet of a new exchange.
-    pub(crate) fn command(&mut self, payload: &[u8]) -> Result<(), Trouble> {
+    pub(crate) fn command(&mut self, payload: &[u8]) -> Result<(), MySqlError> {
         self.sequence = 0;
         self.send(payload)
     }
 
     /// Upgrades the connection to TLS.
-    pub(crate) fn start_tls(&mut self, verify: bool) -> Result<(), Trouble> {
+    pub(crate) fn start_tls(&mut self, verify: bool) -> Result<(), MySqlError> {
         if !self.is_empty() {
-            return Err(Trouble::Protocol("unexpected data before the TLS handshake"));
+            return Err(MySqlError::Protocol("unexpected data before the TLS handshake"));
         }
         Ok(self.connection.start_tls(None, verify)?)
     }
@@ -93,9 +93,9 @@ impl<C: Connection> Wire<C> {
 
 /// A cursor over a payload. Reads past the end return `None`.
 #[derive(Clone, Copy)]
-pub(crate) struct Cursor<'a>(&'a [u8]);
+pub(crate) struct PacketCursor<'a>(&'a [u8]);
 
-impl<'a> Cursor<'a> {
+impl<'a> PacketCursor<'a> {
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
@@ -115,7 +115,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads a NUL-terminated string, without the NUL.
-    pub(crate) fn until_zero(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn until_nul(&mut self) -> Option<&'a [u8]> {
         let length = self.0.iter().position(|&byte| byte == 0)?;
         let head = self.take(length);
         self.0 = &self.0[1..];
@@ -127,7 +127,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads a length-encoded integer. Returns `None` if it overflows `usize`.
-    pub(crate) fn number(&mut self) -> Option<usize> {
+    pub(crate) fn lenenc_int(&mut self) -> Option<usize> {
         let width = match self.byte()? {
             small @ 0..=0xfa => return Some(usize::from(small)),
             0xfc => 2,
@@ -140,21 +140,21 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads a length-encoded string, or SQL `NULL`.
-    pub(crate) fn field(&mut self) -> Option<Option<&'a [u8]>> {
+    pub(crate) fn lenenc_field(&mut self) -> Option<Option<&'a [u8]>> {
         if self.0.first() == Some(&0xfb) {
             self.byte();
             return Some(None);
         }
-        let length = self.number()?;
+        let length = self.lenenc_int()?;
         self.take(length).map(Some)
     }
 }
 
 /// Converts text from the server to one printable line of at most `max_chars` characters.
-pub(crate) fn line(bytes: &[u8], most: usize) -> String {
+pub(crate) fn sanitize(bytes: &[u8], max_chars: usize) -> String {
     let text = String::from_utf8_lossy(bytes);
-    if text.len() <= most && !text.bytes().any(|byte| byte.is_ascii_control()) && text.is_ascii() {
+    if text.len() <= max_chars && !text.bytes().any(|byte| byte.is_ascii_control()) && text.is_ascii() {
         return text.into_owned();
     }
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(most).collect()
+    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(max_chars).collect()
 }

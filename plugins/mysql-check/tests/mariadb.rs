@@ -14,16 +14,16 @@ const ADDRESS: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
 struct MariaDb {
     process: Child,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     address: SocketAddr,
 }
 
 impl MariaDb {
     fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let data = format!("--datadir={}", folder.path().join("data").display());
+        let dir = tempfile::tempdir().unwrap();
+        let data = format!("--datadir={}", dir.path().join("data").display());
         // Servers that share a temporary directory delete each other's tables.
-        let temporary = folder.path().join("tmp");
+        let temporary = dir.path().join("tmp");
         std::fs::create_dir(&temporary).unwrap();
         let installed = Command::new("mariadb-install-db")
             .env("TMPDIR", &temporary)
@@ -51,14 +51,14 @@ impl MariaDb {
             ])
             .arg(&data)
             .arg(format!("--port={port}"))
-            .arg(format!("--socket={}", socket(folder.path())))
-            .arg(format!("--pid-file={}", folder.path().join("pid").display()))
+            .arg(format!("--socket={}", socket(dir.path())))
+            .arg(format!("--pid-file={}", dir.path().join("pid").display()))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let server = Self { process, folder, address: (ADDRESS, port).into() };
-        server.wait();
+        let server = Self { process, dir, address: (ADDRESS, port).into() };
+        server.wait_until_ready();
         server.sql(
             "CREATE USER probe@'127.0.0.1' IDENTIFIED VIA mysql_native_password USING PASSWORD('s3cret-word');
              CREATE USER strange@'127.0.0.1' IDENTIFIED VIA unix_socket;",
@@ -67,7 +67,7 @@ impl MariaDb {
     }
 
     /// Polls until the server responds, for at most 30 s.
-    fn wait(&self) {
+    fn wait_until_ready(&self) {
         for _ in 0..300 {
             if self.client("SELECT 1").0 {
                 return;
@@ -79,7 +79,7 @@ impl MariaDb {
     }
 
     fn client(&self, statement: &str) -> (bool, String) {
-        let socket = format!("--socket={}", socket(self.folder.path()));
+        let socket = format!("--socket={}", socket(self.dir.path()));
         let output = Command::new("mariadb")
             .args(["--no-defaults", "-uroot", "-N", "-B", &socket, "-e", statement])
             .output()
@@ -88,23 +88,23 @@ impl MariaDb {
     }
 
     fn sql(&self, statement: &str) -> String {
-        let (done, answer) = self.client(statement);
-        assert!(done, "{statement}");
-        answer
+        let (succeeded, output) = self.client(statement);
+        assert!(succeeded, "{statement}");
+        output
     }
 
     fn check(&self, pairs: &[(&str, &str)]) -> Verdict {
         let login = [("user", "probe"), ("pwd", "s3cret-word")];
-        let given: Vec<_> =
+        let defaults: Vec<_> =
             login.into_iter().filter(|(key, _)| !pairs.iter().any(|(k, _)| k == key)).collect();
-        let settings = Settings::with_defaults(&MySql::describe(), &[pairs, &given].concat());
+        let settings = Settings::with_defaults(&MySql::describe(), &[pairs, &defaults].concat());
         let net = StdNet::new(self.address, Duration::from_secs(5));
         MySql::check(&Target::at("127.0.0.1", self.address.port()), &settings, &net).unwrap()
     }
 }
 
-fn socket(folder: &Path) -> String {
-    folder.join("s").display().to_string()
+fn socket(dir: &Path) -> String {
+    dir.join("s").display().to_string()
 }
 
 impl Drop for MariaDb {
@@ -114,40 +114,49 @@ impl Drop for MariaDb {
     }
 }
 
-fn of(verdict: &Verdict) -> (Outcome, &str) {
+fn outcome_and_code(verdict: &Verdict) -> (Outcome, &str) {
     (verdict.outcome, &verdict.code)
 }
 
 #[test]
-fn the_checks_follow_a_real_server() {
+fn verdicts_track_a_real_server() {
     let server = MariaDb::start();
     let role = |verdict: &Verdict| verdict.facts.iter().find(|(k, _)| k == "role").map(|(_, v)| v.clone());
 
     let verdict = server.check(&[]);
-    assert_eq!((of(&verdict), role(&verdict).as_deref()), ((Outcome::Passed, ""), Some("primary")));
-    assert_eq!(of(&server.check(&[("cmd", NACOS_STATEMENT)])), (Outcome::Passed, ""));
+    assert_eq!(
+        (outcome_and_code(&verdict), role(&verdict).as_deref()),
+        ((Outcome::Passed, ""), Some("primary"))
+    );
+    assert_eq!(outcome_and_code(&server.check(&[("cmd", NACOS_STATEMENT)])), (Outcome::Passed, ""));
 
     server.sql("SET GLOBAL read_only = ON");
     let verdict = server.check(&[]);
     assert_eq!(
-        (of(&verdict), role(&verdict).as_deref()),
+        (outcome_and_code(&verdict), role(&verdict).as_deref()),
         ((Outcome::Failed, "mysql.read-only"), Some("replica"))
     );
-    assert_eq!(of(&server.check(&[("cmd", NACOS_STATEMENT)])), (Outcome::Failed, "mysql.read-only")); // N295
+    assert_eq!(
+        outcome_and_code(&server.check(&[("cmd", NACOS_STATEMENT)])),
+        (Outcome::Failed, "mysql.read-only")
+    ); // N295
     server.sql("SET GLOBAL read_only = OFF");
-    assert_eq!(of(&server.check(&[])), (Outcome::Passed, ""));
+    assert_eq!(outcome_and_code(&server.check(&[])), (Outcome::Passed, ""));
 
     let wrong = [("pwd", "wrong")];
-    assert_eq!(of(&server.check(&wrong)), (Outcome::Inconclusive, "mysql.access-denied"));
+    assert_eq!(outcome_and_code(&server.check(&wrong)), (Outcome::Inconclusive, "mysql.access-denied"));
     let nacos = [wrong[0], ("cmd", "select 1")];
-    assert_eq!(of(&server.check(&nacos)), (Outcome::FailedNow, "mysql.access-denied")); // N296
-    let strange = [("user", "strange")];
-    assert_eq!(server.check(&strange).outcome, Outcome::Inconclusive);
+    assert_eq!(outcome_and_code(&server.check(&nacos)), (Outcome::FailedNow, "mysql.access-denied")); // N296
+    let socket_user = [("user", "strange")];
+    assert_eq!(server.check(&socket_user).outcome, Outcome::Inconclusive);
 
-    assert_eq!(of(&server.check(&[("cmd", "do sleep(0)")])), (Outcome::Passed, ""));
-    assert_eq!(of(&server.check(&[("cmd", "no such words")])), (Outcome::FailedNow, "mysql.error"));
+    assert_eq!(outcome_and_code(&server.check(&[("cmd", "do sleep(0)")])), (Outcome::Passed, ""));
+    assert_eq!(
+        outcome_and_code(&server.check(&[("cmd", "no such words")])),
+        (Outcome::FailedNow, "mysql.error")
+    );
     let many = "select repeat('x', 200) from information_schema.collations a, information_schema.collations b limit 5000";
-    assert_eq!(of(&server.check(&[("cmd", many)])), (Outcome::Passed, ""));
+    assert_eq!(outcome_and_code(&server.check(&[("cmd", many)])), (Outcome::Passed, ""));
 
     let aborted = server.sql(
         "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'ABORTED_CLIENTS'",
@@ -160,7 +169,7 @@ fn the_checks_follow_a_real_server() {
 }
 
 #[test]
-fn a_full_server_and_none_at_all() {
+fn connection_limit_is_inconclusive_and_stopped_server_fails() {
     let server = MariaDb::start();
     // The limit is 10 connections, MariaDB's minimum.
     let mut held = Vec::new();
@@ -172,11 +181,11 @@ fn a_full_server_and_none_at_all() {
             break;
         }
     }
-    assert_eq!(of(&verdict), (Outcome::Inconclusive, "mysql.too-many-connections"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::Inconclusive, "mysql.too-many-connections"));
     drop(held);
     let address = server.address;
     drop(server);
     let net = StdNet::new(address, Duration::from_secs(5));
     let verdict = MySql::check(&Target::at("127.0.0.1", address.port()), &Settings::default(), &net).unwrap();
-    assert_eq!(of(&verdict), (Outcome::FailedNow, "mysql.refused"));
+    assert_eq!(outcome_and_code(&verdict), (Outcome::FailedNow, "mysql.refused"));
 }

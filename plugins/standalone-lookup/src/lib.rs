@@ -6,7 +6,7 @@ use muster_sdk::member_lookup::*;
 pub struct Standalone;
 
 /// The list never changes, so this is the longest interval that the host allows.
-const NEXT: Duration = Duration::from_secs(3600);
+const POLL_INTERVAL: Duration = Duration::from_secs(3600);
 
 impl MemberLookup for Standalone {
     fn describe() -> Descriptor {
@@ -14,12 +14,12 @@ impl MemberLookup for Standalone {
     }
 
     fn find(node: &ThisNode, _: &Settings, cookie: Option<&[u8]>, _: &impl Sources) -> Result<Answer, Fault> {
-        let own = format!("{} {}", node.address, node.port);
-        if cookie == Some(own.as_bytes()) {
-            return Ok(Answer::same(NEXT));
+        let stamp = format!("{} {}", node.address, node.port);
+        if cookie == Some(stamp.as_bytes()) {
+            return Ok(Answer::same(POLL_INTERVAL));
         }
         let member = Member::new(&*node.address, Some(node.port));
-        Ok(Answer::members(vec![member], own, NEXT))
+        Ok(Answer::members(vec![member], stamp, POLL_INTERVAL))
     }
 }
 
@@ -31,7 +31,7 @@ mod tests {
     use muster_sdk::fake::FakeSources;
 
     #[test]
-    fn the_node_itself_is_the_list_and_stays_it() {
+    fn local_node_is_the_only_member() {
         let node = ThisNode { address: "10.0.0.5".to_owned(), port: 8848, standalone: true };
         let find = |cookie: Option<&[u8]>| {
             Standalone::find(&node, &Settings::default(), cookie, &FakeSources::new())

@@ -16,39 +16,43 @@ impl PushFilter for Subset {
         )
         .setting(Setting::integer("size", 1, 1_000_000, "number of instances per subscriber").default("20"))
         .setting(
-            Setting::choice("by", &["address", "app"], "whether subsets are assigned by address or by application")
-                .default("address"),
+            Setting::choice(
+                "by",
+                &["address", "app"],
+                "whether subsets are assigned by address or by application",
+            )
+            .default("address"),
         )
     }
 
     fn select(
         service: &Service,
-        who: &impl Subscriber,
-        among: &impl View,
+        subscriber: &impl Subscriber,
+        instances: &impl View,
         settings: &Settings,
     ) -> Result<Selection, Fault> {
         let size: usize = settings.number("size")?.unwrap_or(20);
-        let states = among.states();
+        let states = instances.states();
         let serving = states.iter().filter(|state| serves(**state)).count();
         // The serving instances fit in one subset.
         if serving <= size {
             return Ok(Selection::All);
         }
-        let name = if settings.get("by") == Some("app") { who.app() } else { who.address() };
-        let who = spread(&[&service.namespace, &service.group, &service.name, &name]).to_string();
-        let each = among.addresses().into_iter().zip(among.ports()).zip(states).zip(0_u32..);
-        let mut ranked: Vec<(Reverse<u64>, u32)> = each
+        let name = if settings.get("by") == Some("app") { subscriber.app() } else { subscriber.address() };
+        let subscriber = spread(&[&service.namespace, &service.group, &service.name, &name]).to_string();
+        let entries = instances.addresses().into_iter().zip(instances.ports()).zip(states).zip(0_u32..);
+        let mut ranked: Vec<(Reverse<u64>, u32)> = entries
             .filter(|((_, state), _)| serves(*state))
             .map(|(((address, port), _), index)| {
-                (Reverse(spread(&[&who, &address, &port.to_string()])), index)
+                (Reverse(spread(&[&subscriber, &address, &port.to_string()])), index)
             })
             .collect();
         // Adding or removing an instance affects only the subscribers for which it ranks in the top `size`.
         ranked.select_nth_unstable(size);
         ranked.truncate(size);
-        let mut chosen: Vec<u32> = ranked.into_iter().map(|(_, index)| index).collect();
-        chosen.sort_unstable();
-        Ok(Selection::Only(chosen))
+        let mut selected: Vec<u32> = ranked.into_iter().map(|(_, index)| index).collect();
+        selected.sort_unstable();
+        Ok(Selection::Only(selected))
     }
 }
 
@@ -65,8 +69,9 @@ mod tests {
 
     fn select(address: &str, rows: &[Row], size: &str) -> Option<Vec<u32>> {
         let settings = Settings::with_defaults(&Subset::describe(), &[("size", size)]);
-        let who = FakeSubscriber::with(&[]).at(address);
-        match Subset::select(&Service::named("web"), &who, &FakeView::new(rows.to_vec()), &settings).unwrap()
+        let subscriber = FakeSubscriber::with(&[]).at(address);
+        match Subset::select(&Service::named("web"), &subscriber, &FakeView::new(rows.to_vec()), &settings)
+            .unwrap()
         {
             Selection::All => None,
             Selection::Only(indices) => Some(indices),
@@ -74,46 +79,46 @@ mod tests {
     }
 
     #[test]
-    fn each_subscriber_gets_its_own_few_and_the_load_is_spread() {
+    fn subsets_are_stable_and_evenly_spread() {
         let rows = rows(0..50);
         let mut load = [0_u32; 50];
         for n in 0..500 {
-            let chosen = select(&format!("10.1.{}.{}", n / 250, n % 250), &rows, "10").unwrap();
-            assert_eq!(chosen.len(), 10);
-            assert!(chosen.is_sorted());
-            chosen.iter().for_each(|index| load[*index as usize] += 1);
+            let selected = select(&format!("10.1.{}.{}", n / 250, n % 250), &rows, "10").unwrap();
+            assert_eq!(selected.len(), 10);
+            assert!(selected.is_sorted());
+            selected.iter().for_each(|index| load[*index as usize] += 1);
         }
         assert!(load.iter().all(|count| (60..145).contains(count)), "100 each on average: {load:?}");
         assert_eq!(select("10.1.0.1", &rows, "10"), select("10.1.0.1", &rows, "10"));
     }
 
     #[test]
-    fn one_that_fails_is_replaced_and_the_others_stay() {
+    fn only_the_failed_instance_is_replaced() {
         let mut rows = rows(0..50);
         let before = select("10.1.0.1", &rows, "10").unwrap();
-        let gone = before[3];
-        rows[gone as usize] = rows[gone as usize].clone().unhealthy();
+        let failed = before[3];
+        rows[failed as usize] = rows[failed as usize].clone().unhealthy();
         let after = select("10.1.0.1", &rows, "10").unwrap();
         assert_eq!(after.len(), 10);
-        assert!(!after.contains(&gone));
+        assert!(!after.contains(&failed));
         assert_eq!(before.iter().filter(|index| after.contains(index)).count(), 9);
     }
 
     #[test]
-    fn where_few_are_healthy_everybody_gets_all() {
+    fn selects_all_when_few_instances_are_healthy() {
         assert_eq!(select("10.1.0.1", &rows(0..10), "10"), None);
-        let mut sick = rows(0..20);
-        for row in sick.iter_mut().take(10) {
+        let mut unhealthy = rows(0..20);
+        for row in unhealthy.iter_mut().take(10) {
             *row = row.clone().disabled();
         }
-        assert_eq!(select("10.1.0.1", &sick, "10"), None);
+        assert_eq!(select("10.1.0.1", &unhealthy, "10"), None);
     }
 
     #[test]
-    fn a_small_service_asks_nothing_of_anybody() {
-        let who = FakeSubscriber::with(&[]);
+    fn small_service_reads_no_subscriber_attributes() {
+        let subscriber = FakeSubscriber::with(&[]);
         let settings = Settings::with_defaults(&Subset::describe(), &[]);
-        Subset::select(&Service::named("web"), &who, &FakeView::new(rows(0..20)), &settings).unwrap();
-        assert_eq!(who.asked(), [""; 0]);
+        Subset::select(&Service::named("web"), &subscriber, &FakeView::new(rows(0..20)), &settings).unwrap();
+        assert_eq!(subscriber.asked(), [""; 0]);
     }
 }

@@ -36,14 +36,14 @@ mod tests {
     }
 
     #[test]
-    fn an_open_port_passes_without_a_byte_written() {
+    fn open_port_passes_without_sending_data() {
         let net = FakeNet::new().accepts(Script::new());
         assert_eq!(outcome(&net), (Outcome::Passed, String::new()));
         assert_eq!((net.connections(), net.written(0)), (1, Vec::new()));
     }
 
     #[test]
-    fn only_a_refused_connection_is_unhealthy_at_once() {
+    fn only_connection_refused_fails_immediately() {
         for (error, expected, code) in [
             (DialError::Refused, Outcome::FailedNow, "tcp.refused"),
             (DialError::TimedOut, Outcome::Failed, "tcp.timed-out"),

@@ -21,8 +21,12 @@ impl PushFilter for VersionMatch {
                 .default("exact"),
         )
         .setting(
-            Setting::choice("otherwise", &["all", "none"], "instances to send if no matching instance is healthy and enabled")
-                .default("all"),
+            Setting::choice(
+                "otherwise",
+                &["all", "none"],
+                "instances to send if no matching instance is healthy and enabled",
+            )
+            .default("all"),
         )
     }
 
@@ -34,26 +38,28 @@ impl PushFilter for VersionMatch {
 
     fn select(
         _: &Service,
-        who: &impl Subscriber,
-        among: &impl View,
+        subscriber: &impl Subscriber,
+        instances: &impl View,
         settings: &Settings,
     ) -> Result<Selection, Fault> {
-        let own = who.label(settings.get("label").unwrap_or(VERSION)).filter(|version| !version.is_empty());
-        let Some(own) = own else { return Ok(Selection::All) };
+        let subscriber_version =
+            subscriber.label(settings.get("label").unwrap_or(VERSION)).filter(|version| !version.is_empty());
+        let Some(subscriber_version) = subscriber_version else { return Ok(Selection::All) };
         let depth = match settings.get("match") {
             Some("major") => 1,
             Some("minor") => 2,
             _ => usize::MAX,
         };
-        let column = among.metadata(settings.get("key").unwrap_or(VERSION));
+        let column = instances.metadata(settings.get("key").unwrap_or(VERSION));
         // Compare once per distinct version, not once per instance.
-        let fits: Vec<bool> = column.values.iter().map(|theirs| same(&own, theirs, depth)).collect();
-        let fits =
-            |code: u32| (code as usize).checked_sub(1).and_then(|value| fits.get(value)) == Some(&true);
-        let chosen = column.rows(fits);
-        let serving = any_serves(&chosen, &among.states());
+        let is_match: Vec<bool> =
+            column.values.iter().map(|version| versions_match(&subscriber_version, version, depth)).collect();
+        let is_match =
+            |code: u32| (code as usize).checked_sub(1).and_then(|value| is_match.get(value)) == Some(&true);
+        let selected = column.rows(is_match);
+        let serving = any_serves(&selected, &instances.states());
         Ok(match settings.get("otherwise") {
-            _ if serving => Selection::Only(chosen),
+            _ if serving => Selection::Only(selected),
             Some("none") => Selection::Only(Vec::new()),
             _ => Selection::All,
         })
@@ -62,11 +68,11 @@ impl PushFilter for VersionMatch {
 
 /// Returns whether the first `depth` components are equal. A leading `v` is ignored, and missing components
 /// count as 0.
-fn same(one: &str, other: &str, depth: usize) -> bool {
-    let bare = |version: &str| version.strip_prefix('v').unwrap_or(version).to_owned();
-    let (one, other) = (bare(one), bare(other));
+fn versions_match(left: &str, right: &str, depth: usize) -> bool {
+    let strip_v = |version: &str| version.strip_prefix('v').unwrap_or(version).to_owned();
+    let (left, right) = (strip_v(left), strip_v(right));
     if depth == usize::MAX {
-        return one == other;
+        return left == right;
     }
     // Pre-release and build suffixes (1.2.3-rc.1+build) matter only for exact matches.
     let parts = |version: &str| -> Vec<String> {
@@ -76,7 +82,7 @@ fn same(one: &str, other: &str, depth: usize) -> bool {
         parts.truncate(depth);
         parts
     };
-    parts(&one) == parts(&other)
+    parts(&left) == parts(&right)
 }
 
 muster_sdk::export_push_filter!(VersionMatch);
@@ -99,10 +105,11 @@ mod tests {
 
     fn select(version: &str, rows: Vec<Row>, pairs: &[(&str, &str)]) -> Option<Vec<u32>> {
         let settings = Settings::with_defaults(&VersionMatch::describe(), pairs);
-        let who = FakeSubscriber::with(&[("version", version)]);
+        let subscriber = FakeSubscriber::with(&[("version", version)]);
         let selection =
-            VersionMatch::select(&Service::named("web"), &who, &FakeView::new(rows), &settings).unwrap();
-        assert_eq!(who.asked(), ["label version"]);
+            VersionMatch::select(&Service::named("web"), &subscriber, &FakeView::new(rows), &settings)
+                .unwrap();
+        assert_eq!(subscriber.asked(), ["label version"]);
         match selection {
             Selection::All => None,
             Selection::Only(indices) => Some(indices),
@@ -110,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn as_much_of_the_version_is_compared_as_is_said() {
+    fn match_setting_controls_the_compared_components() {
         assert_eq!(select("1.2.3", rows(), &[]), Some(vec![0]));
         assert_eq!(select("1.2.4", rows(), &[]), Some(vec![1]), "with a v or without");
         assert_eq!(select("1.2.9", rows(), &[("match", "minor")]), Some(vec![0, 1]));
@@ -119,17 +126,21 @@ mod tests {
     }
 
     #[test]
-    fn without_a_match_that_serves_the_settings_say_what_is_sent() {
+    fn fallback_applies_when_no_matching_instance_is_serving() {
         assert_eq!(select("3.0", rows(), &[]), None);
         assert_eq!(select("3.0", rows(), &[("otherwise", "none")]), Some(vec![]));
-        let mut sick = rows();
-        sick[0] = sick[0].clone().unhealthy();
-        assert_eq!(select("1.2.3", sick, &[]), None);
-        assert_eq!(select("", rows(), &[("otherwise", "none")]), None, "a subscriber without a version gets all instances");
+        let mut unhealthy = rows();
+        unhealthy[0] = unhealthy[0].clone().unhealthy();
+        assert_eq!(select("1.2.3", unhealthy, &[]), None);
+        assert_eq!(
+            select("", rows(), &[("otherwise", "none")]),
+            None,
+            "a subscriber without a version gets all instances"
+        );
     }
 
     #[test]
-    fn another_key_may_hold_the_version() {
+    fn version_key_is_configurable() {
         let rows = vec![
             Row::new("10.0.0.1", 1, "DEFAULT").metadata("api", "2"),
             Row::new("10.0.0.1", 2, "DEFAULT").metadata("api", "1"),
@@ -138,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_words_are_refused() {
+    fn empty_settings_are_rejected() {
         let settings = Settings::from([("label", ""), ("key", "x")].as_slice());
         assert_eq!(VersionMatch::validate(&settings).len(), 1);
     }

@@ -13,21 +13,21 @@ use std::time::Duration;
 /// The steps that the peer of a [`FakeConnection`] performs, in order.
 #[derive(Default)]
 pub struct Script {
-    steps: VecDeque<Step>,
+    steps: VecDeque<ScriptStep>,
 }
 
-enum Step {
+enum ScriptStep {
     Send(Vec<u8>),
     Expect(Vec<u8>),
-    Answer(Answer),
-    Tls(Result<Agrees, String>),
+    Respond(Responder),
+    Tls(Result<AlpnChoice, String>),
     Wait(Duration),
     Fail(DialError),
     Close,
 }
 
 /// The ALPN protocol that the peer selects.
-enum Agrees {
+enum AlpnChoice {
     /// The client's first preference.
     First,
     /// None: the peer does not support ALPN.
@@ -35,7 +35,7 @@ enum Agrees {
 }
 
 /// Computes a response from the bytes written since the last read.
-type Answer = Box<dyn FnOnce(&[u8]) -> Vec<u8>>;
+type Responder = Box<dyn FnOnce(&[u8]) -> Vec<u8>>;
 
 impl Script {
     /// Creates an empty script. After its last step, the peer closes the connection.
@@ -43,7 +43,7 @@ impl Script {
         Self::default()
     }
 
-    fn then(mut self, step: Step) -> Self {
+    fn push_step(mut self, step: ScriptStep) -> Self {
         self.steps.push_back(step);
         self
     }
@@ -51,55 +51,55 @@ impl Script {
     /// Sends `bytes` to the plugin.
     #[must_use]
     pub fn send(self, bytes: impl Into<Vec<u8>>) -> Self {
-        self.then(Step::Send(bytes.into()))
+        self.push_step(ScriptStep::Send(bytes.into()))
     }
 
     /// Expects the plugin to have written `bytes` next. Otherwise its read fails with [`DialError::Other`].
     #[must_use]
     pub fn expect(self, bytes: impl Into<Vec<u8>>) -> Self {
-        self.then(Step::Expect(bytes.into()))
+        self.push_step(ScriptStep::Expect(bytes.into()))
     }
 
     /// Calls `answer` with the bytes written since the last read, and sends the result to the plugin.
     #[must_use]
     pub fn answer(self, answer: impl FnOnce(&[u8]) -> Vec<u8> + 'static) -> Self {
-        self.then(Step::Answer(Box::new(answer)))
+        self.push_step(ScriptStep::Respond(Box::new(answer)))
     }
 
     /// Expects a TLS handshake and accepts it, selecting the first ALPN protocol offered.
     #[must_use]
     pub fn tls(self) -> Self {
-        self.then(Step::Tls(Ok(Agrees::First)))
+        self.push_step(ScriptStep::Tls(Ok(AlpnChoice::First)))
     }
 
     /// Expects a TLS handshake and accepts it without selecting an ALPN protocol.
     #[must_use]
     pub fn tls_without_protocol(self) -> Self {
-        self.then(Step::Tls(Ok(Agrees::Never)))
+        self.push_step(ScriptStep::Tls(Ok(AlpnChoice::Never)))
     }
 
     /// Expects a TLS handshake and fails it with `reason`.
     #[must_use]
     pub fn tls_fails(self, reason: &str) -> Self {
-        self.then(Step::Tls(Err(reason.to_owned())))
+        self.push_step(ScriptStep::Tls(Err(reason.to_owned())))
     }
 
     /// Advances the fake clock by `time`. If that reaches the call's deadline, the read times out.
     #[must_use]
     pub fn wait(self, time: Duration) -> Self {
-        self.then(Step::Wait(time))
+        self.push_step(ScriptStep::Wait(time))
     }
 
     /// Fails the next read with `error`.
     #[must_use]
     pub fn fail(self, error: DialError) -> Self {
-        self.then(Step::Fail(error))
+        self.push_step(ScriptStep::Fail(error))
     }
 
     /// Closes the connection, so that reads return end of stream.
     #[must_use]
     pub fn close(self) -> Self {
-        self.then(Step::Close)
+        self.push_step(ScriptStep::Close)
     }
 }
 
@@ -111,46 +111,53 @@ impl fmt::Debug for Script {
 
 /// Observations that outlive the connection.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct ConnectionRecord {
     pub(super) written: Vec<u8>,
     pub(super) tls: bool,
     /// The options passed to `secure`.
-    pub(super) wishes: Option<Tls>,
+    pub(super) tls_options: Option<Tls>,
     /// Number of script steps left when the connection was dropped.
-    pub(super) left: usize,
+    pub(super) unplayed_steps: usize,
 }
 
 /// The plugin's end of a scripted connection.
 pub struct FakeConnection {
-    steps: VecDeque<Step>,
+    steps: VecDeque<ScriptStep>,
     /// Written bytes that no script step has consumed yet.
-    unseen: Vec<u8>,
-    pub(super) seen: Rc<RefCell<Seen>>,
+    unmatched: Vec<u8>,
+    pub(super) record: Rc<RefCell<ConnectionRecord>>,
     remaining: Rc<Cell<Duration>>,
 }
 
 impl FakeConnection {
-    pub(super) fn new(script: Script, seen: Rc<RefCell<Seen>>, remaining: Rc<Cell<Duration>>) -> Self {
-        Self { steps: script.steps, unseen: Vec::new(), seen, remaining }
+    pub(super) fn new(
+        script: Script,
+        record: Rc<RefCell<ConnectionRecord>>,
+        remaining: Rc<Cell<Duration>>,
+    ) -> Self {
+        Self { steps: script.steps, unmatched: Vec::new(), record, remaining }
     }
 
     /// Runs script steps up to the first one that sends data, starts TLS or closes.
-    fn settle(&mut self) -> Result<(), DialError> {
+    fn advance(&mut self) -> Result<(), DialError> {
         loop {
             match self.steps.pop_front() {
-                Some(Step::Expect(bytes)) if self.unseen.starts_with(&bytes) => {
-                    self.unseen.drain(..bytes.len());
+                Some(ScriptStep::Expect(bytes)) if self.unmatched.starts_with(&bytes) => {
+                    self.unmatched.drain(..bytes.len());
                 }
-                Some(Step::Expect(bytes)) => {
-                    return Err(off_script(format!("expected {bytes:02x?}, got {:02x?}", self.unseen)));
+                Some(ScriptStep::Expect(bytes)) => {
+                    return Err(script_mismatch(format!(
+                        "expected {bytes:02x?}, got {:02x?}",
+                        self.unmatched
+                    )));
                 }
-                Some(Step::Answer(answer)) => {
-                    let bytes = answer(&std::mem::take(&mut self.unseen));
-                    self.steps.push_front(Step::Send(bytes));
+                Some(ScriptStep::Respond(answer)) => {
+                    let bytes = answer(&std::mem::take(&mut self.unmatched));
+                    self.steps.push_front(ScriptStep::Send(bytes));
                 }
-                Some(Step::Wait(time)) => self.pass(time)?,
-                Some(Step::Fail(error)) => return Err(error),
-                Some(Step::Send(bytes)) if bytes.is_empty() => {}
+                Some(ScriptStep::Wait(time)) => self.elapse(time)?,
+                Some(ScriptStep::Fail(error)) => return Err(error),
+                Some(ScriptStep::Send(bytes)) if bytes.is_empty() => {}
                 Some(step) => {
                     self.steps.push_front(step);
                     return Ok(());
@@ -160,32 +167,34 @@ impl FakeConnection {
         }
     }
 
-    fn pass(&self, time: Duration) -> Result<(), DialError> {
+    fn elapse(&self, time: Duration) -> Result<(), DialError> {
         let left = self.remaining.get().saturating_sub(time);
         self.remaining.set(left);
         if left.is_zero() { Err(DialError::TimedOut) } else { Ok(()) }
     }
 }
 
-fn off_script(message: String) -> DialError {
+fn script_mismatch(message: String) -> DialError {
     DialError::Other(format!("script mismatch: {message}"))
 }
 
 impl Read for FakeConnection {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.settle()?;
+        self.advance()?;
         match self.steps.front_mut() {
-            Some(Step::Send(bytes)) => {
+            Some(ScriptStep::Send(bytes)) => {
                 let length = bytes.len().min(buffer.len());
-                for (place, byte) in buffer.iter_mut().zip(bytes.drain(..length)) {
-                    *place = byte;
+                for (slot, byte) in buffer.iter_mut().zip(bytes.drain(..length)) {
+                    *slot = byte;
                 }
                 if bytes.is_empty() {
                     self.steps.pop_front();
                 }
                 Ok(length)
             }
-            Some(Step::Tls(_)) => Err(off_script("expected a TLS handshake, got a read".to_owned()).into()),
+            Some(ScriptStep::Tls(_)) => {
+                Err(script_mismatch("expected a TLS handshake, got a read".to_owned()).into())
+            }
             _ => Ok(0),
         }
     }
@@ -193,8 +202,8 @@ impl Read for FakeConnection {
 
 impl Write for FakeConnection {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.seen.borrow_mut().written.extend_from_slice(bytes);
-        self.unseen.extend_from_slice(bytes);
+        self.record.borrow_mut().written.extend_from_slice(bytes);
+        self.unmatched.extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
@@ -204,15 +213,15 @@ impl Write for FakeConnection {
 }
 
 impl FakeConnection {
-    fn encrypt(&mut self) -> Result<Agrees, DialError> {
-        self.settle()?;
+    fn encrypt(&mut self) -> Result<AlpnChoice, DialError> {
+        self.advance()?;
         match self.steps.pop_front() {
-            Some(Step::Tls(Ok(agrees))) => {
-                self.seen.borrow_mut().tls = true;
-                Ok(agrees)
+            Some(ScriptStep::Tls(Ok(alpn))) => {
+                self.record.borrow_mut().tls = true;
+                Ok(alpn)
             }
-            Some(Step::Tls(Err(reason))) => Err(DialError::Tls(reason)),
-            _ => Err(off_script("unexpected TLS handshake".to_owned())),
+            Some(ScriptStep::Tls(Err(reason))) => Err(DialError::Tls(reason)),
+            _ => Err(script_mismatch("unexpected TLS handshake".to_owned())),
         }
     }
 }
@@ -223,10 +232,10 @@ impl Connection for FakeConnection {
     }
 
     fn secure(&mut self, tls: &Tls) -> Result<Result<Option<String>, DialError>, Problem> {
-        self.seen.borrow_mut().wishes = Some(tls.clone());
-        Ok(self.encrypt().map(|agrees| match agrees {
-            Agrees::First => tls.first_protocol(),
-            Agrees::Never => None,
+        self.record.borrow_mut().tls_options = Some(tls.clone());
+        Ok(self.encrypt().map(|alpn| match alpn {
+            AlpnChoice::First => tls.first_protocol(),
+            AlpnChoice::Never => None,
         }))
     }
 }
@@ -234,16 +243,16 @@ impl Connection for FakeConnection {
 impl Drop for FakeConnection {
     fn drop(&mut self) {
         // No read follows the last write, so match it against the script here.
-        while let Some(Step::Expect(bytes)) = self.steps.front()
-            && self.unseen.starts_with(bytes)
+        while let Some(ScriptStep::Expect(bytes)) = self.steps.front()
+            && self.unmatched.starts_with(bytes)
         {
-            self.unseen.drain(..bytes.len());
+            self.unmatched.drain(..bytes.len());
             self.steps.pop_front();
         }
-        if matches!(self.steps.front(), Some(Step::Close)) {
+        if matches!(self.steps.front(), Some(ScriptStep::Close)) {
             self.steps.pop_front();
         }
-        self.seen.borrow_mut().left = self.steps.len();
+        self.record.borrow_mut().unplayed_steps = self.steps.len();
     }
 }
 

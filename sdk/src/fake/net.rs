@@ -1,6 +1,6 @@
 //! A scripted network.
 
-use super::connection::{FakeConnection, Script, Seen};
+use super::connection::{ConnectionRecord, FakeConnection, Script};
 use crate::health_check::Problem;
 use crate::net::{DialError, FetchError, Net, Request, Response};
 use crate::tls::Tls;
@@ -16,27 +16,27 @@ use std::time::Duration;
 /// connection limit.
 #[derive(Debug)]
 pub struct FakeNet {
-    left: RefCell<Option<Script>>,
+    pooled: RefCell<Option<Script>>,
     farewell: RefCell<Option<Vec<u8>>>,
     connects: RefCell<VecDeque<Result<Script, DialError>>>,
     fetches: RefCell<VecDeque<Result<Response, FetchError>>>,
     requests: RefCell<Vec<Request>>,
     /// TLS options of the HTTPS requests.
     wishes: RefCell<Vec<Tls>>,
-    seen: RefCell<Vec<Rc<RefCell<Seen>>>>,
+    records: RefCell<Vec<Rc<RefCell<ConnectionRecord>>>>,
     remaining: Rc<Cell<Duration>>,
 }
 
 impl Default for FakeNet {
     fn default() -> Self {
         Self {
-            left: RefCell::default(),
+            pooled: RefCell::default(),
             farewell: RefCell::default(),
             connects: RefCell::default(),
             fetches: RefCell::default(),
             requests: RefCell::default(),
             wishes: RefCell::default(),
-            seen: RefCell::default(),
+            records: RefCell::default(),
             remaining: Rc::new(Cell::new(Duration::from_millis(500))),
         }
     }
@@ -52,7 +52,7 @@ impl FakeNet {
     /// [`connections`](Self::connections).
     #[must_use]
     pub fn has_kept(self, script: Script) -> Self {
-        *self.left.borrow_mut() = Some(script);
+        *self.pooled.borrow_mut() = Some(script);
         self
     }
 
@@ -102,37 +102,38 @@ impl FakeNet {
 
     /// Returns the number of connections, including failed attempts.
     pub fn connections(&self) -> usize {
-        self.seen.borrow().len()
+        self.records.borrow().len()
     }
 
     /// Returns the bytes written to connection `index`; empty if there is no such connection.
     pub fn written(&self, index: usize) -> Vec<u8> {
-        self.seen.borrow().get(index).map_or_else(Vec::new, |seen| seen.borrow().written.clone())
+        self.records.borrow().get(index).map_or_else(Vec::new, |record| record.borrow().written.clone())
     }
 
     /// Returns whether connection `index` was upgraded to TLS.
     pub fn encrypted(&self, index: usize) -> bool {
-        self.seen.borrow().get(index).is_some_and(|seen| seen.borrow().tls)
+        self.records.borrow().get(index).is_some_and(|record| record.borrow().tls)
     }
 
     /// Returns the TLS options used: first those of HTTP requests, then those of connections.
     pub fn wishes(&self) -> Vec<Tls> {
-        let of_connections = self.seen.borrow();
-        let of_connections = of_connections.iter().filter_map(|seen| seen.borrow().wishes.clone());
-        self.wishes.borrow().iter().cloned().chain(of_connections).collect()
+        let from_connections = self.records.borrow();
+        let from_connections =
+            from_connections.iter().filter_map(|record| record.borrow().tls_options.clone());
+        self.wishes.borrow().iter().cloned().chain(from_connections).collect()
     }
 
     /// Returns the number of script steps that dropped connections never reached.
     pub fn unplayed(&self) -> usize {
-        self.seen.borrow().iter().map(|seen| seen.borrow().left).sum()
+        self.records.borrow().iter().map(|record| record.borrow().unplayed_steps).sum()
     }
 }
 
 impl FakeNet {
-    fn one_more(&self) -> Rc<RefCell<Seen>> {
-        let seen = Rc::new(RefCell::new(Seen::default()));
-        self.seen.borrow_mut().push(Rc::clone(&seen));
-        seen
+    fn add_record(&self) -> Rc<RefCell<ConnectionRecord>> {
+        let record = Rc::new(RefCell::new(ConnectionRecord::default()));
+        self.records.borrow_mut().push(Rc::clone(&record));
+        record
     }
 }
 
@@ -145,13 +146,13 @@ impl Net for FakeNet {
             let wait = timeout.unwrap_or(Duration::MAX);
             self.remaining.set(self.remaining.get().saturating_sub(wait));
         }
-        let seen = self.one_more();
-        Ok(FakeConnection::new(next?, seen, Rc::clone(&self.remaining)))
+        let record = self.add_record();
+        Ok(FakeConnection::new(next?, record, Rc::clone(&self.remaining)))
     }
 
     fn kept(&self) -> Option<FakeConnection> {
-        let script = self.left.borrow_mut().take()?;
-        Some(FakeConnection::new(script, self.one_more(), Rc::clone(&self.remaining)))
+        let script = self.pooled.borrow_mut().take()?;
+        Some(FakeConnection::new(script, self.add_record(), Rc::clone(&self.remaining)))
     }
 
     fn keep(&self, mut connection: FakeConnection, farewell: &[u8]) {

@@ -57,15 +57,15 @@ impl FakeSources {
 
     /// Sets the result of an address lookup for the setting `key`.
     #[must_use]
-    pub fn resolves(mut self, key: &str, found: Result<Vec<String>, NameError>) -> Self {
-        self.addresses.insert(key.to_owned(), found);
+    pub fn resolves(mut self, key: &str, result: Result<Vec<String>, NameError>) -> Self {
+        self.addresses.insert(key.to_owned(), result);
         self
     }
 
     /// Sets the result of an SRV lookup for the setting `key`.
     #[must_use]
-    pub fn serves(mut self, key: &str, found: Result<Vec<Service>, NameError>) -> Self {
-        self.services.insert(key.to_owned(), found);
+    pub fn serves(mut self, key: &str, result: Result<Vec<Service>, NameError>) -> Self {
+        self.services.insert(key.to_owned(), result);
         self
     }
 

@@ -131,29 +131,29 @@ impl FakeSubscriber {
         self.asked.borrow().clone()
     }
 
-    fn note(&self, what: &str) {
-        self.asked.borrow_mut().push(what.to_owned());
+    fn record(&self, attribute: &str) {
+        self.asked.borrow_mut().push(attribute.to_owned());
     }
 }
 
 impl Subscriber for FakeSubscriber {
     fn address(&self) -> String {
-        self.note("address");
+        self.record("address");
         self.address.clone().unwrap_or_else(|| "127.0.0.1".to_owned())
     }
 
     fn app(&self) -> String {
-        self.note("app");
+        self.record("app");
         String::new()
     }
 
     fn agent(&self) -> String {
-        self.note("agent");
+        self.record("agent");
         String::new()
     }
 
     fn label(&self, key: &str) -> Option<String> {
-        self.note(&format!("label {key}"));
+        self.record(&format!("label {key}"));
         self.labels.iter().find(|(known, _)| known == key).map(|(_, value)| value.clone())
     }
 }

@@ -65,7 +65,7 @@ async fn parse(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, hype
     let form = body.collect().await?.to_bytes();
     let read = Registration::read(head.uri.query().unwrap_or_default(), &form);
     let (status, text) = match &read {
-        Ok(read) => (StatusCode::OK, std::hint::black_box(read).answer()),
+        Ok(read) => (StatusCode::OK, std::hint::black_box(read).respond()),
         Err(_) => (StatusCode::BAD_REQUEST, "bad"),
     };
     Ok(reply(status, "text/plain;charset=UTF-8", Bytes::from_static(text.as_bytes())))
@@ -98,7 +98,7 @@ impl Registration {
         })
     }
 
-    fn answer(&self) -> &'static str {
+    fn respond(&self) -> &'static str {
         let Self { service, ip, port, weight, ephemeral, metadata } = self;
         std::hint::black_box((service, ip, port, weight, ephemeral, metadata));
         "ok"

@@ -1,5 +1,5 @@
 //! Shared support for the fuzz targets: payload encoding, mutations and an in-process node.
 
-pub mod edit;
+pub mod mutation;
 pub mod node;
 pub mod payload;

@@ -5,18 +5,18 @@
 /// Source: Nacos `nacos_grpc_service.proto`; metadata is field 2 (type: 3), body is field 3 (value: 2).
 pub fn encode(kind: &[u8], json: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
-    field(&mut message, 0x12, &[&[0x1a][..], &length(kind), kind].concat());
-    field(&mut message, 0x1a, &[&[0x12][..], &length(json), json].concat());
+    write_field(&mut message, 0x12, &[&[0x1a][..], &length_prefix(kind), kind].concat());
+    write_field(&mut message, 0x1a, &[&[0x12][..], &length_prefix(json), json].concat());
     message
 }
 
-fn field(out: &mut Vec<u8>, tag: u8, content: &[u8]) {
+fn write_field(out: &mut Vec<u8>, tag: u8, content: &[u8]) {
     out.push(tag);
-    out.extend_from_slice(&length(content));
+    out.extend_from_slice(&length_prefix(content));
     out.extend_from_slice(content);
 }
 
-fn length(content: &[u8]) -> Vec<u8> {
+fn length_prefix(content: &[u8]) -> Vec<u8> {
     let mut left = content.len();
     let mut out = Vec::new();
     while left >= 0x80 {
@@ -29,15 +29,15 @@ fn length(content: &[u8]) -> Vec<u8> {
 
 /// Decodes the type and body of a server payload. Returns `None` if it is malformed or has other fields.
 pub fn decode(message: &[u8]) -> Option<(String, Vec<u8>)> {
-    let (metadata, rest) = content(message, 0x12)?;
-    let (body, rest) = content(rest, 0x1a)?;
-    let (kind, nothing) = content(metadata, 0x1a)?;
-    let (json, no_more) = content(body, 0x12)?;
-    let whole = rest.is_empty() && nothing.is_empty() && no_more.is_empty();
-    whole.then(|| Some((String::from_utf8(kind.to_vec()).ok()?, json.to_vec())))?
+    let (metadata, rest) = read_field(message, 0x12)?;
+    let (body, rest) = read_field(rest, 0x1a)?;
+    let (kind, metadata_rest) = read_field(metadata, 0x1a)?;
+    let (json, body_rest) = read_field(body, 0x12)?;
+    let is_complete = rest.is_empty() && metadata_rest.is_empty() && body_rest.is_empty();
+    is_complete.then(|| Some((String::from_utf8(kind.to_vec()).ok()?, json.to_vec())))?
 }
 
-fn content(message: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
+fn read_field(message: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let mut rest = message.strip_prefix(&[tag])?;
     let mut length = 0;
     for shift in (0..35).step_by(7) {

@@ -1,97 +1,107 @@
 //! Fuzzes the configuration centre's parsers: archives, long poll requests, group keys and content.
 
 use bolero::check;
-use muster_config::archive::{self, Item, Style};
+use muster_config::archive::{self, ArchiveItem, MetadataFormat};
 use muster_config::http::all_changed;
-use muster_config::syntax::mistake;
-use muster_core::config::{ConfigKey, Given, Kind};
-use muster_fuzz::edit::{Edit, apply};
+use muster_config::syntax::find_error;
+use muster_core::config::{ConfigKey, ConfigType, PublishMetadata};
+use muster_fuzz::mutation::{Mutation, apply};
 use std::time::Duration;
 
 /// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
-const TIME: Duration = Duration::from_secs(2);
+const FUZZ_TIME: Duration = Duration::from_secs(2);
 
 /// Calls `holds` with the index of one of `literals` and a mutation of it.
 macro_rules! edited {
     ($literals:expr, $holds:expr) => {
-        check!().with_type::<(u8, Vec<Edit>)>().with_test_time(TIME).with_iterations(usize::MAX).for_each(
-            |(which, edits)| {
+        check!()
+            .with_type::<(u8, Vec<Mutation>)>()
+            .with_test_time(FUZZ_TIME)
+            .with_iterations(usize::MAX)
+            .for_each(|(which, edits)| {
                 let which = usize::from(*which) % $literals.len();
                 $holds(which, &*String::from_utf8_lossy(&apply($literals[which].as_bytes(), edits)));
-            },
-        )
+            })
     };
 }
 
-fn item(group: &str, data_id: &str, text: &str) -> Item {
-    Item { group: group.into(), data_id: data_id.into(), text: text.into(), given: Given::default() }
+fn item(group: &str, data_id: &str, text: &str) -> ArchiveItem {
+    ArchiveItem {
+        group: group.into(),
+        data_id: data_id.into(),
+        content: text.into(),
+        metadata: PublishMetadata::default(),
+    }
 }
 
-fn written(style: Style, items: &[Item]) -> Vec<u8> {
+fn write_archive(style: MetadataFormat, items: &[ArchiveItem]) -> Vec<u8> {
     let (mut bytes, mut items) = (Vec::new(), items.iter().cloned());
     archive::write(&mut bytes, style, || Ok(items.next())).expect("written to memory");
     bytes
 }
 
 /// Asserts that `a.yaml`, if it can still be read from `archive`, has its original content.
-fn has_no_other_text(archive: Vec<u8>) {
+fn assert_content_unchanged(archive: Vec<u8>) {
     for item in archive::read(archive.into()).map(|found| found.items).unwrap_or_default() {
-        assert!(item.data_id != "a.yaml" || item.text == "a: 1", "{item:?}");
+        assert!(item.data_id != "a.yaml" || item.content == "a: 1", "{item:?}");
     }
 }
 
 #[test]
-fn edited_archives() {
-    let archive = written(Style::New, &[item("G", "a.yaml", "a: 1")]);
+fn mutated_archives() {
+    let archive = write_archive(MetadataFormat::Current, &[item("G", "a.yaml", "a: 1")]);
     check!()
-        .with_type::<Vec<Edit>>()
-        .with_test_time(TIME)
+        .with_type::<Vec<Mutation>>()
+        .with_test_time(FUZZ_TIME)
         .with_iterations(usize::MAX)
-        .for_each(|edits| has_no_other_text(apply(&archive, edits)));
+        .for_each(|edits| assert_content_unchanged(apply(&archive, edits)));
 }
 
 /// Mutates the metadata before archiving, because a mutated archive rarely passes the entry checksum.
 #[test]
-fn edited_metadata() {
+fn mutated_metadata() {
     const NAMES: [&str; 2] = [".metadata.yml", ".meta.yml"];
     const LITERALS: [&str; 2] = [
         "metadata:\n- appName: shop\n  dataId: a.yaml\n  group: G\n  type: \"yaml\"\n",
         "G.a~yaml.app=shop\r\n",
     ];
     let with = |which: usize, text: &str| {
-        written(Style::Old, &[item("G", "a.yaml", "a: 1"), item(".", NAMES[which], text)])
+        write_archive(MetadataFormat::Legacy, &[item("G", "a.yaml", "a: 1"), item(".", NAMES[which], text)])
     };
     for (which, literal) in LITERALS.into_iter().enumerate() {
         let found = archive::read(with(which, literal).into()).expect("the seed is valid");
-        assert_eq!(found.items[0].given.app.as_deref(), Some("shop"));
+        assert_eq!(found.items[0].metadata.app.as_deref(), Some("shop"));
     }
-    edited!(LITERALS, |which, text: &str| has_no_other_text(with(which, text)));
+    edited!(LITERALS, |which, text: &str| assert_content_unchanged(with(which, text)));
 }
 
 #[test]
-fn c068_edited_long_polls() {
+fn c068_mutated_long_polls() {
     const LITERALS: [&str; 1] =
         ["a.yaml\u{2}G\u{2}0cc175b9c0f1b6a831c399e269772661\u{2}dev\u{1}b\u{2}G\u{2}\u{1}"];
     assert_eq!(all_changed(LITERALS[0]).as_deref(), Ok("a.yaml%02G%02dev%01b%02G%01"));
     edited!(LITERALS, |_, text: &str| {
         let lines = text.split('\u{1}').filter(|line| !line.is_empty()).count();
-        assert!(all_changed(text).ok().is_none_or(|answer| answer.matches("%01").count() == lines));
+        assert!(all_changed(text).ok().is_none_or(|response| response.matches("%01").count() == lines));
     });
 }
 
 #[test]
-fn edited_group_keys() {
+fn mutated_group_keys() {
     const LITERALS: [&str; 2] = ["a.yaml+G+dev", "a%2Bb%25+G"];
     edited!(LITERALS, |_, text: &str| {
-        let key =
-            ConfigKey::of_group_key(text).filter(|key| !key.data_id().is_empty() && !key.group().is_empty());
-        assert!(key.is_none_or(|key| ConfigKey::of_group_key(&key.group_key(key.namespace())) == Some(key)));
+        let key = ConfigKey::from_group_key(text)
+            .filter(|key| !key.data_id().is_empty() && !key.group().is_empty());
+        assert!(
+            key.is_none_or(|key| ConfigKey::from_group_key(&key.group_key(key.namespace())) == Some(key))
+        );
     });
 }
 
 #[test]
-fn edited_texts() {
-    const KINDS: [Kind; 5] = [Kind::Json, Kind::Yaml, Kind::Xml, Kind::Toml, Kind::Properties];
+fn mutated_content() {
+    const KINDS: [ConfigType; 5] =
+        [ConfigType::Json, ConfigType::Yaml, ConfigType::Xml, ConfigType::Toml, ConfigType::Properties];
     const LITERALS: [&str; 5] = [
         r#"{"a": [1, "\u00e9", {"b": "${B:1}"} /* c */]} // d"#,
         "a: &x {b: [1, '@v@']}\nc: *x\nd: |\n  é\n---\n- ? e\n  : f\n",
@@ -99,9 +109,9 @@ fn edited_texts() {
         "[a.b]\nc = [1, \"é\", {d = ${D}}]\n[[e]]\nf = 1979-05-27\n",
         "a = \\u00e9 \\\n  ${b}\n",
     ];
-    assert!(KINDS.into_iter().zip(LITERALS).all(|(kind, literal)| mistake(kind, literal).is_none()));
+    assert!(KINDS.into_iter().zip(LITERALS).all(|(kind, literal)| find_error(kind, literal).is_none()));
     edited!(LITERALS, |which: usize, text: &str| {
         let lines = text.split(['\n', '\r']).count() + 1;
-        assert!(mistake(KINDS[which], text).is_none_or(|mistake| (1..=lines).contains(&mistake.line)));
+        assert!(find_error(KINDS[which], text).is_none_or(|mistake| (1..=lines).contains(&mistake.line)));
     });
 }

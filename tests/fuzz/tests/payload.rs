@@ -1,13 +1,13 @@
 //! Fuzzes the payload decoder: it never panics, and every payload that it accepts round-trips.
 
 use bolero::check;
-use muster_fuzz::edit::{Edit, apply};
+use muster_fuzz::mutation::{Mutation, apply};
 use muster_fuzz::payload::{decode, encode};
-use muster_protocols::grpc::offline::{reencoded, same};
+use muster_protocols::grpc::offline::{reencode, same_payload};
 use std::time::Duration;
 
 /// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
-const TIME: Duration = Duration::from_secs(4);
+const FUZZ_TIME: Duration = Duration::from_secs(4);
 
 /// The worked example of the specification.
 const SERVER_CHECK: &[u8] =
@@ -15,12 +15,12 @@ const SERVER_CHECK: &[u8] =
 /// A request with headers, an address and a type URL.
 const FULL: &[u8] = b"\x12\x2c\x1a\x12HealthCheckRequest\x3a\x0b\x0a\x03app\x12\x04shop\x42\x091.2.3.4:5\x1a\x09\x0a\x03url\x12\x02{}";
 
-fn what_is_taken_can_be_given_back(message: &[u8]) {
-    let Ok(again) = reencoded(message) else { return };
-    assert!(same(message, &again).expect("both are payloads"), "re-encoding changed the payload");
-    let third = reencoded(&again).expect("a payload");
+fn assert_round_trip(message: &[u8]) {
+    let Ok(again) = reencode(message) else { return };
+    assert!(same_payload(message, &again).expect("both are payloads"), "re-encoding changed the payload");
+    let third = reencode(&again).expect("a payload");
     assert!(
-        third.len() == again.len() && same(&again, &third).expect("both are payloads"),
+        third.len() == again.len() && same_payload(&again, &third).expect("both are payloads"),
         "re-encoding is not stable"
     );
     assert!(again.len() <= message.len() + 16, "{} bytes became {}", message.len(), again.len());
@@ -28,28 +28,28 @@ fn what_is_taken_can_be_given_back(message: &[u8]) {
 
 #[test]
 fn n203_any_bytes() {
-    check!().with_test_time(TIME).with_iterations(usize::MAX).for_each(what_is_taken_can_be_given_back);
+    check!().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(assert_round_trip);
 }
 
 #[test]
-fn n203_n204_edited_payloads() {
+fn n203_n204_mutated_payloads() {
     for literal in [SERVER_CHECK, FULL] {
-        assert!(reencoded(literal).is_ok(), "the seed is valid");
+        assert!(reencode(literal).is_ok(), "the seed is valid");
     }
-    check!().with_type::<(bool, Vec<Edit>)>().with_test_time(TIME).with_iterations(usize::MAX).for_each(
-        |(full, edits)| {
-            what_is_taken_can_be_given_back(&apply(if *full { FULL } else { SERVER_CHECK }, edits))
-        },
-    );
+    check!()
+        .with_type::<(bool, Vec<Mutation>)>()
+        .with_test_time(FUZZ_TIME)
+        .with_iterations(usize::MAX)
+        .for_each(|(full, edits)| assert_round_trip(&apply(if *full { FULL } else { SERVER_CHECK }, edits)));
 }
 
 #[test]
 fn n205_any_body_arrives_unchanged() {
-    check!().with_test_time(TIME).with_iterations(usize::MAX).for_each(|body: &[u8]| {
+    check!().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(|body: &[u8]| {
         let message = encode(b"InstanceRequest", body);
         // Protobuf does not distinguish an empty body from a missing one, so re-encoding may drop it.
-        let again = reencoded(&message).unwrap();
-        let seen = decode(&again).map_or_else(Vec::new, |(_, body)| body);
-        assert_eq!(seen, body);
+        let again = reencode(&message).unwrap();
+        let decoded = decode(&again).map_or_else(Vec::new, |(_, body)| body);
+        assert_eq!(decoded, body);
     });
 }

@@ -1,62 +1,76 @@
 //! Fuzzes every unary request type: a mutated request gets a documented response, and the node keeps running.
 
 use bolero::check;
-use muster_fuzz::edit::{Edit, apply};
-use muster_fuzz::node::Target;
+use muster_fuzz::mutation::{Mutation, apply};
+use muster_fuzz::node::FuzzNode;
 use muster_fuzz::payload::{decode, encode};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use std::time::Duration;
 
 /// See `payload.rs`.
-const TIME: Duration = Duration::from_secs(4);
+const FUZZ_TIME: Duration = Duration::from_secs(4);
 /// Error codes that an `ErrorResponse` may carry. Source: Nacos `NacosException`, `ResponseCode`.
-const CODES: [i64; 9] = [300, 301, 302, 400, 403, 500, 502, 503, -401];
+const ERROR_CODES: [i64; 9] = [300, 301, 302, 400, 403, 500, 502, 503, -401];
 
 /// Fuzzes requests of type `kind`, seeded with `literals`. `response` is the expected response type.
-fn target(kind: &str, answer: &str, literals: &[&str]) {
-    target_of(kind, answer, literals, 200);
+fn fuzz_request(kind: &str, response: &str, literals: &[&str]) {
+    fuzz_request_with_result(kind, response, literals, 200);
 }
 
 /// Like [`fuzz_request`], for seeds whose result code is `result`.
-fn target_of(kind: &str, answer: &str, literals: &[&str], result: i64) {
-    let node = Target::start().expect("a node starts");
+fn fuzz_request_with_result(kind: &str, response: &str, literals: &[&str], result: i64) {
+    let node = FuzzNode::start().expect("a node starts");
     for literal in literals {
-        let (seen, json) = documented(&node, kind, literal.as_bytes(), answer).expect("a payload");
-        assert_eq!((seen.as_str(), &json["resultCode"]), (answer, &Value::from(result)), "{literal}: {json}");
+        let (response_type, json) =
+            send_and_validate(&node, kind, literal.as_bytes(), response).expect("a payload");
+        assert_eq!(
+            (response_type.as_str(), &json["resultCode"]),
+            (response, &Value::from(result)),
+            "{literal}: {json}"
+        );
     }
-    check!().with_type::<(u8, bool, Vec<Edit>)>().with_test_time(TIME).with_iterations(usize::MAX).for_each(
-        |(which, whole, edits)| {
+    check!()
+        .with_type::<(u8, bool, Vec<Mutation>)>()
+        .with_test_time(FUZZ_TIME)
+        .with_iterations(usize::MAX)
+        .for_each(|(which, whole, edits)| {
             let literal = literals[usize::from(*which) % literals.len()].as_bytes();
             if *whole {
                 let message = apply(&encode(kind.as_bytes(), literal), edits);
                 // The mutation may have changed or removed the type.
-                if let Some(answer) = node.unary(&message) {
-                    well_formed(&answer);
+                if let Some(response) = node.unary(&message) {
+                    assert_well_formed(&response);
                 }
                 return;
             }
             let body = apply(literal, edits);
-            let (seen, json) = documented(&node, kind, &body, answer).expect("a payload");
+            let (response_type, json) = send_and_validate(&node, kind, &body, response).expect("a payload");
             // Check only the syntax: fields that the server ignores may hold any value.
             let valid = serde_json::from_slice::<IgnoredAny>(&body);
             if valid.is_err() {
-                assert_eq!((seen.as_str(), &json["errorCode"]), ("ErrorResponse", &Value::from(502)), "N213");
+                assert_eq!(
+                    (response_type.as_str(), &json["errorCode"]),
+                    ("ErrorResponse", &Value::from(502)),
+                    "N213"
+                );
             }
-        },
-    );
+        });
 }
 
 /// Sends a request and asserts that it gets its own response type, or an error with a documented code.
-fn documented(node: &Target, kind: &str, body: &[u8], answer: &str) -> Option<(String, Value)> {
-    let (seen, json) = well_formed(&node.unary(&encode(kind.as_bytes(), body))?);
-    assert!(seen == answer || seen == "ErrorResponse", "{kind} got the response {seen}");
-    Some((seen, json))
+fn send_and_validate(node: &FuzzNode, kind: &str, body: &[u8], response: &str) -> Option<(String, Value)> {
+    let (response_type, json) = assert_well_formed(&node.unary(&encode(kind.as_bytes(), body))?);
+    assert!(
+        response_type == response || response_type == "ErrorResponse",
+        "{kind} got the response {response_type}"
+    );
+    Some((response_type, json))
 }
 
 /// Asserts the invariants of every response. Source: section 1.3 of the wire description, N227.
-fn well_formed(answer: &[u8]) -> (String, Value) {
-    let (kind, body) = decode(answer).expect("a response is a payload with a type and a body");
+fn assert_well_formed(response: &[u8]) -> (String, Value) {
+    let (kind, body) = decode(response).expect("a response is a payload with a type and a body");
     let json: Value = serde_json::from_slice(&body).expect("a response is JSON");
     let code = json["resultCode"].as_i64().expect("resultCode is a number");
     let error = json["errorCode"].as_i64().expect("errorCode is a number");
@@ -64,7 +78,7 @@ fn well_formed(answer: &[u8]) -> (String, Value) {
     assert!(no_nulls(&json), "a null in {json}");
     assert!(kind.ends_with("Response"), "{kind}");
     if kind == "ErrorResponse" {
-        assert!(code != 200 && CODES.contains(&error), "{json}");
+        assert!(code != 200 && ERROR_CODES.contains(&error), "{json}");
     }
     (kind, json)
 }
@@ -83,40 +97,40 @@ const REGISTER: &str = r#"{"headers":{},"namespace":"public","serviceName":"orde
 #[test]
 fn n235_n237_instance_request() {
     let deregister = REGISTER.replace("registerInstance", "deregisterInstance");
-    target("InstanceRequest", "InstanceResponse", &[REGISTER, &deregister]);
+    fuzz_request("InstanceRequest", "InstanceResponse", &[REGISTER, &deregister]);
 }
 
 #[test]
 fn n246_n247_persistent_instance_request() {
     let register = REGISTER.replace(r#""ephemeral":true"#, r#""ephemeral":false"#).replace("orders", "stock");
     let deregister = register.replace("registerInstance", "deregisterInstance");
-    target("PersistentInstanceRequest", "InstanceResponse", &[&register, &deregister]);
+    fuzz_request("PersistentInstanceRequest", "InstanceResponse", &[&register, &deregister]);
 }
 
 #[test]
 fn n242_n245_batch_instance_request() {
     let three = r#"{"headers":{},"namespace":"public","serviceName":"orders","groupName":"DEFAULT_GROUP","type":"batchRegisterInstance","instances":[{"ip":"10.0.0.5","port":8080},{"ip":"10.0.0.6","port":8081,"metadata":{"zone":"a"}},{"ip":"10.0.0.7","port":1,"weight":0.5,"clusterName":"c2"}],"module":"naming"}"#;
     let none = r#"{"headers":{},"namespace":"public","serviceName":"orders","groupName":"DEFAULT_GROUP","type":"batchRegisterInstance","instances":[],"module":"naming"}"#;
-    target("BatchInstanceRequest", "BatchInstanceResponse", &[three, none]);
+    fuzz_request("BatchInstanceRequest", "BatchInstanceResponse", &[three, none]);
 }
 
 #[test]
 fn n248_n251_subscribe_service_request() {
     let subscribe = r#"{"headers":{},"namespace":"public","serviceName":"orders","groupName":"DEFAULT_GROUP","subscribe":true,"clusters":"","module":"naming"}"#;
     let unsubscribe = subscribe.replace("true", "false");
-    target("SubscribeServiceRequest", "SubscribeServiceResponse", &[subscribe, &unsubscribe]);
+    fuzz_request("SubscribeServiceRequest", "SubscribeServiceResponse", &[subscribe, &unsubscribe]);
 }
 
 #[test]
 fn n255_n256_service_query_request() {
     let query = r#"{"headers":{},"namespace":"public","serviceName":"orders","groupName":"DEFAULT_GROUP","cluster":"a,b","healthyOnly":true,"udpPort":0,"module":"naming"}"#;
-    target("ServiceQueryRequest", "QueryServiceResponse", &[query]);
+    fuzz_request("ServiceQueryRequest", "QueryServiceResponse", &[query]);
 }
 
 #[test]
 fn n257_n258_service_list_request() {
     let list = r#"{"headers":{},"namespace":"public","pageNo":1,"pageSize":10,"selector":"","groupName":"DEFAULT_GROUP","serviceName":"","module":"naming"}"#;
-    target("ServiceListRequest", "ServiceListResponse", &[list]);
+    fuzz_request("ServiceListRequest", "ServiceListResponse", &[list]);
 }
 
 #[test]
@@ -124,54 +138,58 @@ fn n269_n279_naming_fuzzy_watch_request() {
     let watch = r#"{"headers":{},"namespace":"public","groupKeyPattern":"public>>DEFAULT_GROUP>>*","receivedGroupKeys":[],"watchType":"WATCH","initializing":true,"module":"naming"}"#;
     let known = r#"{"headers":{},"namespace":"public","groupKeyPattern":"public>>DEFAULT_GROUP>>order*","receivedGroupKeys":["public@@DEFAULT_GROUP@@orders"],"watchType":"WATCH","initializing":false,"module":"naming"}"#;
     let cancel = watch.replace(r#""WATCH""#, r#""CANCEL_WATCH""#);
-    target("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", &[watch, known, &cancel]);
+    fuzz_request("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", &[watch, known, &cancel]);
 }
 
 #[test]
 fn c075_config_query_request() {
     let query = r#"{"headers":{},"requestId":"7","dataId":"app.yaml","group":"DEFAULT_GROUP","tenant":"","module":"config","notify":false}"#;
-    target_of("ConfigQueryRequest", "ConfigQueryResponse", &[query], 500);
+    fuzz_request_with_result("ConfigQueryRequest", "ConfigQueryResponse", &[query], 500);
 }
 
 #[test]
 fn c078_c081_config_publish_and_remove_request() {
     let publish = r#"{"headers":{},"dataId":"app.yaml","group":"DEFAULT_GROUP","tenant":"dev","content":"a: 2","casMd5":"","additionMap":{"appName":"","type":"yaml","tag":"","betaIps":"","encryptedDataKey":""},"module":"config"}"#;
-    target("ConfigPublishRequest", "ConfigPublishResponse", &[publish]);
+    fuzz_request("ConfigPublishRequest", "ConfigPublishResponse", &[publish]);
     let remove = r#"{"headers":{},"dataId":"app.yaml","group":"DEFAULT_GROUP","tenant":"dev","tag":"","module":"config"}"#;
-    target("ConfigRemoveRequest", "ConfigRemoveResponse", &[remove]);
+    fuzz_request("ConfigRemoveRequest", "ConfigRemoveResponse", &[remove]);
 }
 
 #[test]
 fn c082_config_batch_listen_request() {
     let listen = r#"{"headers":{},"listen":true,"configListenContexts":[{"group":"DEFAULT_GROUP","md5":"","dataId":"app.yaml","tenant":""}],"module":"config"}"#;
     let leave = listen.replace("true", "false");
-    target("ConfigBatchListenRequest", "ConfigChangeBatchListenResponse", &[listen, &leave]);
+    fuzz_request("ConfigBatchListenRequest", "ConfigChangeBatchListenResponse", &[listen, &leave]);
 }
 
 #[test]
 fn n206_n220_checks() {
-    let node = Target::start().unwrap();
+    let node = FuzzNode::start().unwrap();
     let literal = r#"{"headers":{},"module":"internal"}"#;
-    check!().with_type::<(bool, Vec<Edit>)>().with_test_time(TIME).with_iterations(usize::MAX).for_each(
-        |(server, edits)| {
-            let (kind, answer) = match server {
+    check!()
+        .with_type::<(bool, Vec<Mutation>)>()
+        .with_test_time(FUZZ_TIME)
+        .with_iterations(usize::MAX)
+        .for_each(|(server, edits)| {
+            let (kind, response) = match server {
                 true => ("ServerCheckRequest", "ServerCheckResponse"),
                 false => ("HealthCheckRequest", "HealthCheckResponse"),
             };
-            documented(&node, kind, &apply(literal.as_bytes(), edits), answer).expect("a payload");
-        },
-    );
+            send_and_validate(&node, kind, &apply(literal.as_bytes(), edits), response).expect("a payload");
+        });
 }
 
 #[test]
 fn n210_n211_n212_any_type() {
-    let node = Target::start().unwrap();
-    check!().with_type::<Vec<Edit>>().with_test_time(TIME).with_iterations(usize::MAX).for_each(|edits| {
-        let kind = apply(b"DistroDataRequest", edits);
-        if let Some(answer) = node.unary(&encode(&kind, b"{}")) {
-            well_formed(&answer);
-        } else {
-            assert!(std::str::from_utf8(&kind).is_err(), "a payload with a UTF-8 type must decode");
-        }
-    });
+    let node = FuzzNode::start().unwrap();
+    check!().with_type::<Vec<Mutation>>().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(
+        |edits| {
+            let kind = apply(b"DistroDataRequest", edits);
+            if let Some(response) = node.unary(&encode(&kind, b"{}")) {
+                assert_well_formed(&response);
+            } else {
+                assert!(std::str::from_utf8(&kind).is_err(), "a payload with a UTF-8 type must decode");
+            }
+        },
+    );
 }

@@ -19,31 +19,31 @@ pub const KINDS: [&str; 4] = ["check", "probe", "lookup", "filter"];
 /// Panics if the guest does not exist or cannot be built.
 #[allow(clippy::panic, reason = "used by tests only")]
 pub fn component(name: &str) -> Vec<u8> {
-    let (name, way) = name.split_once(':').unwrap_or((name, ""));
-    let path = built().join(format!("{name}.wasm"));
+    let (name, defect) = name.split_once(':').unwrap_or((name, ""));
+    let path = build_dir().join(format!("{name}.wasm"));
     let mut bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    if !way.is_empty() {
-        let found = bytes.windows(HONEST.len()).position(|bytes| bytes == HONEST);
+    if !defect.is_empty() {
+        let found = bytes.windows(DEFECT_PLACEHOLDER.len()).position(|bytes| bytes == DEFECT_PLACEHOLDER);
         let at = found.unwrap_or_else(|| panic!("{name} has no defect placeholder"));
-        let written = format!("wrong={way:<16}");
-        bytes[at..at + HONEST.len()].copy_from_slice(written.as_bytes());
+        let written = format!("wrong={defect:<16}");
+        bytes[at..at + DEFECT_PLACEHOLDER.len()].copy_from_slice(written.as_bytes());
     }
     bytes
 }
 
 /// The bytes that a guest with selectable defects contains until it is patched.
-const HONEST: &[u8] = b"wrong=honest          ";
+const DEFECT_PLACEHOLDER: &[u8] = b"wrong=honest          ";
 
 /// Returns the names of all guest source files.
 ///
 /// # Panics
 /// Panics if a directory cannot be read.
 #[allow(clippy::panic, reason = "used by tests only")]
-pub fn on_disk() -> Vec<String> {
+pub fn guest_names() -> Vec<String> {
     let mut names = Vec::new();
     for kind in KINDS {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(kind);
-        let files = fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(kind);
+        let files = fs::read_dir(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
         let stem =
             |file: fs::DirEntry| file.path().file_stem().map(|stem| stem.to_string_lossy().into_owned());
         names.extend(files.flatten().filter_map(stem));
@@ -54,7 +54,7 @@ pub fn on_disk() -> Vec<String> {
 
 /// Builds the guests on first use and returns their directory.
 #[allow(clippy::panic, reason = "used by tests only")]
-fn built() -> &'static Path {
+fn build_dir() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));

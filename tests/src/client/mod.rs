@@ -6,15 +6,15 @@ mod slots;
 
 pub use report::{Feature, prove};
 pub use sdk::{
-    ALL, GO_GRPC, Hears, JAVA_2, JAVA_2_3, JAVA_3, JAVA_HTTP, NODE_HTTP, PYTHON_2, PYTHON_3, PYTHON_HTTP,
-    RUST_GRPC, Sdk, Transport,
+    ALL, GO_GRPC, JAVA_2, JAVA_2_3, JAVA_3, JAVA_HTTP, NODE_HTTP, NotifyMode, PYTHON_2, PYTHON_3,
+    PYTHON_HTTP, RUST_GRPC, Sdk, Transport,
 };
 
 use crate::process::Process;
-use crate::tls::Files;
-use crate::wait::{eventually, hold};
+use crate::tls::TlsFiles;
+use crate::wait::{ensure, eventually};
 use serde_json::{Value, json};
-use slots::Slot;
+use slots::ClientSlot;
 use std::io::Write;
 use std::process::ChildStdin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -22,18 +22,18 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// Timeout for one SDK call, and for startup, on a busy machine.
-const CALL_DEADLINE: Duration = Duration::from_secs(60);
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The SDK does not support a function. Holds the reason that its driver reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lacks(pub String);
+pub struct Unsupported(pub String);
 
 /// Result of a scenario that did not panic.
-pub type Outcome = Result<(), Lacks>;
+pub type ScenarioResult = Result<(), Unsupported>;
 
 /// A change notification received by a subscriber.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Change {
+pub struct ServiceChange {
     /// `ip:port=healthy` of each host, sorted
     pub hosts: Vec<String>,
     /// Metadata by `ip:port`.
@@ -46,29 +46,29 @@ pub struct Client {
     /// The SDK it drives.
     pub sdk: &'static Sdk,
     process: Process,
-    input: Mutex<Input>,
-    heard: Mutex<Heard>,
+    input: Mutex<CommandPipe>,
+    output: Mutex<ParsedOutput>,
     // Declared after `process`, so that it is dropped after the process has exited.
     _home: TempDir,
-    _slot: Slot,
+    _slot: ClientSlot,
 }
 
 /// SDK, node addresses, namespace and environment of a client.
-type Told<'a> = (&'static Sdk, String, &'a str, Vec<(&'static str, String)>);
+type ClientSpec<'a> = (&'static Sdk, String, &'a str, Vec<(&'static str, String)>);
 
-fn at(port: u16) -> String {
+fn loopback_addr(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
 #[derive(Debug)]
-struct Input {
+struct CommandPipe {
     pipe: ChildStdin,
     next: u64,
 }
 
 /// Messages parsed from the driver's output so far.
 #[derive(Debug, Default)]
-struct Heard {
+struct ParsedOutput {
     read: usize,
     messages: Vec<Value>,
 }
@@ -89,10 +89,10 @@ impl Client {
     /// # Panics
     /// See [`Client::start`].
     #[track_caller]
-    pub fn of_cluster<const N: usize>(sdks: [&'static Sdk; N], ports: &[u16]) -> [Self; N] {
-        let nodes: Vec<String> = ports.iter().copied().map(at).collect();
-        let wanted = sdks.into_iter().map(|sdk| (sdk, nodes.join(","), "", Vec::new())).collect();
-        Self::start_told(wanted).try_into().expect("as many as wanted")
+    pub fn start_for_cluster<const N: usize>(sdks: [&'static Sdk; N], ports: &[u16]) -> [Self; N] {
+        let nodes: Vec<String> = ports.iter().copied().map(loopback_addr).collect();
+        let specs = sdks.into_iter().map(|sdk| (sdk, nodes.join(","), "", Vec::new())).collect();
+        Self::start_from_specs(specs).try_into().expect("as many as wanted")
     }
 
     /// Starts several clients at once. A test must request all its clients in one call, or two tests could
@@ -101,8 +101,8 @@ impl Client {
     /// # Panics
     /// See [`Client::start`].
     #[track_caller]
-    pub fn start_all<const N: usize>(wanted: [(&'static Sdk, u16, &str); N]) -> [Self; N] {
-        Self::start_each(wanted.to_vec()).try_into().expect("as many as wanted")
+    pub fn start_all<const N: usize>(specs: [(&'static Sdk, u16, &str); N]) -> [Self; N] {
+        Self::start_each(specs.to_vec()).try_into().expect("as many as wanted")
     }
 
     /// Like [`Client::start_all`], for a number of clients known only at run time.
@@ -110,9 +110,9 @@ impl Client {
     /// # Panics
     /// See [`Client::start`].
     #[track_caller]
-    pub fn start_each(wanted: Vec<(&'static Sdk, u16, &str)>) -> Vec<Self> {
-        let told = |(sdk, port, namespace)| (sdk, at(port), namespace, Vec::new());
-        Self::start_told(wanted.into_iter().map(told).collect())
+    pub fn start_each(specs: Vec<(&'static Sdk, u16, &str)>) -> Vec<Self> {
+        let to_spec = |(sdk, port, namespace)| (sdk, loopback_addr(port), namespace, Vec::new());
+        Self::start_from_specs(specs.into_iter().map(to_spec).collect())
     }
 
     /// Starts one client per SDK, connected over TLS to the node at `127.0.0.1:port`.
@@ -120,9 +120,10 @@ impl Client {
     /// # Panics
     /// Like [`Client::start`], and if this build of an SDK does not support TLS.
     #[track_caller]
-    pub fn start_over_tls(sdks: &[&'static Sdk], port: u16, files: &Files) -> Vec<Self> {
-        let told = |sdk: &&'static Sdk| (*sdk, at(port), "", sdk.tls(files).expect("it speaks TLS"));
-        Self::start_told(sdks.iter().map(told).collect())
+    pub fn start_over_tls(sdks: &[&'static Sdk], port: u16, files: &TlsFiles) -> Vec<Self> {
+        let to_spec =
+            |sdk: &&'static Sdk| (*sdk, loopback_addr(port), "", sdk.tls_env(files).expect("it speaks TLS"));
+        Self::start_from_specs(sdks.iter().map(to_spec).collect())
     }
 
     /// Starts one client per SDK, logged in to the node at `127.0.0.1:port`.
@@ -138,34 +139,34 @@ impl Client {
         password: &str,
     ) -> Vec<Self> {
         let login = vec![("CLIENT_USER", user.to_owned()), ("CLIENT_PASSWORD", password.to_owned())];
-        let told = |sdk: &&'static Sdk| (*sdk, at(port), namespace, login.clone());
-        Self::start_told(sdks.iter().map(told).collect())
+        let to_spec = |sdk: &&'static Sdk| (*sdk, loopback_addr(port), namespace, login.clone());
+        Self::start_from_specs(sdks.iter().map(to_spec).collect())
     }
 
     #[track_caller]
-    fn start_told(wanted: Vec<Told<'_>>) -> Vec<Self> {
-        let slots = slots::take(wanted.len());
+    fn start_from_specs(specs: Vec<ClientSpec<'_>>) -> Vec<Self> {
+        let slots = slots::acquire(specs.len());
         let clients: Vec<_> =
-            wanted.into_iter().zip(slots).map(|(wanted, slot)| Self::spawn(wanted, slot)).collect();
+            specs.into_iter().zip(slots).map(|(specs, slot)| Self::spawn(specs, slot)).collect();
         for client in &clients {
-            let started = eventually(CALL_DEADLINE, || {
+            let started = eventually(CALL_TIMEOUT, || {
                 let started = client.find(|m| m["event"] == "started");
                 started.ok_or_else(|| client.log())
             });
-            report::version(client.sdk, started["version"].as_str().unwrap_or("?"));
+            report::record_version(client.sdk, started["version"].as_str().unwrap_or("?"));
         }
         clients
     }
 
     #[track_caller]
-    fn spawn((sdk, nodes, namespace, environment): Told<'_>, slot: Slot) -> Self {
+    fn spawn((sdk, nodes, namespace, environment): ClientSpec<'_>, slot: ClientSlot) -> Self {
         let home = TempDir::with_prefix("muster-client-").expect("a temporary folder");
         let mut command = sdk.command(home.path());
         command.envs(environment);
         let mut process = Process::start_with_input(command.arg(nodes).arg(namespace), home.path());
         let pipe = process.input().expect("input is piped");
-        let input = Mutex::new(Input { pipe, next: 1 });
-        Self { sdk, process, input, heard: Mutex::default(), _home: home, _slot: slot }
+        let input = Mutex::new(CommandPipe { pipe, next: 1 });
+        Self { sdk, process, input, output: Mutex::default(), _home: home, _slot: slot }
     }
 
     /// Returns the tail of the driver's output, for failure messages.
@@ -176,20 +177,20 @@ impl Client {
     }
 
     /// Parses any new output and returns all messages so far.
-    fn heard(&self) -> MutexGuard<'_, Heard> {
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = self.process.log.since(heard.read);
-        let whole = new.rfind('\n').map_or(0, |end| end + 1);
-        heard.read += whole;
-        let lines = new[..whole].lines();
-        heard
+    fn output(&self) -> MutexGuard<'_, ParsedOutput> {
+        let mut received = self.output.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = self.process.log.since(received.read);
+        let complete_len = new.rfind('\n').map_or(0, |end| end + 1);
+        received.read += complete_len;
+        let lines = new[..complete_len].lines();
+        received
             .messages
             .extend(lines.filter_map(|line| serde_json::from_str(line.trim_end().strip_prefix("@@ ")?).ok()));
-        heard
+        received
     }
 
-    fn find(&self, wanted: impl Fn(&Value) -> bool) -> Option<Value> {
-        self.heard().messages.iter().find(|m| wanted(m)).cloned()
+    fn find(&self, predicate: impl Fn(&Value) -> bool) -> Option<Value> {
+        self.output().messages.iter().find(|m| predicate(m)).cloned()
     }
 
     /// Sends a command and waits for the response.
@@ -200,19 +201,24 @@ impl Client {
     /// # Panics
     /// If the SDK reports an error or does not respond.
     #[track_caller]
-    pub fn ask(&self, action: &str, what: Value) -> Result<Value, Lacks> {
-        let answer = self.send(action, what.clone());
-        if let Some(why) = answer["unsupported"].as_str() {
-            return Err(Lacks(why.to_owned()));
+    pub fn call(&self, action: &str, args: Value) -> Result<Value, Unsupported> {
+        let response = self.send(action, args.clone());
+        if let Some(reason) = response["unsupported"].as_str() {
+            return Err(Unsupported(reason.to_owned()));
         }
-        assert!(answer.get("ok").is_some(), "{} {action} {what}: {answer}\n{}", self.sdk.name, self.log());
-        Ok(answer["ok"].clone())
+        assert!(
+            response.get("ok").is_some(),
+            "{} {action} {args}: {response}\n{}",
+            self.sdk.name,
+            self.log()
+        );
+        Ok(response["ok"].clone())
     }
 
     /// Sends a command that may fail, for example while no node is reachable. Returns `None` if the SDK
     /// reports an error.
-    pub fn attempt(&self, action: &str, what: Value) -> Option<Value> {
-        self.send(action, what).get("ok").cloned()
+    pub fn try_call(&self, action: &str, args: Value) -> Option<Value> {
+        self.send(action, args).get("ok").cloned()
     }
 
     #[track_caller]
@@ -225,7 +231,7 @@ impl Client {
         let written = writeln!(input.pipe, "{command}");
         assert!(written.is_ok(), "{command}: {written:?}: {}", self.log());
         drop(input);
-        eventually(CALL_DEADLINE, || {
+        eventually(CALL_TIMEOUT, || {
             self.find(|m| m["id"] == id).ok_or_else(|| format!("{command}: {}", self.log()))
         })
     }
@@ -238,8 +244,8 @@ impl Client {
     /// # Panics
     /// Like [`Client::call`], and on any other response.
     #[track_caller]
-    pub fn tell(&self, action: &str, what: Value) -> Outcome {
-        assert_eq!(self.ask(action, what)?, true, "{} {action}", self.sdk.name);
+    pub fn call_ok(&self, action: &str, args: Value) -> ScenarioResult {
+        assert_eq!(self.call(action, args)?, true, "{} {action}", self.sdk.name);
         Ok(())
     }
 
@@ -248,8 +254,8 @@ impl Client {
     /// # Errors
     /// See [`Client::call`].
     #[track_caller]
-    pub fn register(&self, service: &str, ip: &str, port: u16) -> Outcome {
-        self.tell("register", json!({"service": service, "ip": ip, "port": port}))
+    pub fn register(&self, service: &str, ip: &str, port: u16) -> ScenarioResult {
+        self.call_ok("register", json!({"service": service, "ip": ip, "port": port}))
     }
 
     /// Deregisters an ephemeral instance.
@@ -257,8 +263,8 @@ impl Client {
     /// # Errors
     /// See [`Client::call`].
     #[track_caller]
-    pub fn deregister(&self, service: &str, ip: &str, port: u16) -> Outcome {
-        self.tell("deregister", json!({"service": service, "ip": ip, "port": port}))
+    pub fn deregister(&self, service: &str, ip: &str, port: u16) -> ScenarioResult {
+        self.call_ok("deregister", json!({"service": service, "ip": ip, "port": port}))
     }
 
     /// Queries the node through the SDK and returns `ip:port=healthy` for each host.
@@ -266,8 +272,8 @@ impl Client {
     /// # Errors
     /// See [`Client::call`].
     #[track_caller]
-    pub fn list(&self, what: Value) -> Result<Vec<String>, Lacks> {
-        Ok(texts(&self.ask("list", what)?))
+    pub fn list(&self, args: Value) -> Result<Vec<String>, Unsupported> {
+        Ok(to_strings(&self.call("list", args)?))
     }
 
     /// Waits until the SDK lists exactly these hosts.
@@ -278,12 +284,12 @@ impl Client {
     /// # Panics
     /// On timeout.
     #[track_caller]
-    pub fn wait_list(&self, what: &Value, deadline: Duration, wanted: &[String]) -> Outcome {
+    pub fn wait_list(&self, args: &Value, deadline: Duration, expected: &[String]) -> ScenarioResult {
         // The first call shows whether the SDK supports the query.
-        self.list(what.clone())?;
+        self.list(args.clone())?;
         eventually(deadline, || {
-            let now = self.list(what.clone()).map_err(|Lacks(why)| why)?;
-            hold(now == wanted, || format!("{}: {now:?}, not {wanted:?}", self.sdk.name))
+            let now = self.list(args.clone()).map_err(|Unsupported(reason)| reason)?;
+            ensure(now == expected, || format!("{}: {now:?}, not {expected:?}", self.sdk.name))
         });
         Ok(())
     }
@@ -293,28 +299,30 @@ impl Client {
     /// # Errors
     /// See [`Client::call`].
     #[track_caller]
-    pub fn subscribe(&self, service: &str) -> Outcome {
-        self.tell("subscribe", json!({"service": service}))
+    pub fn subscribe(&self, service: &str) -> ScenarioResult {
+        self.call_ok("subscribe", json!({"service": service}))
     }
 
     /// Returns the notifications received for `service`, in order.
-    pub fn changes(&self, service: &str) -> Vec<Change> {
-        let heard = self.heard();
-        let events = heard.messages.iter().filter(|m| m["event"] == "change" && m["service"] == service);
-        events.map(|m| Change { hosts: texts(&m["hosts"]), metadata: m["metadata"].clone() }).collect()
+    pub fn changes(&self, service: &str) -> Vec<ServiceChange> {
+        let received = self.output();
+        let events = received.messages.iter().filter(|m| m["event"] == "change" && m["service"] == service);
+        events
+            .map(|m| ServiceChange { hosts: to_strings(&m["hosts"]), metadata: m["metadata"].clone() })
+            .collect()
     }
 
     /// Returns the contents that the listener of `config` received, in order.
-    pub fn texts(&self, config: &str) -> Vec<String> {
-        let heard = self.heard();
-        let events = heard.messages.iter().filter(|m| m["event"] == "config" && m["config"] == config);
+    pub fn config_contents(&self, config: &str) -> Vec<String> {
+        let received = self.output();
+        let events = received.messages.iter().filter(|m| m["event"] == "config" && m["config"] == config);
         events.map(|m| m["text"].as_str().unwrap_or("?").to_owned()).collect()
     }
 
     /// Returns the fuzzy watch events for `service` (`ADD_SERVICE`, `DELETE_SERVICE`), in order.
-    pub fn fuzzy(&self, service: &str) -> Vec<String> {
-        let heard = self.heard();
-        let events = heard.messages.iter().filter(|m| m["event"] == "fuzzy" && m["service"] == service);
+    pub fn fuzzy_events(&self, service: &str) -> Vec<String> {
+        let received = self.output();
+        let events = received.messages.iter().filter(|m| m["event"] == "fuzzy" && m["service"] == service);
         events.map(|m| m["change"].as_str().unwrap_or("?").to_owned()).collect()
     }
 
@@ -323,11 +331,11 @@ impl Client {
     /// # Panics
     /// On timeout.
     #[track_caller]
-    pub fn wait_change(&self, service: &str, deadline: Duration, wanted: &[String]) {
+    pub fn wait_change(&self, service: &str, deadline: Duration, expected: &[String]) {
         eventually(deadline, || {
             let changes = self.changes(service);
             let now = changes.last().map(|change| change.hosts.as_slice());
-            hold(now == Some(wanted), || format!("{} heard {changes:?}, not {wanted:?}", self.sdk.name))
+            ensure(now == Some(expected), || format!("{} heard {changes:?}, not {expected:?}", self.sdk.name))
         });
     }
 
@@ -337,6 +345,6 @@ impl Client {
     }
 }
 
-fn texts(value: &Value) -> Vec<String> {
+fn to_strings(value: &Value) -> Vec<String> {
     value.as_array().into_iter().flatten().map(|v| v.as_str().unwrap_or("?").to_owned()).collect()
 }

@@ -2,7 +2,7 @@
 //! matrix.
 
 use super::sdk::{self, Sdk, Transport};
-use super::{Lacks, Outcome};
+use super::{ScenarioResult, Unsupported};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -65,8 +65,8 @@ impl Feature {
 static VERSIONS: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
 
 /// Records the version that the SDK's package reports.
-pub(super) fn version(sdk: &Sdk, version: &str) {
-    VERSIONS.lock().unwrap_or_else(PoisonError::into_inner).insert(sdk.name, version.to_owned());
+pub(super) fn record_version(sdk: &Sdk, record_version: &str) {
+    VERSIONS.lock().unwrap_or_else(PoisonError::into_inner).insert(sdk.name, record_version.to_owned());
 }
 
 /// Runs a scenario and records its result.
@@ -74,24 +74,24 @@ pub(super) fn version(sdk: &Sdk, version: &str) {
 /// # Panics
 /// If the scenario panics.
 #[allow(clippy::print_stderr, reason = "libtest shows it with the test")]
-pub fn prove(sdk: &'static Sdk, feature: Feature, scenario: impl FnOnce(&'static Sdk) -> Outcome) {
-    let ended = catch_unwind(AssertUnwindSafe(|| scenario(sdk)));
-    match &ended {
+pub fn prove(sdk: &'static Sdk, feature: Feature, scenario: impl FnOnce(&'static Sdk) -> ScenarioResult) {
+    let outcome = catch_unwind(AssertUnwindSafe(|| scenario(sdk)));
+    match &outcome {
         Ok(Ok(())) => write(sdk, feature, json!({"result": "works"})),
-        Ok(Err(Lacks(why))) => {
-            eprintln!("{} lacks it: {why}", sdk.name);
-            write(sdk, feature, json!({"result": "lacks", "why": why}));
+        Ok(Err(Unsupported(reason))) => {
+            eprintln!("{} lacks it: {reason}", sdk.name);
+            write(sdk, feature, json!({"result": "lacks", "why": reason}));
         }
         Err(_) => write(sdk, feature, json!({"result": "fails"})),
     }
-    if let Err(panic) = ended {
+    if let Err(panic) = outcome {
         resume_unwind(panic);
     }
 }
 
 fn write(sdk: &Sdk, feature: Feature, mut result: Value) {
-    let folder = sdk::built().join("results");
-    std::fs::create_dir_all(&folder).expect("target is writable");
+    let dir = sdk::install_dir().join("results");
+    std::fs::create_dir_all(&dir).expect("target is writable");
     let versions = VERSIONS.lock().unwrap_or_else(PoisonError::into_inner);
     result["client"] = sdk.name.into();
     result["package"] = sdk.package.into();
@@ -100,6 +100,6 @@ fn write(sdk: &Sdk, feature: Feature, mut result: Value) {
     result["column"] = sdk::ALL.iter().position(|other| other.name == sdk.name).into();
     result["feature"] = feature.title().into();
     result["row"] = (feature as usize).into();
-    let file = folder.join(format!("{}-{:02}.json", sdk.name, feature as usize));
+    let file = dir.join(format!("{}-{:02}.json", sdk.name, feature as usize));
     std::fs::write(file, result.to_string()).expect("target is writable");
 }

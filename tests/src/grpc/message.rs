@@ -82,7 +82,7 @@ impl Message {
         let value = payload.body.map(|body| body.value).unwrap_or_default();
         let text = String::from_utf8(value).expect("UTF-8");
         let json: Value = serde_json::from_str(&text).expect("JSON");
-        assert!(!holds_null(&json), "N024: a null in {text}");
+        assert!(!contains_null(&json), "N024: a null in {text}");
         Self { kind: payload.metadata.map(|metadata| metadata.kind).unwrap_or_default(), text, json }
     }
 
@@ -116,11 +116,11 @@ impl Message {
     }
 }
 
-fn holds_null(value: &Value) -> bool {
+fn contains_null(value: &Value) -> bool {
     match value {
         Value::Null => true,
-        Value::Array(all) => all.iter().any(holds_null),
-        Value::Object(all) => all.values().any(holds_null),
+        Value::Array(all) => all.iter().any(contains_null),
+        Value::Object(all) => all.values().any(contains_null),
         _ => false,
     }
 }
@@ -130,8 +130,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nulls_are_found_wherever_they_are() {
-        assert!(holds_null(&serde_json::json!({"a": [{"b": null}]})));
-        assert!(!holds_null(&serde_json::json!({"a": [{"b": 0}]})));
+    fn nested_nulls_are_detected() {
+        assert!(contains_null(&serde_json::json!({"a": [{"b": null}]})));
+        assert!(!contains_null(&serde_json::json!({"a": [{"b": 0}]})));
     }
 }

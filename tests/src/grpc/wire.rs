@@ -6,15 +6,15 @@ use std::fmt;
 
 /// A failure at the gRPC or transport level.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct GrpcError {
     /// `grpc-status`, or `None` for a transport error
     pub status: Option<u32>,
     /// error message
     pub message: String,
 }
 
-impl Refused {
-    pub(super) fn broken(error: impl fmt::Display) -> Self {
+impl GrpcError {
+    pub(super) fn transport(error: impl fmt::Display) -> Self {
         Self { status: None, message: error.to_string() }
     }
 }
@@ -34,40 +34,40 @@ pub(super) fn request(path: &str) -> http::Request<()> {
     request.body(()).expect("a request")
 }
 
-pub(super) fn check(headers: &http::HeaderMap) -> Result<(), Refused> {
+pub(super) fn check_status(headers: &http::HeaderMap) -> Result<(), GrpcError> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
     match text("grpc-status").and_then(|status| status.parse().ok()) {
         None | Some(0) => Ok(()),
-        status => Err(Refused { status, message: text("grpc-message").unwrap_or_default() }),
+        status => Err(GrpcError { status, message: text("grpc-message").unwrap_or_default() }),
     }
 }
 
 pub(super) async fn read_all(body: &mut RecvStream) -> Result<Vec<u8>, h2::Error> {
-    let mut whole = Vec::new();
+    let mut bytes = Vec::new();
     while let Some(chunk) = body.data().await {
         let chunk = chunk?;
         body.flow_control().release_capacity(chunk.len())?;
-        whole.extend_from_slice(&chunk);
+        bytes.extend_from_slice(&chunk);
     }
-    Ok(whole)
+    Ok(bytes)
 }
 
 pub(super) async fn read_messages(
     body: &mut RecvStream,
-    mut each: impl FnMut(&[u8]),
+    mut on_message: impl FnMut(&[u8]),
 ) -> Result<(), h2::Error> {
-    let mut waiting: Vec<u8> = Vec::new();
+    let mut buffer: Vec<u8> = Vec::new();
     while let Some(chunk) = body.data().await {
         let chunk = chunk?;
         body.flow_control().release_capacity(chunk.len())?;
-        waiting.extend_from_slice(&chunk);
-        while let Some(length) = waiting.get(1..5) {
+        buffer.extend_from_slice(&chunk);
+        while let Some(length) = buffer.get(1..5) {
             let length = u32::from_be_bytes([length[0], length[1], length[2], length[3]]) as usize;
-            if waiting.len() < 5 + length {
+            if buffer.len() < 5 + length {
                 break;
             }
-            each(&waiting[5..5 + length]);
-            waiting.drain(..5 + length);
+            on_message(&buffer[5..5 + length]);
+            buffer.drain(..5 + length);
         }
     }
     Ok(())
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_has_its_length_before_it() {
+    fn frame_is_length_prefixed() {
         assert_eq!(&frame(b"abc")[..], b"\0\0\0\0\x03abc");
     }
 }

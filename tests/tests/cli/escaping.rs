@@ -3,16 +3,16 @@
 use super::DEADLINE;
 use muster_tests::node::binary;
 use muster_tests::process::run;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
 
 const TEXT: &str = "a\u{1b}[2J\u{9b}\nforged";
 
-fn muster(node: &Node, words: &[&str]) -> String {
+fn muster(node: &Node, args: &[&str]) -> String {
     run(
-        Command::new(binary()).args(words).args(["--server", &format!("http://{}/nacos", node.addr)]),
+        Command::new(binary()).args(args).args(["--server", &format!("http://{}/nacos", node.addr)]),
         DEADLINE,
     )
 }
@@ -49,7 +49,7 @@ fn the_log_escapes_control_characters() {
         let node = Node::with(Config::new().text("log", "format", format).env("MUSTER_LOG", "debug"));
         let refused = node.get(format!("/nacos/v2/core/cluster/node/list?state={}", encode(TEXT)));
         refused.has(400, "forged");
-        eventually(DEADLINE, || hold(node.log().contains("forged"), || node.log()));
+        eventually(DEADLINE, || ensure(node.log().contains("forged"), || node.log()));
         assert_harmless(&node.log());
     }
 }

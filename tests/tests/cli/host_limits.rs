@@ -5,7 +5,7 @@ use muster_tests::node::{START_DEADLINE, command, ready_field};
 use muster_tests::ports::free_port;
 use muster_tests::process::Process;
 use muster_tests::target::TcpTarget;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Http, eventually};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -13,16 +13,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Starts a node in `folder` from a shell that runs `prelude` first.
-fn start_after(prelude: &str, folder: &Path) -> (Process, Http) {
-    let serve = command(&Config::new().with_port(free_port), folder);
+fn start_after(prelude: &str, dir: &Path) -> (Process, Http) {
+    let serve = command(&Config::new().with_port(free_port), dir);
     let mut shell = Command::new("bash");
     shell
         .args(["-c", &format!("{prelude} && exec \"$@\""), "bash"])
         .arg(serve.get_program())
         .args(serve.get_args());
-    let mut process = Process::start(&mut shell, Some(folder));
+    let mut process = Process::start(&mut shell, Some(dir));
     let line = eventually(START_DEADLINE, || {
-        assert_eq!(process.ended(), None, "{prelude}: {}", process.log.text());
+        assert_eq!(process.exit_status(), None, "{prelude}: {}", process.log.text());
         process.log.line("muster ready ").ok_or_else(|| process.log.text())
     });
     let addr = ready_field(&line, "http").and_then(|text| text.parse().ok()).expect("an address");
@@ -38,10 +38,10 @@ fn exposed(path: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn the_data_directory_is_private_and_a_wider_one_is_tightened() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
     for _ in ["new", "of an earlier release"] {
-        let (mut node, http) = start_after("umask 022", folder.path());
+        let (mut node, http) = start_after("umask 022", dir.path());
         http.post("/nacos/v1/cs/configs?dataId=a&group=G&content=a").is(200, "true");
         assert_eq!(exposed(&data), Vec::<PathBuf>::new());
         node.kill();
@@ -54,13 +54,13 @@ fn the_data_directory_is_private_and_a_wider_one_is_tightened() {
 fn the_plugin_pool_fits_itself_to_memory_limits() {
     let target = TcpTarget::open();
     for (option, gib) in [("-v", 32), ("-d", 2)] {
-        let folder = tempfile::tempdir().unwrap();
-        let (node, http) = start_after(&format!("ulimit {option} {}", gib << 20), folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let (node, http) = start_after(&format!("ulimit {option} {}", gib << 20), dir.path());
         let instance = format!("serviceName=db&ip=127.0.0.1&port={}", target.port);
         http.post(format!("/nacos/v1/ns/instance?{instance}&ephemeral=false&healthy=false")).ok();
         eventually(DEADLINE, || {
             let found = http.get(format!("/nacos/v1/ns/instance?{instance}")).json();
-            hold(found["healthy"] == true, || format!("no check has passed: {found}"))
+            ensure(found["healthy"] == true, || format!("no check has passed: {found}"))
         });
         assert!(node.log.text().contains("using a smaller pool"), "{}", node.log.text());
     }

@@ -2,12 +2,12 @@
 
 mod config;
 mod config_archives;
+mod distribution;
 mod escaping;
 mod host_limits;
-mod ship;
 mod signals;
-mod slips;
 mod trust;
+mod user_errors;
 
 use muster_tests::node::{binary, command};
 use muster_tests::ports::free_port;
@@ -21,27 +21,27 @@ use tempfile::TempDir;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Runs `muster check-config` on `text`. Returns whether it succeeded, and its output.
-fn check(text: &(impl AsRef<[u8]> + ?Sized)) -> (bool, String) {
-    let folder = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
-    let file = folder.path().join("muster.toml");
+fn check_config(text: &(impl AsRef<[u8]> + ?Sized)) -> (bool, String) {
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let file = dir.path().join("muster.toml");
     std::fs::write(&file, text).expect("written");
     let mut process = Process::start(Command::new(binary()).arg("check-config").arg(&file), None);
-    let (status, said) = process.finish(DEADLINE);
-    (status.success(), said)
+    let (status, output) = process.finish(DEADLINE);
+    (status.success(), output)
 }
 
 #[test]
-fn good_settings_pass_and_the_reference_is_good() {
+fn valid_settings_and_the_reference_file_pass() {
     for text in ["", "[http]\nbind = \"127.0.0.1:0\"\n", "[naming]\npush-delay = \"250ms\"\n"] {
-        let (good, said) = check(text);
-        assert!(good, "{text}: {said}");
+        let (succeeded, output) = check_config(text);
+        assert!(succeeded, "{text}: {output}");
     }
     let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/../host/server/reference.toml");
     run(Command::new(binary()).arg("check-config").arg(reference), DEADLINE);
 }
 
 #[test]
-fn bad_settings_are_refused_with_the_key() {
+fn invalid_settings_errors_name_the_key() {
     for (text, key) in [
         ("[http]\nbnd = \"127.0.0.1:1\"\n", "bnd"),
         ("[htp]\n", "htp"),
@@ -60,58 +60,59 @@ fn bad_settings_are_refused_with_the_key() {
         ("[log]\nlevel = \"wran\"\n", "did you mean \"warn\"?"),
         ("[log]\nlevel = \"muster::http\"\n", "write \"muster::http=debug\""),
     ] {
-        let (good, said) = check(text);
-        assert!(!good, "accepted: {text}");
-        assert!(said.contains(key), "{text}: {said}");
-        assert!(!said.contains("panicked"), "{text}: {said}");
+        let (succeeded, output) = check_config(text);
+        assert!(!succeeded, "accepted: {text}");
+        assert!(output.contains(key), "{text}: {output}");
+        assert!(!output.contains("panicked"), "{text}: {output}");
     }
 }
 
 #[test]
-fn settings_may_be_saved_by_editors_of_windows() {
+fn settings_accept_bom_crlf_and_utf16() {
     let text = "\u{feff}[log]\r\nlevel = \"wran\"\r\n";
     let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [text.as_bytes(), &*utf16] {
-        let (good, said) = check(bytes);
-        assert!(!good && said.contains(":2: log.level"), "{said}");
+        let (succeeded, output) = check_config(bytes);
+        assert!(!succeeded && output.contains(":2: log.level"), "{output}");
     }
-    let (good, said) = check(b"# caf\xe9\n");
-    assert!(!good && said.contains("save it as UTF-8"), "{said}");
+    let (succeeded, output) = check_config(b"# caf\xe9\n");
+    assert!(!succeeded && output.contains("save it as UTF-8"), "{output}");
 }
 
 #[test]
-fn all_that_is_wrong_is_said_at_once() {
+fn all_settings_errors_are_reported_together() {
     let secrets = "[secrets]\na = { file = \"no-such-file\" }\nb = { env = \"MUSTER_NO_SUCH\" }\n";
     let tls = "[grpc.tls]\nenabled = true\ncertificate = \"no.pem\"\nkey = \"no.key\"\n";
-    let (good, said) = check(&format!("{secrets}{tls}"));
-    assert!(!good);
-    for wrong in ["secrets.a: cannot read", "secrets.b: the environment variable MUSTER_NO_SUCH", "no.pem"] {
-        assert!(said.contains(wrong), "{wrong} in {said}");
+    let (succeeded, output) = check_config(&format!("{secrets}{tls}"));
+    assert!(!succeeded);
+    for problem in ["secrets.a: cannot read", "secrets.b: the environment variable MUSTER_NO_SUCH", "no.pem"]
+    {
+        assert!(output.contains(problem), "{problem} in {output}");
     }
 }
 
 #[test]
-fn a_variable_that_lacks_an_underscore_is_pointed_out() {
-    let folder = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
-    let file = folder.path().join("muster.toml");
+fn env_variable_with_missing_underscore_gets_a_hint() {
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let file = dir.path().join("muster.toml");
     std::fs::write(&file, "").expect("written");
-    let said = |name: &str| {
+    let output = |name: &str| {
         run(Command::new(binary()).arg("check-config").arg(&file).env(name, "127.0.0.1:28851"), DEADLINE)
     };
-    assert!(said("MUSTER_HTTP_BIND").contains("did you mean MUSTER_HTTP__BIND?"));
-    assert!(!said("MUSTER_PORT").contains("hint"), "others may set it");
+    assert!(output("MUSTER_HTTP_BIND").contains("did you mean MUSTER_HTTP__BIND?"));
+    assert!(!output("MUSTER_PORT").contains("hint"), "others may set it");
 }
 
 #[test]
-fn serve_stops_at_bad_settings_as_well() {
-    let folder = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+fn serve_exits_on_invalid_settings() {
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
     let config = Config::new().text("naming", "push-dealy", "1s");
-    let (status, said) = Process::start(&mut command(&config, folder.path()), None).finish(DEADLINE);
+    let (status, output) = Process::start(&mut command(&config, dir.path()), None).finish(DEADLINE);
     assert!(
-        !status.success() && said.contains("push-dealy") && said.contains("push-delay"),
-        "{status} {said}"
+        !status.success() && output.contains("push-dealy") && output.contains("push-delay"),
+        "{status} {output}"
     );
-    assert!(!said.contains("muster ready"), "{said}");
+    assert!(!output.contains("muster ready"), "{output}");
 }
 
 #[test]
@@ -122,7 +123,7 @@ fn the_environment_overrides_the_file() {
 }
 
 #[test]
-fn one_node_at_a_time_has_the_data() {
+fn data_directory_is_locked_by_one_node() {
     let node = Node::start();
     let mut second = Process::start(&mut command(&Config::new(), node.folder()), None);
     let status = second.wait(DEADLINE);
@@ -132,7 +133,7 @@ fn one_node_at_a_time_has_the_data() {
 }
 
 #[test]
-fn the_ready_line_is_in_the_data_folder_too() {
+fn ready_line_is_written_to_the_data_directory() {
     let node = Node::start();
     let text = std::fs::read_to_string(node.data().join("muster.ready")).expect("a ready file");
     assert!(text.contains(&format!("http=127.0.0.1:{}", node.port())), "{text}");
@@ -147,43 +148,44 @@ fn probe(plugin: &str, target: &str, settings: &str) -> String {
 #[test]
 fn a_probe_runs_from_the_shell() {
     let open = TcpTarget::open();
-    let said = probe("TCP", &format!("127.0.0.1:{}", open.port), "{}");
-    assert!(said.contains("passed"), "{said}");
-    let said = probe("TCP", &format!("127.0.0.1:{}", free_port()), "{}");
-    assert!(said.contains("failed-now"), "{said}");
+    let output = probe("TCP", &format!("127.0.0.1:{}", open.port), "{}");
+    assert!(output.contains("passed"), "{output}");
+    let output = probe("TCP", &format!("127.0.0.1:{}", free_port()), "{}");
+    assert!(output.contains("failed-now"), "{output}");
     let http = HttpTarget::open(503);
-    let said = probe("HTTP", &format!("127.0.0.1:{}", http.port), r#"{"path":"/up"}"#);
-    assert!(said.contains("failed") && !said.contains("failed-now"), "{said}");
-    assert_eq!(http.asked()[0].line, "GET /up HTTP/1.1");
-    let said = probe("TCP", "127.0.0.1:1", r#"{"nonsense":true}"#);
-    assert!(said.contains("nonsense"), "{said}");
+    let output = probe("HTTP", &format!("127.0.0.1:{}", http.port), r#"{"path":"/up"}"#);
+    assert!(output.contains("failed") && !output.contains("failed-now"), "{output}");
+    assert_eq!(http.requests()[0].line, "GET /up HTTP/1.1");
+    let output = probe("TCP", "127.0.0.1:1", r#"{"nonsense":true}"#);
+    assert!(output.contains("nonsense"), "{output}");
 }
 
 #[test]
 fn bundled_plugins_can_be_inspected() {
-    let said = run(Command::new(binary()).args(["plugin", "inspect", "MYSQL"]), DEADLINE);
+    let output = run(Command::new(binary()).args(["plugin", "inspect", "MYSQL"]), DEADLINE);
     for word in ["muster:plugin", "0.1.0", "user", "pwd", "cmd"] {
-        assert!(said.contains(word), "{word}: {said}");
+        assert!(output.contains(word), "{word}: {output}");
     }
 }
 
-const NEAR: &str = "[[filter]]\nplugin = \"same-cluster-first\"\nservice = \"orders\"\non-fault = \"last\"\n\
+const SAME_CLUSTER_FILTER: &str = "[[filter]]\nplugin = \"same-cluster-first\"\nservice = \"orders\"\non-fault = \"last\"\n\
                     [[subscriber]]\ncidr = \"10.1.0.0/16\"\nlabels = { cluster = \"HZ\" }\n";
 
 #[test]
-fn a_node_explains_what_a_subscriber_sees() {
-    let node = Node::with(Config::new().more(NEAR));
+fn explain_shows_what_a_subscriber_receives() {
+    let node = Node::with(Config::new().append(SAME_CLUSTER_FILTER));
     let server = format!("http://127.0.0.1:{}", node.port());
-    for (port, more) in [(1, "&clusterName=HZ"), (2, "&clusterName=SH"), (3, "&clusterName=HZ&enabled=false")]
+    for (port, extra) in
+        [(1, "&clusterName=HZ"), (2, "&clusterName=SH"), (3, "&clusterName=HZ&enabled=false")]
     {
-        let target = format!("/nacos/v1/ns/instance?serviceName=orders&ip=10.0.0.7&port={port}{more}");
+        let target = format!("/nacos/v1/ns/instance?serviceName=orders&ip=10.0.0.7&port={port}{extra}");
         node.post(target).ok();
     }
     let explain = |arguments: &[&str]| {
         let common = ["--server", &server];
         run(Command::new(binary()).arg("explain").args(arguments).args(common), DEADLINE)
     };
-    let said = explain(&["subscriber", "orders", "10.1.2.3"]);
+    let output = explain(&["subscriber", "orders", "10.1.2.3"]);
     for line in [
         "sees           1 of 3",
         "1. clusters    3 left, 0 removed: requested all",
@@ -192,25 +194,25 @@ fn a_node_explains_what_a_subscriber_sees() {
         "   10.0.0.7:2  SH       healthy  out: filter",
         "   10.0.0.7:3  HZ       healthy  out: disabled",
     ] {
-        assert!(said.lines().any(|found| found == line), "{line}\nin\n{said}");
+        assert!(output.lines().any(|found| found == line), "{line}\nin\n{output}");
     }
-    assert!(said.contains("labels cluster=HZ from 10.1.0.0/16"), "{said}");
+    assert!(output.contains("labels cluster=HZ from 10.1.0.0/16"), "{output}");
     // The explanation matches the list that the subscriber receives.
     let list = node.get("/nacos/v1/ns/instance/list?serviceName=orders&clientIP=10.1.2.3").json();
     assert_eq!(list["hosts"].as_array().map(Vec::len), Some(1), "{list}");
     assert_eq!(list["hosts"][0]["port"], 1);
     assert!(explain(&["subscriber", "orders", "10.2.2.3"]).contains("sees           2 of 3"));
 
-    let said = explain(&["instance", "orders", "10.0.0.7:3"]);
-    assert!(said.contains("lists       not shown: disabled"), "{said}");
-    let said = explain(&["instance", "orders", "10.0.0.7:1", "--json"]);
-    assert!(said.contains("\"effectiveHealthy\": true"), "{said}");
+    let output = explain(&["instance", "orders", "10.0.0.7:3"]);
+    assert!(output.contains("lists       not shown: disabled"), "{output}");
+    let output = explain(&["instance", "orders", "10.0.0.7:1", "--json"]);
+    assert!(output.contains("\"effectiveHealthy\": true"), "{output}");
     let missing = node.get("/nacos/v3/admin/muster/explain/subscriber?serviceName=nobody&ip=10.0.0.1");
     assert_eq!(missing.status, 404);
 }
 
 /// Starts a server that sends the same response to every HTTP request. Returns its port.
-fn answering(answer: &'static [u8]) -> u16 {
+fn spawn_http_stub(response: &'static [u8]) -> u16 {
     use std::io::{BufRead, BufReader, Write};
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("bound").port();
@@ -219,7 +221,7 @@ fn answering(answer: &'static [u8]) -> u16 {
             let mut writer = stream.try_clone().expect("a second handle");
             for _ in BufReader::new(stream).lines().map_while(Result::ok).filter(String::is_empty) {
                 // End of a request. The client may have disconnected.
-                let _ = writer.write_all(answer);
+                let _ = writer.write_all(response);
             }
         }
     });
@@ -228,60 +230,64 @@ fn answering(answer: &'static [u8]) -> u16 {
 
 #[test]
 fn a_recorded_probe_is_replayed_without_its_target() {
-    let folder = TempDir::with_prefix("muster-trace-").expect("a temporary folder");
-    let port = answering(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nup");
-    let trace = folder.path().join("http.trace");
+    let dir = TempDir::with_prefix("muster-trace-").expect("a temporary folder");
+    let port = spawn_http_stub(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nup");
+    let trace = dir.path().join("http.trace");
     let muster = |arguments: &[&str]| {
         let mut command = Command::new(binary());
         command.arg("plugin").args(arguments);
         let mut process = Process::start(&mut command, None);
-        let (status, said) = process.finish(DEADLINE);
-        (status.code(), said)
+        let (status, output) = process.finish(DEADLINE);
+        (status.code(), output)
     };
     let file = trace.to_str().expect("a path");
     let target = format!("127.0.0.1:{port}");
-    let (code, said) =
+    let (code, output) =
         muster(&["record", "HTTP", "--target", &target, "--settings", r#"{"path":"/up"}"#, "--out", file]);
-    assert!(code == Some(0) && said.contains("verdict   passed") && said.contains("fetch.send"), "{said}");
-    let (code, said) = muster(&["replay", "HTTP", file]);
-    assert!(code == Some(0) && said.contains("the same build of HTTP matched the trace"), "{said}");
-    let (code, said) = muster(&["run", "HTTP", "--trace", file, "--json"]);
-    assert!(code == Some(0) && said.contains("\"outcome\": \"passed\""), "{said}");
+    assert!(
+        code == Some(0) && output.contains("verdict   passed") && output.contains("fetch.send"),
+        "{output}"
+    );
+    let (code, output) = muster(&["replay", "HTTP", file]);
+    assert!(code == Some(0) && output.contains("the same build of HTTP matched the trace"), "{output}");
+    let (code, output) = muster(&["run", "HTTP", "--trace", file, "--json"]);
+    assert!(code == Some(0) && output.contains("\"outcome\": \"passed\""), "{output}");
     let text = std::fs::read_to_string(&trace).expect("a trace");
     std::fs::write(&trace, text.replace("/up", "/down")).expect("written");
-    let (code, said) = muster(&["replay", "HTTP", file]);
-    assert!(code == Some(0), "its settings are in the trace too: {said}");
+    let (code, output) = muster(&["replay", "HTTP", file]);
+    assert!(code == Some(0), "its settings are in the trace too: {output}");
     std::fs::write(
         &trace,
         text.replacen("\"path\":\"/up\",\"timeout-ms\"", "\"path\":\"/else\",\"timeout-ms\"", 1),
     )
     .expect("written");
-    let (code, said) = muster(&["replay", "HTTP", file]);
-    assert!(code == Some(1) && said.contains("diverged at step 1"), "{said}");
+    let (code, output) = muster(&["replay", "HTTP", file]);
+    assert!(code == Some(1) && output.contains("diverged at step 1"), "{output}");
     std::fs::write(&trace, "{}\n{}\n").expect("written");
-    let (code, said) = muster(&["replay", "HTTP", file]);
-    assert!(code == Some(2) && said.contains("line 1"), "{said}");
+    let (code, output) = muster(&["replay", "HTTP", file]);
+    assert!(code == Some(2) && output.contains("line 1"), "{output}");
 }
 
 #[test]
-fn fuzzing_finds_no_break_in_a_bundled_plugin() {
-    let folder = TempDir::with_prefix("muster-fuzz-").expect("a temporary folder");
-    let port = answering(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nup");
-    let trace = folder.path().join("http.trace");
+fn fuzzing_finds_no_fault_in_a_bundled_plugin() {
+    let dir = TempDir::with_prefix("muster-fuzz-").expect("a temporary folder");
+    let port = spawn_http_stub(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nup");
+    let trace = dir.path().join("http.trace");
     let file = trace.to_str().expect("a path");
     let target = format!("127.0.0.1:{port}");
     run(
         Command::new(binary()).args(["plugin", "record", "HTTP", "--target", &target, "--out", file]),
         DEADLINE,
     );
-    let said = run(Command::new(binary()).args(["plugin", "fuzz", "HTTP", file, "--runs", "200"]), DEADLINE);
-    assert!(said.contains("no faults, and no dead target passed (seed 1)"), "{said}");
+    let output =
+        run(Command::new(binary()).args(["plugin", "fuzz", "HTTP", file, "--runs", "200"]), DEADLINE);
+    assert!(output.contains("no faults, and no dead target passed (seed 1)"), "{output}");
 }
 
 #[test]
-fn a_plugin_can_be_measured() {
-    let said = run(Command::new(binary()).args(["plugin", "bench", "TCP", "--calls", "50"]), DEADLINE);
+fn plugin_bench_reports_measurements() {
+    let output = run(Command::new(binary()).args(["plugin", "bench", "TCP", "--calls", "50"]), DEADLINE);
     for line in ["load: from the compilation cache", "call as on a node", "baseline", "memory per instance"] {
-        assert!(said.contains(line), "{line}: {said}");
+        assert!(output.contains(line), "{line}: {output}");
     }
 }

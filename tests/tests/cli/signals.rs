@@ -2,40 +2,40 @@
 
 use muster_tests::node::{START_DEADLINE, command, ready_field};
 use muster_tests::ports::free_port;
-use muster_tests::process::{Process, line_of, wait_for_file};
-use muster_tests::wait::hold;
+use muster_tests::process::{Process, wait_for_file, wait_for_line};
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Http, Node, eventually};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 use tempfile::TempDir;
 
-const SOON: Duration = Duration::from_secs(10);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[track_caller]
-fn says(node: &Node, text: &str) {
-    eventually(SOON, || hold(node.log().contains(text), || node.log()));
+fn wait_for_log(node: &Node, text: &str) {
+    eventually(SHORT_TIMEOUT, || ensure(node.log().contains(text), || node.log()));
 }
 
 #[test]
-fn a_hangup_reads_log_settings_again_and_ends_nobody() {
+fn sighup_reloads_log_settings_and_other_signals_are_ignored() {
     let config = Config::new().text("log", "level", "info").env("MUSTER_LOG", "");
     let mut node = Node::with(config.clone());
     assert!(!node.log().contains("DEBUG"));
     node.write_settings(config.clone().text("log", "level", "debug"));
     node.signal("HUP");
-    says(&node, "reloaded log settings");
-    eventually(SOON, || {
+    wait_for_log(&node, "reloaded log settings");
+    eventually(SHORT_TIMEOUT, || {
         node.get("/nacos/v1/ns/nonsense");
         node.post("/nacos/v1/ns/instance");
-        hold(node.log().contains("DEBUG"), || node.log())
+        ensure(node.log().contains("DEBUG"), || node.log())
     });
     node.write_settings(config.text("log", "level", "loud"));
     node.signal("HUP");
-    says(&node, "failed to reload settings");
+    wait_for_log(&node, "failed to reload settings");
     for (signal, name) in [("USR1", "SIGUSR1"), ("USR2", "SIGUSR2"), ("QUIT", "SIGQUIT")] {
         node.signal(signal);
-        says(&node, name);
+        wait_for_log(&node, name);
     }
     assert!(node.data().join("muster.ready").exists());
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
@@ -44,11 +44,11 @@ fn a_hangup_reads_log_settings_again_and_ends_nobody() {
 }
 
 #[test]
-fn a_node_whose_outputs_nobody_reads_any_more_goes_on() {
-    let folder = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+fn node_survives_closed_stdout_and_stderr() {
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
     let config = Config::new().with_port(free_port).env("MUSTER_LOG", "trace");
-    let mut node = Process::start_unread(&mut command(&config, folder.path()), Some(folder.path()));
-    let ready = folder.path().join("data/muster.ready");
+    let mut node = Process::start_unread(&mut command(&config, dir.path()), Some(dir.path()));
+    let ready = dir.path().join("data/muster.ready");
     wait_for_file(&ready, START_DEADLINE);
     let line = std::fs::read_to_string(&ready).expect("a ready file");
     let addr = ready_field(&line, "http").and_then(|text| text.parse().ok());
@@ -56,11 +56,11 @@ fn a_node_whose_outputs_nobody_reads_any_more_goes_on() {
     for _ in 0..3 {
         assert_eq!(http.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
     }
-    assert_eq!(node.ended(), None);
+    assert_eq!(node.exit_status(), None);
 }
 
 #[test]
-fn two_stop_signals_at_once_drain_the_node() {
+fn simultaneous_stop_signals_drain_the_node() {
     let mut node = Node::start();
     // Both signals are pending when the node resumes, however slow the machine is.
     node.pause_while(|| ["INT", "TERM"].into_iter().for_each(|signal| node.signal(signal)));
@@ -68,12 +68,12 @@ fn two_stop_signals_at_once_drain_the_node() {
 }
 
 #[test]
-fn a_later_stop_signal_ends_a_draining_node_at_once() {
-    let folder = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+fn second_stop_signal_terminates_a_draining_node() {
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
     let config = Config::new().with_port(free_port);
     let config = config.text("http", "grace", "5m").text("http", "request-timeout", "5m");
-    let mut node = Process::start(&mut command(&config, folder.path()), Some(folder.path()));
-    let line = line_of(&node.log, "muster ready ", START_DEADLINE);
+    let mut node = Process::start(&mut command(&config, dir.path()), Some(dir.path()));
+    let line = wait_for_line(&node.log, "muster ready ", START_DEADLINE);
     // A request whose body never arrives keeps the node draining.
     let mut stream = TcpStream::connect(ready_field(&line, "http").expect("an address")).expect("connected");
     let head = "POST /nacos/v1/cs/configs HTTP/1.1\r\nHost: muster\r\nExpect: 100-continue\r\n\
@@ -85,7 +85,7 @@ fn a_later_stop_signal_ends_a_draining_node_at_once() {
     assert_eq!(&status, b"HTTP/1.1 100");
     let status = eventually(START_DEADLINE, || {
         node.terminate();
-        node.ended().ok_or_else(|| node.log.text())
+        node.exit_status().ok_or_else(|| node.log.text())
     });
     assert_eq!(status.code(), Some(130), "{}", node.log.text());
 }

@@ -1,19 +1,19 @@
 //! Clients redo their registrations and subscriptions after a restart or disconnect.
 
-use crate::changes::follow;
-use crate::common::{info, keeper, listed, secs, up, wait_listed};
-use muster_tests::client::{ALL, Client, Lacks, Outcome, Sdk, Transport};
+use crate::changes::subscribe_and_wait;
+use crate::common::{healthy_host, listed, register_anchor, secs, service_info, wait_listed};
+use muster_tests::client::{ALL, Client, ScenarioResult, Sdk, Transport, Unsupported};
 use muster_tests::ports::free_port;
-use muster_tests::wait::{hold, pause};
-use muster_tests::{Clock, Config, Node, Proxy, addr, eventually, name};
+use muster_tests::wait::{ensure, pause};
+use muster_tests::{Config, Node, Proxy, Stopwatch, addr, eventually, name};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// SDKs run their redo task every 3 s and reconnect with backoff.
-const REDONE: Duration = Duration::from_secs(60);
+const REDO_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Two services with an instance each, and a subscriber of one.
-struct Stage {
+struct RedoFixture {
     provider: Client,
     consumer: Client,
     orders: String,
@@ -22,87 +22,87 @@ struct Stage {
     before: [Value; 2],
 }
 
-impl Stage {
-    fn set(sdk: &'static Sdk, node: &Node, port: u16) -> Result<Self, Lacks> {
+impl RedoFixture {
+    fn new(sdk: &'static Sdk, node: &Node, port: u16) -> Result<Self, Unsupported> {
         let [provider, consumer] = Client::start_all([(sdk, port, ""), (sdk, port, "")]);
         let (orders, stock, ip) = (name("orders"), name("stock"), addr());
-        let of = |service: &str| {
+        let instance = |service: &str| {
             json!({"service": service, "ip": ip, "port": 8080, "weight": 2,
                 "metadata": {"of": service}})
         };
-        provider.tell("register", of(&orders))?;
-        provider.tell("register", of(&stock))?;
-        let host = up(&ip, 8080);
-        wait_listed(node, &orders, REDONE, std::slice::from_ref(&host));
-        wait_listed(node, &stock, REDONE, std::slice::from_ref(&host));
-        follow(&consumer, &orders, std::slice::from_ref(&host))?;
-        let before = [registry(node, &orders), registry(node, &stock)];
+        provider.call_ok("register", instance(&orders))?;
+        provider.call_ok("register", instance(&stock))?;
+        let host = healthy_host(&ip, 8080);
+        wait_listed(node, &orders, REDO_TIMEOUT, std::slice::from_ref(&host));
+        wait_listed(node, &stock, REDO_TIMEOUT, std::slice::from_ref(&host));
+        subscribe_and_wait(&consumer, &orders, std::slice::from_ref(&host))?;
+        let before = [list_hosts(node, &orders), list_hosts(node, &stock)];
         Ok(Self { provider, consumer, orders, stock, host, before })
     }
 
     /// Waits until every field of every instance is restored.
-    fn is_as_before(&self, node: &Node) {
-        eventually(REDONE, || {
-            let now = [registry(node, &self.orders), registry(node, &self.stock)];
-            hold(now == self.before, || format!("{now:?}, not {:?}", self.before))
+    fn wait_restored(&self, node: &Node) {
+        eventually(REDO_TIMEOUT, || {
+            let now = [list_hosts(node, &self.orders), list_hosts(node, &self.stock)];
+            ensure(now == self.before, || format!("{now:?}, not {:?}", self.before))
         });
     }
 
     /// Checks that the subscriber is notified of a new HTTP registration.
-    fn hears(&self, node: &Node) -> Outcome {
-        if let Some(why) = self.consumer.sdk.loses_subscriptions {
-            return Err(Lacks(why.to_owned()));
+    fn check_subscription(&self, node: &Node) -> ScenarioResult {
+        if let Some(reason) = self.consumer.sdk.loses_subscriptions {
+            return Err(Unsupported(reason.to_owned()));
         }
-        let later = keeper(node, &self.orders, "public", &addr());
-        self.consumer.wait_change(&self.orders, REDONE, &[self.host.clone(), later]);
+        let later = register_anchor(node, &self.orders, "public", &addr());
+        self.consumer.wait_change(&self.orders, REDO_TIMEOUT, &[self.host.clone(), later]);
         self.provider.register(&name("another"), &addr(), 1)
     }
 }
 
-fn registry(node: &Node, service: &str) -> Value {
-    info(node, &format!("serviceName={service}"))["hosts"].clone()
+fn list_hosts(node: &Node, service: &str) -> Value {
+    service_info(node, &format!("serviceName={service}"))["hosts"].clone()
 }
 
 /// The node restarts with the same ports and data. It serves the last-known list from its first response,
 /// subscribers see no other, and clients register again.
-pub(crate) fn restart(sdk: &'static Sdk) -> Outcome {
+pub(crate) fn restart(sdk: &'static Sdk) -> ScenarioResult {
     let bind = format!("127.0.0.1:{}", free_port());
     // Long enough that last-known instances are only replaced by registration, never expired.
     let config = Config::new().text("http", "bind", &bind).text("naming", "restart-hold", "10m");
     let mut node = Node::with(config);
-    let stage = Stage::set(sdk, &node, node.port())?;
+    let fixture = RedoFixture::new(sdk, &node, node.port())?;
     let port = node.port();
     node.stop();
-    pause(sdk.notices_after);
+    pause(sdk.disconnect_detection_time);
     node.start_again();
     assert_eq!(node.port(), port);
-    eventually(REDONE, || {
-        let now = [registry(&node, &stage.orders), registry(&node, &stage.stock)];
-        assert_eq!(now, stage.before, "a gap");
-        let waiting = node.metric("muster_remembered_instances");
-        hold(waiting < 0.5, || format!("{waiting} instances are only remembered"))
+    eventually(REDO_TIMEOUT, || {
+        let now = [list_hosts(&node, &fixture.orders), list_hosts(&node, &fixture.stock)];
+        assert_eq!(now, fixture.before, "a gap");
+        let last_known = node.metric("muster_remembered_instances");
+        ensure(last_known < 0.5, || format!("{last_known} instances are only remembered"))
     });
-    let heard = stage.hears(&node);
-    let changes = stage.consumer.changes(&stage.orders);
-    let gap = changes.iter().any(|change| !change.hosts.contains(&stage.host));
+    let result = fixture.check_subscription(&node);
+    let changes = fixture.consumer.changes(&fixture.orders);
+    let gap = changes.iter().any(|change| !change.hosts.contains(&fixture.host));
     assert!(!gap, "{changes:?}");
-    heard
+    result
 }
 
 /// All connections break, and new ones fail for a while.
-pub(crate) fn cut(sdk: &'static Sdk) -> Outcome {
+pub(crate) fn cut(sdk: &'static Sdk) -> ScenarioResult {
     let node = Node::start();
-    let proxy = Proxy::before(node.port());
-    let stage = Stage::set(sdk, &node, proxy.port())?;
+    let proxy = Proxy::for_clients(node.port());
+    let fixture = RedoFixture::new(sdk, &node, proxy.port())?;
     let cut = proxy.cut();
     if sdk.transport == Transport::Grpc {
         assert!(cut > 0, "nothing to cut");
-        wait_listed(&node, &stage.orders, REDONE, &[]);
+        wait_listed(&node, &fixture.orders, REDO_TIMEOUT, &[]);
     }
-    pause(sdk.notices_after);
-    proxy.mend();
-    stage.is_as_before(&node);
-    stage.hears(&node)
+    pause(sdk.disconnect_detection_time);
+    proxy.heal();
+    fixture.wait_restored(&node);
+    fixture.check_subscription(&node)
 }
 
 /// A silent connection is probed after 20 s and has 5 s to respond, or is closed at 26 s if it cannot be
@@ -111,31 +111,31 @@ pub(crate) fn cut(sdk: &'static Sdk) -> Outcome {
 #[test]
 fn n223_silent_connections_are_dropped_after_20_seconds_and_redone() {
     let node = Node::start();
-    let proxy = Proxy::before(node.port());
+    let proxy = Proxy::for_clients(node.port());
     let sdks = ALL.iter().filter(|sdk| sdk.transport == Transport::Grpc);
     let clients = Client::start_each(sdks.map(|sdk| (*sdk, proxy.port(), "")).collect());
     let services: Vec<_> = clients.iter().map(|client| (name(client.sdk.name), addr())).collect();
-    let there = |(service, ip): &(String, String)| listed(&node, service) == [up(ip, 8080)];
+    let is_listed = |(service, ip): &(String, String)| listed(&node, service) == [healthy_host(ip, 8080)];
     for (client, (service, ip)) in clients.iter().zip(&services) {
         assert_eq!(client.register(service, ip, 8080), Ok(()));
-        wait_listed(&node, service, REDONE, &[up(ip, 8080)]);
+        wait_listed(&node, service, REDO_TIMEOUT, &[healthy_host(ip, 8080)]);
     }
     proxy.silence();
-    let clock = Clock::start();
-    let mut left: Vec<_> = services.iter().collect();
-    while !left.is_empty() {
-        left.retain(|&service| {
+    let clock = Stopwatch::start();
+    let mut remaining: Vec<_> = services.iter().collect();
+    while !remaining.is_empty() {
+        remaining.retain(|&service| {
             let before = clock.elapsed();
-            let stays = there(service);
+            let still_listed = is_listed(service);
             let after = clock.elapsed();
-            assert!(stays || after > secs(12.0), "{service:?} gone after {after:?}");
-            assert!(!stays || before < secs(38.0), "{service:?} still there after {before:?}");
-            stays
+            assert!(still_listed || after > secs(12.0), "{service:?} gone after {after:?}");
+            assert!(!still_listed || before < secs(38.0), "{service:?} still there after {before:?}");
+            still_listed
         });
         pause(secs(0.1));
     }
-    proxy.mend();
+    proxy.heal();
     for (service, ip) in &services {
-        wait_listed(&node, service, REDONE, &[up(ip, 8080)]);
+        wait_listed(&node, service, REDO_TIMEOUT, &[healthy_host(ip, 8080)]);
     }
 }

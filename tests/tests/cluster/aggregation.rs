@@ -1,13 +1,13 @@
 //! Operator routes aggregate over the cluster on every member, and name the members that did not respond.
 
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{Somebody, administer};
+use muster_tests::login::{UserSession, bootstrap_admin};
 use muster_tests::node::binary;
+use muster_tests::observe::{ELECTION_TIMEOUT, raft_metadata, wait_all_up, wait_for_leader};
 use muster_tests::process::Process;
-use muster_tests::seen::{ELECTION, all_up, leader, raft};
 use muster_tests::target::HttpTarget;
 use muster_tests::udp::Subscriber;
-use muster_tests::wait::{hold, now_ms};
+use muster_tests::wait::{ensure, now_ms};
 use muster_tests::{Cluster, Config, Grpc, Node, Request, eventually, name};
 use serde_json::{Value, json};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,11 +18,11 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const AGENT: &str = "Nacos-Go-Client:v2.3.5";
 
 /// A name, and a function that panics on a failure.
-type Check = (&'static str, fn(&Cluster));
+type NamedCheck = (&'static str, fn(&Cluster));
 
 /// The checks share one cluster. Each closes its connections; the last one isolates a member.
 #[test]
-fn n169_every_member_answers_for_the_whole_cluster() {
+fn n169_every_member_reports_on_the_whole_cluster() {
     let frequent_checks = |config: Config| {
         config.text("health", "first-spread", "1s").text("health", "min-interval", "300ms").text(
             "health",
@@ -31,9 +31,9 @@ fn n169_every_member_answers_for_the_whole_cluster() {
         )
     };
     let cluster = Cluster::start_with(3, frequent_checks);
-    all_up(&cluster);
-    leader(&cluster, 3);
-    let checks: [Check; 8] = [
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let checks: [NamedCheck; 8] = [
         ("responsible counts", responsible_counts_add_up),
         ("responsible member", all_name_the_probing_member_and_show_its_history),
         ("subscribers", subscribers_are_merged_then_paged),
@@ -43,7 +43,7 @@ fn n169_every_member_answers_for_the_whole_cluster() {
         ("member list", every_member_has_a_refresh_time),
         ("isolation", an_isolated_member_is_reported_missing),
     ];
-    let fails = |(_, check): &&Check| catch_unwind(AssertUnwindSafe(|| check(&cluster))).is_err();
+    let fails = |(_, check): &&NamedCheck| catch_unwind(AssertUnwindSafe(|| check(&cluster))).is_err();
     let failed: Vec<_> = checks.iter().filter(fails).map(|(name, _)| *name).collect();
     assert!(failed.is_empty(), "failed checks: {failed:?}");
 }
@@ -61,7 +61,7 @@ fn responsible_counts_add_up(cluster: &Cluster) {
         let all: Vec<Value> = cluster.all().map(metrics).collect();
         let sum = |key: &str| all.iter().filter_map(|one| one[key].as_u64()).sum::<u64>();
         let keys = ["clientCount", "instanceCount", "responsibleClientCount", "responsibleInstanceCount"];
-        hold(keys.map(sum) == [21, 21, 7, 7], || format!("{all:?}"))
+        ensure(keys.map(sum) == [21, 21, 7, 7], || format!("{all:?}"))
     });
 }
 
@@ -90,12 +90,12 @@ fn all_name_the_probing_member_and_show_its_history(cluster: &Cluster) {
                 explained["judgedBy"].clone(),
             ];
             let expected = address_of(cluster, index, prober);
-            hold(named.iter().all(|one| *one == expected), || format!("{named:?}, not {expected}"))?;
+            ensure(named.iter().all(|one| *one == expected), || format!("{named:?}, not {expected}"))?;
             let is_full = has_history(&explained) && explained["judgedHere"] == (index == prober);
-            hold(is_full && explained["missingMembers"].is_null(), || explained.to_string())?;
+            ensure(is_full && explained["missingMembers"].is_null(), || explained.to_string())?;
             let (success, text) =
                 muster_explain(node, &["instance", &service, &format!("127.0.0.1:{}", target.port)]);
-            hold(success && text.contains("verdicts    passed") && text.contains(&expected), || {
+            ensure(success && text.contains("verdicts    passed") && text.contains(&expected), || {
                 text.clone()
             })?;
         }
@@ -119,17 +119,17 @@ fn subscribers_are_merged_then_paged(cluster: &Cluster) {
         }
         let lists: Vec<Value> = cluster.all().map(|node| node.get(&v1).json()).collect();
         let is_complete = lists[0]["count"] == 4 && lists[0]["missingMembers"].is_null();
-        hold(is_complete && lists.iter().all(|list| *list == lists[0]), || format!("{lists:?}"))?;
+        ensure(is_complete && lists.iter().all(|list| *list == lists[0]), || format!("{lists:?}"))?;
         for (index, node) in cluster.all().enumerate() {
             let page = data(node, &format!("{v3}&pageSize=1&pageNo={}", index + 1));
             let address = &lists[0]["subscribers"][index]["addrStr"];
-            hold(page["totalCount"] == 4 && page["pageItems"][0]["address"] == *address, || {
+            ensure(page["totalCount"] == 4 && page["pageItems"][0]["address"] == *address, || {
                 page.to_string()
             })?;
         }
         let local = |node: &Node| node.get(format!("{v1}&aggregation=false")).json()["count"].clone();
         let counts: Vec<Value> = cluster.all().map(local).collect();
-        hold(counts == [2, 3, 0], || format!("{counts:?}"))
+        ensure(counts == [2, 3, 0], || format!("{counts:?}"))
     });
     let of_clients = format!("/nacos/v2/ns/client/service/subscriber/list?serviceName={service}");
     assert_eq!(cluster.node(2).get(of_clients).data(), json!([]));
@@ -150,12 +150,12 @@ fn a_connection_is_explained_by_its_member(cluster: &Cluster) {
             );
             let subscriber = json!({"ip": "127.0.0.1", "app": "orders-app", "agent": AGENT, "subscriptions": 1, "member": holder});
             let is_full = list["subscriber"] == subscriber && list["instances"][0]["leftOutBy"] == "clusters";
-            hold(is_full && list["missingMembers"].is_null(), || list.to_string())?;
+            ensure(is_full && list["missingMembers"].is_null(), || list.to_string())?;
             let instance = data(
                 node,
                 &format!("/nacos/v3/admin/muster/explain?serviceName={service}&ip=127.0.0.7&port=80"),
             );
-            hold(instance["judgedBy"] == holder && instance["judgedHere"] == (index == 1), || {
+            ensure(instance["judgedBy"] == holder && instance["judgedHere"] == (index == 1), || {
                 instance.to_string()
             })
         });
@@ -174,7 +174,7 @@ fn client_details_come_from_the_connection(cluster: &Cluster) {
             eventually(DEADLINE, || {
                 let details = data(node, &format!("{path}?clientId={id}"));
                 let shown = ["connectType", "appName", "version"].map(|key| details[key].clone());
-                hold(shown == ["GRPC", "orders-app", AGENT], || details.to_string())
+                ensure(shown == ["GRPC", "orders-app", AGENT], || details.to_string())
             });
         }
     }
@@ -189,11 +189,11 @@ fn connections_are_counted_and_rebalanced(cluster: &Cluster) {
             for loads in [&v2, &v3] {
                 let numbers = ["memberCount", "metricsCount", "total", "max", "min", "avg"]
                     .map(|key| loads[key].clone());
-                hold(numbers == [3, 3, 6, 6, 0, 2] && loads["completed"] == true, || loads.to_string())?;
+                ensure(numbers == [3, 3, 6, 6, 0, 2] && loads["completed"] == true, || loads.to_string())?;
             }
             let busy = address_of(cluster, index, 1);
             let detail = items(&v3["detail"]).iter().find(|one| one["address"] == busy);
-            hold(detail.is_some_and(|one| one["sdkConCount"] == 6), || v3.to_string())
+            ensure(detail.is_some_and(|one| one["sdkConCount"] == 6), || v3.to_string())
         });
     }
     // The first member forwards the command; the second executes it itself. These clients ignore the reset
@@ -201,7 +201,7 @@ fn connections_are_counted_and_rebalanced(cluster: &Cluster) {
     for (index, method, path) in
         [(0, "GET", "/nacos/v2/core/loader"), (1, "POST", "/nacos/v3/admin/core/loader")]
     {
-        clients.iter().for_each(Grpc::forget);
+        clients.iter().for_each(Grpc::clear_received);
         let reply = cluster.node(index).send(&Request::new(method, format!("{path}/smartReloadCluster")));
         assert!(reply.body == "Ok" || reply.body.starts_with(r#"{"code":0,"#), "{}", reply.body);
         let mut expected = [0, 0, 2, 2].map(|target| address_of(cluster, index, target));
@@ -212,7 +212,7 @@ fn connections_are_counted_and_rebalanced(cluster: &Cluster) {
             let target = |json: &Value| format!("{}:{}", text(&json["serverIp"]), text(&json["serverPort"]));
             let mut targets: Vec<_> = resets.iter().flatten().map(|reset| target(&reset.json)).collect();
             targets.sort();
-            hold(targets == expected && resets.iter().all(|own| own.len() <= 1), || format!("{resets:?}"))
+            ensure(targets == expected && resets.iter().all(|own| own.len() <= 1), || format!("{resets:?}"))
         });
     }
 }
@@ -222,26 +222,26 @@ fn every_member_has_a_refresh_time(cluster: &Cluster) {
     eventually(DEADLINE, || {
         let all: Vec<Value> = cluster.all().flat_map(members).collect();
         let is_fresh = |member: &Value| member["extendInfo"]["lastRefreshTime"].as_u64() >= Some(since);
-        hold(all.iter().all(is_fresh), || format!("{all:?}"))
+        ensure(all.iter().all(is_fresh), || format!("{all:?}"))
     });
 }
 
 /// Isolates a follower and queries the leader.
 fn an_isolated_member_is_reported_missing(cluster: &Cluster) {
-    let asked = leader(cluster, 3);
-    let (node, isolated) = (cluster.node(asked), (asked + 1) % 3);
+    let queried = wait_for_leader(cluster, 3);
+    let (node, isolated) = (cluster.node(queried), (queried + 1) % 3);
     let service = name("pay");
-    let clients = [asked, isolated].map(|index| connect(cluster.node(index)));
+    let clients = [queried, isolated].map(|index| connect(cluster.node(index)));
     clients.iter().for_each(|client| subscribe(client, &service, ""));
     register(&clients[1], &service);
     let explain = format!("/nacos/v3/admin/muster/explain?serviceName={service}&ip=127.0.0.7&port=80");
-    eventually(DEADLINE, || hold(node.get(&explain).status == 200, || "not replicated".into()));
-    let address = address_of(cluster, asked, isolated);
+    eventually(DEADLINE, || ensure(node.get(&explain).status == 200, || "not replicated".into()));
+    let address = address_of(cluster, queried, isolated);
 
     cluster.isolate(isolated);
-    eventually(ELECTION, || {
-        let own = raft(cluster.node(isolated));
-        hold(own["leader"].is_null(), || format!("the isolated follower names a leader: {own}"))
+    eventually(ELECTION_TIMEOUT, || {
+        let own = raft_metadata(cluster.node(isolated));
+        ensure(own["leader"].is_null(), || format!("the isolated follower names a leader: {own}"))
     });
     let listed =
         || members(node).into_iter().find(|member| member["address"] == address).expect("it is listed");
@@ -285,17 +285,18 @@ fn an_isolated_member_is_reported_missing(cluster: &Cluster) {
 #[test]
 fn permissions_apply_to_data_of_other_members() {
     let cluster = Cluster::start_with(2, |config| config.text("access", "clients", "login"));
-    let asked = leader(&cluster, 2);
-    administer(cluster.node(asked));
-    let admin = Somebody::first(cluster.node(asked));
-    let user = admin.create("dana", &[("public:*:naming/allowed", "r")]);
-    let client = connect(cluster.node(1 - asked));
+    let queried = wait_for_leader(&cluster, 2);
+    bootstrap_admin(cluster.node(queried));
+    let admin = UserSession::admin(cluster.node(queried));
+    let user = admin.create_user("dana", &[("public:*:naming/allowed", "r")]);
+    let client = connect(cluster.node(1 - queried));
     for service in ["allowed", "private"] {
         admin.send("POST", &format!("/nacos/v1/ns/service?serviceName={service}")).ok();
         // The other member accepts the token once it has applied the new administrator.
         eventually(DEADLINE, || {
-            let reply = client.ask_as(&admin.token, "SubscribeServiceRequest", &subscription(service, ""));
-            hold(reply.json["success"] == true, || reply.text.clone())
+            let reply =
+                client.call_with_token(&admin.token, "SubscribeServiceRequest", &subscription(service, ""));
+            ensure(reply.json["success"] == true, || reply.text.clone())
         });
     }
     for (route, count) in [
@@ -305,7 +306,7 @@ fn permissions_apply_to_data_of_other_members() {
         let get = |service: &str| user.send("GET", &format!("/nacos/v3/admin/{route}serviceName={service}"));
         eventually(DEADLINE, || {
             let reply = get("allowed");
-            hold(reply.value()["data"].pointer(count) == Some(&json!(1)), || reply.body.clone())
+            ensure(reply.value()["data"].pointer(count) == Some(&json!(1)), || reply.body.clone())
         });
         assert_eq!(get("private").status, 403);
     }
@@ -322,7 +323,7 @@ fn register(client: &Grpc, service: &str) {
         "namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service, "type": "registerInstance",
         "instance": {"ip": "127.0.0.7", "port": 80, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true},
     });
-    client.ask("InstanceRequest", &body.to_string()).ok("InstanceResponse");
+    client.call("InstanceRequest", &body.to_string()).ok("InstanceResponse");
 }
 
 fn subscription(service: &str, clusters: &str) -> String {
@@ -333,7 +334,7 @@ fn subscription(service: &str, clusters: &str) -> String {
 }
 
 fn subscribe(client: &Grpc, service: &str, clusters: &str) {
-    client.ask("SubscribeServiceRequest", &subscription(service, clusters)).ok("SubscribeServiceResponse");
+    client.call("SubscribeServiceRequest", &subscription(service, clusters)).ok("SubscribeServiceResponse");
 }
 
 /// Returns the `data` of a response, whatever its status.

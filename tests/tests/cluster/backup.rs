@@ -1,9 +1,9 @@
 //! Backing up running nodes, and restoring nodes and clusters.
 
 use muster_tests::node::binary;
+use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, ports, wait_all_up};
 use muster_tests::process::run;
-use muster_tests::seen::{ELECTION, SOON, all_up, ports};
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Http, Node, Request, eventually, name};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ fn muster(arguments: &[&str]) -> Output {
 }
 
 /// Returns the exit code and the combined stdout and stderr.
-fn said(output: &Output) -> (Option<i32>, String) {
+fn code_and_output(output: &Output) -> (Option<i32>, String) {
     let both = [&output.stdout[..], &output.stderr[..]].concat();
     (output.status.code(), String::from_utf8_lossy(&both).into_owned())
 }
@@ -35,15 +35,15 @@ fn text(path: &Path) -> &str {
 
 fn back_up(node: &Node, file: &Path) -> String {
     let server = format!("http://127.0.0.1:{}", node.port());
-    let (code, said) = said(&muster(&["backup", "--server", &server, "--out", text(file)]));
-    assert_eq!(code, Some(0), "{said}");
-    said
+    let (code, output) = code_and_output(&muster(&["backup", "--server", &server, "--out", text(file)]));
+    assert_eq!(code, Some(0), "{output}");
+    output
 }
 
 fn restore(file: &Path, data: &Path) -> String {
-    let (code, said) = said(&muster(&["restore", text(file), "--data-dir", text(data)]));
-    assert_eq!(code, Some(0), "{said}");
-    said
+    let (code, output) = code_and_output(&muster(&["restore", text(file), "--data-dir", text(data)]));
+    assert_eq!(code, Some(0), "{output}");
+    output
 }
 
 fn register(http: &Http, service: &str, port: u16) -> bool {
@@ -61,27 +61,27 @@ fn group(node: &Node) -> (String, BTreeSet<u64>) {
 }
 
 #[test]
-fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
-    let folder = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
-    let file = folder.path().join("backup");
+fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let file = dir.path().join("backup");
     let old = Cluster::start(3);
     let service = name("backup");
-    let (acknowledged, over) = (Mutex::new(BTreeSet::new()), AtomicBool::new(false));
+    let (acknowledged, stopped) = (Mutex::new(BTreeSet::new()), AtomicBool::new(false));
     let known = || acknowledged.lock().expect("no writer panicked").clone();
-    let grown = |from: usize| {
+    let wait_for_writes = |from: usize| {
         eventually(DEADLINE, || {
             let now = known().len();
-            hold(now >= from, || format!("{now} writes, not {from}"))
+            ensure(now >= from, || format!("{now} writes, not {from}"))
         });
     };
     let mut before = BTreeSet::new();
     std::thread::scope(|scope| {
         for writer in 0..WRITERS {
             let (http, service) = (old.node(usize::from(writer) % 3).http(), &service);
-            let (acknowledged, over) = (&acknowledged, &over);
+            let (acknowledged, stopped) = (&acknowledged, &stopped);
             scope.spawn(move || {
                 for port in (10_000 + writer * 10_000..).take(10_000) {
-                    if over.load(Ordering::Relaxed) {
+                    if stopped.load(Ordering::Relaxed) {
                         break;
                     }
                     if register(&http, service, port) {
@@ -91,11 +91,14 @@ fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
             });
         }
         // Back up each member, to cover the leader and the followers.
-        for (node, least) in [(0, 50), (1, 100), (2, 150)] {
-            grown(least);
+        for (node, min_writes) in [(0, 50), (1, 100), (2, 150)] {
+            wait_for_writes(min_writes);
             before = known();
-            let said = back_up(old.node(node), &file);
-            assert!(said.contains("rows, ") && said.contains("with all log entries up to"), "{said}");
+            let code_and_output = back_up(old.node(node), &file);
+            assert!(
+                code_and_output.contains("rows, ") && code_and_output.contains("with all log entries up to"),
+                "{code_and_output}"
+            );
             let text = std::fs::read_to_string(&file).expect("written");
             let rows: Vec<Value> =
                 text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
@@ -104,52 +107,52 @@ fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
             assert!(missing.is_empty(), "node {node}: {missing:?}");
         }
         // Writes continue during and after the backups.
-        grown(known().len() + 50);
-        over.store(true, Ordering::Relaxed);
+        wait_for_writes(known().len() + 50);
+        stopped.store(true, Ordering::Relaxed);
     });
     let mode = std::fs::metadata(&file).expect("there").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 
     // Restore while the old cluster is still running.
-    let new = Cluster::start_over(3, |data| {
-        let said = restore(&file, data);
-        assert!(said.contains("is the only member of the new group"), "{said}");
+    let new = Cluster::start_with_data(3, |data| {
+        let code_and_output = restore(&file, data);
+        assert!(code_and_output.contains("is the only member of the new group"), "{code_and_output}");
     });
-    all_up(&new);
-    eventually(ELECTION, || {
+    wait_all_up(&new);
+    eventually(ELECTION_TIMEOUT, || {
         let seen: Vec<BTreeSet<u64>> =
             new.all().map(|node| ports(node, &service).into_iter().collect()).collect();
-        hold(seen.iter().all(|ports| before.is_subset(ports)), || {
+        ensure(seen.iter().all(|ports| before.is_subset(ports)), || {
             format!("{:?} of {}", seen.iter().map(BTreeSet::len).collect::<Vec<_>>(), before.len())
         })
     });
-    eventually(ELECTION, || {
+    eventually(ELECTION_TIMEOUT, || {
         let seen: Vec<_> = new.all().map(group).collect();
-        hold(seen.iter().all(|one| *one == seen[0] && one.1.len() == 3), || format!("{seen:?}"))
+        ensure(seen.iter().all(|one| *one == seen[0] && one.1.len() == 3), || format!("{seen:?}"))
     });
     let ((old_group, old_members), (new_group, new_members)) = (group(old.node(0)), group(new.node(0)));
     assert_ne!(old_group, new_group);
     assert!(old_members.is_disjoint(&new_members), "{old_members:?} {new_members:?}");
     // Both clusters continue independently.
     assert!(register(&new.node(2).http(), &service, 9) && register(&old.node(2).http(), &service, 8));
-    eventually(SOON, || {
+    eventually(SHORT_TIMEOUT, || {
         let (old, new) = (ports(old.node(0), &service), ports(new.node(0), &service));
-        let apart = old.contains(&8) && !old.contains(&9) && new.contains(&9) && !new.contains(&8);
-        hold(apart, || format!("{old:?} {new:?}"))
+        let independent = old.contains(&8) && !old.contains(&9) && new.contains(&9) && !new.contains(&8);
+        ensure(independent, || format!("{old:?} {new:?}"))
     });
 }
 
 /// Returns the output of `muster raft export` for a stopped node.
 fn export(data: &Path) -> String {
     let output = muster(&["raft", "export", "--data-dir", text(data)]);
-    assert_eq!(output.status.code(), Some(0), "{:?}", said(&output));
+    assert_eq!(output.status.code(), Some(0), "{:?}", code_and_output(&output));
     String::from_utf8(output.stdout).expect("text")
 }
 
 #[test]
-fn a_node_alone_comes_back_from_a_backup_and_from_an_export() {
-    let folder = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
-    let path = |name: &str| folder.path().join(name);
+fn single_node_is_restored_from_a_backup_and_from_an_export() {
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let path = |name: &str| dir.path().join(name);
     let mut node = Node::start();
     let service = name("alone");
     // A health check would change rows between the backup and the export.
@@ -162,7 +165,7 @@ fn a_node_alone_comes_back_from_a_backup_and_from_an_export() {
     let server = format!("http://127.0.0.1:{}", node.port());
     let piped =
         Command::new(binary()).arg("backup").env("MUSTER_SERVER", server).output().expect("muster starts");
-    assert_eq!(piped.status.code(), Some(0), "{:?}", said(&piped));
+    assert_eq!(piped.status.code(), Some(0), "{:?}", code_and_output(&piped));
     node.stop();
     let exported = export(&node.data());
     std::fs::write(path("export"), &exported).expect("written");
@@ -174,110 +177,118 @@ fn a_node_alone_comes_back_from_a_backup_and_from_an_export() {
     assert!(restoring.wait().expect("it ends").success());
     assert_eq!(export(&path("piped")), exported);
 
-    let mut again = Node::over(Config::new(), |data| {
+    let mut restored = Node::with_data(Config::new(), |data| {
         let said = self::restore(&path("export"), data);
         assert!(said.contains("no end mark"), "{said}");
         assert_eq!(export(data), exported, "there and back");
     });
-    assert_eq!(ports(&again, &service), (1..=20).collect::<Vec<u64>>());
-    assert!(register(&again.http(), &service, 21));
-    again.stop();
-    again.start_again();
-    assert_eq!(ports(&again, &service), (1..=21).collect::<Vec<u64>>());
-    let (code, said) = said(&muster(&["raft", "doctor", "--data-dir", text(&path("piped"))]));
+    assert_eq!(ports(&restored, &service), (1..=20).collect::<Vec<u64>>());
+    assert!(register(&restored.http(), &service, 21));
+    restored.stop();
+    restored.start_again();
+    assert_eq!(ports(&restored, &service), (1..=21).collect::<Vec<u64>>());
+    let (code, said) = code_and_output(&muster(&["raft", "doctor", "--data-dir", text(&path("piped"))]));
     assert_eq!(code, Some(0), "{said}");
 }
 
 #[test]
-fn what_is_no_whole_backup_and_a_folder_with_data_are_refused() {
-    let folder = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
-    let path = |name: &str| folder.path().join(name);
+fn restore_rejects_invalid_backups_and_non_empty_directories() {
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let path = |name: &str| dir.path().join(name);
     let node = Node::start();
     for port in 1..=5 {
         assert!(register(&node.http(), "refused", port));
     }
     back_up(&node, &path("whole"));
-    let whole = std::fs::read_to_string(path("whole")).expect("written");
-    let into = |content: &str, data: &Path| {
+    let complete = std::fs::read_to_string(path("whole")).expect("written");
+    let restore_into = |content: &str, data: &Path| {
         std::fs::write(path("backup"), content).expect("written");
-        said(&muster(&["restore", text(&path("backup")), "--data-dir", text(data)]))
+        code_and_output(&muster(&["restore", text(&path("backup")), "--data-dir", text(data)]))
     };
-    let cut: String = whole.lines().take(4).map(|line| format!("{line}\n")).collect();
-    let newer = whole.replacen("\"format\":1", "\"format\":2", 1);
-    for (content, why) in [
-        (cut.as_str(), "it ends with line 4, and its end mark is missing"),
-        (&whole.replacen("127.0.0.1", "127.0.0.2", 1), "line "),
-        (&whole.replacen("\"weight\":1.0", "\"weight\":3.0", 1), "is damaged: checksum mismatch in lines 1 to "),
+    let truncated: String = complete.lines().take(4).map(|line| format!("{line}\n")).collect();
+    let newer = complete.replacen("\"format\":1", "\"format\":2", 1);
+    for (content, reason) in [
+        (truncated.as_str(), "it ends with line 4, and its end mark is missing"),
+        (&complete.replacen("127.0.0.1", "127.0.0.2", 1), "line "),
+        (
+            &complete.replacen("\"weight\":1.0", "\"weight\":3.0", 1),
+            "is damaged: checksum mismatch in lines 1 to ",
+        ),
         (&newer, "has format 2, but this release supports up to 1"),
         ("", "is empty"),
     ] {
-        let (code, said) = into(content, &path("new"));
-        assert!(code == Some(1) && said.contains(why), "{why}: {said}");
+        let (code, code_and_output) = restore_into(content, &path("new"));
+        assert!(code == Some(1) && code_and_output.contains(reason), "{reason}: {code_and_output}");
         let left: Vec<PathBuf> =
             std::fs::read_dir(path("new")).expect("there").map(|entry| entry.expect("read").path()).collect();
-        assert_eq!(left, [path("new").join("muster.lock")], "{why}");
+        assert_eq!(left, [path("new").join("muster.lock")], "{reason}");
     }
-    let (code, said) = into(&whole, &node.data());
-    assert!(code == Some(2) && said.contains("a node is running on this data directory"), "{said}");
-    assert_eq!(into(&whole, &path("new")).0, Some(0));
-    let (code, said) = into(&whole, &path("new"));
+    let (code, code_and_output) = restore_into(&complete, &node.data());
     assert!(
-        code == Some(2) && said.contains("contains muster.redb") && said.contains("empty directory"),
-        "{said}"
+        code == Some(2) && code_and_output.contains("a node is running on this data directory"),
+        "{code_and_output}"
+    );
+    assert_eq!(restore_into(&complete, &path("new")).0, Some(0));
+    let (code, code_and_output) = restore_into(&complete, &path("new"));
+    assert!(
+        code == Some(2)
+            && code_and_output.contains("contains muster.redb")
+            && code_and_output.contains("empty directory"),
+        "{code_and_output}"
     );
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
 }
 
 #[test]
-fn a_backup_that_is_not_finished_replaces_nothing() {
-    let folder = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
-    let file = folder.path().join("backup");
+fn failed_backup_keeps_the_existing_file() {
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let file = dir.path().join("backup");
     std::fs::write(&file, "the one of yesterday").expect("written");
     let closed = format!("http://127.0.0.1:{}", muster_tests::ports::free_port());
-    let (code, said) = said(&muster(&["backup", "--server", &closed, "--out", text(&file)]));
+    let (code, said) = code_and_output(&muster(&["backup", "--server", &closed, "--out", text(&file)]));
     assert!(code == Some(1) && said.contains("refused"), "{said}");
     assert_eq!(std::fs::read_to_string(&file).expect("there"), "the one of yesterday");
-    assert_eq!(std::fs::read_dir(folder.path()).expect("there").count(), 1);
+    assert_eq!(std::fs::read_dir(dir.path()).expect("there").count(), 1);
 }
 
 /// Runs a command with the directory read-only. Root ignores permissions, so it gets a read-only bind mount.
-fn read_only(folder: &Path, arguments: &[&str]) -> (Option<i32>, String) {
+fn read_only(dir: &Path, arguments: &[&str]) -> (Option<i32>, String) {
     let is_root = run(Command::new("id").arg("-u"), DEADLINE).trim() == "0";
     if is_root {
         let script = "mount --bind \"$0\" \"$0\" && mount -o remount,ro,bind \"$0\" && exec \"$@\"";
         let mut command = Command::new("unshare");
-        command.args(["--mount", "sh", "-c", script, text(folder)]).arg(binary()).args(arguments);
-        return said(&command.output().expect("unshare starts"));
+        command.args(["--mount", "sh", "-c", script, text(dir)]).arg(binary()).args(arguments);
+        return code_and_output(&command.output().expect("unshare starts"));
     }
-    let set = |mode: &str| run(Command::new("chmod").args(["-R", mode, text(folder)]), DEADLINE);
+    let set = |mode: &str| run(Command::new("chmod").args(["-R", mode, text(dir)]), DEADLINE);
     set("a-w");
-    let seen = said(&muster(arguments));
+    let seen = code_and_output(&muster(arguments));
     set("u+w");
     seen
 }
 
 #[test]
-fn data_that_cannot_be_written_to_can_be_looked_at() {
+fn read_only_data_can_be_inspected() {
     let mut node = Node::start();
     assert!(register(&node.http(), "read-only", 1));
     node.kill();
     let data = node.data();
     for _ in 0..2 {
-        let (code, said) = read_only(&data, &["raft", "doctor", "--data-dir", text(&data)]);
-        assert!(code == Some(0) && said.contains("no problems found"), "{said}");
-        let (code, said) = read_only(&data, &["raft", "export", "--data-dir", text(&data)]);
-        assert!(code == Some(0) && said.contains("\"kind\":\"instance\""), "{said}");
+        let (code, code_and_output) = read_only(&data, &["raft", "doctor", "--data-dir", text(&data)]);
+        assert!(code == Some(0) && code_and_output.contains("no problems found"), "{code_and_output}");
+        let (code, code_and_output) = read_only(&data, &["raft", "export", "--data-dir", text(&data)]);
+        assert!(code == Some(0) && code_and_output.contains("\"kind\":\"instance\""), "{code_and_output}");
         // Second round: a copy without the lock file.
         std::fs::remove_file(data.join("muster.lock")).unwrap_or_default();
     }
 }
 
 #[test]
-fn an_empty_data_file_is_new_to_the_doctor_and_to_a_node() {
-    let node = Node::over(Config::new(), |data| {
+fn empty_data_file_is_treated_as_new() {
+    let node = Node::with_data(Config::new(), |data| {
         std::fs::create_dir(data).expect("made");
         std::fs::write(data.join("muster.redb"), "").expect("written");
-        let (code, said) = said(&muster(&["raft", "doctor", "--data-dir", text(data)]));
+        let (code, said) = code_and_output(&muster(&["raft", "doctor", "--data-dir", text(data)]));
         assert!(code == Some(0) && said.contains("new: the file is empty"), "{said}");
         assert_eq!(export(data), "");
     });

@@ -1,65 +1,65 @@
 //! Health checks in a cluster: one member probes each instance, the result is replicated, and probing fails
 //! over.
 
-use muster_tests::seen::{ELECTION, SOON, all_up, leader};
+use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, wait_all_up, wait_for_leader};
 use muster_tests::target::HttpTarget;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, encode, eventually, name};
 use serde_json::Value;
 use std::net::TcpListener;
 
 /// Returns the node's local view of the instance, including its own probes.
-fn explained(node: &Node, service: &str, port: u16) -> Value {
+fn explain(node: &Node, service: &str, port: u16) -> Value {
     let target = format!("/nacos/v3/admin/muster/explain?serviceName={service}&ip=127.0.0.1&port={port}");
     node.get(format!("{target}&aggregation=false")).value()["data"].clone()
 }
 
-fn runs(cluster: &Cluster, service: &str, port: u16) -> Vec<(usize, u64)> {
-    let of = |index| explained(cluster.node(index), service, port)["probe"]["runs"].as_u64().unwrap_or(0);
+fn probe_counts(cluster: &Cluster, service: &str, port: u16) -> Vec<(usize, u64)> {
+    let of = |index| explain(cluster.node(index), service, port)["probe"]["runs"].as_u64().unwrap_or(0);
     cluster.running().map(|index| (index, of(index))).collect()
 }
 
 #[track_caller]
-fn all_say(cluster: &Cluster, service: &str, port: u16, healthy: bool) {
-    eventually(ELECTION, || {
+fn wait_all_report_health(cluster: &Cluster, service: &str, port: u16, healthy: bool) {
+    eventually(ELECTION_TIMEOUT, || {
         let seen: Vec<Value> =
-            cluster.all().map(|node| explained(node, service, port)["healthy"].clone()).collect();
-        hold(seen.iter().all(|said| *said == healthy), || format!("healthy: {seen:?}, not {healthy}"))
+            cluster.all().map(|node| explain(node, service, port)["healthy"].clone()).collect();
+        ensure(seen.iter().all(|output| *output == healthy), || format!("healthy: {seen:?}, not {healthy}"))
     });
 }
 
 #[test]
-fn n300_n301_one_member_checks_all_hear_of_it_and_another_takes_over() {
+fn n300_n301_one_member_probes_replicates_health_and_fails_over() {
     let mut cluster = Cluster::start(3);
-    all_up(&cluster);
-    leader(&cluster, 3);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
     let target = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = target.local_addr().expect("it has an address");
     let (service, port) = (name("db"), address.port());
     let instance = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false");
     cluster.node(0).post(format!("/nacos/v1/ns/instance?{instance}")).ok();
-    let checking = eventually(ELECTION, || {
-        let seen = runs(&cluster, &service, port);
+    let prober = eventually(ELECTION_TIMEOUT, || {
+        let seen = probe_counts(&cluster, &service, port);
         let busy = seen.iter().find(|(_, runs)| *runs >= 2);
         busy.map(|(index, _)| *index).ok_or_else(|| format!("{seen:?}"))
     });
-    let idle = runs(&cluster, &service, port);
-    assert!(idle.iter().all(|(index, runs)| *index == checking || *runs == 0), "{checking}: {idle:?}");
-    all_say(&cluster, &service, port, true);
+    let idle = probe_counts(&cluster, &service, port);
+    assert!(idle.iter().all(|(index, runs)| *index == prober || *runs == 0), "{prober}: {idle:?}");
+    wait_all_report_health(&cluster, &service, port, true);
 
     drop(target); // refused from now on
-    all_say(&cluster, &service, port, false);
-    cluster.kill(checking);
-    let _target = eventually(SOON, || TcpListener::bind(address).map_err(|error| error.to_string()));
-    all_say(&cluster, &service, port, true);
-    let after = runs(&cluster, &service, port);
+    wait_all_report_health(&cluster, &service, port, false);
+    cluster.kill(prober);
+    let _target = eventually(SHORT_TIMEOUT, || TcpListener::bind(address).map_err(|error| error.to_string()));
+    wait_all_report_health(&cluster, &service, port, true);
+    let after = probe_counts(&cluster, &service, port);
     assert_eq!(after.iter().filter(|(_, runs)| *runs > 0).count(), 1, "{after:?}");
 }
 
 /// The target's script fails two probes from the responsible member, then passes the second opinion.
 #[test]
-fn a_target_that_other_members_reach_is_not_called_dead() {
-    let careful = |config: Config| {
+fn target_reachable_from_another_member_stays_healthy() {
+    let with_second_opinion = |config: Config| {
         config
             .set("health", "second-opinions", "1")
             .set("health", "fall", "2")
@@ -68,11 +68,11 @@ fn a_target_that_other_members_reach_is_not_called_dead() {
             .text("health", "min-interval", "300ms")
             .text("health", "max-interval", "600ms")
     };
-    let cluster = Cluster::start_with(3, careful);
-    all_up(&cluster);
-    leader(&cluster, 3);
+    let cluster = Cluster::start_with(3, with_second_opinion);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
     let target = HttpTarget::open(200);
-    target.answer_first(&[200, 503, 503, 200, 503, 503, 200]);
+    target.queue_statuses(&[200, 503, 503, 200, 503, 503, 200]);
     let (service, port) = (name("web"), target.port);
     let instance = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false");
     cluster.node(0).post(format!("/nacos/v1/ns/instance?{instance}")).ok();
@@ -81,16 +81,16 @@ fn a_target_that_other_members_reach_is_not_called_dead() {
         format!("serviceName={service}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
     cluster.node(0).put(format!("/nacos/v1/ns/cluster?{settings}&healthChecker={checker}")).ok();
 
-    let contested = |node: &Node| explained(node, &service, port)["probe"]["contested"].as_u64().unwrap_or(0);
-    let watched = |node: &Node| explained(node, &service, port)["healthy"] == true;
-    eventually(ELECTION, || {
-        assert!(cluster.all().all(watched), "it was called dead although another member reaches it");
+    let contested = |node: &Node| explain(node, &service, port)["probe"]["contested"].as_u64().unwrap_or(0);
+    let is_healthy = |node: &Node| explain(node, &service, port)["healthy"] == true;
+    eventually(ELECTION_TIMEOUT, || {
+        assert!(cluster.all().all(is_healthy), "it was called dead although another member reaches it");
         let seen: Vec<u64> = cluster.all().map(contested).collect();
-        hold(seen.iter().sum::<u64>() == 2, || format!("{seen:?}, {:?}", target.asked()))
+        ensure(seen.iter().sum::<u64>() == 2, || format!("{seen:?}, {:?}", target.requests()))
     });
     assert!(target.script_done());
-    target.answer(503);
-    all_say(&cluster, &service, port, false);
-    target.answer(200);
-    all_say(&cluster, &service, port, true);
+    target.set_status(503);
+    wait_all_report_health(&cluster, &service, port, false);
+    target.set_status(200);
+    wait_all_report_health(&cluster, &service, port, true);
 }

@@ -2,9 +2,9 @@
 //! the member can be rebuilt.
 
 use muster_tests::node::{binary, command};
+use muster_tests::observe::wait_for_leader;
 use muster_tests::process::Process;
-use muster_tests::seen::leader;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, eventually};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -33,20 +33,20 @@ fn publish_some(node: &Node) {
     for id in ["a", "b", "c"] {
         eventually(DEADLINE, || {
             let reply = node.post(format!("{CONFIGS}?dataId={id}&group=G&content={}", content(id)));
-            hold(reply.status == 200, || reply.body.clone())
+            ensure(reply.status == 200, || reply.body.clone())
         });
     }
 }
 
-fn serves(node: &Node, id: &str) {
+fn wait_serves(node: &Node, id: &str) {
     eventually(DEADLINE, || {
         let reply = node.get(format!("{CONFIGS}?dataId={id}&group=G"));
-        hold(reply.status == 200 && reply.body == content(id), || reply.status.to_string())
+        ensure(reply.status == 200 && reply.body == content(id), || reply.status.to_string())
     });
 }
 
 /// Corrupts every copy of the content of `b` in the data file, and makes the node read it.
-fn damage(node: &Node) {
+fn corrupt_and_detect(node: &Node) {
     let path = node.data().join("muster.redb");
     let bytes = fs::read(&path).expect("the data file");
     let file = File::options().write(true).open(&path).expect("the data file");
@@ -58,31 +58,34 @@ fn damage(node: &Node) {
 }
 
 #[test]
-fn a_damaged_leader_steps_down_reports_it_and_is_rebuilt() {
+fn corrupt_leader_steps_down_reports_and_is_rebuilt() {
     let mut cluster = Cluster::start(3);
     publish_some(cluster.node(0));
-    cluster.all().for_each(|node| serves(node, "c"));
+    cluster.all().for_each(|node| wait_serves(node, "c"));
     // A restart empties the caches.
     for index in 0..3 {
         cluster.stop(index);
         cluster.revive(index);
-        cluster.all_ready();
+        cluster.wait_all_ready();
     }
-    let damaged = leader(&cluster, 3);
+    let damaged = wait_for_leader(&cluster, 3);
     let (node, other) = (cluster.node(damaged), cluster.node((damaged + 1) % 3));
-    serves(node, "a");
-    damage(node);
+    wait_serves(node, "a");
+    corrupt_and_detect(node);
 
     eventually(DEADLINE, || {
         let statuses = ["a", "missing"].map(|id| node.get(format!("{CONFIGS}?dataId={id}&group=G")).status);
-        hold(statuses == [503; 2], || format!("{statuses:?}"))
+        ensure(statuses == [503; 2], || format!("{statuses:?}"))
     });
     assert!((node.metric("muster_raft_corrupt") - 1.0).abs() < f64::EPSILON);
     assert!(other.metric("muster_raft_corrupt").abs() < f64::EPSILON);
-    eventually(DEADLINE, || hold(node.log().contains("muster raft rebuild --data-dir"), || node.log()));
+    eventually(DEADLINE, || ensure(node.log().contains("muster raft rebuild --data-dir"), || node.log()));
     eventually(DEADLINE, || {
-        let (code, said) = muster(&["status", "--server", &url(other)]);
-        hold(code == Some(1) && said.contains("is damaged") && said.contains("muster raft rebuild"), || said)
+        let (code, output) = muster(&["status", "--server", &url(other)]);
+        ensure(
+            code == Some(1) && output.contains("is damaged") && output.contains("muster raft rebuild"),
+            || output,
+        )
     });
     assert_eq!(muster(&["raft", "status", "--server", &url(node)]).0, Some(0));
     assert_eq!(muster(&["backup", "--server", &url(node), "--out", "-"]).0, Some(1));
@@ -90,35 +93,43 @@ fn a_damaged_leader_steps_down_reports_it_and_is_rebuilt() {
 
     let (data, own, other) = (node.data().display().to_string(), url(node), url(other));
     cluster.stop(damaged);
-    let (code, said) = muster(&["raft", "doctor", "--data-dir", &data]);
-    assert!(code == Some(1) && said.contains("damaged") && said.contains("muster raft rebuild"), "{said}");
-    let (code, said) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &own]);
-    assert!(code == Some(1) && said.contains("nothing was changed"), "{said}");
+    let (code, output) = muster(&["raft", "doctor", "--data-dir", &data]);
+    assert!(
+        code == Some(1) && output.contains("damaged") && output.contains("muster raft rebuild"),
+        "{output}"
+    );
+    let (code, output) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &own]);
+    assert!(code == Some(1) && output.contains("nothing was changed"), "{output}");
     eventually(DEADLINE, || {
-        let (code, said) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &other]);
-        hold(code == Some(0), || said)
+        let (code, output) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &other]);
+        ensure(code == Some(0), || output)
     });
     assert!(cluster.node(damaged).data().join("before-rebuild-1/muster.redb").is_file());
     cluster.revive(damaged);
-    cluster.all().for_each(|node| serves(node, "b"));
+    cluster.all().for_each(|node| wait_serves(node, "b"));
     eventually(DEADLINE, || {
-        let (_, said) = muster(&["status", "--server", &other]);
-        hold(!said.contains("damaged") && !said.contains("is not a voter") && !said.contains("not ready"), || said)
+        let (_, output) = muster(&["status", "--server", &other]);
+        ensure(
+            !output.contains("damaged")
+                && !output.contains("is not a voter")
+                && !output.contains("not ready"),
+            || output,
+        )
     });
 }
 
 #[test]
-fn a_damaged_single_node_names_the_restore_and_does_not_start_again() {
+fn corrupt_single_node_suggests_restore_and_refuses_to_start() {
     let mut node = Node::start();
     publish_some(&node);
     node.stop();
     node.start_again();
-    damage(&node);
-    let (code, said) = muster(&["status", "--server", &url(&node)]);
-    assert!(code == Some(1) && said.contains("muster restore") && !said.contains("raft re"), "{said}");
+    corrupt_and_detect(&node);
+    let (code, output) = muster(&["status", "--server", &url(&node)]);
+    assert!(code == Some(1) && output.contains("muster restore") && !output.contains("raft re"), "{output}");
     node.kill();
     let config = Config::new().with_port(|| node.port());
     let mut again = Process::start(&mut command(&config, node.folder()), None);
     assert!(!again.wait(DEADLINE).success());
-    eventually(DEADLINE, || hold(again.log.text().contains("muster.redb.corrupt"), || again.log.text()));
+    eventually(DEADLINE, || ensure(again.log.text().contains("muster.redb.corrupt"), || again.log.text()));
 }

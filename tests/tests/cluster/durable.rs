@@ -1,39 +1,43 @@
 //! Replication and durability of persistent instances.
 
-use muster_tests::seen::{SOON, all_list, all_up, leader, ports, ports_strong, raft};
+use muster_tests::observe::{
+    SHORT_TIMEOUT, ports, ports_strong, raft_metadata, wait_all_list_ports, wait_all_up, wait_for_leader,
+};
 
-use muster_tests::wait::hold;
-use muster_tests::{Clock, Cluster, Node, Request, eventually, name};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Node, Request, Stopwatch, eventually, name};
 use serde_json::json;
 use std::time::Duration;
 
 /// Registers a persistent instance and returns whether the write was acknowledged.
-fn register(node: &Node, service: &str, port: u64) -> bool {
+fn try_register(node: &Node, service: &str, port: u64) -> bool {
     let target =
         format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.9&port={port}&ephemeral=false");
     node.try_send(&Request::new("POST", target)).is_ok_and(|reply| reply.status == 200 && reply.body == "ok")
 }
 
 #[track_caller]
-fn registered(node: &Node, service: &str, port: u64) {
-    eventually(SOON, || hold(register(node, service, port), || format!("{port} was not acknowledged")));
+fn register_with_retry(node: &Node, service: &str, port: u64) {
+    eventually(SHORT_TIMEOUT, || {
+        ensure(try_register(node, service, port), || format!("{port} was not acknowledged"))
+    });
 }
 
 #[test]
-fn n319_n345_n346_n347_n353_what_is_written_to_any_node_is_on_all_and_survives_a_full_restart() {
+fn n319_n345_n346_n347_n353_writes_are_replicated_and_survive_a_full_restart() {
     let mut cluster = Cluster::start(3);
-    all_up(&cluster);
-    let leads = leader(&cluster, 3);
+    wait_all_up(&cluster);
+    let leader_index = wait_for_leader(&cluster, 3);
     let service = name("db");
-    let follower = cluster.node((leads + 1) % 3);
+    let follower = cluster.node((leader_index + 1) % 3);
     for port in 3_306..3_309 {
-        assert!(register(follower, &service, port));
+        assert!(try_register(follower, &service, port));
         // A node reads its own writes immediately; other nodes do with a strong read.
         assert!(ports(follower, &service).contains(&port));
-        assert!(ports_strong(cluster.node((leads + 2) % 3), &service).contains(&port));
+        assert!(ports_strong(cluster.node((leader_index + 2) % 3), &service).contains(&port));
     }
-    let wanted = [3_306, 3_307, 3_308];
-    all_list(&cluster, &service, &wanted, SOON);
+    let expected = [3_306, 3_307, 3_308];
+    wait_all_list_ports(&cluster, &service, &expected, SHORT_TIMEOUT);
     follower.put(format!("/nacos/v1/ns/service?serviceName={service}&protectThreshold=0.4")).ok();
     let wrong = format!("/nacos/v1/ns/instance/list?serviceName={service}&consistency=eventual");
     follower.get(wrong).has(400, "consistency");
@@ -42,31 +46,31 @@ fn n319_n345_n346_n347_n353_what_is_written_to_any_node_is_on_all_and_survives_a
         cluster.kill(node);
     }
     cluster.revive_all();
-    leader(&cluster, 3);
-    all_list(&cluster, &service, &wanted, SOON);
-    eventually(SOON, || {
+    wait_for_leader(&cluster, 3);
+    wait_all_list_ports(&cluster, &service, &expected, SHORT_TIMEOUT);
+    eventually(SHORT_TIMEOUT, || {
         let detail = |node: &Node| node.get(format!("/nacos/v1/ns/service?serviceName={service}")).value();
         let seen: Vec<_> = cluster.all().map(|node| detail(node)["protectThreshold"].clone()).collect();
-        hold(seen.iter().all(|threshold| *threshold == json!(0.4)), || format!("{seen:?}"))
+        ensure(seen.iter().all(|threshold| *threshold == json!(0.4)), || format!("{seen:?}"))
     });
-    registered(cluster.node(0), &service, 3_309);
+    register_with_retry(cluster.node(0), &service, 3_309);
 }
 
 /// Partitions the leader and then a follower, which detect the partition differently.
 #[test]
-fn n349_n350_a_minority_takes_ephemeral_writes_and_says_why_it_takes_no_others() {
+fn n349_n350_minority_accepts_ephemeral_and_rejects_persistent_writes() {
     let cluster = Cluster::start(3);
-    all_up(&cluster);
-    minority(&cluster, leader(&cluster, 3));
-    minority(&cluster, (leader(&cluster, 3) + 1) % 3);
+    wait_all_up(&cluster);
+    check_minority_partition(&cluster, wait_for_leader(&cluster, 3));
+    check_minority_partition(&cluster, (wait_for_leader(&cluster, 3) + 1) % 3);
 }
 
-fn minority(cluster: &Cluster, index: usize) {
+fn check_minority_partition(cluster: &Cluster, index: usize) {
     let cut_off = cluster.node(index);
     let majority = [1, 2].map(|next| cluster.node((index + next) % 3));
     let (durable, ephemeral) = (name("db"), name("web"));
-    registered(cut_off, &durable, 1);
-    all_list(cluster, &durable, &[1], SOON);
+    register_with_retry(cut_off, &durable, 1);
+    wait_all_list_ports(cluster, &durable, &[1], SHORT_TIMEOUT);
 
     cluster.isolate(index);
     let target = format!("/nacos/v1/ns/instance?serviceName={durable}&ip=127.0.0.9&port=2&ephemeral=false");
@@ -74,8 +78,8 @@ fn minority(cluster: &Cluster, index: usize) {
     eventually(Duration::from_secs(60), || {
         let reply =
             cut_off.try_send(&Request::new("POST", target.clone())).map_err(|error| error.to_string())?;
-        let says = reply.body.contains("did not find the Leader node");
-        hold(reply.status == 500 && says, || format!("{} {}", reply.status, reply.body))
+        let reports_no_leader = reply.body.contains("did not find the Leader node");
+        ensure(reply.status == 500 && reports_no_leader, || format!("{} {}", reply.status, reply.body))
     });
     let strong = format!("/nacos/v1/ns/instance/list?serviceName={durable}&consistency=strong");
     cut_off.get(strong).has(500, "Leader");
@@ -84,35 +88,35 @@ fn minority(cluster: &Cluster, index: usize) {
     assert_eq!(ports(cut_off, &durable), [1], "it goes on answering what it has");
 
     // The majority keeps accepting writes.
-    registered(majority[0], &durable, 3);
-    registered(majority[1], &durable, 4);
+    register_with_retry(majority[0], &durable, 3);
+    register_with_retry(majority[1], &durable, 4);
     cluster.heal(index);
-    leader(cluster, 3);
-    eventually(SOON, || {
+    wait_for_leader(cluster, 3);
+    eventually(SHORT_TIMEOUT, || {
         let seen: Vec<_> = cluster.all().map(|node| ports(node, &durable)).collect();
         // A write that timed out may have been committed, and must then be on all nodes.
-        let fits = |ports: &Vec<u64>| *ports == [1, 3, 4] || *ports == [1, 2, 3, 4];
-        hold(fits(&seen[0]) && seen.iter().all(|ports| *ports == seen[0]), || format!("{seen:?}"))
+        let is_valid = |ports: &Vec<u64>| *ports == [1, 3, 4] || *ports == [1, 2, 3, 4];
+        ensure(is_valid(&seen[0]) && seen.iter().all(|ports| *ports == seen[0]), || format!("{seen:?}"))
     });
-    all_list(cluster, &ephemeral, &[7], SOON);
+    wait_all_list_ports(cluster, &ephemeral, &[7], SHORT_TIMEOUT);
 }
 
 /// Sends `SIGKILL` to each node in turn, the leader first, while writes continue.
 #[test]
 fn no_acknowledged_write_is_lost_when_each_node_is_killed_in_turn() {
     let mut cluster = Cluster::start(3);
-    all_up(&cluster);
-    let first = leader(&cluster, 3);
+    wait_all_up(&cluster);
+    let first = wait_for_leader(&cluster, 3);
     let service = name("db");
     let (mut acknowledged, mut refused, mut next) = (Vec::new(), 0, 0_u64);
     let mut write = |cluster: &Cluster, count: usize, acknowledged: &mut Vec<u64>| {
         let mut done = 0;
-        let watch = Clock::start();
+        let clock = Stopwatch::start();
         while done < count {
-            assert!(watch.elapsed() < Duration::from_secs(60), "{done} of {count} writes within a minute");
+            assert!(clock.elapsed() < Duration::from_secs(60), "{done} of {count} writes within a minute");
             let running: Vec<usize> = cluster.running().collect();
             next += 1;
-            if register(cluster.node(running[next as usize % running.len()]), &service, next) {
+            if try_register(cluster.node(running[next as usize % running.len()]), &service, next) {
                 acknowledged.push(next);
                 done += 1;
             } else {
@@ -121,23 +125,23 @@ fn no_acknowledged_write_is_lost_when_each_node_is_killed_in_turn() {
         }
     };
     write(&cluster, 30, &mut acknowledged);
-    for node in (0..3).map(|turn| (first + turn) % 3) {
+    for node in (0..3).map(|offset| (first + offset) % 3) {
         cluster.kill(node);
-        let watch = Clock::start();
+        let clock = Stopwatch::start();
         write(&cluster, 1, &mut acknowledged);
-        println!("node {node} was killed: the next acknowledged write came {:?} later", watch.elapsed());
+        println!("node {node} was killed: the next acknowledged write came {:?} later", clock.elapsed());
         write(&cluster, 20, &mut acknowledged);
         cluster.revive(node);
         write(&cluster, 10, &mut acknowledged);
-        leader(&cluster, 3);
+        wait_for_leader(&cluster, 3);
     }
     println!("{} acknowledged, {refused} not", acknowledged.len());
-    eventually(SOON, || {
+    eventually(SHORT_TIMEOUT, || {
         let seen: Vec<Vec<u64>> = cluster.all().map(|node| ports(node, &service)).collect();
         let lost = acknowledged.iter().filter(|port| seen.iter().any(|ports| !ports.contains(port)));
         let lost: Vec<_> = lost.collect();
-        hold(lost.is_empty(), || format!("lost {lost:?}"))?;
-        hold(seen.iter().all(|ports| *ports == seen[0]), || format!("not equal: {seen:?}"))
+        ensure(lost.is_empty(), || format!("lost {lost:?}"))?;
+        ensure(seen.iter().all(|ports| *ports == seen[0]), || format!("not equal: {seen:?}"))
     });
-    assert_eq!(raft(cluster.node(0))["raftGroupMember"].as_array().map(Vec::len), Some(3));
+    assert_eq!(raft_metadata(cluster.node(0))["raftGroupMember"].as_array().map(Vec::len), Some(3));
 }

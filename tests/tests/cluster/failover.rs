@@ -1,9 +1,9 @@
 //! Acknowledged registrations, deregistrations and heartbeats take effect when a member or a link fails.
 
 use muster_tests::grpc::SETUP;
-use muster_tests::seen::{all_list, all_up, ports, states};
-use muster_tests::wait::{hold, pause};
-use muster_tests::{Clock, Cluster, Grpc, Node, eventually, name, never};
+use muster_tests::observe::{member_states, ports, wait_all_list_ports, wait_all_up};
+use muster_tests::wait::{ensure, pause};
+use muster_tests::{Cluster, Grpc, Node, Stopwatch, eventually, name, never};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ fn write(client: &Grpc, kind: &str, service: &str, port: u16, version: &str) {
         "ephemeral": true, "clusterName": "DEFAULT", "metadata": {"v": version}});
     let body = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service, "type": kind,
         "instance": instance});
-    client.ask("InstanceRequest", &body.to_string()).ok("InstanceResponse");
+    client.call("InstanceRequest", &body.to_string()).ok("InstanceResponse");
 }
 
 fn register(client: &Grpc, service: &str, port: u16, version: &str) {
@@ -34,7 +34,7 @@ fn subscribe(node: &Node, service: &str) -> Grpc {
     let body = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service,
         "subscribe": true, "clusters": ""});
     let client = connect(node);
-    client.ask("SubscribeServiceRequest", &body.to_string()).ok("SubscribeServiceResponse");
+    client.call("SubscribeServiceRequest", &body.to_string()).ok("SubscribeServiceResponse");
     client
 }
 
@@ -49,9 +49,9 @@ fn versions(list: &Value) -> Vec<&str> {
 }
 
 #[track_caller]
-fn wait_pushed(subscriber: &Grpc, wanted: &[&str]) {
+fn wait_pushed(subscriber: &Grpc, expected: &[&str]) {
     subscriber.wait_for(DEADLINE, |push| {
-        push.kind == "NotifySubscriberRequest" && versions(&push.json["serviceInfo"]) == wanted
+        push.kind == "NotifySubscriberRequest" && versions(&push.json["serviceInfo"]) == expected
     });
 }
 
@@ -68,12 +68,12 @@ fn the_newest_of_two_connections_to_one_node_is_listed_and_pushed() {
 }
 
 /// Returns a cluster whose first member was killed while it held a connection with an instance at port 5.
-fn after_a_crash(service: &str) -> Cluster {
+fn cluster_after_crash(service: &str) -> Cluster {
     let mut cluster = Cluster::start(3);
-    all_up(&cluster);
+    wait_all_up(&cluster);
     let client = connect(cluster.node(0));
     register(&client, service, 5, "old");
-    all_list(&cluster, service, &[5], DEADLINE);
+    wait_all_list_ports(&cluster, service, &[5], DEADLINE);
     cluster.kill(0);
     cluster
 }
@@ -81,7 +81,7 @@ fn after_a_crash(service: &str) -> Cluster {
 #[test]
 fn a_registration_after_a_failover_is_listed_and_pushed_by_all_members() {
     let service = name("orders");
-    let mut cluster = after_a_crash(&service);
+    let mut cluster = cluster_after_crash(&service);
     let subscriber = subscribe(cluster.node(2), &service);
     wait_pushed(&subscriber, &["old"]);
     let client = connect(cluster.node(1));
@@ -91,18 +91,18 @@ fn a_registration_after_a_failover_is_listed_and_pushed_by_all_members() {
     cluster.revive(0);
     eventually(DEADLINE, || {
         let lists: Vec<Value> = cluster.all().map(|node| list(node, &service)).collect();
-        hold(lists.iter().all(|list| versions(list) == ["new"]), || format!("{lists:?}"))
+        ensure(lists.iter().all(|list| versions(list) == ["new"]), || format!("{lists:?}"))
     });
 }
 
 #[test]
 fn a_deregistration_after_a_failover_takes_effect() {
     let service = name("orders");
-    let cluster = after_a_crash(&service);
+    let cluster = cluster_after_crash(&service);
     let subscriber = subscribe(cluster.node(2), &service);
     wait_pushed(&subscriber, &["old"]);
     deregister(&connect(cluster.node(1)), &service, 5);
-    all_list(&cluster, &service, &[], DEADLINE);
+    wait_all_list_ports(&cluster, &service, &[], DEADLINE);
     wait_pushed(&subscriber, &[]);
 }
 
@@ -110,24 +110,24 @@ fn a_deregistration_after_a_failover_takes_effect() {
 fn instances_of_a_stopped_member_stay_only_for_the_reconnect_grace() {
     const GRACE: Duration = Duration::from_secs(5);
     let mut cluster = Cluster::start_with(3, |config| config.text("naming", "reconnect-grace", "5s"));
-    all_up(&cluster);
+    wait_all_up(&cluster);
     let (client, service) = (connect(cluster.node(0)), name("orders"));
     register(&client, &service, 5, "old");
-    all_list(&cluster, &service, &[5], DEADLINE);
-    let clock = Clock::start();
+    wait_all_list_ports(&cluster, &service, &[5], DEADLINE);
+    let clock = Stopwatch::start();
     cluster.stop(0);
     eventually(DEADLINE, || {
         let seen: Vec<_> = cluster.all().map(|node| ports(node, &service)).collect();
         assert!(seen == [[5], [5]] || clock.elapsed() >= GRACE, "removed within the grace: {seen:?}");
-        hold(seen.iter().all(Vec::is_empty), || format!("{seen:?}"))
+        ensure(seen.iter().all(Vec::is_empty), || format!("{seen:?}"))
     });
 }
 
 #[test]
-fn one_broken_link_makes_no_beating_instance_unhealthy() {
+fn broken_link_keeps_heartbeating_instances_healthy() {
     const TIMEOUT: Duration = Duration::from_secs(12);
     let (cluster, service) = (Cluster::start(3), name("orders"));
-    all_up(&cluster);
+    wait_all_up(&cluster);
     // With this many, some are almost certainly owned by the other end of the link.
     let all: Vec<u64> = (8_000..8_024).collect();
     let node_of = |port: u64| cluster.node(if port.is_multiple_of(2) { 0 } else { 2 });
@@ -150,17 +150,19 @@ fn one_broken_link_makes_no_beating_instance_unhealthy() {
     }
     eventually(DEADLINE, || {
         beat_and_check();
-        hold(cluster.all().all(|node| ports(node, &service) == all), || "not listed everywhere".to_owned())
+        ensure(cluster.all().all(|node| ports(node, &service) == all), || "not listed everywhere".to_owned())
     });
     cluster.cut_link(0, 2);
     eventually(DEADLINE, || {
         beat_and_check();
-        let seen = [states(cluster.node(0)), states(cluster.node(2))];
-        hold(seen.iter().all(|states| states.iter().any(|state| state == "DOWN")), || format!("{seen:?}"))
+        let seen = [member_states(cluster.node(0)), member_states(cluster.node(2))];
+        ensure(seen.iter().all(|states| states.iter().any(|state| state == "DOWN")), || format!("{seen:?}"))
     });
     // The ends of the link now disagree with the third member about ownership.
     never(TIMEOUT + TIMEOUT / 3, || {
         beat_and_check();
-        hold(cluster.all().all(|node| ports(node, &service) == all), || "an instance was removed".to_owned())
+        ensure(cluster.all().all(|node| ports(node, &service) == all), || {
+            "an instance was removed".to_owned()
+        })
     });
 }

@@ -1,32 +1,32 @@
 //! A member refuses requests for durable data that it has not loaded. It never responds with "not found".
 
 use muster_tests::grpc::SETUP;
-use muster_tests::seen::ELECTION;
-use muster_tests::wait::hold;
+use muster_tests::observe::ELECTION_TIMEOUT;
+use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Grpc, Node, Request, eventually};
 
 const NOT_LOADED: &str = "the durable data of this node are not loaded";
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 
 fn publish(node: &Node, id: &str) {
-    eventually(ELECTION, || {
+    eventually(ELECTION_TIMEOUT, || {
         let reply = node.post(format!("{CONFIGS}?dataId={id}&group=G&content=text"));
-        hold(reply.status == 200, || reply.body.clone())
+        ensure(reply.status == 200, || reply.body.clone())
     });
 }
 
 /// Restarts member 2 with an empty data directory, cut off from the others.
-fn with_new_disk(cluster: &mut Cluster) {
+fn restart_with_new_disk(cluster: &mut Cluster) {
     cluster.stop(2);
-    cluster.empty(2);
+    cluster.wipe_data(2);
     cluster.isolate(2);
     cluster.revive(2);
 }
 
 /// Whether this route or request may be served without durable data.
-fn needs_no_data(method: &str, path: &str, right: &str) -> bool {
-    let ends = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
-    match (method, right) {
+fn needs_no_data(method: &str, path: &str, permission: &str) -> bool {
+    let ends_with_any = |ends_with_any: &[&str]| ends_with_any.iter().any(|end| path.ends_with(end));
+    match (method, permission) {
         ("gRPC", _) => [
             "HealthCheckRequest",
             "InstanceRequest",
@@ -39,12 +39,12 @@ fn needs_no_data(method: &str, path: &str, right: &str) -> bool {
         (_, "open") => !path.contains("/auth/"),
         (_, "read node") => {
             ["/metrics", "/actuator/prometheus"].contains(&path)
-                || path.starts_with("/v1/ns/operator/") && ends(&["/metrics", "/status", "/servers"])
+                || path.starts_with("/v1/ns/operator/") && ends_with_any(&["/metrics", "/status", "/servers"])
         }
-        _ if ends(&["/v1/cs/health", "/v1/ns/health/server"]) => true,
+        _ if ends_with_any(&["/v1/cs/health", "/v1/ns/health/server"]) => true,
         _ if path.starts_with("/v3/admin/") => false,
-        ("POST" | "DELETE", _) => ends(&["/ns/instance"]),
-        _ => ends(&["/ns/instance/beat", "/ns/instance/list"]),
+        ("POST" | "DELETE", _) => ends_with_any(&["/ns/instance"]),
+        _ => ends_with_any(&["/ns/instance/beat", "/ns/instance/list"]),
     }
 }
 
@@ -52,19 +52,19 @@ fn needs_no_data(method: &str, path: &str, right: &str) -> bool {
 fn every_route_and_request_that_needs_data_is_refused_until_they_are_loaded() {
     let mut cluster = Cluster::start(3);
     publish(cluster.node(0), "app");
-    with_new_disk(&mut cluster);
+    restart_with_new_disk(&mut cluster);
     let node = cluster.node(2);
     let naming = Grpc::connect(node.grpc()).set_up(SETUP);
     let declared = node.get("/nacos/v3/admin/muster/access/rights").data();
-    let (mut refused, mut wrong) = (0, Vec::new());
+    let (mut refused, mut mismatches) = (0, Vec::new());
     for row in declared.as_array().unwrap() {
-        let [method, path, right] = ["method", "path", "right"].map(|key| row[key].as_str().unwrap());
+        let [method, path, permission] = ["method", "path", "right"].map(|key| row[key].as_str().unwrap());
         let is_refused = match method {
             // These act on the cluster, and would do so here.
-            _ if right == "write members" => continue,
+            _ if permission == "write members" => continue,
             "gRPC" => {
-                let answer = naming.ask(path, "{}");
-                answer.kind == "ErrorResponse" && answer.text.contains(NOT_LOADED)
+                let response = naming.call(path, "{}");
+                response.kind == "ErrorResponse" && response.text.contains(NOT_LOADED)
             }
             _ => {
                 let method = if method == "ANY" { "GET" } else { method };
@@ -73,11 +73,11 @@ fn every_route_and_request_that_needs_data_is_refused_until_they_are_loaded() {
             }
         };
         refused += usize::from(is_refused);
-        if is_refused == needs_no_data(method, path, right) {
-            wrong.push(format!("{method} {path} ({right}): refused is {is_refused}"));
+        if is_refused == needs_no_data(method, path, permission) {
+            mismatches.push(format!("{method} {path} ({permission}): refused is {is_refused}"));
         }
     }
-    assert_eq!(wrong, [""; 0]);
+    assert_eq!(mismatches, [""; 0]);
     assert!(refused > 200, "only {refused} were tried");
 
     // Ephemeral instances need no durable data.
@@ -87,11 +87,11 @@ fn every_route_and_request_that_needs_data_is_refused_until_they_are_loaded() {
     // A configuration client is sent to another member even if it makes no request.
     let listener = Grpc::connect(node.grpc());
     listener.open();
-    listener.say("ConnectionSetupRequest", &SETUP.replace("naming", "config"));
-    eventually(ELECTION, || hold(listener.is_stream_closed(), || "it is still connected".into()));
+    listener.send_on_stream("ConnectionSetupRequest", &SETUP.replace("naming", "config"));
+    eventually(ELECTION_TIMEOUT, || ensure(listener.is_stream_closed(), || "it is still connected".into()));
 
     cluster.heal(2);
-    cluster.all_ready();
+    cluster.wait_all_ready();
     node.get(format!("{CONFIGS}?dataId=app&group=G")).is(200, "text");
     node.get(format!("{CONFIGS}?dataId=none&group=G")).is(404, "config data not exist\n");
 }
@@ -99,16 +99,16 @@ fn every_route_and_request_that_needs_data_is_refused_until_they_are_loaded() {
 #[test]
 fn a_user_who_is_not_loaded_is_not_reported_as_unknown() {
     let mut cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
-    with_new_disk(&mut cluster);
+    restart_with_new_disk(&mut cluster);
     let register = "/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=80&username=shop&password=any";
     cluster.node(2).post(register).has(503, NOT_LOADED);
     let client = Grpc::connect(cluster.node(2).grpc()).set_up(SETUP);
-    let answer = client.ask_as("token", "InstanceRequest", "{}");
-    assert!(answer.fails("ErrorResponse", 500, 500).contains(NOT_LOADED));
+    let response = client.call_with_token("token", "InstanceRequest", "{}");
+    assert!(response.fails("ErrorResponse", 500, 500).contains(NOT_LOADED));
 }
 
 #[test]
-fn a_restarted_member_without_a_quorum_serves_what_it_has_and_reports_nothing_as_missing() {
+fn restarted_member_without_quorum_serves_local_data_and_never_returns_not_found() {
     let mut cluster = Cluster::start(3);
     publish(cluster.node(2), "before");
     cluster.stop(2);
@@ -121,7 +121,7 @@ fn a_restarted_member_without_a_quorum_serves_what_it_has_and_reports_nothing_as
         node.get(format!("{path}?dataId=meanwhile&group=G&groupName=G")).has(503, "may exist");
     }
     let client = Grpc::connect(node.grpc()).set_up(&SETUP.replace("naming", "config"));
-    let query = |id| client.ask("ConfigQueryRequest", &format!(r#"{{"dataId":"{id}","group":"G"}}"#));
+    let query = |id| client.call("ConfigQueryRequest", &format!(r#"{{"dataId":"{id}","group":"G"}}"#));
     assert_eq!(query("before").ok("ConfigQueryResponse")["content"], "text");
     query("meanwhile").fails("ErrorResponse", 500, 301);
 }

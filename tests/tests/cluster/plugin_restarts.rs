@@ -1,10 +1,10 @@
 //! A node starts with the plugins that it was running, and `check-config` and the lookup switch agree with the start.
 
-use crate::lookup::member;
+use crate::lookup::member_config;
 use muster_test_guests::component;
 use muster_tests::node::{START_DEADLINE, binary, command};
 use muster_tests::process::Process;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Reply, Request, encode, eventually};
 use serde_json::Value;
 use std::path::Path;
@@ -20,7 +20,7 @@ fn with_directory(config: Config) -> (Config, TempDir) {
 }
 
 /// Writes a plugin. The component appears last, atomically.
-fn put(directory: &TempDir, manifest: &str, guest: &str) {
+fn write_plugin(directory: &TempDir, manifest: &str, guest: &str) {
     let file = |name: &str| directory.path().join(name);
     std::fs::write(file("dropped.toml"), manifest).expect("written");
     std::fs::write(file("dropped.part"), component(guest)).expect("written");
@@ -32,7 +32,7 @@ fn put(directory: &TempDir, manifest: &str, guest: &str) {
 fn wait_refused(node: &Node) {
     eventually(START_DEADLINE, || {
         let is_recorded = node.data().join("plugins/wanted.json").exists();
-        hold(is_recorded && node.log().contains("it is not signed"), || node.log())
+        ensure(is_recorded && node.log().contains("it is not signed"), || node.log())
     });
 }
 
@@ -46,22 +46,22 @@ fn active_version(node: &Node) -> Value {
 }
 
 /// Returns the exit code and the output of `muster SUBCOMMAND FOLDER/muster.toml`.
-fn muster(subcommand: &[&str], folder: &Path) -> (Option<i32>, String) {
+fn muster(subcommand: &[&str], dir: &Path) -> (Option<i32>, String) {
     let mut command = Command::new(binary());
-    command.args(subcommand).arg(folder.join("muster.toml"));
+    command.args(subcommand).arg(dir.join("muster.toml"));
     let (status, output) = Process::start(&mut command, None).finish(START_DEADLINE);
     (status.code(), output)
 }
 
 #[test]
 fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
-    let (config, address) = member();
+    let (config, address) = member_config();
     let (config, directory) = with_directory(config.set("cluster", "expect", "1"));
     let list = directory.path().join("cluster.conf");
     std::fs::write(&list, address).expect("written");
     let from_file = config.clone().text("lookup", "type", "file");
     let mut node = Node::with(from_file.text("lookup.settings", "file", &list.to_string_lossy()));
-    put(&directory, LOOKUP, "names_members:honest");
+    write_plugin(&directory, LOOKUP, "names_members:honest");
     wait_refused(&node);
 
     node.write_settings(config.text("lookup", "type", "guest"));
@@ -69,17 +69,17 @@ fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
     let switched_to = active_version(&node);
     assert!(switched_to.is_string());
     node.stop();
-    put(&directory, LOOKUP, "names_members:breaks");
+    write_plugin(&directory, LOOKUP, "names_members:breaks");
     node.start_again();
     assert_eq!(node.metric("muster_lookup{type=\"guest\"}"), 1.0);
     assert_eq!(active_version(&node), switched_to);
 }
 
 #[test]
-fn the_switch_the_start_and_check_config_name_a_file_that_was_passed_over() {
+fn switch_startup_and_check_config_name_a_skipped_file() {
     let (config, directory) = with_directory(Config::new().text("plugins", "unsigned", "deny"));
     let mut node = Node::with(config.clone());
-    put(&directory, LOOKUP, "names_members:honest");
+    write_plugin(&directory, LOOKUP, "names_members:honest");
     wait_refused(&node);
     let (code, output) = muster(&["check-config"], node.folder());
     assert!(code == Some(0) && output.contains("warning: the node will skip this file"), "{output}");
@@ -101,11 +101,11 @@ fn the_switch_the_start_and_check_config_name_a_file_that_was_passed_over() {
 fn a_refused_check_is_rolled_out_once_the_settings_accept_it() {
     let (config, directory) = with_directory(Config::new());
     let mut node = Node::with(config.clone().text("plugins", "unsigned", "deny"));
-    put(&directory, CHECK, "connects");
+    write_plugin(&directory, CHECK, "connects");
     wait_refused(&node);
     node.stop();
     node.start_again_with(config);
-    eventually(START_DEADLINE, || hold(active_version(&node).is_string(), || node.log()));
+    eventually(START_DEADLINE, || ensure(active_version(&node).is_string(), || node.log()));
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn check_config_knows_installed_plugins() {
     let mut node = Node::with(config.clone());
     let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(LOOKUP));
     node.send(&Request::new("POST", path).wasm(component("names_members:honest"))).data();
-    eventually(START_DEADLINE, || hold(active_version(&node).is_string(), || node.log()));
+    eventually(START_DEADLINE, || ensure(active_version(&node).is_string(), || node.log()));
     node.stop();
     node.start_again_with(config.text("lookup", "type", "guest"));
     let (code, output) = muster(&["check-config"], node.folder());
@@ -122,13 +122,13 @@ fn check_config_knows_installed_plugins() {
 }
 
 #[test]
-fn a_file_that_stopped_the_start_can_be_replaced() {
+fn file_that_failed_startup_can_be_replaced() {
     let (config, directory) = with_directory(Config::new().text("lookup", "type", "guest"));
-    let folder = TempDir::with_prefix("muster-node-").expect("a temporary folder");
-    put(&directory, LOOKUP, "connects");
-    let (status, output) = Process::start(&mut command(&config, folder.path()), None).finish(START_DEADLINE);
+    let dir = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+    write_plugin(&directory, LOOKUP, "connects");
+    let (status, output) = Process::start(&mut command(&config, dir.path()), None).finish(START_DEADLINE);
     assert!(status.code() == Some(2) && output.contains("dropped.wasm"), "{output}");
-    put(&directory, LOOKUP, "names_members:honest");
-    let node = Process::start(&mut command(&config, folder.path()), Some(folder.path()));
-    muster_tests::process::line_of(&node.log, "muster ready ", START_DEADLINE);
+    write_plugin(&directory, LOOKUP, "names_members:honest");
+    let node = Process::start(&mut command(&config, dir.path()), Some(dir.path()));
+    muster_tests::process::wait_for_line(&node.log, "muster ready ", START_DEADLINE);
 }

@@ -1,12 +1,12 @@
 //! Cluster rollout of plugins: installed on one member, evaluated by each, activated on all together.
 
 use muster_test_guests::component;
-use muster_tests::lines::{LineTarget, Script};
+use muster_tests::lines::{LineScript, LineTarget};
 use muster_tests::node::binary;
+use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::process::run;
-use muster_tests::seen::{all_up, leader};
 use muster_tests::target::HttpTarget;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, Request, encode, eventually};
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -19,11 +19,11 @@ const SERVICE: &str = "checked-by-guest";
 const WITH_SECRET: &str = "checked-with-a-secret";
 const INSTANCES: u16 = 12;
 /// Timeout for a command to complete on a busy machine.
-const DONE: Duration = Duration::from_secs(120);
+const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// One verdict causes a health transition, so that a single wrong one is visible. A few probes complete each
 /// rollout stage.
-fn quick(config: Config) -> Config {
+fn fast_rollout(config: Config) -> Config {
     let mut config = config
         // The test plugins are unsigned.
         .text("plugins", "unsigned", "warn")
@@ -67,32 +67,32 @@ fn versions(node: &Node) -> Value {
 }
 
 /// Returns every member's view of the plugin, queried through `node`.
-fn on_members(node: &Node) -> Vec<Value> {
-    let told = node.get("/nacos/v3/admin/muster/plugins/versions?scope=cluster&name=guest").data();
-    told.as_array().cloned().unwrap_or_default()
+fn versions_on_all_members(node: &Node) -> Vec<Value> {
+    let reports = node.get("/nacos/v3/admin/muster/plugins/versions?scope=cluster&name=guest").data();
+    reports.as_array().cloned().unwrap_or_default()
 }
 
 /// Waits until this version is active on every running member and no rollout is in progress.
 #[track_caller]
-fn all_active(cluster: &Cluster, sha256: &str) {
-    eventually(DONE, || {
+fn wait_all_active(cluster: &Cluster, sha256: &str) {
+    eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
         let settled = |one: &Value| {
             one["versions"][0]["sha256"] == sha256
                 && one["versions"][0]["state"] == "active"
                 && one["rollout"].is_null()
         };
-        hold(seen.iter().all(settled), || format!("not {sha256}: {seen:#?}"))
+        ensure(seen.iter().all(settled), || format!("not {sha256}: {seen:#?}"))
     });
 }
 
-fn healthy(node: &Node) -> usize {
+fn healthy_count(node: &Node) -> usize {
     let list = node.get(format!("/nacos/v3/admin/ns/instance/list?serviceName={SERVICE}")).data();
     list.as_array().into_iter().flatten().filter(|one| one["healthy"] == true).count()
 }
 
 /// Registers persistent instances checked by `guest`, and waits until every member reports them healthy.
-fn load(cluster: &Cluster, target: &LineTarget) {
+fn register_instances(cluster: &Cluster, target: &LineTarget) {
     let node = cluster.node(0);
     node.post(format!("/nacos/v1/ns/service?serviceName={SERVICE}")).ok();
     let query = format!("serviceName={SERVICE}&clusterName=DEFAULT&checkPort={}", target.port);
@@ -103,14 +103,14 @@ fn load(cluster: &Cluster, target: &LineTarget) {
         let query = format!("serviceName={SERVICE}&ip=127.0.0.1&port={port}&ephemeral=false&healthy=false");
         node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
     }
-    eventually(DONE, || {
-        let seen: Vec<usize> = cluster.all().map(healthy).collect();
-        hold(seen.iter().all(|count| *count == usize::from(INSTANCES)), || format!("{seen:?}"))
+    eventually(ROLLOUT_TIMEOUT, || {
+        let seen: Vec<usize> = cluster.all().map(healthy_count).collect();
+        ensure(seen.iter().all(|count| *count == usize::from(INSTANCES)), || format!("{seen:?}"))
     });
 }
 
 /// Stores an HTTP checker that needs a secret, and returns the response status.
-fn store_http(node: &Node) -> u16 {
+fn put_http_checker(node: &Node) -> u16 {
     // Fails on later calls, when the service exists.
     node.post(format!("/nacos/v1/ns/service?serviceName={WITH_SECRET}"));
     let query = format!("serviceName={WITH_SECRET}&clusterName=DEFAULT&checkPort=80");
@@ -123,59 +123,59 @@ fn store_http(node: &Node) -> u16 {
 
 /// Waits until every running member grants these secrets to the HTTP plugin.
 #[track_caller]
-fn all_grant(cluster: &Cluster, secrets: &[&str]) {
+fn wait_all_grant(cluster: &Cluster, secrets: &[&str]) {
     let granted = |node: &Node| {
         node.get("/nacos/v3/admin/muster/plugins/grants?name=HTTP").data()[0]["inForce"]["secrets"].clone()
     };
-    eventually(DONE, || {
+    eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(granted).collect();
-        hold(seen.iter().all(|one| *one == json!(secrets)), || format!("{seen:?}"))
+        ensure(seen.iter().all(|one| *one == json!(secrets)), || format!("{seen:?}"))
     });
 }
 
 /// Waits until the cluster-wide query through `node` shows this version active on every member.
 #[track_caller]
-fn every_member_tells(node: &Node, sha256: &str) {
-    let told = eventually(DONE, || {
-        let told = on_members(node);
+fn wait_all_report_active(node: &Node, sha256: &str) {
+    let reports = eventually(ROLLOUT_TIMEOUT, || {
+        let reports = versions_on_all_members(node);
         let active = |one: &&Value| one["plugins"][0]["versions"][0]["sha256"] == sha256;
-        hold(told.iter().filter(active).count() == 3, || format!("{told:#?}")).map(|()| told)
+        ensure(reports.iter().filter(active).count() == 3, || format!("{reports:#?}")).map(|()| reports)
     });
     let called = |one: &Value| one["plugins"][0]["versions"][0]["calls"].as_u64().unwrap_or_default();
-    assert!(told.iter().map(called).sum::<u64>() > 0, "each member counts its own calls: {told:#?}");
+    assert!(reports.iter().map(called).sum::<u64>() > 0, "each member counts its own calls: {reports:#?}");
 }
 
 /// A grant or revocation at one member applies on all.
 #[track_caller]
-fn the_secret_is_sent(cluster: &Cluster, target: &HttpTarget) {
-    all_grant(cluster, &["probe"]);
-    assert_eq!(store_http(cluster.node(2)), 200);
+fn check_secret_grant_and_revoke(cluster: &Cluster, target: &HttpTarget) {
+    wait_all_grant(cluster, &["probe"]);
+    assert_eq!(put_http_checker(cluster.node(2)), 200);
     let query = format!("serviceName={WITH_SECRET}&ip=127.0.0.1&port={}", target.port);
     cluster.node(1).post(format!("/nacos/v1/ns/instance?{query}&ephemeral=false&healthy=false")).ok();
-    eventually(DONE, || {
+    eventually(ROLLOUT_TIMEOUT, || {
         let sent = |(name, value): &(String, String)| {
             name == "authorization" && value == "Bearer Marked-Secret-of-the-check"
         };
-        let asked = target.asked();
-        hold(asked.iter().any(|one| one.headers.iter().any(sent)), || format!("{asked:?}"))
+        let requests = target.requests();
+        ensure(requests.iter().any(|one| one.headers.iter().any(sent)), || format!("{requests:?}"))
     });
     cluster.node(1).post("/nacos/v3/admin/muster/plugins/revoke?name=HTTP&secrets=probe").data();
-    all_grant(cluster, &[]);
-    assert_eq!(store_http(cluster.node(0)), 400);
+    wait_all_grant(cluster, &[]);
+    assert_eq!(put_http_checker(cluster.node(0)), 400);
 }
 
 /// Binding or unbinding a filter at one member applies on all.
 #[track_caller]
-fn a_filter_narrows_on_all(cluster: &Cluster) {
+fn check_filter_bind_and_unbind(cluster: &Cluster) {
     let count = |node: &Node| {
         let list =
             node.get(format!("/nacos/v1/ns/instance/list?serviceName={SERVICE}&clientIP=10.1.1.1")).json();
         list["hosts"].as_array().map_or(0, Vec::len)
     };
-    let all_list = |wanted: usize| {
-        eventually(DONE, || {
+    let all_list = |expected: usize| {
+        eventually(ROLLOUT_TIMEOUT, || {
             let seen: Vec<usize> = cluster.all().map(count).collect();
-            hold(seen.iter().all(|count| *count == wanted), || format!("{seen:?}"))
+            ensure(seen.iter().all(|count| *count == expected), || format!("{seen:?}"))
         });
     };
     let scope = format!("name=subset&service={SERVICE}");
@@ -187,158 +187,164 @@ fn a_filter_narrows_on_all(cluster: &Cluster) {
 }
 
 #[test]
-fn a_version_sent_to_one_member_becomes_active_on_all_and_can_be_rolled_back_on_any() {
-    let mut cluster = Cluster::start_with(3, quick);
-    all_up(&cluster);
-    leader(&cluster, 3);
+fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
+    let mut cluster = Cluster::start_with(3, fast_rollout);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
     let first = install(cluster.node(0), "connects", "");
-    all_active(&cluster, &first);
-    let record = cluster.node(0).get("/nacos/v3/admin/muster/audit?size=100").data();
+    wait_all_active(&cluster, &first);
+    let audit_log = cluster.node(0).get("/nacos/v3/admin/muster/audit?size=100").data();
     let is_activation =
         |entry: &Value| entry["by"] == "plugin rollout" && entry["altered"].to_string().contains("guest");
-    assert!(record.as_array().unwrap().iter().any(is_activation), "{record:#}");
-    let target = LineTarget::open(Script::Greet(b"well".to_vec()));
-    load(&cluster, &target);
+    assert!(audit_log.as_array().unwrap().iter().any(is_activation), "{audit_log:#}");
+    let target = LineTarget::open(LineScript::Greet(b"well".to_vec()));
+    register_instances(&cluster, &target);
 
     // A version that traps: the member that detects it notifies the others.
     install(cluster.node(1), "subtly_wrong:breaks", "");
-    eventually(DONE, || {
+    eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
         let reasons: Vec<&str> = seen.iter().filter_map(|one| one["failed"]["reason"].as_str()).collect();
-        let told = reasons.len() == 3 && reasons.contains(&"trap");
-        hold(told, || format!("{seen:#?}"))
+        let reports = reasons.len() == 3 && reasons.contains(&"trap");
+        ensure(reports, || format!("{seen:#?}"))
     });
-    all_active(&cluster, &first);
+    wait_all_active(&cluster, &first);
 
     // A version that requests more grants, approved once for all members.
     install(cluster.node(1), "counts_calls", "");
-    let digest = eventually(DONE, || {
+    let digest = eventually(ROLLOUT_TIMEOUT, || {
         let failed = versions(cluster.node(1))["failed"]["message"].clone();
-        let digest = failed.as_str().and_then(|said| said.split_once("--approve ")).map(|(_, digest)| digest);
+        let digest =
+            failed.as_str().and_then(|output| output.split_once("--approve ")).map(|(_, digest)| digest);
         digest.map(str::to_owned).ok_or_else(|| failed.to_string())
     });
     let second = install(cluster.node(1), "counts_calls", &digest);
-    all_active(&cluster, &second);
+    wait_all_active(&cluster, &second);
     cluster.node(2).post("/nacos/v3/admin/muster/plugins/rollback?name=guest").data();
-    all_active(&cluster, &first);
+    wait_all_active(&cluster, &first);
 
     // A member that was down gets the version from its peers, not from the original source, and learns of new
     // grants.
     let target_of_http = HttpTarget::open(200);
-    assert_eq!(store_http(cluster.node(2)), 400);
+    assert_eq!(put_http_checker(cluster.node(2)), 400);
     cluster.kill(2);
     install(cluster.node(0), "counts_calls", &digest);
     cluster.node(0).post("/nacos/v3/admin/muster/plugins/grant?name=HTTP&secrets=probe").data();
-    all_active(&cluster, &second);
-    let told = eventually(DONE, || {
-        let told = on_members(cluster.node(1));
-        let silent = told.iter().filter(|one| one["error"].is_string() && one["plugins"].is_null()).count();
-        hold(silent == 1, || format!("{told:#?}")).map(|()| told)
+    wait_all_active(&cluster, &second);
+    let reports = eventually(ROLLOUT_TIMEOUT, || {
+        let reports = versions_on_all_members(cluster.node(1));
+        let silent =
+            reports.iter().filter(|one| one["error"].is_string() && one["plugins"].is_null()).count();
+        ensure(silent == 1, || format!("{reports:#?}")).map(|()| reports)
     });
-    assert_eq!(told.len(), 3, "a member that is away is not left out");
+    assert_eq!(reports.len(), 3, "a member that is away is not left out");
     cluster.revive(2);
-    all_active(&cluster, &second);
-    every_member_tells(cluster.node(1), &second);
-    the_secret_is_sent(&cluster, &target_of_http);
-    a_filter_narrows_on_all(&cluster);
+    wait_all_active(&cluster, &second);
+    wait_all_report_active(cluster.node(1), &second);
+    check_secret_grant_and_revoke(&cluster, &target_of_http);
+    check_filter_bind_and_unbind(&cluster);
 
     cluster.node(1).post("/nacos/v3/admin/muster/plugins/quarantine?name=guest").data();
-    eventually(DONE, || {
-        let off = |node: &Node| versions(node)["versions"][0]["state"] == "quarantined";
-        hold(cluster.all().all(off), || "not every member has called it off".to_owned())
+    eventually(ROLLOUT_TIMEOUT, || {
+        let is_quarantined = |node: &Node| versions(node)["versions"][0]["state"] == "quarantined";
+        ensure(cluster.all().all(is_quarantined), || "not every member has called it off".to_owned())
     });
     for node in cluster.all() {
-        assert_eq!(healthy(node), usize::from(INSTANCES), "nothing that a version did turned an instance");
+        assert_eq!(
+            healthy_count(node),
+            usize::from(INSTANCES),
+            "nothing that a version did turned an instance"
+        );
     }
 }
 
 /// While all targets are healthy, a check that always passes looks correct.
 #[test]
-fn no_check_that_is_subtly_wrong_becomes_active() {
-    let cluster = Cluster::start_with(3, quick);
-    all_up(&cluster);
-    leader(&cluster, 3);
+fn subtly_wrong_checks_never_become_active() {
+    let cluster = Cluster::start_with(3, fast_rollout);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
     let honest = install(cluster.node(0), "subtly_wrong:honest", "");
-    all_active(&cluster, &honest);
-    let target = LineTarget::open(Script::Greet(b"well".to_vec()));
-    load(&cluster, &target);
-    for way in ["always", "refused", "garbage", "last", "tenth", "sleeps"] {
-        let sent = install(cluster.node(1), &format!("subtly_wrong:{way}"), "");
-        let why = eventually(DONE, || {
+    wait_all_active(&cluster, &honest);
+    let target = LineTarget::open(LineScript::Greet(b"well".to_vec()));
+    register_instances(&cluster, &target);
+    for defect in ["always", "refused", "garbage", "last", "tenth", "sleeps"] {
+        let sent = install(cluster.node(1), &format!("subtly_wrong:{defect}"), "");
+        let reason = eventually(ROLLOUT_TIMEOUT, || {
             let all = versions(cluster.node(1));
-            let given_up = all["failed"]["sha256"] == sent && all["rollout"].is_null();
-            hold(given_up, || format!("{way}: {all:#}")).map(|()| all["failed"].to_string())
+            let rolled_back = all["failed"]["sha256"] == sent && all["rollout"].is_null();
+            ensure(rolled_back, || format!("{defect}: {all:#}")).map(|()| all["failed"].to_string())
         });
-        assert!(why.contains("a target that"), "{way}: {why}");
-        all_active(&cluster, &honest);
+        assert!(reason.contains("a target that"), "{defect}: {reason}");
+        wait_all_active(&cluster, &honest);
     }
     let again = install(cluster.node(2), "subtly_wrong:honest-2", "");
-    all_active(&cluster, &again);
-    assert!(cluster.all().all(|node| healthy(node) == usize::from(INSTANCES)));
+    wait_all_active(&cluster, &again);
+    assert!(cluster.all().all(|node| healthy_count(node) == usize::from(INSTANCES)));
 }
 
 #[test]
 fn a_version_that_one_member_refuses_becomes_active_nowhere() {
     let nth = Cell::new(0);
     let cluster = Cluster::start_with(3, |config| {
-        let config = quick(config);
+        let config = fast_rollout(config);
         match nth.replace(nth.get() + 1) {
             2 => config.text("plugins", "unsigned", "deny"),
             _ => config,
         }
     });
-    all_up(&cluster);
-    leader(&cluster, 3);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
     install(cluster.node(0), "connects", "");
-    eventually(DONE, || {
-        let said = versions(cluster.node(0))["failed"]["message"].as_str().unwrap_or_default().to_owned();
-        hold(said.contains("it is not signed"), || format!("{said:?}"))
+    eventually(ROLLOUT_TIMEOUT, || {
+        let output = versions(cluster.node(0))["failed"]["message"].as_str().unwrap_or_default().to_owned();
+        ensure(output.contains("it is not signed"), || format!("{output:?}"))
     });
-    eventually(DONE, || {
+    eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
         let gone = |all: &Value| {
             all["versions"].as_array().into_iter().flatten().all(|one| one["state"] == "failed")
         };
-        hold(seen.iter().all(gone), || format!("{seen:#?}"))
+        ensure(seen.iter().all(gone), || format!("{seen:#?}"))
     });
 }
 
 /// Returns a directory with a version of `guest` signed by its `team.key`, and the public key.
-fn signed(version: &str) -> (TempDir, String) {
-    let folder = TempDir::with_prefix("muster-signed-").expect("a temporary folder");
-    std::fs::write(folder.path().join("guest.wasm"), component(version)).expect("written");
-    std::fs::write(folder.path().join("guest.toml"), MANIFEST).expect("written");
-    for words in [&["keygen", "team.key"][..], &["sign", "guest.wasm", "--key", "team.key"]] {
-        run(Command::new(binary()).current_dir(&folder).arg("plugin").args(words), DONE);
+fn signed_plugin(version: &str) -> (TempDir, String) {
+    let dir = TempDir::with_prefix("muster-signed-").expect("a temporary folder");
+    std::fs::write(dir.path().join("guest.wasm"), component(version)).expect("written");
+    std::fs::write(dir.path().join("guest.toml"), MANIFEST).expect("written");
+    for args in [&["keygen", "team.key"][..], &["sign", "guest.wasm", "--key", "team.key"]] {
+        run(Command::new(binary()).current_dir(&dir).arg("plugin").args(args), ROLLOUT_TIMEOUT);
     }
-    let key = std::fs::read_to_string(folder.path().join("team.key.pub")).expect("a public key");
-    (folder, key.trim().to_owned())
+    let key = std::fs::read_to_string(dir.path().join("team.key.pub")).expect("a public key");
+    (dir, key.trim().to_owned())
 }
 
 /// Every member verifies the signature itself, wherever the files came from.
 #[test]
-fn a_signed_file_in_the_folder_of_one_member_becomes_active_on_all() {
-    let ((made, key), folder) = (signed("connects"), TempDir::new().expect("a temporary folder"));
+fn signed_file_in_one_members_directory_activates_on_all() {
+    let ((signed_dir, key), dir) = (signed_plugin("connects"), TempDir::new().expect("a temporary folder"));
     let nth = Cell::new(0);
     let cluster = Cluster::start_with(3, |config| {
-        let config = quick(config).text("plugins", "unsigned", "deny");
+        let config = fast_rollout(config).text("plugins", "unsigned", "deny");
         let config = config.set("plugins", "trust-keys", &json!([key]).to_string());
         match nth.replace(nth.get() + 1) {
-            1 => config.text("plugins", "directory", &folder.path().to_string_lossy()),
+            1 => config.text("plugins", "directory", &dir.path().to_string_lossy()),
             _ => config,
         }
     });
-    all_up(&cluster);
-    leader(&cluster, 3);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
     for name in ["guest.sig", "guest.toml", "guest.wasm"] {
-        std::fs::copy(made.path().join(name), folder.path().join(name)).expect("copied");
+        std::fs::copy(signed_dir.path().join(name), dir.path().join(name)).expect("copied");
     }
-    let sha256 = eventually(DONE, || {
+    let sha256 = eventually(ROLLOUT_TIMEOUT, || {
         let version = versions(cluster.node(0))["versions"][0].clone();
         let sha256 = version["sha256"].as_str().filter(|_| version["state"] == "active");
         sha256.map(str::to_owned).ok_or_else(|| version.to_string())
     });
-    all_active(&cluster, &sha256);
+    wait_all_active(&cluster, &sha256);
 
     let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(MANIFEST));
     let unsigned = Request::new("POST", path).wasm(component("counts_calls"));

@@ -1,38 +1,38 @@
 //! A member with a new disk receives a snapshot.
 
-use muster_tests::seen::{ELECTION, leader};
-use muster_tests::wait::hold;
+use muster_tests::observe::{ELECTION_TIMEOUT, wait_for_leader};
+use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Request, eventually};
 use serde_json::json;
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 
 #[test]
-fn a_snapshot_travels_as_bytes_and_both_ends_log_its_progress() {
+fn snapshot_is_sent_as_raw_bytes_and_both_ends_log_progress() {
     let mut cluster = Cluster::start_with(3, |config| config.env("MUSTER_LOG", "warn,muster_raft=info"));
     // The log keeps 16 MiB behind a snapshot, so with more a new member needs the snapshot.
     let text = "x".repeat(9 << 20);
     for id in ["one", "two"] {
         let request =
-            Request::new("POST", CONFIGS).form(format!("dataId={id}&group=G&content={text}")).held();
-        eventually(ELECTION, || {
+            Request::new("POST", CONFIGS).form(format!("dataId={id}&group=G&content={text}")).long_poll();
+        eventually(ELECTION_TIMEOUT, || {
             let reply = cluster.node(0).send(&request);
-            hold(reply.status == 200, || reply.body.clone())
+            ensure(reply.status == 200, || reply.body.clone())
         });
     }
-    let replaced = (leader(&cluster, 3) + 1) % 3;
+    let replaced = (wait_for_leader(&cluster, 3) + 1) % 3;
     cluster.stop(replaced);
     for node in cluster.all() {
         let command = json!({"command": "doSnapshot"});
-        node.send(&Request::new("POST", "/nacos/v3/admin/core/ops/raft").json(&command).held()).data();
-        eventually(ELECTION, || {
+        node.send(&Request::new("POST", "/nacos/v3/admin/core/ops/raft").json(&command).long_poll()).data();
+        eventually(ELECTION_TIMEOUT, || {
             let status = node.get("/nacos/v3/admin/core/ops/raft").data();
-            hold(status["purged"].is_u64(), || status.to_string())
+            ensure(status["purged"].is_u64(), || status.to_string())
         });
     }
-    cluster.empty(replaced);
+    cluster.wipe_data(replaced);
     cluster.revive(replaced);
-    cluster.all_ready();
+    cluster.wait_all_ready();
 
     let node = cluster.node(replaced);
     assert!(node.get(format!("{CONFIGS}?dataId=two&group=G")).body == text);

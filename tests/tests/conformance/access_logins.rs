@@ -1,13 +1,13 @@
 //! Password throttling, ended logins, and switching logins on.
 
-use crate::common::{LASTING, instance_body, secs, service_body};
+use crate::common::{LONG_LIVED, instance_body, secs, service_body};
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{Somebody, administer, closed, first_password, log_in, token_of};
+use muster_tests::login::{UserSession, admin_password, bootstrap_admin, log_in, start_with_auth, token_of};
 use muster_tests::node::binary;
 use muster_tests::process::Process;
 use muster_tests::secrets::MARKER;
 use muster_tests::udp::{self, hosts};
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, Reply, Request, encode, eventually, name};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -25,47 +25,47 @@ fn log_in_from(node: &Node, address: &str, user: &str, password: &str) -> Reply 
 
 #[test]
 fn login_throttling_applies_to_cached_passwords() {
-    let node = closed(Config::new());
+    let node = start_with_auth(Config::new());
     let (neighbour, guesser) = ("127.1.0.1", "127.1.0.2");
-    let right = |address| log_in_from(&node, address, "nacos", &first_password()).status;
+    let right = |address| log_in_from(&node, address, "nacos", &admin_password()).status;
     assert_eq!(right(neighbour), 200);
     // Too long to be hashed, so that these are rejected faster than the budget refills.
     let mut guesses = (0..).map(|number| format!("{number:0100}"));
     let mut guess = |address| log_in_from(&node, address, "nacos", &guesses.next().unwrap()).status;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for address in [guesser, neighbour] {
         assert!((0..100).any(|_| guess(address) == 429));
         let in_request =
-            Request::new("GET", format!("{CONFIG}&username=nacos&password={}", first_password()));
+            Request::new("GET", format!("{CONFIG}&username=nacos&password={}", admin_password()));
         let statuses = [right(address), node.send(&in_request.header("X-Forwarded-For", address)).status];
-        answers.push((statuses, guess(address)));
+        responses.push((statuses, guess(address)));
     }
     // The budget allows another guess every 3 s. If that happened meanwhile, the wrong password was verified too.
-    assert!(matches!(answers[0], ([429, 429], _) | (_, 403)), "{answers:?}");
-    assert_eq!(answers[1].0, [200, 404], "an address that used the password before still may");
+    assert!(matches!(responses[0], ([429, 429], _) | (_, 403)), "{responses:?}");
+    assert_eq!(responses[1].0, [200, 404], "an address that used the password before still may");
 }
 
 #[test]
 fn clients_with_an_outdated_password_do_not_throttle_their_neighbours() {
-    let node = closed(Config::new());
+    let node = start_with_auth(Config::new());
     for _ in 0..100 {
         assert_eq!(log_in(&node, "nacos", "outdated").status, 403);
     }
-    assert_eq!(log_in(&node, "nacos", &first_password()).status, 200);
+    assert_eq!(log_in(&node, "nacos", &admin_password()).status, 200);
 }
 
 #[test]
 fn failed_logins_are_audited_in_aggregate_and_long_names_are_not_kept() {
-    let node = closed(Config::new());
-    let (first, long) = (Somebody::first(&node), "n".repeat(1 << 20));
-    let before = node.resident();
+    let node = start_with_auth(Config::new());
+    let (first, long) = (UserSession::admin(&node), "n".repeat(1 << 20));
+    let before = node.resident_bytes();
     for number in 0..64 {
         // A password that is too long is rejected without being hashed.
         let reply =
             log_in_from(&node, &format!("127.2.0.{number}"), &format!("{number}{long}"), &"p".repeat(99));
         assert_eq!(reply.status, 403);
     }
-    let growth = node.resident().saturating_sub(before);
+    let growth = node.resident_bytes().saturating_sub(before);
     assert!(growth < 48 << 20, "{growth} bytes more");
     let summary = format!("1 as \"0{}\" from 127.2.0.0", &long[..49]);
     let entries = eventually(DEADLINE, || {
@@ -73,7 +73,7 @@ fn failed_logins_are_audited_in_aggregate_and_long_names_are_not_kept() {
         let notes = entries.as_array().unwrap().iter().filter_map(|entry| entry["note"].as_str());
         let notes: Vec<String> =
             notes.filter(|note| note.starts_with("failed logins")).map(Into::into).collect();
-        hold(notes.iter().any(|note| note.contains(&summary)), || entries.to_string()).map(|()| notes)
+        ensure(notes.iter().any(|note| note.contains(&summary)), || entries.to_string()).map(|()| notes)
     });
     assert!(entries.len() <= 10 && entries.iter().all(|note| note.len() < 4_096), "{entries:?}");
     assert!(node.log().contains("from 127.2.0.0") && node.log().len() < 1 << 20);
@@ -90,10 +90,10 @@ impl Subscriber {
     fn new(node: &Node, token: String, service: &str) -> Self {
         let (grpc, udp) = (Grpc::connect(node.grpc()).set_up(SETUP), udp::Subscriber::new());
         let subscribe = service_body(service, r#","subscribe":true,"clusters":"""#);
-        grpc.ask_as(&token, "SubscribeServiceRequest", &subscribe).ok("SubscribeServiceResponse");
+        grpc.call_with_token(&token, "SubscribeServiceRequest", &subscribe).ok("SubscribeServiceResponse");
         let listen =
             json!({"listen": true, "configListenContexts": [{"dataId": service, "group": "G", "md5": ""}]});
-        grpc.ask_as(&token, "ConfigBatchListenRequest", &listen.to_string())
+        grpc.call_with_token(&token, "ConfigBatchListenRequest", &listen.to_string())
             .ok("ConfigChangeBatchListenResponse");
         let list =
             format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1&accessToken={token}", udp.port());
@@ -109,25 +109,28 @@ impl Subscriber {
         let request =
             Request::new("POST", format!("/nacos/v1/cs/configs/listener?accessToken={}", self.token));
         let request = request.form(format!("Listening-Configs={config}%02G%02%01"));
-        node.send(&request.header("Long-Pulling-Timeout", "90000").held()).body
+        node.send(&request.header("Long-Pulling-Timeout", "90000").long_poll()).body
     }
 }
 
 #[test]
 fn nothing_is_sent_to_a_login_that_has_ended() {
-    let node = closed(Config::new());
-    let (first, service) = (Somebody::first(&node), name("orders"));
+    let node = start_with_auth(Config::new());
+    let (first, service) = (UserSession::admin(&node), name("orders"));
     let all = [("public:*:*", "rw")];
     let key = || {
         let created =
             first.send("POST", "/nacos/v3/admin/muster/access/key?name=ci&permissions=public:*:*%3Drw");
         created.data()["key"].as_str().unwrap().to_owned()
     };
-    let users = ["stays", "password", "recreated", "denied"].map(|user| first.create(user, &all).token);
+    let users = ["stays", "password", "recreated", "denied"].map(|user| first.create_user(user, &all).token);
     let tokens = users.into_iter().chain([key()]);
     let subscribers: Vec<_> = tokens.map(|token| Subscriber::new(&node, token, &service)).collect();
     let register = instance_body("registerInstance", "provided", "127.3.0.9", "");
-    subscribers[1].grpc.ask_as(&subscribers[1].token, "InstanceRequest", &register).ok("InstanceResponse");
+    subscribers[1]
+        .grpc
+        .call_with_token(&subscribers[1].token, "InstanceRequest", &register)
+        .ok("InstanceResponse");
 
     let polled: Vec<String> = std::thread::scope(|scope| {
         let polls = subscribers.iter().enumerate().map(|(at, subscriber)| {
@@ -138,12 +141,12 @@ fn nothing_is_sent_to_a_login_that_has_ended() {
         for at in 0..polls.len() {
             let target = format!("/nacos/v1/cs/configs/listener?dataId={service}-{at}&group=G");
             eventually(DEADLINE, || {
-                hold(first.send("GET", &target).body.contains("127.0.0.1"), || target.clone())
+                ensure(first.send("GET", &target).body.contains("127.0.0.1"), || target.clone())
             });
         }
         first.send("PUT", &format!("/nacos/v1/auth/users?username=password&newPassword={MARKER}-new")).json();
         first.send("DELETE", "/nacos/v1/auth/users?username=recreated").json();
-        first.create("recreated", &all);
+        first.create_user("recreated", &all);
         first.send("DELETE", "/nacos/v1/auth/roles?role=role-of-denied").json();
         first.send("DELETE", "/nacos/v3/admin/muster/access/key?name=ci").data();
         key();
@@ -155,7 +158,10 @@ fn nothing_is_sent_to_a_login_that_has_ended() {
         polls.into_iter().map(|poll| poll.join().unwrap()).collect()
     });
     first
-        .send("POST", &format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.3.0.1&port=80{LASTING}"))
+        .send(
+            "POST",
+            &format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.3.0.1&port=80{LONG_LIVED}"),
+        )
         .ok();
 
     let stays = &subscribers[0];
@@ -182,17 +188,17 @@ fn nothing_is_sent_to_a_login_that_has_ended() {
     // With a new login, the client is asked to reconnect, and so gets what it missed.
     let token = token_of(&log_in(&node, "password", &format!("{MARKER}-new")));
     let grpc = &subscribers[1].grpc;
-    grpc.ask_as(&token, "InstanceRequest", &register).ok("InstanceResponse");
+    grpc.call_with_token(&token, "InstanceRequest", &register).ok("InstanceResponse");
     grpc.wait_for(DEADLINE, |message| message.kind == "ConnectResetRequest");
 }
 
 /// Runs the command line against the node, and returns its output.
-fn muster(node: &Node, words: &[&str]) -> String {
+fn muster(node: &Node, args: &[&str]) -> String {
     let mut command = Command::new(binary());
-    command.args(words).args(["--server", &format!("http://127.0.0.1:{}/nacos", node.port())]);
+    command.args(args).args(["--server", &format!("http://127.0.0.1:{}/nacos", node.port())]);
     let mut process = Process::start_with_input(&mut command, node.folder());
     // A command that asks for no password may have exited already.
-    let _ = writeln!(process.input().expect("a pipe"), "{}", first_password());
+    let _ = writeln!(process.input().expect("a pipe"), "{}", admin_password());
     process.finish(DEADLINE).1
 }
 
@@ -201,7 +207,7 @@ fn the_first_administrator_is_warned_of_earlier_keys_and_users() {
     let node = Node::start();
     node.post("/nacos/v3/admin/muster/access/key?name=planted-key&permissions=users/*%3Drw").data();
     node.post(format!("/nacos/v1/auth/users?username=planted-user&password={MARKER}")).json();
-    eventually(DEADLINE, || hold(node.data().join("first-administrator.token").exists(), || node.log()));
+    eventually(DEADLINE, || ensure(node.data().join("first-administrator.token").exists(), || node.log()));
     let output = muster(&node, &["access", "first"]);
     assert!(
         ["administers", "planted-key", "planted-user"].iter().all(|text| output.contains(text)),
@@ -212,13 +218,14 @@ fn the_first_administrator_is_warned_of_earlier_keys_and_users() {
 #[test]
 fn status_lists_the_clients_that_logins_would_lock_out() {
     let node = Node::start();
-    administer(&node);
-    let first = Somebody::first(&node);
+    bootstrap_admin(&node);
+    let admin = UserSession::admin(&node);
     let read_from = |address: &str, credentials: &str| {
         let request = Request::new("GET", format!("{CONFIG}&tenant=dev{credentials}"));
         assert_eq!(node.send(&request.header("X-Forwarded-For", address).agent("app")).status, 404);
     };
-    let (ready, lacking) = (first.create("ready", &[("dev:*:*", "r")]), first.create("lacking", &[]));
+    let (ready, lacking) =
+        (admin.create_user("ready", &[("dev:*:*", "r")]), admin.create_user("lacking", &[]));
     read_from("127.4.0.1", "");
     read_from("127.4.0.2", "&accessToken=of-another-cluster");
     read_from("127.4.0.3", &format!("&accessToken={}", lacking.token));
@@ -228,14 +235,14 @@ fn status_lists_the_clients_that_logins_would_lock_out() {
     let failed = log_in_from(&node, "127.4.0.5", "later", &format!("{MARKER}-later")).json();
     assert!(failed["tokenTtl"].as_u64().unwrap() <= 60, "{failed}");
     let grpc = Grpc::connect(node.grpc()).set_up(SETUP);
-    grpc.ask("ServiceQueryRequest", &service_body("orders", "")).ok("QueryServiceResponse");
+    grpc.call("ServiceQueryRequest", &service_body("orders", "")).ok("QueryServiceResponse");
 
     let wait_listed = |expected: &[&str]| {
         eventually(DEADLINE, || {
             let output = muster(&node, &["status"]);
             let listed: Vec<_> =
                 output.lines().filter(|line| line.starts_with("- 127.") && !line.contains(" has ")).collect();
-            hold(listed == expected, || output.clone())
+            ensure(listed == expected, || output.clone())
         });
     };
     let mut expected = vec![
@@ -248,8 +255,8 @@ fn status_lists_the_clients_that_logins_would_lock_out() {
     ];
     wait_listed(&expected);
 
-    first.send("POST", "/nacos/v1/auth/permissions?role=role-of-lacking&resource=dev:*:*&action=r").json();
-    first.create("later", &[]);
+    admin.send("POST", "/nacos/v1/auth/permissions?role=role-of-lacking&resource=dev:*:*&action=r").json();
+    admin.create_user("later", &[]);
     assert_eq!(
         log_in_from(&node, "127.4.0.5", "later", &format!("{MARKER}-later")).json()["anonymous"],
         Value::Null
@@ -260,10 +267,10 @@ fn status_lists_the_clients_that_logins_would_lock_out() {
 
 #[test]
 fn the_server_status_needs_no_permission_but_the_numbers_do() {
-    let node = closed(Config::new());
-    let first = Somebody::first(&node);
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
     let (app, operator) =
-        (first.create("app", &[("dev:*:*", "rw")]), first.create("ops", &[("node/*", "r")]));
+        (admin.create_user("app", &[("dev:*:*", "rw")]), admin.create_user("ops", &[("node/*", "r")]));
     for path in
         ["/nacos/v1/ns/operator/metrics", "/nacos/v2/ns/ops/metrics", "/nacos/v3/admin/ns/ops/metrics"]
     {

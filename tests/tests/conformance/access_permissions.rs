@@ -1,14 +1,14 @@
 //! Permissions are checked against the object of a request, and `muster access check` agrees with the real decision.
 
-use muster_tests::login::{Somebody, closed};
+use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::secrets::MARKER;
 use muster_tests::{Config, Node, encode};
 use serde_json::json;
 use std::sync::OnceLock;
 
-fn first() -> Somebody<'static> {
+fn first() -> UserSession<'static> {
     static NODE: OnceLock<Node> = OnceLock::new();
-    Somebody::first(NODE.get_or_init(|| closed(Config::new().env("MUSTER_LOG", "info"))))
+    UserSession::admin(NODE.get_or_init(|| start_with_auth(Config::new().env("MUSTER_LOG", "info"))))
 }
 
 /// A request, the access that it needs (such as `write users/zed`), and whether it must be allowed.
@@ -16,9 +16,9 @@ type Case<'a> = (&'a str, &'a str, &'a str, bool);
 
 /// Creates a user with these permissions, and asserts that each request and its check give the expected decision.
 #[track_caller]
-fn assert_decisions(user: &str, permissions: &[(&str, &str)], cases: &[Case<'_>]) -> Somebody<'static> {
+fn assert_decisions(user: &str, permissions: &[(&str, &str)], cases: &[Case<'_>]) -> UserSession<'static> {
     let first = first();
-    let caller = first.create(user, permissions);
+    let caller = first.create_user(user, permissions);
     for (method, target, access, is_allowed) in cases {
         let (action, resource) = access.split_once(' ').expect("an action and a resource");
         let query = format!("user={user}&action={action}&resource={}", encode(resource));
@@ -63,7 +63,7 @@ fn a_permission_on_one_namespace_does_not_apply_to_others() {
 
 #[test]
 fn a_permission_on_some_users_does_not_apply_to_others_or_to_roles() {
-    first().create("zed", &[("zed:*:*", "r")]);
+    first().create_user("zed", &[("zed:*:*", "r")]);
     let create = |name: &str| format!("/v1/auth/users?username={name}&password={MARKER}");
     let caller = assert_decisions(
         "a-lead",
@@ -121,7 +121,7 @@ fn each_part_of_a_permission_is_matched_separately() {
 fn the_audit_log_names_the_permission_that_changed_in_a_large_role() {
     let first = first();
     let resources: Vec<_> = (0..14).map(|number| format!("a-long-namespace-{number}:*:*")).collect();
-    first.create("large", &resources.iter().map(|resource| (&**resource, "r")).collect::<Vec<_>>());
+    first.create_user("large", &resources.iter().map(|resource| (&**resource, "r")).collect::<Vec<_>>());
     for (method, name) in [("POST", "permissions.added"), ("DELETE", "permissions.removed")] {
         first
             .send(method, "/nacos/v1/auth/permissions?role=role-of-large&resource=team-z:*:*&action=rw")
@@ -133,7 +133,7 @@ fn the_audit_log_names_the_permission_that_changed_in_a_large_role() {
     }
     muster_tests::eventually(std::time::Duration::from_secs(30), || {
         let log = first.node.log();
-        muster_tests::wait::hold(log.contains("role=role-of-large resource=team-z:*:* action=rw"), || {
+        muster_tests::wait::ensure(log.contains("role=role-of-large resource=team-z:*:* action=rw"), || {
             log.clone()
         })
     });

@@ -1,7 +1,7 @@
 //! Which address a request counts as coming from, and who counts as a local caller.
 
 use muster_tests::target::HttpTarget;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Request, encode, eventually, name};
 use serde_json::json;
 use std::time::Duration;
@@ -44,7 +44,7 @@ fn check_gets(node: &Node, port: u16, path: &str, status: u16) {
     .ok();
     eventually(DEADLINE, || {
         let list = node.get(format!("/nacos/v1/ns/catalog/instances?{cluster}&pageNo=1&pageSize=9")).json();
-        hold(list["list"][0]["healthy"] == true, || format!("{path} does not give {status}: {list}"))
+        ensure(list["list"][0]["healthy"] == true, || format!("{path} does not give {status}: {list}"))
     });
 }
 

@@ -3,7 +3,7 @@
 use muster_tests::grpc::SETUP;
 use muster_tests::node::binary;
 use muster_tests::process::Process;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Grpc, Node, eventually};
 use serde_json::Value;
 use std::process::Command;
@@ -13,12 +13,12 @@ use std::time::Duration;
 pub(crate) use muster_tests::udp::hosts;
 
 /// Timeouts that keep an instance alive for a whole test without heartbeats.
-pub(crate) const LASTING: &str =
+pub(crate) const LONG_LIVED: &str =
     "&metadata=preserved.heart.beat.timeout%3D600000%2Cpreserved.ip.delete.timeout%3D600000";
 
 /// Timeout for immediate effects on a busy machine. It is below the UDP resend delay (10 s) and the heartbeat
 /// timeout (15 s), so neither can satisfy a test by accident.
-pub(crate) const SOON: Duration = Duration::from_secs(9);
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Returns the node shared by all tests that change no switch.
 pub(crate) fn node() -> &'static Node {
@@ -58,16 +58,16 @@ pub(crate) fn host(node: &Node, service: &str) -> Value {
 
 /// Returns `ip:port=healthy` for each host of the v1 list, sorted.
 #[track_caller]
-pub(crate) fn listed(node: &Node, service: &str) -> Vec<String> {
+pub(crate) fn listed_hosts(node: &Node, service: &str) -> Vec<String> {
     hosts(&list(node, service, ""))
 }
 
 /// Waits until the v1 list contains exactly the given hosts.
 #[track_caller]
-pub(crate) fn wait_listed(node: &Node, service: &str, deadline: Duration, wanted: &[&str]) {
+pub(crate) fn wait_listed(node: &Node, service: &str, deadline: Duration, expected: &[&str]) {
     eventually(deadline, || {
-        let now = listed(node, service);
-        hold(now == wanted, || format!("{service}: {now:?}, not {wanted:?}"))
+        let now = listed_hosts(node, service);
+        ensure(now == expected, || format!("{service}: {now:?}, not {expected:?}"))
     });
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn beat(node: &Node, service: &str, ip: &str) -> Value {
 
 /// Sets a switch persistently.
 #[track_caller]
-pub(crate) fn turn(node: &Node, entry: &str, value: &str) {
+pub(crate) fn set_switch(node: &Node, entry: &str, value: &str) {
     let value = muster_tests::encode(value);
     node.put(format!("/nacos/v1/ns/operator/switches?entry={entry}&value={value}")).ok();
 }
@@ -91,7 +91,7 @@ pub(crate) fn admin_list(node: &Node, service: &str) -> Value {
 }
 
 /// Returns the strings of a JSON array, sorted.
-pub(crate) fn texts(value: &Value) -> Vec<String> {
+pub(crate) fn sorted_strings(value: &Value) -> Vec<String> {
     let text = |v: &Value| v.as_str().unwrap_or("?").to_owned();
     let mut all: Vec<_> = value.as_array().map(|a| a.iter().map(text).collect()).unwrap_or_default();
     all.sort();
@@ -122,8 +122,8 @@ pub(crate) fn instance_body(kind: &str, service: &str, ip: &str, extra: &str) ->
 /// Registers `ip:8080` over gRPC.
 #[track_caller]
 pub(crate) fn grpc_register(client: &Grpc, service: &str, ip: &str) {
-    let answer = client.ask("InstanceRequest", &instance_body("registerInstance", service, ip, ""));
-    assert_eq!(answer.ok("InstanceResponse")["type"], "registerInstance");
+    let response = client.call("InstanceRequest", &instance_body("registerInstance", service, ip, ""));
+    assert_eq!(response.ok("InstanceResponse")["type"], "registerInstance");
 }
 
 /// Builds a request body for a service in the default group. `extra` is appended to its fields.
@@ -137,32 +137,32 @@ pub(crate) fn service_body(service: &str, extra: &str) -> String {
 #[track_caller]
 pub(crate) fn grpc_subscribe(client: &Grpc, service: &str) -> Vec<String> {
     let body = service_body(service, r#","subscribe":true,"clusters":"""#);
-    let answer = client.ask("SubscribeServiceRequest", &body);
-    assert_eq!(answer.ok("SubscribeServiceResponse")["message"], "success");
-    answer.hosts()
+    let response = client.call("SubscribeServiceRequest", &body);
+    assert_eq!(response.ok("SubscribeServiceResponse")["message"], "success");
+    response.hosts()
 }
 
 /// Queries a service's hosts over gRPC. `extra` is appended to the body's fields.
 #[track_caller]
 pub(crate) fn grpc_list(client: &Grpc, service: &str, extra: &str) -> Vec<String> {
-    let answer = client.ask("ServiceQueryRequest", &service_body(service, extra));
-    answer.ok("QueryServiceResponse");
-    answer.hosts()
+    let response = client.call("ServiceQueryRequest", &service_body(service, extra));
+    response.ok("QueryServiceResponse");
+    response.hosts()
 }
 
 /// Runs `muster plugin ...` against the node. Returns whether it succeeded, and its output.
-pub(crate) fn plugin(node: &Node, words: &[&str]) -> (bool, String) {
+pub(crate) fn plugin(node: &Node, args: &[&str]) -> (bool, String) {
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let mut command = Command::new(binary());
-    command.arg("plugin").args(words).args(["--server", &server]);
-    let (status, said) = Process::start(&mut command, None).finish(secs(120.0));
-    (status.success(), said)
+    command.arg("plugin").args(args).args(["--server", &server]);
+    let (status, output) = Process::start(&mut command, None).finish(secs(120.0));
+    (status.success(), output)
 }
 
 /// Runs `muster plugin ...`, asserts success and returns its output.
 #[track_caller]
-pub(crate) fn done(node: &Node, words: &[&str]) -> String {
-    let (good, said) = plugin(node, words);
-    assert!(good, "{words:?}: {said}");
-    said
+pub(crate) fn plugin_ok(node: &Node, args: &[&str]) -> String {
+    let (succeeded, output) = plugin(node, args);
+    assert!(succeeded, "{args:?}: {output}");
+    output
 }

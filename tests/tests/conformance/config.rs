@@ -13,8 +13,8 @@ fn md5(text: &str) -> String {
 
 /// Publishes `text` as `id` and reads it back.
 #[track_caller]
-fn publish(id: &str, text: &str, more: &str) -> Reply {
-    form(V1, &format!("dataId={id}&group=G&content={}{more}", encode(text))).is(200, "true");
+fn publish(id: &str, text: &str, extra: &str) -> Reply {
+    form(V1, &format!("dataId={id}&group=G&content={}{extra}", encode(text))).is(200, "true");
     get(id)
 }
 
@@ -27,7 +27,7 @@ fn get(id: &str) -> Reply {
 }
 
 #[test]
-fn c001_c002_c022_c027_a_text_comes_back_byte_for_byte() {
+fn c001_c002_c022_c027_content_round_trips_byte_for_byte() {
     let text = "a: 1\r\n\tb: \u{1F600} é\n\n";
     let id = name("app.yaml");
     let found = publish(&id, text, "&type=yaml");
@@ -58,10 +58,10 @@ fn c003_c004_c107_the_default_namespace_has_many_spellings() {
 
 #[test]
 fn c007_c008_c009_c010_names_have_limits() {
-    let refused = |query: &str, why: &str| {
+    let refused = |query: &str, reason: &str| {
         let reply = form(V1, &format!("{query}&content=x"));
         assert!(
-            reply.status == 400 && reply.body.starts_with(why),
+            reply.status == 400 && reply.body.starts_with(reason),
             "{query}: {} {}",
             reply.status,
             reply.body
@@ -78,15 +78,20 @@ fn c007_c008_c009_c010_names_have_limits() {
 }
 
 #[test]
-fn c011_c014_c015_c016_what_does_not_fit_is_refused_and_nothing_is_stored() {
+fn c011_c014_c015_c016_invalid_publish_is_rejected_and_stores_nothing() {
     let id = name("app");
-    for (more, why) in [
+    for (extra, reason) in [
         ("content=++", "content is blank"),
         ("content=x&tag=ttttttttttttttttt", "too long tag, over 16"),
         ("content=x&config_tags=a,b,c,d,e,f", "too much config_tags, over 5"),
     ] {
-        let reply = form(V1, &format!("dataId={id}&group=G&{more}"));
-        assert!(reply.status == 400 && reply.body.contains(why), "{more}: {} {}", reply.status, reply.body);
+        let reply = form(V1, &format!("dataId={id}&group=G&{extra}"));
+        assert!(
+            reply.status == 400 && reply.body.contains(reason),
+            "{extra}: {} {}",
+            reply.status,
+            reply.body
+        );
     }
     let described = format!("dataId={id}&group=G&content=x&desc={}", "d".repeat(129));
     form(V1, &described).has(400, "too long desc, over 128");
@@ -94,21 +99,21 @@ fn c011_c014_c015_c016_what_does_not_fit_is_refused_and_nothing_is_stored() {
 }
 
 #[test]
-fn c012_c013_ten_mebibytes_fit_and_no_more() {
+fn c012_c013_content_is_limited_to_ten_mebibytes() {
     // Use a separate node, because this large write would block other tests.
     let (node, text) = (Node::start(), "x".repeat(10 << 20));
     let publish = |text: &str| {
         let body = format!("dataId=large&group=G&content={text}");
-        node.http().send(&Request::new("POST", V1).form(body).held())
+        node.http().send(&Request::new("POST", V1).form(body).long_poll())
     };
     publish(&text).is(200, "true");
-    let found = node.http().send(&Request::new("GET", format!("{V1}?dataId=large&group=G")).held());
+    let found = node.http().send(&Request::new("GET", format!("{V1}?dataId=large&group=G")).long_poll());
     assert_eq!(found.body.len(), text.len());
     publish(&format!("{text}y")).has(400, "invalid content, over 10485760");
 }
 
 #[test]
-fn c017_c028_c029_types_and_what_browsers_are_told() {
+fn c017_c028_c029_config_types_and_response_headers() {
     for (kind, stored, media) in [
         ("json", "json", "application/json;charset=UTF-8"),
         ("xml", "xml", "application/xml;charset=UTF-8"),
@@ -126,7 +131,7 @@ fn c017_c028_c029_types_and_what_browsers_are_told() {
 }
 
 #[test]
-fn c018_c019_c020_c021_c036_everything_that_is_known_of_it() {
+fn c018_c019_c020_c021_c036_show_all_returns_metadata() {
     let id = name("app");
     publish(&id, "x", "&type=yaml&appName=shop&config_tags=a,b&desc=d&encryptedDataKey=k-1&src_user=dana");
     assert_eq!(get(&id).header("encrypted-data-key"), Some("k-1"), "C-030");
@@ -134,14 +139,14 @@ fn c018_c019_c020_c021_c036_everything_that_is_known_of_it() {
     let first = all(&id);
     assert_eq!(first.as_object().map(serde_json::Map::len), Some(18), "{first}");
     assert!(first["id"].as_str().is_some_and(|id| id.parse::<u64>().is_ok()), "{first}");
-    let of = |all: &Value| {
+    let summary = |all: &Value| {
         json!([all["appName"], all["configTags"], all["desc"], all["tenant"], all["createUser"]])
     };
-    assert_eq!(of(&first), json!(["shop", "a,b", "d", "", "dana"]));
+    assert_eq!(summary(&first), json!(["shop", "a,b", "d", "", "dana"]));
     publish(&id, "y", "");
-    assert_eq!(of(&all(&id)), json!(["shop", "a,b", null, "", null]));
+    assert_eq!(summary(&all(&id)), json!(["shop", "a,b", null, "", null]));
     publish(&id, "z", "&appName=&config_tags=c");
-    assert_eq!(of(&all(&id)), json!(["", "c", null, "", null]));
+    assert_eq!(summary(&all(&id)), json!(["", "c", null, "", null]));
     assert_eq!(all(&id)["id"], first["id"]);
     node().get(format!("{V1}?show=all&dataId=none&group=G")).is(200, "");
     let catalog = node().get(format!("{V1}/catalog?dataId={id}&group=G")).json();
@@ -149,7 +154,7 @@ fn c018_c019_c020_c021_c036_everything_that_is_known_of_it() {
 }
 
 #[test]
-fn c023_c024_c025_parameters_come_in_every_way_that_clients_have() {
+fn c023_c024_c025_parameters_are_accepted_in_query_and_form() {
     let id = name("app");
     node().post(format!("{V1}?dataId={id}&group=G&content=query")).is(200, "true");
     get(&id).is(200, "query");
@@ -162,7 +167,7 @@ fn c023_c024_c025_parameters_come_in_every_way_that_clients_have() {
 }
 
 #[test]
-fn c026_c031_c032_c099_what_is_not_there_can_be_deleted_and_not_read() {
+fn c026_c031_c032_c099_missing_config_can_be_deleted_but_not_read() {
     let ids: Vec<String> = (0..2).map(|_| name("app")).collect();
     let numbers = ids.iter().map(|id| {
         publish(id, "x", "");
@@ -202,9 +207,10 @@ fn c033_c034_c105_compare_and_set() {
 #[test]
 fn c037_c038_c039_c040_searching() {
     let (group, app) = (name("group"), name("app"));
-    for (id, more) in [("web.yaml", "&config_tags=eu,web"), ("web.json", ""), ("job.yaml", "&config_tags=eu")]
+    for (id, extra) in
+        [("web.yaml", "&config_tags=eu,web"), ("web.json", ""), ("job.yaml", "&config_tags=eu")]
     {
-        let body = format!("dataId={app}-{id}&group={group}&content=port:+{id}{more}");
+        let body = format!("dataId={app}-{id}&group={group}&content=port:+{id}{extra}");
         form(V1, &body).is(200, "true");
     }
     let search = |query: &str| node().get(format!("{V1}?group={group}&pageSize=2&{query}")).json();
@@ -241,7 +247,7 @@ fn c037_c038_c039_c040_searching() {
 }
 
 #[test]
-fn c041_c042_c043_c045_a_version_for_listed_addresses() {
+fn c041_c042_c043_c045_beta_release_by_ip() {
     let id = name("app");
     publish(&id, "formal", "");
     let from = |ip: &str| {
@@ -270,7 +276,7 @@ fn c041_c042_c043_c045_a_version_for_listed_addresses() {
 }
 
 #[test]
-fn c044_c046_versions_for_a_tag() {
+fn c044_c046_beta_release_by_tag() {
     let id = name("app");
     publish(&id, "formal", "");
     form(V1, &format!("dataId={id}&group=G&content=canary&tag=canary")).is(200, "true");
@@ -285,14 +291,14 @@ fn c044_c046_versions_for_a_tag() {
     for tag in 1..10 {
         form(V1, &format!("dataId={id}&group=G&content=x&tag=t{tag}")).is(200, "true");
     }
-    let more = format!("dataId={id}&group=G&content=x&tag=more");
-    form("/nacos/v2/cs/config", &more).failure(400, 20010, "config gray version version over max count");
+    let extra = format!("dataId={id}&group=G&content=x&tag=more");
+    form("/nacos/v2/cs/config", &extra).failure(400, 20010, "config gray version version over max count");
     node().delete(format!("{V1}?dataId={id}&group=G&tag=canary")).is(200, "true");
     with("canary").is(200, "formal");
 }
 
 #[test]
-fn c047_c048_c049_the_past() {
+fn c047_c048_c049_history() {
     let id = name("app");
     publish(&id, "one", "&src_user=dana");
     publish(&id, "two", "");
@@ -300,9 +306,9 @@ fn c047_c048_c049_the_past() {
     let path = "/nacos/v1/cs/history";
     let page = node().get(format!("{path}?search=accurate&dataId={id}&group=G&pageNo=1&pageSize=10")).json();
     let records = page["pageItems"].as_array().cloned().unwrap_or_default();
-    let done: Vec<_> = records.iter().filter_map(|record| record["opType"].as_str()).collect();
+    let operations: Vec<_> = records.iter().filter_map(|record| record["opType"].as_str()).collect();
     assert_eq!(
-        (done, &page["totalCount"], &records[2]["srcUser"]),
+        (operations, &page["totalCount"], &records[2]["srcUser"]),
         (vec!["D", "U", "I"], &json!(3), &json!("dana"))
     );
     let text = |record: &Value| {
@@ -332,7 +338,7 @@ fn c047_c048_c049_the_past() {
 }
 
 #[test]
-fn c098_c100_c102_c103_later_generations() {
+fn c098_c100_c102_c103_v2_and_v3_apis() {
     let id = name("app.json");
     let v2 = "/nacos/v2/cs/config";
     assert_eq!(form(v2, &format!("dataId={id}&group=G&content=%7B%7D&type=json")).data(), true);
@@ -355,23 +361,23 @@ fn c098_c100_c102_c103_later_generations() {
 }
 
 #[test]
-fn c054_nobody_asks_the_database() {
+fn c054_derby_endpoint_is_not_available() {
     node().get("/nacos/v1/cs/ops/derby?sql=select+1").has(501, "not available on this node");
 }
 
 #[test]
-fn a_text_that_is_not_what_its_type_says_is_pointed_at() {
+fn syntax_errors_are_reported_with_their_position() {
     let id = name("broken");
     let broken = "{\"a\": 1,\n \"b\": }";
-    let answer = form(V1, &format!("dataId={id}&group=G&type=json&content={}", encode(broken)));
-    assert_eq!(answer.is(200, "true").header("muster-syntax"), Some("line 2, column 7: expected value"));
+    let response = form(V1, &format!("dataId={id}&group=G&type=json&content={}", encode(broken)));
+    assert_eq!(response.is(200, "true").header("muster-syntax"), Some("line 2, column 7: expected value"));
     assert_eq!(publish(&id, "{\"port\": \"${PORT:80}\"}", "").header("muster-syntax"), None);
-    let past = node().get(format!("/nacos/v3/admin/cs/history/list?dataId={id}&groupName=G")).data();
-    let marked = past["pageItems"].as_array().expect("records").iter().filter(|record| {
+    let history = node().get(format!("/nacos/v3/admin/cs/history/list?dataId={id}&groupName=G")).data();
+    let marked = history["pageItems"].as_array().expect("records").iter().filter(|record| {
         let number = record["id"].as_str().unwrap_or_default();
         let record =
             node().get(format!("/nacos/v3/admin/cs/history?dataId={id}&groupName=G&nid={number}")).data();
-        record["extInfo"].as_str().is_some_and(|more| more.contains("line 2, column 7"))
+        record["extInfo"].as_str().is_some_and(|extra| extra.contains("line 2, column 7"))
     });
     assert_eq!(marked.count(), 2, "the creation and the update each keep the broken text");
 
@@ -383,13 +389,13 @@ fn a_text_that_is_not_what_its_type_says_is_pointed_at() {
 }
 
 #[test]
-fn labels_choose_a_version_and_it_is_explained() {
+fn labels_select_a_beta_release_and_explain_shows_it() {
     let id = name("app");
     publish(&id, "for all", "");
     form(V1, &format!("dataId={id}&group=G&content=eu&grayLabels=region%3Deu")).is(200, "true");
     form(V1, &format!("dataId={id}&group=G&content=x&grayLabels=region")).has(400, "region=eu,zone=a");
-    let explain = |who: &str| {
-        let path = format!("/nacos/v3/admin/muster/explain/config?dataId={id}&groupName=G{who}");
+    let explain = |client_query: &str| {
+        let path = format!("/nacos/v3/admin/muster/explain/config?dataId={id}&groupName=G{client_query}");
         let data = node().get(path).data();
         assert_eq!(data["versions"].as_array().map(Vec::len), Some(2), "{data}");
         data["sees"].clone()
@@ -400,7 +406,7 @@ fn labels_choose_a_version_and_it_is_explained() {
 }
 
 #[test]
-fn what_was_acknowledged_anywhere_is_read_where_that_is_asked_for() {
+fn strong_consistency_reads_acknowledged_writes() {
     let id = name("app");
     publish(&id, "x", "");
     node().get(format!("{V1}?dataId={id}&group=G&consistency=strong")).is(200, "x");
@@ -409,7 +415,7 @@ fn what_was_acknowledged_anywhere_is_read_where_that_is_asked_for() {
 
 /// The Nacos 2.5 console uses this endpoint to show a change.
 #[test]
-fn a_change_is_shown_with_both_of_its_sides() {
+fn history_detail_shows_original_and_updated_content() {
     let id = name("sides");
     for text in ["one", "two", "three"] {
         node().post(format!("/nacos/v1/cs/configs?dataId={id}&group=G&content={text}")).is(200, "true");
@@ -427,13 +433,13 @@ fn a_change_is_shown_with_both_of_its_sides() {
 
 /// Source: nacos-config.md §1.8, §2.13. Nacos enforces quotas only if a server setting enables them.
 #[test]
-fn a_quota_counts_once_it_was_set() {
+fn quota_is_enforced_once_set() {
     let path = "/nacos/v1/cs/capacity";
     let (node, tenant) = (node(), name("quota"));
     let capacity = || node.get(format!("{path}?tenant={tenant}")).value()["data"].clone();
-    let set = |what: &str| {
-        let reply = form(path, &format!("tenant={tenant}&{what}"));
-        assert_eq!((reply.status, &reply.value()["data"]), (200, &json!(true)), "{what}: {}", reply.body);
+    let set = |params: &str| {
+        let reply = form(path, &format!("tenant={tenant}&{params}"));
+        assert_eq!((reply.status, &reply.value()["data"]), (200, &json!(true)), "{params}: {}", reply.body);
     };
     let publish =
         |id: &str, text: &str| form(V1, &format!("dataId={id}&group=G&tenant={tenant}&content={text}"));
@@ -448,7 +454,8 @@ fn a_quota_counts_once_it_was_set() {
     publish("two", "x").is(200, "true");
     publish("three", "x").is(400, &format!("namespace '{tenant}' has reached its quota of 2 configurations"));
     publish("two", "yyy").is(200, "true");
-    let long = format!("content of 4 bytes exceeds the quota of 3 bytes per configuration in namespace '{tenant}'");
+    let long =
+        format!("content of 4 bytes exceeds the quota of 3 bytes per configuration in namespace '{tenant}'");
     publish("two", "long").is(400, &long);
     let v3 = Request::new("POST", "/nacos/v3/admin/cs/config")
         .form(format!("dataId=three&groupName=G&namespaceId={tenant}&content=x"));
@@ -459,7 +466,7 @@ fn a_quota_counts_once_it_was_set() {
     publish("three", "x").is(200, "true");
     set("quota=0");
     publish("four", "x").is(200, "true");
-    for wrong in ["quota=-1", "quota=many", "maxSize="] {
-        assert_eq!(form(path, &format!("tenant={tenant}&{wrong}")).status, 400, "{wrong}");
+    for invalid in ["quota=-1", "quota=many", "maxSize="] {
+        assert_eq!(form(path, &format!("tenant={tenant}&{invalid}")).status, 400, "{invalid}");
     }
 }

@@ -2,17 +2,19 @@
 //!
 //! A full disk is simulated with a file size limit, which the node treats as its free space.
 
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Node, Reply, Request, eventually};
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 const MIB: u64 = 1 << 20;
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn publish(node: &Node, id: &str, content: &str) -> Reply {
-    node.send(&Request::new("POST", CONFIGS).form(format!("dataId={id}&group=G&content={content}")).held())
+    node.send(
+        &Request::new("POST", CONFIGS).form(format!("dataId={id}&group=G&content={content}")).long_poll(),
+    )
 }
 
 fn target(id: &str) -> String {
@@ -59,24 +61,24 @@ fn large_content_takes_at_most_three_times_its_size() {
 fn a_configuration_can_be_deleted_on_a_full_disk() {
     let node = Node::start();
     publish(&node, "app", "one").is(200, "true");
-    node.limit_growth(Some(reserve(&node) / 2));
-    eventually(PATIENCE, || {
+    node.limit_file_growth(Some(reserve(&node) / 2));
+    eventually(TIMEOUT, || {
         let reply = publish(&node, "other", "x");
-        hold(reply.body.contains("no room for more durable data"), || reply.body.clone())
+        ensure(reply.body.contains("no room for more durable data"), || reply.body.clone())
     });
     node.delete(target("app")).is(200, "true");
     assert_eq!((node.get(target("app")).status, history(&node, "app")), (404, 0));
 }
 
 #[test]
-fn a_write_that_does_not_fit_is_refused_whole_and_a_deletion_frees_space() {
+fn oversized_write_is_rejected_atomically_and_deletion_frees_space() {
     let node = Node::start();
     let content = "x".repeat(MIB as usize);
     publish(&node, "deleted", &content.repeat(2)).is(200, "true");
     publish(&node, "kept", &content).is(200, "true");
     // Compaction may add the unwritten half of the file to this, which is still too little for 10 MiB of
     // content.
-    node.limit_growth(Some(reserve(&node) + 8 * MIB));
+    node.limit_file_growth(Some(reserve(&node) + 8 * MIB));
     publish(&node, "small", "x").is(200, "true");
     let log = || node.get("/nacos/v3/admin/core/ops/raft").data()["lastLog"].clone();
     let before = log();
@@ -85,7 +87,7 @@ fn a_write_that_does_not_fit_is_refused_whole_and_a_deletion_frees_space() {
 
     let full = usage(&node);
     node.delete(target("deleted")).is(200, "true");
-    eventually(PATIENCE, || hold(usage(&node) < full - 2 * MIB, || format!("{} of {full}", usage(&node))));
+    eventually(TIMEOUT, || ensure(usage(&node) < full - 2 * MIB, || format!("{} of {full}", usage(&node))));
     assert!(node.get(target("kept")).body == content);
     assert_eq!((history(&node, "deleted"), history(&node, "kept")), (0, 1));
 }

@@ -1,8 +1,8 @@
 //! Fuzzy watch of configurations.
 
-use crate::common::{SOON, client, node, secs};
+use crate::common::{SHORT_TIMEOUT, client, node, secs};
 use muster_tests::grpc::SETUP;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Grpc, Node, Request, eventually, name, never};
 use serde_json::{Value, json};
 
@@ -19,43 +19,48 @@ fn watch(client: &Grpc, pattern: &str, kind: &str, received: &[&str]) -> Value {
         "headers": {}, "groupKeyPattern": pattern, "receivedGroupKeys": received, "watchType": kind,
         "initializing": received.is_empty(), "module": "config",
     });
-    let answer = client.ask("ConfigFuzzyWatchRequest", &body.to_string());
-    assert_eq!(answer.kind, "ConfigFuzzyWatchResponse");
-    answer.json
+    let response = client.call("ConfigFuzzyWatchRequest", &body.to_string());
+    assert_eq!(response.kind, "ConfigFuzzyWatchResponse");
+    response.json
 }
 
 #[test]
-fn c093_c094_c096_what_matches_is_told_and_then_what_comes_and_goes() {
+fn c093_c094_c096_watcher_receives_matches_then_additions_and_deletions() {
     let (watcher, stem) = (client(), name("app"));
     let ids: Vec<String> = (0..23).map(|at| format!("{stem}-{at}")).collect();
     ids.iter().for_each(|id| publish(node(), id, "x"));
     let pattern = format!("public>>G>>{stem}*");
     assert_eq!(watch(&watcher, &pattern, "WATCH", &[])["errorCode"], 0);
     watcher.wait_for(secs(10.0), |message| message.json["syncType"] == "FINISH_FUZZY_WATCH_INIT_NOTIFY");
-    let told: Vec<_> = watcher.received_of(SYNC).into_iter().map(|message| message.json).collect();
-    let sizes: Vec<_> = told.iter().map(|sync| sync["contexts"].as_array().map_or(0, Vec::len)).collect();
-    assert_eq!(sizes, [20, 3, 0], "{told:?}");
-    assert_eq!([&told[1]["currentBatch"], &told[1]["totalBatch"], &told[2]["totalBatch"]], [2, 2, 0]);
-    assert_eq!(told[0]["contexts"][0]["changedType"], "ADD_CONFIG");
+    let notifications: Vec<_> = watcher.received_of(SYNC).into_iter().map(|message| message.json).collect();
+    let sizes: Vec<_> =
+        notifications.iter().map(|sync| sync["contexts"].as_array().map_or(0, Vec::len)).collect();
+    assert_eq!(sizes, [20, 3, 0], "{notifications:?}");
+    assert_eq!(
+        [&notifications[1]["currentBatch"], &notifications[1]["totalBatch"], &notifications[2]["totalBatch"]],
+        [2, 2, 0]
+    );
+    assert_eq!(notifications[0]["contexts"][0]["changedType"], "ADD_CONFIG");
 
     let new = format!("{stem}-new");
-    let changes = |wanted: &[&str]| {
+    let changes = |expected: &[&str]| {
         let key = format!("{new}+G+public");
         let of_new = watcher.received_of(CHANGE).into_iter().filter(|change| change.json["groupKey"] == *key);
         let types: Vec<_> =
             of_new.map(|change| change.json["changeType"].as_str().unwrap_or_default().to_owned()).collect();
-        hold(types == wanted, || format!("{types:?}"))
+        ensure(types == expected, || format!("{types:?}"))
     };
     publish(node(), &new, "1");
     publish(node(), &new, "2");
     node().delete(format!("/nacos/v1/cs/configs?dataId={new}&group=G")).is(200, "true");
-    eventually(SOON, || changes(&["CONFIG_CHANGED", "DELETE_CONFIG"]));
+    eventually(SHORT_TIMEOUT, || changes(&["CONFIG_CHANGED", "DELETE_CONFIG"]));
 
     // Known keys are not sent again; deleted ones are reported.
     let mut known: Vec<String> = ids.iter().map(|id| format!("{id}+G+public")).collect();
     known.push(format!("{stem}-gone+G+public"));
     watch(&watcher, &pattern, "WATCH", &known.iter().map(String::as_str).collect::<Vec<_>>());
-    let sync = watcher.wait_for(SOON, |message| message.json["syncType"] == "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
+    let sync =
+        watcher.wait_for(SHORT_TIMEOUT, |message| message.json["syncType"] == "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
     assert_eq!(sync.json["contexts"], json!([{"groupKey": known[23], "changedType": "DELETE_CONFIG"}]));
 
     watch(&watcher, &pattern, "CANCEL_WATCH", &[]);
@@ -71,7 +76,7 @@ fn c095_patterns_and_matches_have_limits() {
     let full = watch(&watcher, "public>>G>>many-*", "WATCH", &[]);
     assert_eq!([&full["errorCode"], &full["success"]], [&json!(50_311), &json!(false)]);
     publish(&node, "many-new", "x");
-    watcher.wait_for(SOON, |message| message.json["groupKey"] == "many-new+G+public");
+    watcher.wait_for(SHORT_TIMEOUT, |message| message.json["groupKey"] == "many-new+G+public");
     for at in 1..20 {
         assert_eq!(watch(&watcher, &format!("public>>G>>p{at}"), "WATCH", &[])["errorCode"], 0, "{at}");
     }

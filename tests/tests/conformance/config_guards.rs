@@ -34,13 +34,13 @@ fn content_at(id: &str, ip: &str) -> String {
     content(id, "X-Forwarded-For", ip)
 }
 
-fn places() -> impl Iterator<Item = (&'static str, bool)> {
+fn guard_locations() -> impl Iterator<Item = (&'static str, bool)> {
     APIS.into_iter().flat_map(|api| [(api, true), (api, false)])
 }
 
 #[test]
 fn a_beta_list_or_tag_narrows_a_publish_as_header_and_as_parameter() {
-    for (api, as_header) in places() {
+    for (api, as_header) in guard_locations() {
         let id = published();
         let list = "127.0.0.7\u{ff0c}127.0.0.8,\u{a0}0:0:0:0:0:0:0:1";
         write("POST", api, &id, ("betaIps", list), as_header).has(200, "true");
@@ -55,9 +55,9 @@ fn a_beta_list_or_tag_narrows_a_publish_as_header_and_as_parameter() {
 }
 
 #[test]
-fn a_guard_that_cannot_be_met_changes_nothing() {
+fn unsatisfiable_guard_changes_nothing() {
     let id = published();
-    for (api, as_header) in places() {
+    for (api, as_header) in guard_locations() {
         for (method, guard, status, reason) in [
             ("POST", ("betaIps", "127.0.0.0/24"), 400, "not a client's IP address"),
             ("POST", ("betaIps", "\u{ff0c}"), 400, "lists no address"),
@@ -76,7 +76,7 @@ fn a_guard_that_cannot_be_met_changes_nothing() {
 
 #[test]
 fn blank_guards_are_absent() {
-    for (api, as_header) in places() {
+    for (api, as_header) in guard_locations() {
         for field in ["betaIps", "tag", "casMd5"] {
             let id = published();
             write("POST", api, &id, (field, ""), as_header).has(200, "true");
@@ -86,16 +86,16 @@ fn blank_guards_are_absent() {
 }
 
 #[test]
-fn grpc_guards_count_in_the_body_and_in_the_addition_map() {
+fn grpc_guards_apply_in_the_body_and_in_the_addition_map() {
     let client = client();
     for in_map in [true, false] {
         let id = published();
         let publish = |field: &str, value: &str| -> Value {
             let mut body = json!({"dataId": id, "group": "G", "content": "new", "casMd5": "", "tag": null,
                 "additionMap": {"tag": "", "betaIps": ""}});
-            let place = if in_map { &mut body["additionMap"] } else { &mut body };
-            place[field] = value.into();
-            client.ask("ConfigPublishRequest", &body.to_string()).json["success"].clone()
+            let location = if in_map { &mut body["additionMap"] } else { &mut body };
+            location[field] = value.into();
+            client.call("ConfigPublishRequest", &body.to_string()).json["success"].clone()
         };
         for (field, value) in [("betaIps", "localhost"), ("casMd5", "0"), ("dryRun", "true")] {
             assert_eq!(publish(field, value), false, "{field}");

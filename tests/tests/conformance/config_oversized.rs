@@ -63,7 +63,7 @@ fn import(node: &Node, entries: &[(&str, &str)]) -> Reply {
     node.send(
         &Request::new("POST", format!("{V1}?import=true"))
             .body("multipart/form-data; boundary=x", body)
-            .held(),
+            .long_poll(),
     )
 }
 
@@ -81,7 +81,7 @@ fn syntax_checks_take_bounded_memory() {
         ("lines.properties", repeated("a\n") + "\\u", "hexadecimal"),
     ] {
         let request =
-            Request::new("POST", V1).form(format!("dataId={name}&group=G&content={content}")).held();
+            Request::new("POST", V1).form(format!("dataId={name}&group=G&content={content}")).long_poll();
         bounded(&node, name, || _ = node.send(&request).has(400, error));
     }
 }
@@ -103,11 +103,11 @@ fn archives_take_bounded_memory() {
 #[test]
 fn lists_in_parameters_take_bounded_memory() {
     let node = capped_node();
-    let (words, publish) = (repeated("a,").repeat(6), format!("{V1}?dataId=a&group=G&content=x"));
+    let (args, publish) = (repeated("a,").repeat(6), format!("{V1}?dataId=a&group=G&content=x"));
     let search = "/nacos/v3/admin/cs/config/list";
     for (method, target, form, error) in [
-        ("POST", publish.as_str(), format!("config_tags={words}"), "too much config_tags"),
-        ("POST", &publish, format!("betaIps={words}"), "longer than"),
+        ("POST", publish.as_str(), format!("config_tags={args}"), "too much config_tags"),
+        ("POST", &publish, format!("betaIps={args}"), "longer than"),
         (
             "POST",
             "/nacos/v1/cs/configs/listener",
@@ -118,15 +118,15 @@ fn lists_in_parameters_take_bounded_memory() {
         ("GET", &format!("{search}?configDetail={}", "*".repeat(5_000)), String::new(), "longer than"),
         ("POST", "/nacos/v3/admin/cs/config/clone", format!("[{}{{}}]", repeated("{},")), "at most"),
     ] {
-        let request = Request::new(method, target).form(form).held();
+        let request = Request::new(method, target).form(form).long_poll();
         bounded(&node, error, || _ = node.send(&request).has(400, error));
     }
-    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    let client_exists = Grpc::connect(node.grpc()).set_up(SETUP);
     let contexts = format!("{{\"configListenContexts\":[{}{{}}]}}", repeated("{},"));
     bounded(&node, "listen", || {
-        assert_ne!(client.ask("ConfigBatchListenRequest", &contexts).json["resultCode"], 200)
+        assert_ne!(client_exists.call("ConfigBatchListenRequest", &contexts).json["resultCode"], 200)
     });
     let content = json!({"dataId": "a", "group": "G", "content": "€".repeat(7 * MIB / 2)});
-    let refused = client.ask("ConfigPublishRequest", &content.to_string()).json;
+    let refused = client_exists.call("ConfigPublishRequest", &content.to_string()).json;
     assert_eq!(refused["message"], "invalid content, over 10485760");
 }

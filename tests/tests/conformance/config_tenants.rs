@@ -1,8 +1,8 @@
 //! One tenant of the configuration centre cannot starve another, exceed its quota, or learn of another's namespace.
 
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{Somebody, closed};
-use muster_tests::wait::hold;
+use muster_tests::login::{UserSession, start_with_auth};
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, Reply, Request, encode, eventually};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -14,18 +14,18 @@ const V3: &str = "/nacos/v3/admin/cs";
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Returns the users of the namespaces `a` and `b`.
-fn teams(node: &Node) -> [Somebody<'_>; 2] {
-    let admin = Somebody::first(node);
-    [admin.create("ann", &[("a:*:*", "rw")]), admin.create("bob", &[("b:*:*", "rw")])]
+fn teams(node: &Node) -> [UserSession<'_>; 2] {
+    let admin = UserSession::admin(node);
+    [admin.create_user("ann", &[("a:*:*", "rw")]), admin.create_user("bob", &[("b:*:*", "rw")])]
 }
 
-fn post(user: &Somebody<'_>, target: &str, body: &str) -> Reply {
+fn post(user: &UserSession<'_>, target: &str, body: &str) -> Reply {
     let request = Request::new("POST", target).header("Authorization", &format!("Bearer {}", user.token));
-    user.node.send(&request.form(body).held())
+    user.node.send(&request.form(body).long_poll())
 }
 
 fn publish(node: &Node, form: &str) -> Reply {
-    node.send(&Request::new("POST", V1).form(format!("group=G&{form}")).held())
+    node.send(&Request::new("POST", V1).form(format!("group=G&{form}")).long_poll())
 }
 
 /// Sends a request and leaves the response unread.
@@ -39,7 +39,7 @@ fn unread(node: &Node, head: &str, body: &str) -> TcpStream {
 
 #[test]
 fn slow_readers_hold_only_their_own_slots_and_small_responses_need_none() {
-    let node = closed(Config::new());
+    let node = start_with_auth(Config::new());
     let [ann, bob] = teams(&node);
     // More than socket buffers take: JSON makes six bytes of each of these.
     let large = "\u{1}".repeat(3 << 19);
@@ -49,7 +49,7 @@ fn slow_readers_hold_only_their_own_slots_and_small_responses_need_none() {
                 .is(200, "true");
         }
     }
-    let targets = |user: &Somebody<'_>, namespace: &str, name: &str| {
+    let targets = |user: &UserSession<'_>, namespace: &str, name: &str| {
         let query = format!("tenant={namespace}&group=G&groupName=G&dataId={name}");
         let number = &user.data(&format!("{V3}/history/list?{query}"))["pageItems"][0]["id"];
         let number = number.to_string().replace('"', "");
@@ -63,7 +63,7 @@ fn slow_readers_hold_only_their_own_slots_and_small_responses_need_none() {
         let clients: Vec<_> = (0..14).map(|_| unread(&node, &head, "")).collect();
         eventually(DEADLINE, || {
             let begun = clients.iter().filter(|client| client.peek(&mut [0]).is_ok()).count();
-            hold(begun >= 4, || format!("{begun} responses have begun"))
+            ensure(begun >= 4, || format!("{begun} responses have begun"))
         });
         clients
     };
@@ -89,9 +89,9 @@ fn stalled_exports_block_neither_another_caller_nor_small_transfers() {
     publish(&node, "dataId=small&content=x").is(200, "true");
     let export = |name: &str| format!("{V3}/config/export?dataId={name}");
     let stalled = [(); 2].map(|()| unread(&node, &format!("GET {} HTTP/1.1", export("large-*")), ""));
-    eventually(DEADLINE, || hold(stalled.iter().all(|client| client.peek(&mut [0]).is_ok()), String::new));
+    eventually(DEADLINE, || ensure(stalled.iter().all(|client| client.peek(&mut [0]).is_ok()), String::new));
     let another = Request::new("GET", export("large-0")).header("X-Forwarded-For", "127.0.0.9");
-    assert_eq!(node.send(&another.held()).status, 200);
+    assert_eq!(node.send(&another.long_poll()).status, 200);
     assert_eq!(node.get(format!("{V3}/config/list?dataId=small&configDetail=x")).data()["totalCount"], 1);
     let head = b"--x\r\nContent-Disposition: form-data; name=\"file\"; filename=\"c.zip\"\r\n\r\n";
     let body = [head, &node.get(export("small")).file[..], b"\r\n--x--\r\n"].concat();
@@ -121,12 +121,12 @@ fn the_namespace_that_fills_the_history_loses_its_own() {
 
 #[test]
 fn fuzzy_patterns_are_limited_for_each_caller() {
-    let node = closed(Config::new());
+    let node = start_with_auth(Config::new());
     let [ann, bob] = teams(&node);
     let [of_ann, of_bob] = [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
-    let watch = |client: &Grpc, user: &Somebody<'_>, pattern: &str| {
+    let watch = |client: &Grpc, user: &UserSession<'_>, pattern: &str| {
         let body = json!({"groupKeyPattern": pattern, "watchType": "WATCH"}).to_string();
-        client.ask_as(&user.token, "ConfigFuzzyWatchRequest", &body).json["errorCode"].clone()
+        client.call_with_token(&user.token, "ConfigFuzzyWatchRequest", &body).json["errorCode"].clone()
     };
     (0..20).for_each(|n| assert_eq!(watch(&of_ann, &ann, &format!("a>>G>>p{n}")), 0));
     assert_eq!(watch(&of_ann, &ann, "a>>G>>more"), 50_310);
@@ -168,7 +168,7 @@ fn wait_for_listeners(node: &Node, count: usize) {
     eventually(DEADLINE, || {
         let found = node.get("/nacos/v3/admin/muster/explain/listener?ip=127.0.0.1").data();
         let found = found["configs"].as_array().expect("a list").len();
-        hold(found == count, || format!("{found} listeners"))
+        ensure(found == count, || format!("{found} listeners"))
     });
 }
 
@@ -188,7 +188,7 @@ fn polls_and_connections_share_the_listener_limit_of_their_address() {
     let listen = |client: &Grpc, listen: bool, names: &[&str]| {
         let contexts: Vec<Value> = names.iter().map(|name| json!({"dataId": name, "group": "G"})).collect();
         let body = json!({"listen": listen, "configListenContexts": contexts}).to_string();
-        client.ask("ConfigBatchListenRequest", &body).json["success"] == true
+        client.call("ConfigBatchListenRequest", &body).json["success"] == true
     };
     let [first, second] = [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
     let _poll = unread(&node, POLL, &poll_form(3));
@@ -201,17 +201,17 @@ fn polls_and_connections_share_the_listener_limit_of_their_address() {
     // A poll that is answered and a connection that ends both give their listeners back.
     publish(&node, "dataId=p0&content=x").is(200, "true");
     drop(first);
-    eventually(DEADLINE, || hold(listen(&second, true, &["d", "e", "f", "g"]), String::new));
+    eventually(DEADLINE, || ensure(listen(&second, true, &["d", "e", "f", "g"]), String::new));
 }
 
 #[test]
 fn a_clone_reveals_no_foreign_namespace_and_is_audited_only_if_it_writes() {
-    let node = closed(Config::new());
+    let node = start_with_auth(Config::new());
     let [ann, bob] = teams(&node);
     post(&ann, V1, "tenant=a&group=G&dataId=app&content=x").is(200, "true");
     post(&bob, V1, "tenant=b&group=G&dataId=app&content=x").is(200, "true");
     let id = ann.data(&format!("{V3}/config?namespaceId=a&groupName=G&dataId=app"))["id"].clone();
-    let audit = || Somebody::first(&node).data("/nacos/v3/admin/muster/audit?size=1000");
+    let audit = || UserSession::admin(&node).data("/nacos/v3/admin/muster/audit?size=1000");
     let before = audit();
     let clone = |query: &str, id: &Value| {
         post(
@@ -233,16 +233,16 @@ fn a_clone_reveals_no_foreign_namespace_and_is_audited_only_if_it_writes() {
 
 #[test]
 fn pages_count_only_what_the_caller_may_see() {
-    let node = closed(Config::new());
-    let admin = Somebody::first(&node);
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
     let [all, some] =
-        [("all", "a:*:*"), ("some", "a:G:*")].map(|(name, place)| admin.create(name, &[(place, "r")]));
+        [("all", "a:*:*"), ("some", "a:G:*")].map(|(name, place)| admin.create_user(name, &[(place, "r")]));
     for (n, (namespace, group)) in
         [("a", "G"), ("b", "G"), ("a", "H"), ("a", "G"), ("a", "G")].iter().enumerate()
     {
         post(&admin, V1, &format!("tenant={namespace}&group={group}&dataId={n}&content=x")).is(200, "true");
     }
-    let page = |user: &Somebody<'_>, query: &str| {
+    let page = |user: &UserSession<'_>, query: &str| {
         let page = user.data(&format!("{V3}/config/list?pageNo=2&pageSize=1&{query}"));
         json!([page["totalCount"], page["pageItems"][0]["dataId"]])
     };

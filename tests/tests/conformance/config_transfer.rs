@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 const V1: &str = "/nacos/v1/cs/configs";
 const V3: &str = "/nacos/v3/admin/cs/config";
 
-fn declare(id: &str) {
+fn create_namespace(id: &str) {
     let form = format!("customNamespaceId={id}&namespaceName=Team");
     node().http().send(&Request::new("POST", "/nacos/v1/console/namespaces").form(form)).is(200, "true");
 }
 
-fn publish(namespace: &str, id: &str, text: &str, more: &str) {
-    let form = format!("dataId={id}&group=G&tenant={namespace}&content={}{more}", encode(text));
+fn publish(namespace: &str, id: &str, get_content: &str, extra: &str) {
+    let form = format!("dataId={id}&group=G&tenant={namespace}&content={}{extra}", encode(get_content));
     node().http().send(&Request::new("POST", V1).form(form)).is(200, "true");
 }
 
@@ -24,19 +24,19 @@ fn send(path: &str, archive: &[u8]) -> Reply {
 }
 
 fn report(reply: &Reply) -> Value {
-    let answer = reply.json();
-    assert_eq!((reply.status, &answer["code"]), (200, &json!(200)), "{answer}");
-    answer["data"].clone()
+    let response = reply.json();
+    assert_eq!((reply.status, &response["code"]), (200, &json!(200)), "{response}");
+    response["data"].clone()
 }
 
-fn text(namespace: &str, id: &str) -> Reply {
+fn get_content(namespace: &str, id: &str) -> Reply {
     node().get(format!("{V1}?dataId={id}&group=G&tenant={namespace}"))
 }
 
 #[test]
 fn c050_c051_c052_an_archive_restores_what_was_exported() {
     let (from, to) = (name("from"), name("to"));
-    declare(&to);
+    create_namespace(&to);
     publish(&from, "a.yaml", "a: 1\r\n", "&config_tags=x,y&desc=one&appName=shop");
     publish(&from, "b", "{\"b\": \"\u{5f20}\"}", "&type=json");
     for kind in ["export", "exportV2"] {
@@ -52,18 +52,22 @@ fn c050_c051_c052_an_archive_restores_what_was_exported() {
         let into =
             |policy: &str| send(&format!("{V1}?import=true&namespace={to}&policy={policy}"), &archive.file);
         assert_eq!(report(&into("OVERWRITE")), json!({"succCount": 2, "skipCount": 0}));
-        text(&to, "a.yaml").is(200, "a: 1\r\n");
+        get_content(&to, "a.yaml").is(200, "a: 1\r\n");
         let found = node().get(format!("{V3}?dataId=b&groupName=G&namespaceId={to}")).data();
         if kind == "exportV2" {
             assert_eq!(found["type"], "json", "old archives say nothing of it");
         }
         let skipped = report(&into("SKIP"));
         assert_eq!((&skipped["succCount"], &skipped["skipCount"]), (&json!(0), &json!(2)));
-        let ended = report(&into("ABORT"));
-        assert_eq!(ended["failData"], json!([{"dataId": "a.yaml", "group": "G"}]));
-        assert_eq!(ended["skipData"], json!([{"dataId": "b", "group": "G"}]));
-        let nowhere = send(&format!("{V1}?import=true&namespace=nowhere&policy=SKIP"), &archive.file).json();
-        assert_eq!((&nowhere["code"], &nowhere["data"]), (&json!(100_001), &json!({"succCount": 0})));
+        let aborted = report(&into("ABORT"));
+        assert_eq!(aborted["failData"], json!([{"dataId": "a.yaml", "group": "G"}]));
+        assert_eq!(aborted["skipData"], json!([{"dataId": "b", "group": "G"}]));
+        let unknown_namespace =
+            send(&format!("{V1}?import=true&namespace=nowhere&policy=SKIP"), &archive.file).json();
+        assert_eq!(
+            (&unknown_namespace["code"], &unknown_namespace["data"]),
+            (&json!(100_001), &json!({"succCount": 0}))
+        );
         let dry = send(&format!("{V3}/import?namespaceId={to}&dryRun=true"), &archive.file).data();
         assert_eq!(dry["failData"][0]["dataId"], "a.yaml");
     }
@@ -73,9 +77,9 @@ fn c050_c051_c052_an_archive_restores_what_was_exported() {
 }
 
 #[test]
-fn c053_e019_a_clone_has_another_name_or_place_and_keeps_its_tags() {
+fn c053_e019_clone_to_another_name_or_namespace_keeps_tags() {
     let (from, to) = (name("from"), name("to"));
-    declare(&to);
+    create_namespace(&to);
     publish(&from, "a", "x", "&config_tags=t&type=toml");
     let id = node().get(format!("{V1}?show=all&dataId=a&group=G&tenant={from}")).json()["id"].clone();
     let clone = |path: String, body: Value| node().http().send(&Request::new("POST", path).json(&body));

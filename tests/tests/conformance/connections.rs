@@ -1,7 +1,7 @@
 //! What happens when a port has as many connections as its settings allow.
 
 use muster_tests::grpc::{SETUP, wait};
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, eventually};
 use socket2::{Domain, Socket, Type};
 use std::io::{Read, Write};
@@ -45,7 +45,7 @@ fn idle_http_connections_of_the_heaviest_address_give_way() {
     // The heaviest address may be a load balancer, whose idle connections make room for its own next ones.
     eventually(DEADLINE, || {
         let response = request_from(2, &node, PUBLISH);
-        hold(response.starts_with("HTTP/1.1 200"), || response.clone())
+        ensure(response.starts_with("HTTP/1.1 200"), || response.clone())
     });
     light.write_all(b"GET /nacos/actuator/health HTTP/1.0\r\n\r\n").expect("still open");
     assert!(std::io::read_to_string(light).expect("a response").contains("UP"));
@@ -76,15 +76,15 @@ fn probes_are_answered_while_all_http_connections_are_busy() {
 fn the_newest_grpc_connection_of_the_heaviest_address_gives_way() {
     let node = Node::with(Config::new().set("grpc", "max-connections", "3"));
     let [oldest, _, newest] = &[2; 3].map(|host| grpc_from(host, &node));
-    grpc_from(3, &node).ask("HealthCheckRequest", "{}").ok("HealthCheckResponse");
-    eventually(DEADLINE, || hold(newest.is_closed(), || "still open".into()));
-    oldest.ask("HealthCheckRequest", "{}").ok("HealthCheckResponse");
+    grpc_from(3, &node).call("HealthCheckRequest", "{}").ok("HealthCheckResponse");
+    eventually(DEADLINE, || ensure(newest.is_closed(), || "still open".into()));
+    oldest.call("HealthCheckRequest", "{}").ok("HealthCheckResponse");
 }
 
 fn grpc_from(host: u8, node: &Node) -> Grpc {
     let stream = connect_from(host, node.grpc());
     stream.set_nonblocking(true).expect("a socket");
     let local = stream.local_addr().expect("an address");
-    let client = wait(async { Grpc::over(tokio::net::TcpStream::from_std(stream)?, local).await });
+    let client = wait(async { Grpc::handshake(tokio::net::TcpStream::from_std(stream)?, local).await });
     client.expect("HTTP/2").set_up(SETUP)
 }

@@ -1,14 +1,14 @@
 //! Binding and unbinding push filters at runtime.
 
-use crate::common::{LASTING, SOON, done, plugin, register, secs};
+use crate::common::{LONG_LIVED, SHORT_TIMEOUT, plugin, plugin_ok, register, secs};
 use muster_test_guests::component;
 use muster_tests::udp::Subscriber;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Request, eventually};
 use tempfile::TempDir;
 
 /// Returns the number of instances that a client receives.
-fn listed(node: &Node, service: &str) -> usize {
+fn host_count(node: &Node, service: &str) -> usize {
     let list =
         node.get(format!("/nacos/v1/ns/instance/list?serviceName={service}&clientIP=127.0.0.1")).json();
     list["hosts"].as_array().map_or(0, Vec::len)
@@ -17,34 +17,34 @@ fn listed(node: &Node, service: &str) -> usize {
 /// Subscribes a 1.x client to UDP pushes of a service.
 fn subscribe(node: &Node, service: &str) -> Subscriber {
     let subscriber = Subscriber::new();
-    ask(node, service, &subscriber);
+    renew_subscription(node, service, &subscriber);
     subscriber
 }
 
-fn ask(node: &Node, service: &str, subscriber: &Subscriber) {
+fn renew_subscription(node: &Node, service: &str, subscriber: &Subscriber) {
     let query = format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1", subscriber.port());
     let request = Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}"));
     node.send(&request.agent("Nacos-Java-Client:v1.4.3")).json();
 }
 
 /// Creates a plugin directory with this component as the filter `guest`.
-fn plugins(guest: &str) -> TempDir {
-    let folder = TempDir::with_prefix("muster-filters-").expect("a temporary folder");
+fn plugin_dir(guest: &str) -> TempDir {
+    let dir = TempDir::with_prefix("muster-filters-").expect("a temporary folder");
     let manifest = "[plugin]\nname = \"guest\"\nkind = \"push-filter\"\n";
-    std::fs::write(folder.path().join("guest.toml"), manifest).expect("written");
-    put(&folder, guest);
-    folder
+    std::fs::write(dir.path().join("guest.toml"), manifest).expect("written");
+    write_guest(&dir, guest);
+    dir
 }
 
-fn put(folder: &TempDir, guest: &str) {
-    std::fs::write(folder.path().join("guest.wasm"), component(guest)).expect("written");
+fn write_guest(dir: &TempDir, guest: &str) {
+    std::fs::write(dir.path().join("guest.wasm"), component(guest)).expect("written");
 }
 
 #[test]
-fn lists_are_narrowed_by_a_command_and_pushed_again_and_so_after_a_restart() {
+fn binding_a_filter_repushes_lists_and_survives_a_restart() {
     // The node's settings limit every list to two instances.
-    let by_file = "[[filter]]\nplugin = \"subset\"\nsettings = { size = 2 }\n";
-    let mut node = Node::with(Config::new().more(by_file));
+    let file_binding = "[[filter]]\nplugin = \"subset\"\nsettings = { size = 2 }\n";
+    let mut node = Node::with(Config::new().append(file_binding));
     let register = |node: &Node, service: &str| {
         for port in 1..=4 {
             let query = format!("serviceName={service}&ip=10.0.0.1&port={port}");
@@ -53,149 +53,149 @@ fn lists_are_narrowed_by_a_command_and_pushed_again_and_so_after_a_restart() {
     };
     register(&node, "bound");
     register(&node, "other");
-    assert_eq!((listed(&node, "bound"), listed(&node, "other")), (2, 2));
+    assert_eq!((host_count(&node, "bound"), host_count(&node, "other")), (2, 2));
     let subscriber = subscribe(&node, "bound");
-    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 2);
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 2);
 
     let size = r#"{"size":1}"#;
-    let said =
-        done(&node, &["bind", "subset", "--service", "bound", "--settings", size, "--on-fault", "last"]);
+    let output =
+        plugin_ok(&node, &["bind", "subset", "--service", "bound", "--settings", size, "--on-fault", "last"]);
     assert!(
-        said.contains("service bound; {\"size\":\"1\"}; on-fault last; 200 ms; on all members"),
-        "{said}"
+        output.contains("service bound; {\"size\":\"1\"}; on-fault last; 200 ms; on all members"),
+        "{output}"
     );
-    assert!(said.contains("every service; {\"size\":\"2\"}"), "{said}");
-    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
-    assert_eq!((listed(&node, "bound"), listed(&node, "other")), (1, 2), "the narrowest counts");
+    assert!(output.contains("every service; {\"size\":\"2\"}"), "{output}");
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
+    assert_eq!((host_count(&node, "bound"), host_count(&node, "other")), (1, 2), "the narrowest counts");
 
-    for (words, why) in [
+    for (args, reason) in [
         (&["bind", "subsett", "--service", "bound"][..], "unknown push filter; available:"),
         (&["bind", "subset", "--settings", r#"{"size":0}"#], "size"),
         (&["bind", "subset", "--timeout", "9s"], "must be from 1 ms to 5 s"),
         (&["unbind", "subset"], "has no cluster-wide binding"),
     ] {
-        let (good, said) = plugin(&node, words);
-        assert!(!good && said.contains(why), "{words:?}: {said}");
+        let (succeeded, output) = plugin(&node, args);
+        assert!(!succeeded && output.contains(reason), "{args:?}: {output}");
     }
 
     node.stop();
     node.start_again();
     register(&node, "bound");
-    assert_eq!(listed(&node, "bound"), 1, "kept with the rows of the cluster");
-    let said = done(&node, &["unbind", "subset", "--service", "bound"]);
-    assert!(!said.contains("on all members"), "{said}");
-    assert_eq!(listed(&node, "bound"), 2);
+    assert_eq!(host_count(&node, "bound"), 1, "kept with the rows of the cluster");
+    let output = plugin_ok(&node, &["unbind", "subset", "--service", "bound"]);
+    assert!(!output.contains("on all members"), "{output}");
+    assert_eq!(host_count(&node, "bound"), 2);
 }
 
 #[test]
-fn lists_are_pushed_again_when_their_filter_is_called_again() {
+fn lists_are_repushed_when_their_filter_leaves_quarantine() {
     let node = Node::start();
     for ip in ["10.0.0.1", "10.0.0.2"] {
-        register(&node, "called", ip, LASTING);
+        register(&node, "called", ip, LONG_LIVED);
     }
     let subscriber = subscribe(&node, "called");
     let bind = ["bind", "subset", "--service", "called", "--settings", r#"{"size":1}"#];
     // A long timeout, so that a busy machine does not cause a filter fault.
-    done(&node, &[&bind[..], &["--on-fault", "none", "--timeout", "5s"]].concat());
-    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
-    done(&node, &["quarantine", "subset"]);
+    plugin_ok(&node, &[&bind[..], &["--on-fault", "none", "--timeout", "5s"]].concat());
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
+    plugin_ok(&node, &["quarantine", "subset"]);
     // A list for which the filter has no result yet.
-    register(&node, "called", "10.0.0.3", LASTING);
-    subscriber.wait_for(SOON, |packet| packet.hosts().is_empty());
-    done(&node, &["quarantine", "subset", "--release"]);
-    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
+    register(&node, "called", "10.0.0.3", LONG_LIVED);
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().is_empty());
+    plugin_ok(&node, &["quarantine", "subset", "--release"]);
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
 }
 
 #[test]
-fn lists_are_pushed_again_when_their_filter_has_another_version() {
-    let folder = plugins("zone_filter");
-    let more = "[[filter]]\nplugin = \"guest\"\nservice = \"versions\"\ntimeout = \"5s\"\n\
+fn lists_are_repushed_when_their_filter_is_upgraded() {
+    let dir = plugin_dir("zone_filter");
+    let extra = "[[filter]]\nplugin = \"guest\"\nservice = \"versions\"\ntimeout = \"5s\"\n\
         [[subscriber]]\ncidr = \"127.0.0.0/8\"\nlabels = { zone = \"a\" }\n";
-    let config = Config::new().text("plugins", "directory", &folder.path().to_string_lossy()).more(more);
+    let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy()).append(extra);
     let node = Node::with(config);
-    register(&node, "versions", "10.0.0.1", &LASTING.replace("metadata=", "metadata=zone%3Da%2C"));
-    register(&node, "versions", "10.0.0.2", LASTING);
-    assert_eq!(listed(&node, "versions"), 1);
+    register(&node, "versions", "10.0.0.1", &LONG_LIVED.replace("metadata=", "metadata=zone%3Da%2C"));
+    register(&node, "versions", "10.0.0.2", LONG_LIVED);
+    assert_eq!(host_count(&node, "versions"), 1);
     let subscriber = subscribe(&node, "versions");
     // Drain the pushes caused by the registrations.
     subscriber.drain(secs(1.0));
     // Without settings this version leaves every list unchanged.
-    put(&folder, "wrong_indices");
+    write_guest(&dir, "wrong_indices");
     // Subscriptions expire after 30 s unless renewed (N201), and compilation may take longer.
     eventually(secs(90.0), || {
-        ask(&node, "versions", &subscriber);
-        let pushed = subscriber.receive(SOON).map(|packet| packet.hosts().len());
-        hold(pushed == Some(2), || format!("{pushed:?}"))
+        renew_subscription(&node, "versions", &subscriber);
+        let pushed = subscriber.receive(SHORT_TIMEOUT).map(|packet| packet.hosts().len());
+        ensure(pushed == Some(2), || format!("{pushed:?}"))
     });
-    done(&node, &["rollback", "guest"]);
-    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
+    plugin_ok(&node, &["rollback", "guest"]);
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
 
     // A version that would return an empty list is never activated.
-    put(&folder, "chooses_nobody");
+    write_guest(&dir, "chooses_nobody");
     eventually(secs(90.0), || {
         let all = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
-        hold(all.to_string().contains("it selects none of the 2 instances"), || all.to_string())
+        ensure(all.to_string().contains("it selects none of the 2 instances"), || all.to_string())
     });
-    assert_eq!(listed(&node, "versions"), 1);
+    assert_eq!(host_count(&node, "versions"), 1);
 }
 
 /// One client makes the filter fail until it is quarantined. The list sent to another client in the meantime
 /// is corrected without any change to the service.
 #[test]
-fn lists_are_pushed_again_when_their_filter_recovers_by_itself() {
-    let folder = plugins("wrong_indices");
-    let more = "[[filter]]\nplugin = \"guest\"\non-fault = \"none\"\ntimeout = \"5s\"\nsettings = { what = \"by label\" }\n\
+fn lists_are_repushed_when_their_filter_recovers() {
+    let dir = plugin_dir("wrong_indices");
+    let extra = "[[filter]]\nplugin = \"guest\"\non-fault = \"none\"\ntimeout = \"5s\"\nsettings = { what = \"by label\" }\n\
         [[subscriber]]\ncidr = \"127.0.0.1/32\"\nlabels = { what = \"first\" }\n\
         [[subscriber]]\ncidr = \"127.0.0.2/32\"\nlabels = { what = \"twice\" }\n";
-    let config = Config::new().text("plugins", "directory", &folder.path().to_string_lossy()).more(more);
+    let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy()).append(extra);
     let node = Node::with(config);
-    register(&node, "recovers", "10.0.0.1", LASTING);
-    register(&node, "recovers", "10.0.0.2", LASTING);
-    assert_eq!(listed(&node, "recovers"), 1);
+    register(&node, "recovers", "10.0.0.1", LONG_LIVED);
+    register(&node, "recovers", "10.0.0.2", LONG_LIVED);
+    assert_eq!(host_count(&node, "recovers"), 1);
     for _ in 0..5 {
         let list = node.get("/nacos/v1/ns/instance/list?serviceName=recovers&clientIP=127.0.0.2").json();
         assert_eq!(list["hosts"], serde_json::json!([]));
     }
     let subscriber = subscribe(&node, "recovers");
-    register(&node, "recovers", "10.0.0.3", LASTING);
-    subscriber.wait_for(SOON, |packet| packet.hosts().is_empty());
+    register(&node, "recovers", "10.0.0.3", LONG_LIVED);
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().is_empty());
     // The quarantine lasts 30 s, and subscriptions expire unless renewed (N201).
     eventually(secs(60.0), || {
-        ask(&node, "recovers", &subscriber);
-        let pushed = subscriber.receive(SOON).map(|packet| packet.hosts().len());
-        hold(pushed == Some(1), || format!("{pushed:?}"))
+        renew_subscription(&node, "recovers", &subscriber);
+        let pushed = subscriber.receive(SHORT_TIMEOUT).map(|packet| packet.hosts().len());
+        ensure(pushed == Some(1), || format!("{pushed:?}"))
     });
 }
 
 #[test]
-fn subscribers_are_labelled_by_a_command_and_pushed_their_lists_again() {
-    let folder = plugins("zone_filter");
-    let more = "[[filter]]\nplugin = \"guest\"\nservice = \"labelled\"\ntimeout = \"5s\"\n\
+fn labelling_subscribers_repushes_their_lists() {
+    let dir = plugin_dir("zone_filter");
+    let extra = "[[filter]]\nplugin = \"guest\"\nservice = \"labelled\"\ntimeout = \"5s\"\n\
         [[subscriber]]\ncidr = \"127.0.0.0/8\"\nlabels = { zone = \"b\" }\n";
-    let config = Config::new().text("plugins", "directory", &folder.path().to_string_lossy()).more(more);
+    let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy()).append(extra);
     let mut node = Node::with(config);
     for (ip, zone) in [("127.0.0.1", "a"), ("127.0.0.2", "b"), ("127.0.0.3", "b")] {
-        let metadata = LASTING.replace("metadata=", &format!("metadata=zone%3D{zone}%2C"));
+        let metadata = LONG_LIVED.replace("metadata=", &format!("metadata=zone%3D{zone}%2C"));
         register(&node, "labelled", ip, &metadata);
     }
     let subscriber = subscribe(&node, "labelled");
-    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 2);
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 2);
     // More specific than the network in the settings.
-    let said = done(&node, &["label", "127.0.0.1/32", "zone=a"]);
-    assert!(said.contains("127.0.0.1/32         zone=a; on all members"), "{said}");
-    assert!(said.contains("127.0.0.0/8          zone=b; from this node's settings"), "{said}");
-    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
-    for (words, why) in [
+    let output = plugin_ok(&node, &["label", "127.0.0.1/32", "zone=a"]);
+    assert!(output.contains("127.0.0.1/32         zone=a; on all members"), "{output}");
+    assert!(output.contains("127.0.0.0/8          zone=b; from this node's settings"), "{output}");
+    subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
+    for (args, reason) in [
         (&["label", "127.0.0.1/33", "zone=a"][..], "network: must be one such as 10.1.0.0/16"),
         (&["label", "127.0.0.1/32", "zone"], "NAME=VALUE"),
         (&["unlabel", "127.0.0.0/8"], "has no cluster-wide labels"),
     ] {
-        let (good, said) = plugin(&node, words);
-        assert!(!good && said.contains(why), "{words:?}: {said}");
+        let (succeeded, output) = plugin(&node, args);
+        assert!(!succeeded && output.contains(reason), "{args:?}: {output}");
     }
     node.stop();
     node.start_again();
-    assert!(done(&node, &["labels"]).contains("zone=a"), "kept with the rows of the cluster");
-    let said = done(&node, &["unlabel", "127.0.0.1/32"]);
-    assert!(!said.contains("on all members"), "{said}");
+    assert!(plugin_ok(&node, &["labels"]).contains("zone=a"), "kept with the rows of the cluster");
+    let output = plugin_ok(&node, &["unlabel", "127.0.0.1/32"]);
+    assert!(!output.contains("on all members"), "{output}");
 }

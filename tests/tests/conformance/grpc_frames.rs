@@ -2,7 +2,7 @@
 //! serving other clients, and its memory stays bounded. Source: RFC 9113.
 
 use muster_tests::grpc::Payload;
-use muster_tests::wait::{Clock, eventually, hold};
+use muster_tests::wait::{Stopwatch, ensure, eventually};
 use muster_tests::{Config, Node};
 use prost::Message as _;
 use std::io::{ErrorKind, Read, Write};
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// Timeout for the node to close a connection on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Maximum growth of the node's memory in a test, in bytes. The declared lengths are many times larger.
-const ROOM: u64 = 96 << 20;
+const MAX_MEMORY_GROWTH: u64 = 96 << 20;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 /// Types and flags. Source: RFC 9113, section 6.
@@ -31,11 +31,11 @@ const REQUEST: &[u8] =
 
 /// Builds a frame with the correct length.
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    announced(kind, flags, stream, payload.len(), payload)
+    frame_with_length(kind, flags, stream, payload.len(), payload)
 }
 
 /// Builds a frame that declares the given length.
-fn announced(kind: u8, flags: u8, stream: u32, length: usize, payload: &[u8]) -> Vec<u8> {
+fn frame_with_length(kind: u8, flags: u8, stream: u32, length: usize, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(length).expect("a frame is shorter").to_be_bytes();
     let mut frame = vec![length[1], length[2], length[3], kind, flags];
     frame.extend_from_slice(&stream.to_be_bytes());
@@ -48,9 +48,9 @@ fn node() -> Node {
 }
 
 /// A raw TCP connection that is read only on demand.
-struct Raw(TcpStream);
+struct RawConnection(TcpStream);
 
-impl Raw {
+impl RawConnection {
     fn open(node: &Node) -> Self {
         let stream = TcpStream::connect(node.grpc()).expect("somebody listens");
         stream.set_read_timeout(Some(Duration::from_millis(100))).expect("a timeout");
@@ -59,7 +59,7 @@ impl Raw {
     }
 
     /// Opens a connection and sends a valid preface.
-    fn begun(node: &Node) -> Self {
+    fn with_preface(node: &Node) -> Self {
         let mut raw = Self::open(node);
         assert!(raw.send(PREFACE));
         raw
@@ -71,9 +71,9 @@ impl Raw {
     }
 
     /// Reads frames until one matches. Returns `None` if the node closes the connection first.
-    fn until(&mut self, wanted: impl Fn(u8, u8, u32) -> bool) -> Option<(u8, Vec<u8>)> {
-        let (clock, mut received) = (Clock::start(), Vec::new());
-        let mut piece = [0; 4_096];
+    fn read_until(&mut self, predicate: impl Fn(u8, u8, u32) -> bool) -> Option<(u8, Vec<u8>)> {
+        let (clock, mut received) = (Stopwatch::start(), Vec::new());
+        let mut chunk = [0; 4_096];
         while clock.elapsed() < DEADLINE {
             while let Some(head) = received.first_chunk::<9>().copied() {
                 let [a, b, c, kind, flags, stream @ ..] = head;
@@ -82,13 +82,13 @@ impl Raw {
                     break;
                 }
                 let payload: Vec<u8> = received.drain(..end).skip(9).collect();
-                if wanted(kind, flags, u32::from_be_bytes(stream)) {
+                if predicate(kind, flags, u32::from_be_bytes(stream)) {
                     return Some((kind, payload));
                 }
             }
-            match self.0.read(&mut piece) {
+            match self.0.read(&mut chunk) {
                 Ok(0) => return None,
-                Ok(read) => received.extend_from_slice(&piece[..read]),
+                Ok(read) => received.extend_from_slice(&chunk[..read]),
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
                 Err(_) => return None,
             }
@@ -97,35 +97,35 @@ impl Raw {
     }
 
     /// Waits for the node to close the connection. Returns its GOAWAY error code, if any.
-    fn ended(&mut self) -> Option<u32> {
-        let (_, payload) = self.until(|kind, _, _| kind == GOAWAY)?;
-        assert!(self.until(|_, _, _| false).is_none(), "closed after it");
+    fn wait_for_close(&mut self) -> Option<u32> {
+        let (_, payload) = self.read_until(|kind, _, _| kind == GOAWAY)?;
+        assert!(self.read_until(|_, _, _| false).is_none(), "closed after it");
         payload.get(4..8)?.try_into().ok().map(u32::from_be_bytes)
     }
 }
 
 /// Asserts that the node responds on a new connection.
-fn serves(node: &Node) {
-    let mut raw = Raw::begun(node);
+fn assert_serving(node: &Node) {
+    let mut raw = RawConnection::with_preface(node);
     // `ServerCheckRequest`, the example in the specification.
     let message = b"\0\0\0\0\x3c\x12\x14\x1a\x12ServerCheckRequest\x1a\x24\x12\x22{\"headers\":{},\"module\":\"internal\"}";
     assert!(raw.send(&frame(HEADERS, END_HEADERS, 1, REQUEST)));
     assert!(raw.send(&frame(DATA, END_STREAM, 1, message)));
-    let (_, answer) = raw.until(|kind, _, stream| kind == DATA && stream == 1).expect("an answer");
-    let text = String::from_utf8_lossy(&answer);
+    let (_, response) = raw.read_until(|kind, _, stream| kind == DATA && stream == 1).expect("an answer");
+    let text = String::from_utf8_lossy(&response);
     assert!(text.contains("ServerCheckResponse") && text.contains("\"success\":true"), "{text}");
 }
 
 /// Waits until the node's memory is close to `before`.
-fn bounded(node: &Node, before: u64) {
+fn assert_memory_bounded(node: &Node, before: u64) {
     eventually(DEADLINE, || {
-        let now = node.resident();
-        hold(now < before + ROOM, || format!("{} MiB more than before", (now - before) >> 20))
+        let now = node.resident_bytes();
+        ensure(now < before + MAX_MEMORY_GROWTH, || format!("{} MiB more than before", (now - before) >> 20))
     });
 }
 
 #[test]
-fn what_is_no_http2_is_closed() {
+fn non_http2_connections_are_closed() {
     let node = node();
     for bytes in [
         &b"GET /nacos/v1/ns/instance/list HTTP/1.1\r\nHost: a\r\n\r\n"[..],
@@ -133,17 +133,17 @@ fn what_is_no_http2_is_closed() {
         &[0; 64],
         b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n",
     ] {
-        let mut raw = Raw::open(&node);
+        let mut raw = RawConnection::open(&node);
         assert!(raw.send(bytes));
-        raw.ended();
+        raw.wait_for_close();
     }
-    serves(&node);
+    assert_serving(&node);
 }
 
 #[test]
-fn malformed_frames_end_their_transport_and_no_other() {
+fn malformed_frames_close_only_their_connection() {
     let node = node();
-    let large = announced(DATA, 0, 1, 1 << 20, &[0; 1_000]);
+    let large = frame_with_length(DATA, 0, 1, 1 << 20, &[0; 1_000]);
     let cases = [
         ("a frame larger than allowed", [frame(HEADERS, END_HEADERS, 1, REQUEST), large].concat()),
         ("data on no stream", frame(DATA, 0, 0, b"x")),
@@ -155,83 +155,84 @@ fn malformed_frames_end_their_transport_and_no_other() {
         ("a window opened by nothing", frame(8, 0, 0, &[0; 4])),
         ("something between headers", [frame(HEADERS, 0, 1, REQUEST), frame(PING, 0, 0, &[0; 8])].concat()),
     ];
-    for (what, bytes) in cases {
-        let mut raw = Raw::begun(&node);
+    for (case, bytes) in cases {
+        let mut raw = RawConnection::with_preface(&node);
         raw.send(&bytes);
-        let code = raw.ended();
-        assert_ne!(code, Some(0), "{what}: no error was said");
+        let code = raw.wait_for_close();
+        assert_ne!(code, Some(0), "{case}: no error was said");
     }
-    serves(&node);
+    assert_serving(&node);
 }
 
 #[test]
-fn headers_without_end_are_cut_off() {
+fn endless_headers_are_cut_off() {
     let node = node();
-    let before = node.resident();
-    let mut raw = Raw::begun(&node);
+    let before = node.resident_bytes();
+    let mut raw = RawConnection::with_preface(&node);
     raw.send(&frame(HEADERS, 0, 1, REQUEST));
     // Repeat a header that is not added to the HPACK table.
-    let more = frame(CONTINUATION, 0, 1, &[&b"\0\x01a\x7f\x01"[..], &[b'v'; 128]].concat());
-    let sent = (0..200_000).take_while(|_| raw.send(&more)).count();
-    assert!(sent < 200_000, "{} MiB of headers were taken", (sent * more.len()) >> 20);
-    assert_ne!(raw.ended(), Some(0));
-    bounded(&node, before);
-    serves(&node);
+    let extra = frame(CONTINUATION, 0, 1, &[&b"\0\x01a\x7f\x01"[..], &[b'v'; 128]].concat());
+    let sent = (0..200_000).take_while(|_| raw.send(&extra)).count();
+    assert!(sent < 200_000, "{} MiB of headers were taken", (sent * extra.len()) >> 20);
+    assert_ne!(raw.wait_for_close(), Some(0));
+    assert_memory_bounded(&node, before);
+    assert_serving(&node);
 }
 
 #[test]
-fn announced_bodies_take_no_memory() {
+fn declared_body_length_is_not_preallocated() {
     let node = node();
-    let before = node.resident();
-    let mut all: Vec<Raw> = (0..500)
+    let before = node.resident_bytes();
+    let mut all: Vec<RawConnection> = (0..500)
         .map(|_| {
-            let mut raw = Raw::begun(&node);
+            let mut raw = RawConnection::with_preface(&node);
             raw.send(&frame(HEADERS, END_HEADERS, 1, REQUEST));
             // Declare a 9 MiB message and send only its beginning.
             raw.send(&frame(DATA, 0, 1, &[&[0, 0, 0x90, 0, 0][..], &[b'x'; 1_000]].concat()));
             raw
         })
         .collect();
-    serves(&node);
-    bounded(&node, before);
+    assert_serving(&node);
+    assert_memory_bounded(&node, before);
     // A length above the limit is rejected before any of the message arrives.
-    let mut raw = Raw::begun(&node);
+    let mut raw = RawConnection::with_preface(&node);
     raw.send(&frame(HEADERS, END_HEADERS, 1, REQUEST));
     raw.send(&frame(DATA, 0, 1, &[0, 0xff, 0xff, 0xff, 0xff]));
-    let refused = raw.until(|kind, flags, stream| kind == HEADERS && flags & END_STREAM != 0 && stream == 1);
+    let refused =
+        raw.read_until(|kind, flags, stream| kind == HEADERS && flags & END_STREAM != 0 && stream == 1);
     assert!(refused.is_some(), "a status without a message");
     // The other connections are still open.
     let answered = all.iter_mut().filter_map(|raw| {
         raw.send(&frame(PING, 0, 0, b"whatever"));
-        raw.until(|kind, flags, _| kind == PING && flags == 1)
+        raw.read_until(|kind, flags, _| kind == PING && flags == 1)
     });
     assert_eq!(answered.count(), 500);
 }
 
 #[test]
-fn calls_that_never_get_a_body_take_little() {
+fn calls_without_a_body_use_little_memory() {
     let node = node();
-    let before = node.resident();
-    let waiting: Vec<Raw> = (0..40)
+    let before = node.resident_bytes();
+    let waiting: Vec<RawConnection> = (0..40)
         .map(|_| {
-            let mut raw = Raw::begun(&node);
+            let mut raw = RawConnection::with_preface(&node);
             for call in 0..200 {
                 raw.send(&frame(HEADERS, END_HEADERS, 1 + 2 * call, REQUEST));
             }
             raw
         })
         .collect();
-    serves(&node);
-    bounded(&node, before);
+    assert_serving(&node);
+    assert_memory_bounded(&node, before);
     drop(waiting);
-    serves(&node);
+    assert_serving(&node);
 }
 
 #[test]
-fn calls_that_are_taken_back_at_once_do_not_pile_up() {
+fn rapidly_reset_streams_do_not_accumulate() {
     let node = node();
-    let before = node.resident();
-    let mut raw = Raw::begun(&node);
+    let before = node.resident_bytes();
+    let mut raw = RawConnection::with_preface(&node);
     for call in 0..50_000 {
         let stream = 1 + 2 * call;
         let both = [frame(HEADERS, END_HEADERS, stream, REQUEST), frame(RESET, 0, stream, &[0, 0, 0, 8])];
@@ -239,21 +240,21 @@ fn calls_that_are_taken_back_at_once_do_not_pile_up() {
             break;
         }
     }
-    bounded(&node, before);
-    serves(&node);
+    assert_memory_bounded(&node, before);
+    assert_serving(&node);
 }
 
 #[test]
-fn pings_whose_answers_nobody_reads_do_not_pile_up() {
+fn unread_ping_acks_do_not_accumulate() {
     let node = node();
-    let before = node.resident();
-    let mut raw = Raw::begun(&node);
+    let before = node.resident_bytes();
+    let mut raw = RawConnection::with_preface(&node);
     let pings = frame(PING, 0, 0, b"whatever").repeat(1_000);
     // The acknowledgements would take 64 MiB if the node buffered them.
     let sent = (0..4_000).take_while(|_| raw.send(&pings)).count();
     assert!(sent > 0);
-    bounded(&node, before);
-    serves(&node);
+    assert_memory_bounded(&node, before);
+    assert_serving(&node);
 }
 
 /// Returns the frames of a unary call with extra `headers`.
@@ -272,30 +273,31 @@ fn server_check(padding: usize) -> Vec<u8> {
 #[test]
 fn a_client_may_reset_all_its_calls_while_the_node_stalls() {
     let node = node();
-    let (mut raw, check) = (Raw::begun(&node), muster_tests::grpc::frame(&server_check(0)));
+    let (mut raw, check) = (RawConnection::with_preface(&node), muster_tests::grpc::frame(&server_check(0)));
     assert!(raw.send(&unary(1, b"", &check)));
-    raw.until(|kind, _, _| kind == DATA).expect("an answer");
+    raw.read_until(|kind, _, _| kind == DATA).expect("an answer");
     let timed_out = |call: u32| {
         [frame(HEADERS, END_HEADERS, 3 + 2 * call, REQUEST), frame(RESET, 0, 3 + 2 * call, &[0, 0, 0, 8])]
     };
     let calls: Vec<u8> = (0..256).flat_map(timed_out).flatten().collect();
     node.pause_while(|| assert!(raw.send(&[calls, unary(1_001, b"", &check)].concat())));
-    let (kind, _) =
-        raw.until(|kind, _, stream| kind == GOAWAY || (kind == DATA && stream == 1_001)).expect("a frame");
+    let (kind, _) = raw
+        .read_until(|kind, _, stream| kind == GOAWAY || (kind == DATA && stream == 1_001))
+        .expect("a frame");
     assert_eq!(kind, DATA);
 }
 
 #[test]
 fn a_stopping_node_sends_goaway_and_answers_open_calls() {
     let mut node = Node::with(Config::new().text("http", "shutdown-timeout", "60s"));
-    let (mut raw, check) = (Raw::begun(&node), muster_tests::grpc::frame(&server_check(0)));
+    let (mut raw, check) = (RawConnection::with_preface(&node), muster_tests::grpc::frame(&server_check(0)));
     assert!(raw.send(&[frame(HEADERS, END_HEADERS, 1, REQUEST), unary(3, b"", &check)].concat()));
-    raw.until(|kind, _, stream| kind == DATA && stream == 3).expect("an answer");
+    raw.read_until(|kind, _, stream| kind == DATA && stream == 3).expect("an answer");
     node.terminate();
-    let (_, goaway) = raw.until(|kind, _, _| kind == GOAWAY).expect("GOAWAY");
+    let (_, goaway) = raw.read_until(|kind, _, _| kind == GOAWAY).expect("GOAWAY");
     assert_eq!(goaway[4..8], [0; 4], "NO_ERROR");
     assert!(raw.send(&frame(DATA, END_STREAM, 1, &check)));
-    raw.until(|kind, _, stream| kind == DATA && stream == 1).expect("an answer to the open call");
+    raw.read_until(|kind, _, stream| kind == DATA && stream == 1).expect("an answer to the open call");
     assert!(node.wait().success(), "a client that never acknowledges does not hold the node up");
 }
 
@@ -333,7 +335,10 @@ fn the_headers_of_a_payload_are_bounded() {
     let client = crate::common::client();
     let ask = |bytes| {
         let payload = Payload::new("HealthCheckRequest", "{}").header("app", &"x".repeat(bytes));
-        client.raw("/Request/request", &payload.encode_to_vec()).map(drop).map_err(|refused| refused.status)
+        client
+            .call_raw("/Request/request", &payload.encode_to_vec())
+            .map(drop)
+            .map_err(|refused| refused.status)
     };
     assert_eq!((ask(1 << 20), ask(60 << 10)), (Err(Some(8)), Ok(())));
 }

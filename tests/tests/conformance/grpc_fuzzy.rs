@@ -1,9 +1,9 @@
 //! L: fuzzy watch.
 
-use crate::common::{SOON, client, grpc_register, instance_body, secs};
+use crate::common::{SHORT_TIMEOUT, client, grpc_register, instance_body, secs};
 use muster_tests::grpc::{Message, SETUP};
-use muster_tests::wait::hold;
-use muster_tests::{Clock, Config, Grpc, Node, addr, eventually, name, never};
+use muster_tests::wait::ensure;
+use muster_tests::{Config, Grpc, Node, Stopwatch, addr, eventually, name, never};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -18,9 +18,9 @@ fn body(pattern: &str, kind: &str, received: &[&str], initializing: bool) -> Str
 }
 
 fn watch(client: &Grpc, pattern: &str, received: &[&str], initializing: bool) {
-    let answer = client.ask("NamingFuzzyWatchRequest", &body(pattern, "WATCH", received, initializing));
-    assert_eq!(answer.kind, "NamingFuzzyWatchResponse");
-    assert_eq!(answer.text, r#"{"resultCode":200,"errorCode":0,"success":true}"#);
+    let response = client.call("NamingFuzzyWatchRequest", &body(pattern, "WATCH", received, initializing));
+    assert_eq!(response.kind, "NamingFuzzyWatchResponse");
+    assert_eq!(response.text, r#"{"resultCode":200,"errorCode":0,"success":true}"#);
 }
 
 /// Registers the named services in a group, all over one connection.
@@ -29,7 +29,7 @@ fn publish(client: &Grpc, group: &str, names: impl IntoIterator<Item = String>) 
         let register = instance_body("registerInstance", &name, &addr(), "");
         let register =
             register.replace(r#""groupName":"DEFAULT_GROUP""#, &format!(r#""groupName":"{group}""#));
-        client.ask("InstanceRequest", &register).ok("InstanceResponse");
+        client.call("InstanceRequest", &register).ok("InstanceResponse");
     }
 }
 
@@ -45,14 +45,16 @@ fn wait_finish(client: &Grpc, pattern: &str) -> Message {
 }
 
 #[test]
-fn n269_n270_n271_n272_n282_matches_come_in_batches_of_ten_and_then_the_finish() {
+fn n269_n270_n271_n272_n282_initial_sync_sends_batches_of_ten_then_finishes() {
     let (provider, watcher, group) = (client(), client(), name("G"));
     publish(&provider, &group, (0..23).map(|at| format!("orders-{at}")));
     let pattern = format!("public>>{group}>>orders*");
-    watcher.stop_answering();
+    watcher.stop_replying();
     watch(&watcher, &pattern, &[], true);
     eventually(secs(10.0), || {
-        hold(of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY").len() == 3, || format!("{:?}", watcher.received()))
+        ensure(of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY").len() == 3, || {
+            format!("{:?}", watcher.received())
+        })
     });
     let batches = of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY");
     let numbers: Vec<_> = batches
@@ -72,13 +74,13 @@ fn n269_n270_n271_n272_n282_matches_come_in_batches_of_ten_and_then_the_finish()
     assert!(contexts.iter().flatten().all(|one| one["changedType"] == "ADD_SERVICE"));
     // The finish message waits until the last batch is acknowledged.
     never(secs(1.5), || {
-        hold(of_type(&watcher, "FINISH_FUZZY_WATCH_INIT_NOTIFY").is_empty(), || "finished".into())
+        ensure(of_type(&watcher, "FINISH_FUZZY_WATCH_INIT_NOTIFY").is_empty(), || "finished".into())
     });
-    watcher.answer();
+    watcher.resume_replying();
     for batch in batches {
         let id = batch.json["requestId"].as_str().unwrap_or_default();
-        let answer = format!(r#"{{"resultCode":200,"errorCode":0,"requestId":"{id}","success":true}}"#);
-        watcher.say("NamingFuzzyWatchSyncResponse", &answer);
+        let response = format!(r#"{{"resultCode":200,"errorCode":0,"requestId":"{id}","success":true}}"#);
+        watcher.send_on_stream("NamingFuzzyWatchSyncResponse", &response);
     }
     let finish = wait_finish(&watcher, &pattern);
     let id = finish.json["requestId"].clone();
@@ -90,7 +92,7 @@ fn n269_n270_n271_n272_n282_matches_come_in_batches_of_ten_and_then_the_finish()
 }
 
 #[test]
-fn n273_n274_n275_only_the_difference_is_sent() {
+fn n273_n274_n275_only_the_diff_is_sent() {
     // Disable the restart hold, which would delay deletions.
     let node = Node::with(Config::new().text("naming", "restart-hold", "0s"));
     let connect = || Grpc::connect(node.grpc()).set_up(SETUP);
@@ -99,66 +101,69 @@ fn n273_n274_n275_only_the_difference_is_sent() {
     let (nothing, same, gone) = (connect(), connect(), connect());
     let none = format!("public>>{group}>>none*");
     watch(&nothing, &none, &[], true);
-    let here = format!("public@@{group}@@here");
-    let was = format!("public@@{group}@@was");
+    let present_key = format!("public@@{group}@@here");
+    let deleted_key = format!("public@@{group}@@was");
     let pattern = format!("public>>{group}>>*");
-    watch(&same, &pattern, &[&here], false);
-    watch(&gone, &pattern, &[&here, &was], false);
+    watch(&same, &pattern, &[&present_key], false);
+    watch(&gone, &pattern, &[&present_key, &deleted_key], false);
     wait_finish(&nothing, &none);
     assert_eq!(nothing.received().len(), 1);
     let sync = gone.wait_for(secs(10.0), |message| message.kind == SYNC);
     assert_eq!(sync.json["syncType"], "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
-    assert_eq!(sync.json["contexts"], json!([{"serviceKey": was, "changedType": "DELETE_SERVICE"}]));
+    assert_eq!(sync.json["contexts"], json!([{"serviceKey": deleted_key, "changedType": "DELETE_SERVICE"}]));
     // nacos-client 3.2.1 ignores deletions in a diff, so they are also sent as change notifications.
-    let change = gone.wait_for(SOON, |message| message.kind == CHANGE);
+    let change = gone.wait_for(SHORT_TIMEOUT, |message| message.kind == CHANGE);
     assert_eq!(
         (&change.json["serviceKey"], &change.json["changedType"]),
-        (&json!(was), &json!("DELETE_SERVICE"))
+        (&json!(deleted_key), &json!("DELETE_SERVICE"))
     );
-    never(secs(2.0), || hold(same.received().is_empty(), || format!("{:?}", same.received())));
+    never(secs(2.0), || ensure(same.received().is_empty(), || format!("{:?}", same.received())));
 }
 
 #[test]
-fn n275_after_a_start_a_deletion_is_told_when_the_service_had_the_time_to_come_back() {
+fn n275_deletions_are_notified_only_after_the_restart_hold() {
     let mut node = Node::with(Config::new().text("naming", "restart-hold", "8s"));
     let (group, connect) = (name("G"), |node: &Node| Grpc::connect(node.grpc()).set_up(SETUP));
-    let former = connect(&node);
-    publish(&former, &group, ["kept".to_owned()]);
+    let old_provider = connect(&node);
+    publish(&old_provider, &group, ["kept".to_owned()]);
     node.stop();
     node.start_again();
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     let watcher = connect(&node);
     let keys = ["back", "kept", "lost"].map(|service| format!("public@@{group}@@{service}"));
     watch(&watcher, &format!("public>>{group}>>*"), &keys.each_ref().map(String::as_str), false);
     let provider = connect(&node);
     publish(&provider, &group, ["back".to_owned()]);
     let deletions = || {
-        let told =
+        let notifications =
             watcher.received_of(CHANGE).into_iter().filter(|m| m.json["changedType"] == "DELETE_SERVICE");
-        told.map(|m| m.json["serviceKey"].as_str().unwrap_or_default().to_owned()).collect::<BTreeSet<_>>()
+        notifications
+            .map(|m| m.json["serviceKey"].as_str().unwrap_or_default().to_owned())
+            .collect::<BTreeSet<_>>()
     };
     while clock.elapsed() < secs(6.0) {
         assert!(deletions().is_empty() && watcher.received_of(SYNC).is_empty(), "{:?}", watcher.received());
         muster_tests::wait::pause(secs(0.1));
     }
     let gone: BTreeSet<String> = keys[1..].iter().cloned().collect();
-    eventually(secs(20.0), || hold(deletions() == gone, || format!("{:?}", watcher.received())));
-    let sync = watcher.wait_for(SOON, |message| message.kind == SYNC);
+    eventually(secs(20.0), || ensure(deletions() == gone, || format!("{:?}", watcher.received())));
+    let sync = watcher.wait_for(SHORT_TIMEOUT, |message| message.kind == SYNC);
     assert_eq!(sync.json["contexts"], json!([{"serviceKey": keys[2], "changedType": "DELETE_SERVICE"}]));
 }
 
 #[test]
-fn n276_n277_n279_services_that_come_and_go_are_told_until_the_watch_ends() {
+fn n276_n277_n279_additions_and_deletions_are_notified_until_cancelled() {
     let (watcher, group, s) = (client(), name("G"), name("orders"));
     let pattern = format!("public>>{group}>>{s}");
     watch(&watcher, &pattern, &[], true);
     wait_finish(&watcher, &pattern);
     let key = format!("public@@{group}@@{s}");
     let wait = |kind: &str| {
-        let told = watcher.wait_for(SOON, |m| m.kind == CHANGE && m.json["changedType"] == kind);
-        let id = told.json["requestId"].clone();
+        let notifications =
+            watcher.wait_for(SHORT_TIMEOUT, |m| m.kind == CHANGE && m.json["changedType"] == kind);
+        let id = notifications.json["requestId"].clone();
         assert_eq!(
-            told.json,
+            notifications.json,
             json!({"headers": {}, "requestId": id, "syncType": "FUZZY_WATCH_RESOURCE_CHANGED", "serviceKey": key,
                 "changedType": kind, "module": "naming"})
         );
@@ -168,18 +173,20 @@ fn n276_n277_n279_services_that_come_and_go_are_told_until_the_watch_ends() {
     wait("ADD_SERVICE");
     publish(&two, &group, [s.clone()]);
     drop(one);
-    never(secs(1.5), || hold(watcher.received_of(CHANGE).len() == 1, || format!("{:?}", watcher.received())));
+    never(secs(1.5), || {
+        ensure(watcher.received_of(CHANGE).len() == 1, || format!("{:?}", watcher.received()))
+    });
     drop(two);
     wait("DELETE_SERVICE");
-    let cancel = watcher.ask("NamingFuzzyWatchRequest", &body(&pattern, "CANCEL_WATCH", &[], false));
+    let cancel = watcher.call("NamingFuzzyWatchRequest", &body(&pattern, "CANCEL_WATCH", &[], false));
     cancel.ok("NamingFuzzyWatchResponse");
-    watcher.forget();
+    watcher.clear_received();
     publish(&client(), &group, [s.clone()]);
-    never(secs(1.5), || hold(watcher.received().is_empty(), || format!("{:?}", watcher.received())));
+    never(secs(1.5), || ensure(watcher.received().is_empty(), || format!("{:?}", watcher.received())));
 }
 
 #[test]
-fn n278_patterns_match_ends_and_a_namespace_exactly() {
+fn n278_patterns_match_prefixes_suffixes_and_the_exact_namespace() {
     let (provider, s) = (client(), name("orders"));
     grpc_register(&provider, &s, &addr());
     let (start, end, middle) = (&s[..4], &s[2..], &s[1..s.len() - 1]);
@@ -196,7 +203,7 @@ fn n278_patterns_match_ends_and_a_namespace_exactly() {
         assert_eq!(watcher.received().len(), 1, "{pattern}");
     }
     for pattern in ["orders", "a>>b", "a>>b>>c>>d", ""] {
-        provider.ask("NamingFuzzyWatchRequest", &body(pattern, "WATCH", &[], true)).fails(
+        provider.call("NamingFuzzyWatchRequest", &body(pattern, "WATCH", &[], true)).fails(
             "ErrorResponse",
             400,
             400,
@@ -210,9 +217,9 @@ fn n280_n281_patterns_and_their_matches_are_limited() {
     let connect = || Grpc::connect(node.grpc()).set_up(SETUP);
     let (provider, watcher, other) = (connect(), connect(), connect());
     publish(&provider, "G", (0..510).map(|at| format!("s{at}")));
-    let answer =
-        watcher.ask("NamingFuzzyWatchRequest", &body("public>>*>>*", "WATCH", &["public@@G@@gone"], true));
-    answer.fails("NamingFuzzyWatchResponse", 500, 50_311);
+    let response =
+        watcher.call("NamingFuzzyWatchRequest", &body("public>>*>>*", "WATCH", &["public@@G@@gone"], true));
+    response.fails("NamingFuzzyWatchResponse", 500, 50_311);
     wait_finish(&watcher, "public>>*>>*");
     let contexts = watcher.received_of(SYNC);
     let contexts: Vec<_> =
@@ -222,13 +229,13 @@ fn n280_n281_patterns_and_their_matches_are_limited() {
     for at in 1..20 {
         watch(&watcher, &format!("public>>*>>p{at}*"), &[], true);
     }
-    let answer = other.ask("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));
-    answer.fails("NamingFuzzyWatchResponse", 500, 50_310);
+    let response = other.call("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));
+    response.fails("NamingFuzzyWatchResponse", 500, 50_310);
     watch(&other, "public>>*>>p1*", &[], true);
     // Capacity is freed when the other patterns lose their last watcher.
     drop(watcher);
     eventually(secs(10.0), || {
-        let answer = other.ask("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));
-        hold(answer.json["resultCode"] == 200, || format!("{answer:?}"))
+        let response = other.call("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));
+        ensure(response.json["resultCode"] == 200, || format!("{response:?}"))
     });
 }

@@ -1,12 +1,12 @@
 //! K: naming over gRPC, and the gRPC statements of earlier areas.
 
 use crate::common::{
-    LASTING, SOON, client, grpc_list, grpc_register, grpc_subscribe, host, instance_body, list, listed, node,
-    register, secs, service_body, texts, wait_listed,
+    LONG_LIVED, SHORT_TIMEOUT, client, grpc_list, grpc_register, grpc_subscribe, host, instance_body, list,
+    listed_hosts, node, register, secs, service_body, sorted_strings, wait_listed,
 };
 use muster_tests::grpc::SETUP;
-use muster_tests::wait::hold;
-use muster_tests::{Clock, Grpc, addr, eventually, name};
+use muster_tests::wait::ensure;
+use muster_tests::{Grpc, Stopwatch, addr, eventually, name};
 use serde_json::json;
 
 /// Builds a batch with one instance per `ip:port`. `extra` is appended to each instance's fields.
@@ -21,81 +21,81 @@ fn batch(service: &str, hosts: &[(&str, u16)], extra: &str) -> String {
     service_body(service, &format!(r#","type":"batchRegisterInstance","instances":[{list}]"#))
 }
 
-fn shown(ip: &str, ports: &[u16]) -> Vec<String> {
+fn healthy_hosts(ip: &str, ports: &[u16]) -> Vec<String> {
     ports.iter().map(|port| format!("{ip}:{port}=true")).collect()
 }
 
 #[test]
 fn n235_n236_n237_registering_and_removing_echo_their_type() {
     let (client, s, ip) = (client(), name("orders"), addr());
-    let ask = |kind: &str| client.ask("InstanceRequest", &instance_body(kind, &s, &ip, ""));
-    let answer = ask("registerInstance");
-    assert_eq!(answer.kind, "InstanceResponse");
-    assert_eq!(answer.text, r#"{"resultCode":200,"errorCode":0,"type":"registerInstance","success":true}"#);
-    assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
-    assert_eq!(ask("deregisterInstance").ok("InstanceResponse")["type"], "deregisterInstance");
-    assert!(listed(node(), &s).is_empty());
-    let answer = ask("nonsense");
-    assert_eq!(answer.fails("ErrorResponse", 400, 400), "Unsupported request type nonsense");
+    let send = |kind: &str| client.call("InstanceRequest", &instance_body(kind, &s, &ip, ""));
+    let response = send("registerInstance");
+    assert_eq!(response.kind, "InstanceResponse");
+    assert_eq!(response.text, r#"{"resultCode":200,"errorCode":0,"type":"registerInstance","success":true}"#);
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[8080]));
+    assert_eq!(send("deregisterInstance").ok("InstanceResponse")["type"], "deregisterInstance");
+    assert!(listed_hosts(node(), &s).is_empty());
+    let response = send("nonsense");
+    assert_eq!(response.fails("ErrorResponse", 400, 400), "Unsupported request type nonsense");
 }
 
 #[test]
-fn n238_n239_removing_takes_out_what_the_connection_published_whatever_the_address() {
+fn n238_n239_deregister_removes_the_connections_instance_regardless_of_address() {
     let (client, other, s, ip) = (client(), client(), name("orders"), addr());
     grpc_register(&client, &s, &ip);
     let remove = |client: &Grpc, service: &str| {
-        client.ask("InstanceRequest", &instance_body("deregisterInstance", service, "127.9.9.9", ""))
+        client.call("InstanceRequest", &instance_body("deregisterInstance", service, "127.9.9.9", ""))
     };
     remove(&other, &s).ok("InstanceResponse");
-    assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[8080]));
     remove(&client, &s).ok("InstanceResponse");
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
     remove(&client, &s).ok("InstanceResponse");
     remove(&client, &name("nobody")).ok("InstanceResponse");
 }
 
 #[test]
-fn n240_n242_n243_n244_n245_a_publication_replaces_the_one_before() {
+fn n240_n242_n243_n244_n245_publication_replaces_the_previous_one() {
     let (client, s, ip, other) = (client(), name("orders"), addr(), addr());
     grpc_register(&client, &s, &ip);
     grpc_register(&client, &s, &other);
-    assert_eq!(listed(node(), &s), shown(&other, &[8080]));
-    let ask = |hosts: &[(&str, u16)]| client.ask("BatchInstanceRequest", &batch(&s, hosts, ""));
-    let answer = ask(&[(&ip, 1), (&ip, 2), (&ip, 3)]);
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&other, &[8080]));
+    let send = |hosts: &[(&str, u16)]| client.call("BatchInstanceRequest", &batch(&s, hosts, ""));
+    let response = send(&[(&ip, 1), (&ip, 2), (&ip, 3)]);
     assert_eq!(
-        (answer.kind.as_str(), answer.text.as_str()),
+        (response.kind.as_str(), response.text.as_str()),
         (
             "BatchInstanceResponse",
             r#"{"resultCode":200,"errorCode":0,"type":"batchRegisterInstance","success":true}"#
         )
     );
-    assert_eq!(listed(node(), &s), shown(&ip, &[1, 2, 3]));
-    ask(&[(&ip, 2), (&ip, 4)]).ok("BatchInstanceResponse");
-    assert_eq!(listed(node(), &s), shown(&ip, &[2, 4]));
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[1, 2, 3]));
+    send(&[(&ip, 2), (&ip, 4)]).ok("BatchInstanceResponse");
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[2, 4]));
     grpc_register(&client, &s, &other);
-    assert_eq!(listed(node(), &s), shown(&other, &[8080]));
-    ask(&[]).ok("BatchInstanceResponse");
-    assert!(listed(node(), &s).is_empty());
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&other, &[8080]));
+    send(&[]).ok("BatchInstanceResponse");
+    assert!(listed_hosts(node(), &s).is_empty());
 }
 
 #[test]
-fn a_batch_takes_ephemeral_instances_and_its_own_type_only() {
+fn batch_accepts_only_ephemeral_instances_and_its_own_type() {
     let (client, s, ip) = (client(), name("orders"), addr());
     let persistent = batch(&s, &[(&ip, 1)], "").replace(r#""ephemeral":true"#, r#""ephemeral":false"#);
-    client.ask("BatchInstanceRequest", &persistent).fails("ErrorResponse", 400, 400);
+    client.call("BatchInstanceRequest", &persistent).fails("ErrorResponse", 400, 400);
     let other = batch(&s, &[(&ip, 1)], "").replace("batchRegisterInstance", "x");
-    let answer = client.ask("BatchInstanceRequest", &other);
-    assert_eq!(answer.fails("ErrorResponse", 400, 400), "Unsupported request type x");
-    assert!(listed(node(), &s).is_empty());
+    let response = client.call("BatchInstanceRequest", &other);
+    assert_eq!(response.fails("ErrorResponse", 400, 400), "Unsupported request type x");
+    assert!(listed_hosts(node(), &s).is_empty());
 }
 
 #[test]
 fn n241_an_ephemeral_instance_is_refused_by_a_persistent_service() {
     let (client, s, ip) = (client(), name("orders"), addr());
     register(node(), &s, &ip, "&ephemeral=false");
-    let answer = client.ask("InstanceRequest", &instance_body("registerInstance", &s, &ip, ""));
+    let response = client.call("InstanceRequest", &instance_body("registerInstance", &s, &ip, ""));
     assert_eq!(
-        answer.fails("ErrorResponse", 400, 400),
+        response.fails("ErrorResponse", 400, 400),
         format!(
             "errCode: 400, errMsg: Current service DEFAULT_GROUP@@{s} is persistent service, can't register ephemeral instance. "
         )
@@ -107,31 +107,31 @@ fn n246_n247_a_persistent_instance_outlives_its_connection() {
     let (client, s, ip) = (client(), name("db"), addr());
     let body =
         |kind: &str| instance_body(kind, &s, &ip, "").replace(r#""ephemeral":true"#, r#""ephemeral":false"#);
-    let answer = client.ask("PersistentInstanceRequest", &body("registerInstance"));
-    assert_eq!(answer.ok("InstanceResponse")["type"], "registerInstance");
+    let response = client.call("PersistentInstanceRequest", &body("registerInstance"));
+    assert_eq!(response.ok("InstanceResponse")["type"], "registerInstance");
     drop(client);
     let again = crate::common::client();
-    eventually(SOON, || {
-        let clients = texts(&node().get("/nacos/v2/ns/client/list").data());
-        hold(clients.contains(&format!("{ip}:8080#false")), || format!("{clients:?}"))
+    eventually(SHORT_TIMEOUT, || {
+        let clients = sorted_strings(&node().get("/nacos/v2/ns/client/list").data());
+        ensure(clients.contains(&format!("{ip}:8080#false")), || format!("{clients:?}"))
     });
     assert_eq!(list(node(), &s, "")["hosts"][0]["ephemeral"], false);
-    let answer = again.ask("PersistentInstanceRequest", &body("deregisterInstance"));
-    assert_eq!(answer.ok("InstanceResponse")["type"], "deregisterInstance");
-    wait_listed(node(), &s, SOON, &[]);
-    let answer = again.ask("PersistentInstanceRequest", &body("x"));
-    assert_eq!(answer.fails("ErrorResponse", 400, 400), "Unsupported request type x");
+    let response = again.call("PersistentInstanceRequest", &body("deregisterInstance"));
+    assert_eq!(response.ok("InstanceResponse")["type"], "deregisterInstance");
+    wait_listed(node(), &s, SHORT_TIMEOUT, &[]);
+    let response = again.call("PersistentInstanceRequest", &body("x"));
+    assert_eq!(response.fails("ErrorResponse", 400, 400), "Unsupported request type x");
 }
 
 #[test]
-fn n255_n256_a_query_is_answered_with_its_own_type_and_both_spellings_filter() {
+fn n255_n256_query_has_its_own_response_type_and_accepts_both_filter_spellings() {
     let (one, other, s) = (client(), client(), name("orders"));
-    let (ill, well) = (addr(), addr());
-    grpc_register(&one, &s, &well);
-    let body =
-        instance_body("registerInstance", &s, &ill, "").replace(r#""healthy":true"#, r#""healthy":false"#);
-    other.ask("InstanceRequest", &body).ok("InstanceResponse");
-    let all = [format!("{ill}:8080=false"), format!("{well}:8080=true")];
+    let (unhealthy, healthy_ip) = (addr(), addr());
+    grpc_register(&one, &s, &healthy_ip);
+    let body = instance_body("registerInstance", &s, &unhealthy, "")
+        .replace(r#""healthy":true"#, r#""healthy":false"#);
+    other.call("InstanceRequest", &body).ok("InstanceResponse");
+    let all = [format!("{unhealthy}:8080=false"), format!("{healthy_ip}:8080=true")];
     assert_eq!(grpc_list(&one, &s, r#","cluster":"","healthyOnly":false,"udpPort":0"#), all);
     assert_eq!(grpc_list(&one, &s, r#","cluster":"","healthyOnly":true"#), all[1..]);
     assert_eq!(grpc_list(&one, &s, r#","cluster":"DEFAULT","healthOnly":true"#), all[1..]);
@@ -140,13 +140,13 @@ fn n255_n256_a_query_is_answered_with_its_own_type_and_both_spellings_filter() {
 }
 
 #[test]
-fn n017_n022_n024_a_list_is_complete_bears_the_bare_name_and_holds_no_null() {
+fn n017_n022_n024_list_is_complete_with_ungrouped_name_and_no_nulls() {
     let (client, s, ip) = (client(), name("orders"), addr());
     grpc_register(&client, &s, &ip);
-    let query = client.ask("ServiceQueryRequest", &service_body(&s, r#","cluster":"DEFAULT""#));
+    let query = client.call("ServiceQueryRequest", &service_body(&s, r#","cluster":"DEFAULT""#));
     let subscribe = service_body(&s, r#","subscribe":true,"clusters":"DEFAULT""#);
-    let subscribe = client.ask("SubscribeServiceRequest", &subscribe);
-    let push = client.wait_for(SOON, |message| message.kind == "NotifySubscriberRequest");
+    let subscribe = client.call("SubscribeServiceRequest", &subscribe);
+    let push = client.wait_for(SHORT_TIMEOUT, |message| message.kind == "NotifySubscriberRequest");
     // The test client checks every received message for nulls.
     for message in [query, subscribe, push] {
         let info = &message.json["serviceInfo"];
@@ -168,15 +168,15 @@ fn n017_n022_n024_a_list_is_complete_bears_the_bare_name_and_holds_no_null() {
 fn n011_an_instance_id_of_the_client_is_returned_unchanged() {
     let (client, s, ip) = (client(), name("orders"), addr());
     let own = instance_body("registerInstance", &s, &ip, r#","instanceId":"my own id""#);
-    client.ask("InstanceRequest", &own).ok("InstanceResponse");
+    client.call("InstanceRequest", &own).ok("InstanceResponse");
     assert_eq!(host(node(), &s)["instanceId"], "my own id");
     let blank = instance_body("registerInstance", &s, &ip, r#","instanceId":" ""#);
-    client.ask("InstanceRequest", &blank).ok("InstanceResponse");
+    client.call("InstanceRequest", &blank).ok("InstanceResponse");
     assert_eq!(host(node(), &s)["instanceId"], format!("{ip}#8080#DEFAULT#DEFAULT_GROUP@@{s}"));
 }
 
 #[test]
-fn n050_a_parameter_that_breaks_a_rule_is_answered_in_the_requests_own_form() {
+fn n050_invalid_parameter_error_uses_the_requests_response_type() {
     let client = client();
     let long = "n".repeat(65);
     for (kind, response, extra) in [
@@ -196,20 +196,20 @@ fn n050_a_parameter_that_breaks_a_rule_is_answered_in_the_requests_own_form() {
     ] {
         let body = service_body("orders", extra)
             .replace(r#""namespace":"public""#, &format!(r#""namespace":"{long}""#));
-        let answer = client.ask(kind, &body);
+        let answer = client.call(kind, &body);
         let text = answer.fails(response, 500, 400);
         assert!(text.starts_with("Param check invalid:"), "{text}");
     }
 }
 
 #[test]
-fn what_sdks_leave_out_or_write_as_null_or_text_is_read() {
+fn missing_null_and_stringified_fields_are_accepted() {
     let (client, s, ip) = (client(), name("orders"), addr());
     // Only a grouped name, and numbers as strings.
     let body = format!(
         r#"{{"requestId":null,"namespace":null,"groupName":"","serviceName":"G@@{s}","type":"registerInstance","instance":{{"instanceId":null,"ip":"{ip}","port":"8080","weight":null,"healthy":null,"enabled":null,"ephemeral":null,"clusterName":null,"metadata":null}}}}"#
     );
-    client.ask("InstanceRequest", &body).ok("InstanceResponse");
+    client.call("InstanceRequest", &body).ok("InstanceResponse");
     let info = node().get(format!("/nacos/v1/ns/instance/list?serviceName=G%40%40{s}")).json();
     let host = &info["hosts"][0];
     assert_eq!(
@@ -219,10 +219,10 @@ fn what_sdks_leave_out_or_write_as_null_or_text_is_read() {
     );
     assert_eq!((&host["clusterName"], &host["enabled"]), (&json!("DEFAULT"), &json!(true)), "{info}");
     let missing = service_body(&s, r#","type":"registerInstance""#);
-    client.ask("InstanceRequest", &missing).fails("ErrorResponse", 400, 400);
+    client.call("InstanceRequest", &missing).fails("ErrorResponse", 400, 400);
     let negative =
         instance_body("registerInstance", &s, &ip, "").replace(r#""weight":1.0"#, r#""weight":-3"#);
-    client.ask("InstanceRequest", &negative).ok("InstanceResponse");
+    client.call("InstanceRequest", &negative).ok("InstanceResponse");
     assert_eq!(crate::common::host(node(), &s)["weight"], 0.0);
 }
 
@@ -230,34 +230,34 @@ fn what_sdks_leave_out_or_write_as_null_or_text_is_read() {
 fn n103_an_instance_needs_no_beats_while_its_connection_lives() {
     let (client, s, ip) = (client(), name("orders"), addr());
     grpc_register(&client, &s, &ip);
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     while clock.elapsed() < secs(33.0) {
-        client.ask("HealthCheckRequest", "{}").ok("HealthCheckResponse");
-        assert_eq!(listed(node(), &s), shown(&ip, &[8080]), "after {:?}", clock.elapsed());
+        client.call("HealthCheckRequest", "{}").ok("HealthCheckResponse");
+        assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[8080]), "after {:?}", clock.elapsed());
         muster_tests::wait::pause(secs(1.0));
     }
 }
 
 #[test]
 fn n126_n268_one_host_of_two_clients_appears_once_and_redo_leaves_one_copy() {
-    let (former, s, ip) = (client(), name("orders"), addr());
-    grpc_register(&former, &s, &ip);
+    let (old_client, s, ip) = (client(), name("orders"), addr());
+    grpc_register(&old_client, &s, &ip);
     // The same application reconnects before its old connection has closed.
     let next = client();
     grpc_register(&next, &s, &ip);
     grpc_subscribe(&next, &s);
-    assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
-    assert_eq!(grpc_list(&next, &s, ""), shown(&ip, &[8080]));
-    drop(former);
-    eventually(SOON, || {
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[8080]));
+    assert_eq!(grpc_list(&next, &s, ""), healthy_hosts(&ip, &[8080]));
+    drop(old_client);
+    eventually(SHORT_TIMEOUT, || {
         let publishers =
             node().get(format!("/nacos/v3/admin/ns/client/service/publisher/list?serviceName={s}")).data();
-        hold(publishers.as_array().map(Vec::len) == Some(1), || publishers.to_string())
+        ensure(publishers.as_array().map(Vec::len) == Some(1), || publishers.to_string())
     });
-    assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[8080]));
     // Register it once more over HTTP.
-    register(node(), &s, &ip, LASTING);
-    assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
+    register(node(), &s, &ip, LONG_LIVED);
+    assert_eq!(listed_hosts(node(), &s), healthy_hosts(&ip, &[8080]));
 }
 
 #[test]
@@ -265,9 +265,9 @@ fn n146_a_subscriber_is_listed_with_port_0_and_its_version() {
     let (client, s) = (client(), name("orders"));
     grpc_subscribe(&client, &s);
     let path = format!("/nacos/v1/ns/service/subscribers?serviceName={s}&pageNo=1&pageSize=10");
-    let known = node().get(path).json();
-    assert_eq!(known["count"], 1, "{known}");
-    let one = &known["subscribers"][0];
+    let subscribers = node().get(path).json();
+    assert_eq!(subscribers["count"], 1, "{subscribers}");
+    let one = &subscribers["subscribers"][0];
     assert_eq!((&one["ip"], &one["port"]), (&json!("127.0.0.1"), &json!(0)), "{one}");
     assert_eq!(
         (&one["agent"], &one["app"]),
@@ -277,30 +277,31 @@ fn n146_a_subscriber_is_listed_with_port_0_and_its_version() {
 }
 
 #[test]
-fn n257_n258_names_are_bare_counted_and_of_one_group() {
+fn n257_n258_service_list_returns_ungrouped_names_of_one_group() {
     let client = client();
-    let (space, stem) = (name("space"), name("s"));
+    let (namespace_id, stem) = (name("space"), name("s"));
     for (group, at) in [("A", 0), ("A", 1), ("A", 2), ("B", 3)] {
         let body = instance_body("registerInstance", &format!("{stem}-{at}"), &addr(), "")
-            .replace(r#""namespace":"public""#, &format!(r#""namespace":"{space}""#))
+            .replace(r#""namespace":"public""#, &format!(r#""namespace":"{namespace_id}""#))
             .replace(r#""groupName":"DEFAULT_GROUP""#, &format!(r#""groupName":"{group}""#));
-        client.ask("InstanceRequest", &body).ok("InstanceResponse");
+        client.call("InstanceRequest", &body).ok("InstanceResponse");
     }
     let page = |namespace: &str, group: &str, number: u32, size: u32| {
         let body = format!(
             r#"{{"headers":{{}},"namespace":"{namespace}","serviceName":"","groupName":"{group}","pageNo":{number},"pageSize":{size},"selector":"","module":"naming"}}"#
         );
-        let answer = client.ask("ServiceListRequest", &body);
-        answer.ok("ServiceListResponse").clone()
+        let response = client.call("ServiceListRequest", &body);
+        response.ok("ServiceListResponse").clone()
     };
-    let all = page(&space, "A", 1, 10);
+    let all = page(&namespace_id, "A", 1, 10);
     assert_eq!(all["count"], 3, "{all}");
-    assert_eq!(texts(&all["serviceNames"]), [0, 1, 2].map(|at| format!("{stem}-{at}")));
-    let (first, second) = (page(&space, "A", 1, 2), page(&space, "A", 2, 2));
+    assert_eq!(sorted_strings(&all["serviceNames"]), [0, 1, 2].map(|at| format!("{stem}-{at}")));
+    let (first, second) = (page(&namespace_id, "A", 1, 2), page(&namespace_id, "A", 2, 2));
     assert_eq!((&first["count"], &second["count"]), (&json!(3), &json!(3)));
-    let lengths = [&first, &second, &page(&space, "A", 3, 2)].map(|page| texts(&page["serviceNames"]).len());
+    let lengths = [&first, &second, &page(&namespace_id, "A", 3, 2)]
+        .map(|page| sorted_strings(&page["serviceNames"]).len());
     assert_eq!(lengths, [2, 1, 0]);
-    for nothing in [page(&name("no-space"), "A", 1, 10), page(&space, "C", 1, 10)] {
+    for nothing in [page(&name("no-space"), "A", 1, 10), page(&namespace_id, "C", 1, 10)] {
         assert_eq!((&nothing["count"], &nothing["serviceNames"]), (&json!(0), &json!([])));
     }
 }
@@ -310,18 +311,18 @@ fn http_and_grpc_clients_see_each_other() {
     let (client, s) = (client(), name("orders"));
     let (mine, theirs) = (addr(), addr());
     grpc_subscribe(&client, &s);
-    register(node(), &s, &theirs, LASTING);
+    register(node(), &s, &theirs, LONG_LIVED);
     grpc_register(&client, &s, &mine);
     let both = [format!("{mine}:8080=true"), format!("{theirs}:8080=true")];
-    assert_eq!(listed(node(), &s), both);
+    assert_eq!(listed_hosts(node(), &s), both);
     assert_eq!(grpc_list(&client, &s, ""), both);
-    client.wait_push(SOON, &s, &[&both[0], &both[1]]);
+    client.wait_push(SHORT_TIMEOUT, &s, &[&both[0], &both[1]]);
 }
 
 #[test]
-fn n160_a_connection_is_among_the_clients() {
+fn n160_connection_is_listed_as_a_client() {
     let client = Grpc::connect(node().grpc()).set_up(SETUP);
-    let id = client.ask("ServerCheckRequest", "{}").json["connectionId"].clone();
+    let id = client.call("ServerCheckRequest", "{}").json["connectionId"].clone();
     let clients = node().get("/nacos/v2/ns/client/list").data();
     assert!(clients.as_array().is_some_and(|all| all.contains(&id)), "{clients}");
     node().get(format!("/nacos/v2/ns/client?clientId={}", id.as_str().unwrap_or_default())).data();

@@ -4,11 +4,12 @@
 //! lost, empty lists are not pushed during the hold.
 
 use crate::common::{
-    LASTING, SOON, beat, grpc_list, grpc_register, grpc_subscribe, instance_body, listed, register, secs,
+    LONG_LIVED, SHORT_TIMEOUT, beat, grpc_list, grpc_register, grpc_subscribe, instance_body, listed_hosts,
+    register, secs,
 };
 use muster_tests::grpc::SETUP;
-use muster_tests::wait::hold;
-use muster_tests::{Clock, Config, Grpc, Node, addr, eventually, name, never};
+use muster_tests::wait::ensure;
+use muster_tests::{Config, Grpc, Node, Stopwatch, addr, eventually, name, never};
 use std::path::PathBuf;
 
 fn connect(node: &Node) -> Grpc {
@@ -16,47 +17,49 @@ fn connect(node: &Node) -> Grpc {
 }
 
 /// Returns the file in which the node stores its last-known lists.
-fn kept(node: &Node) -> PathBuf {
+fn last_known_path(node: &Node) -> PathBuf {
     node.data().join("remembered.jsonl")
 }
 
 /// Waits until all given strings are on disk, so that `kill -9` cannot lose them.
 #[track_caller]
-fn wait_kept(node: &Node, wanted: &[&str]) {
+fn wait_persisted(node: &Node, expected: &[&str]) {
     eventually(secs(20.0), || {
-        let text = std::fs::read_to_string(kept(node)).unwrap_or_default();
-        hold(wanted.iter().all(|part| text.contains(part)), || format!("{wanted:?} not in {text}"))
+        let text = std::fs::read_to_string(last_known_path(node)).unwrap_or_default();
+        ensure(expected.iter().all(|part| text.contains(part)), || format!("{expected:?} not in {text}"))
     });
 }
 
-fn remembered(node: &Node) -> usize {
+fn last_known_count(node: &Node) -> usize {
     node.metric("muster_remembered_instances") as usize
 }
 
 #[test]
-fn a_subscriber_that_is_back_before_its_providers_gets_the_list_of_before() {
+fn subscriber_reconnecting_before_providers_gets_the_last_known_list() {
     let mut node = Node::start();
     let (s, ip) = (name("orders"), addr());
     let host = format!("{ip}:8080=true");
     let (provider, watcher) = (connect(&node), connect(&node));
     grpc_register(&provider, &s, &ip);
     assert_eq!(grpc_subscribe(&watcher, &s), [host.as_str()]);
-    watcher.wait_push(SOON, &s, &[&host]);
-    watcher.forget();
+    watcher.wait_push(SHORT_TIMEOUT, &s, &[&host]);
+    watcher.clear_received();
     node.stop();
     assert!(watcher.received().is_empty(), "the end of a node is no news: {:?}", watcher.received());
     node.start_again();
-    assert_eq!(remembered(&node), 1);
+    assert_eq!(last_known_count(&node), 1);
     assert!(node.metric("muster_instances") < 0.1, "nobody is registered");
     let watcher = connect(&node);
     assert_eq!(grpc_subscribe(&watcher, &s), [host.as_str()]);
-    watcher.wait_push(SOON, &s, &[&host]);
-    never(secs(2.0), || hold(listed(&node, &s) == [host.as_str()], || format!("{:?}", listed(&node, &s))));
-    watcher.forget();
+    watcher.wait_push(SHORT_TIMEOUT, &s, &[&host]);
+    never(secs(2.0), || {
+        ensure(listed_hosts(&node, &s) == [host.as_str()], || format!("{:?}", listed_hosts(&node, &s)))
+    });
+    watcher.clear_received();
     let provider = connect(&node);
     grpc_register(&provider, &s, &ip);
-    assert_eq!(remembered(&node), 0);
-    watcher.wait_push(SOON, &s, &[&host]);
+    assert_eq!(last_known_count(&node), 0);
+    watcher.wait_push(SHORT_TIMEOUT, &s, &[&host]);
     assert_eq!(watcher.received().len(), 1);
     assert!(node.metric("muster_held_empty_pushes_total") < 0.1);
     assert!(node.metric("muster_grpc_pushes_acknowledged_total") >= 1.0);
@@ -64,119 +67,125 @@ fn a_subscriber_that_is_back_before_its_providers_gets_the_list_of_before() {
     assert!(node.metric("muster_grpc_push_latency_ms_sum") >= 400.0);
     // The instance is registered again, so it is removed with its connection.
     drop(provider);
-    watcher.wait_push(SOON, &s, &[]);
+    watcher.wait_push(SHORT_TIMEOUT, &s, &[]);
 }
 
 #[test]
-fn after_a_kill_nobody_sees_a_gap_and_who_does_not_come_back_goes_with_the_hold() {
+fn kill_causes_no_gap_and_missing_providers_expire_with_the_hold() {
     let mut node = Node::with(Config::new().text("naming", "restart-hold", "20s"));
     let (over_grpc, over_http, lost) = (name("orders"), name("stock"), name("lost"));
     let [one, two, three, four] = [(); 4].map(|()| addr());
-    let shown = |ips: &[&String]| {
+    let healthy_hosts = |ips: &[&String]| {
         let mut all: Vec<_> = ips.iter().map(|ip| format!("{ip}:8080=true")).collect();
         all.sort();
         all
     };
-    let former = [connect(&node), connect(&node), connect(&node)];
-    grpc_register(&former[0], &over_grpc, &one);
-    grpc_register(&former[1], &over_grpc, &two);
+    let before_restart = [connect(&node), connect(&node), connect(&node)];
+    grpc_register(&before_restart[0], &over_grpc, &one);
+    grpc_register(&before_restart[1], &over_grpc, &two);
     register(&node, &over_http, &three, "");
-    grpc_register(&former[2], &lost, &four);
-    wait_kept(&node, &[&one, &two, &three, &four]);
+    grpc_register(&before_restart[2], &lost, &four);
+    wait_persisted(&node, &[&one, &two, &three, &four]);
     node.kill();
     node.start_again();
-    let clock = Clock::start();
-    let services =
-        [(&over_grpc, shown(&[&one, &two])), (&over_http, shown(&[&three])), (&lost, shown(&[&four]))];
+    let clock = Stopwatch::start();
+    let services = [
+        (&over_grpc, healthy_hosts(&[&one, &two])),
+        (&over_http, healthy_hosts(&[&three])),
+        (&lost, healthy_hosts(&[&four])),
+    ];
     let watcher = connect(&node);
     for (service, before) in &services {
-        assert_eq!((&listed(&node, service), &grpc_list(&watcher, service, "")), (before, before));
+        assert_eq!((&listed_hosts(&node, service), &grpc_list(&watcher, service, "")), (before, before));
         assert_eq!(&grpc_subscribe(&watcher, service), before);
     }
-    assert_eq!(remembered(&node), 4);
+    assert_eq!(last_known_count(&node), 4);
     // One gRPC provider returns, and so does the HTTP one, whose first heartbeat is rejected as unknown.
     let provider = connect(&node);
     grpc_register(&provider, &over_grpc, &one);
     assert_eq!(beat(&node, &over_http, &three)["code"], 20404);
-    register(&node, &over_http, &three, LASTING);
-    assert_eq!(remembered(&node), 2);
+    register(&node, &over_http, &three, LONG_LIVED);
+    assert_eq!(last_known_count(&node), 2);
     while clock.elapsed() < secs(12.0) {
         for (service, before) in &services {
-            assert_eq!((&listed(&node, service), &grpc_list(&watcher, service, "")), (before, before));
+            assert_eq!((&listed_hosts(&node, service), &grpc_list(&watcher, service, "")), (before, before));
         }
         assert!(watcher.received().iter().all(|push| !push.hosts().is_empty()), "{:?}", watcher.received());
         muster_tests::wait::pause(secs(0.2));
     }
-    let back = shown(&[&one]);
+    let back = healthy_hosts(&[&one]);
     watcher.wait_push(secs(20.0), &over_grpc, &[&back[0]]);
     watcher.wait_push(secs(20.0), &lost, &[]);
-    assert_eq!((listed(&node, &over_grpc), listed(&node, &over_http)), (back, shown(&[&three])));
-    assert!(listed(&node, &lost).is_empty() && grpc_list(&watcher, &lost, "").is_empty());
-    assert_eq!(remembered(&node), 0);
+    assert_eq!(
+        (listed_hosts(&node, &over_grpc), listed_hosts(&node, &over_http)),
+        (back, healthy_hosts(&[&three]))
+    );
+    assert!(listed_hosts(&node, &lost).is_empty() && grpc_list(&watcher, &lost, "").is_empty());
+    assert_eq!(last_known_count(&node), 0);
 }
 
 #[test]
-fn a_deregistration_over_http_or_grpc_takes_out_what_is_only_remembered() {
+fn deregistration_removes_last_known_instances() {
     let mut node = Node::start();
     let (s, one, two) = (name("orders"), addr(), addr());
-    register(&node, &s, &one, LASTING);
-    let former = connect(&node);
-    grpc_register(&former, &s, &two);
-    wait_kept(&node, &[&one, &two]);
+    register(&node, &s, &one, LONG_LIVED);
+    let before_restart = connect(&node);
+    grpc_register(&before_restart, &s, &two);
+    wait_persisted(&node, &[&one, &two]);
     node.kill();
     node.start_again();
-    assert_eq!(listed(&node, &s).len(), 2);
+    assert_eq!(listed_hosts(&node, &s).len(), 2);
     crate::common::deregister(&node, &s, &one, "");
-    assert_eq!(listed(&node, &s), [format!("{two}:8080=true")]);
+    assert_eq!(listed_hosts(&node, &s), [format!("{two}:8080=true")]);
     let client = connect(&node);
     let watcher = connect(&node);
     assert_eq!(grpc_subscribe(&watcher, &s).len(), 1);
-    let answer = client.ask("InstanceRequest", &instance_body("deregisterInstance", &s, &two, ""));
-    answer.ok("InstanceResponse");
-    assert!(listed(&node, &s).is_empty());
-    watcher.wait_push(SOON, &s, &[]);
+    let response = client.call("InstanceRequest", &instance_body("deregisterInstance", &s, &two, ""));
+    response.ok("InstanceResponse");
+    assert!(listed_hosts(&node, &s).is_empty());
+    watcher.wait_push(SHORT_TIMEOUT, &s, &[]);
 }
 
 #[test]
-fn a_second_kill_within_the_hold_loses_nothing_either() {
+fn second_kill_during_the_hold_loses_nothing() {
     let mut node = Node::start();
     let (s, ip) = (name("orders"), addr());
-    register(&node, &s, &ip, LASTING);
-    wait_kept(&node, &[&ip]);
+    register(&node, &s, &ip, LONG_LIVED);
+    wait_persisted(&node, &[&ip]);
     for _ in 0..2 {
         node.kill();
         node.start_again();
-        assert_eq!(listed(&node, &s), [format!("{ip}:8080=true")]);
+        assert_eq!(listed_hosts(&node, &s), [format!("{ip}:8080=true")]);
     }
 }
 
 #[test]
-fn where_the_lists_of_before_are_damaged_the_node_starts_and_empty_lists_are_not_pushed() {
+fn node_starts_with_corrupt_last_known_lists_and_pushes_no_empty_list() {
     let mut node = Node::start();
     let (s, ip) = (name("orders"), addr());
     let host = format!("{ip}:8080=true");
-    let former = connect(&node);
-    grpc_register(&former, &s, &ip);
-    wait_kept(&node, &[&ip]);
+    let before_restart = connect(&node);
+    grpc_register(&before_restart, &s, &ip);
+    wait_persisted(&node, &[&ip]);
     node.kill();
-    std::fs::write(kept(&node), [0xff; 10_000]).expect("written");
+    std::fs::write(last_known_path(&node), [0xff; 10_000]).expect("written");
     node.start_again();
     assert!(node.log().contains("cannot read last-known instances"), "{}", node.log());
     let watcher = connect(&node);
     assert!(grpc_subscribe(&watcher, &s).is_empty());
-    never(secs(3.0), || hold(watcher.received().is_empty(), || format!("{:?}", watcher.received())));
+    never(secs(3.0), || ensure(watcher.received().is_empty(), || format!("{:?}", watcher.received())));
     assert!(node.metric("muster_held_empty_pushes_total") >= 1.0);
     assert!((node.metric("muster_held_services") - 1.0).abs() < 0.1);
     let provider = connect(&node);
     grpc_register(&provider, &s, &ip);
-    let (push, _) = watcher.wait_push(SOON, &s, &[&host]);
+    let (push, _) = watcher.wait_push(SHORT_TIMEOUT, &s, &[&host]);
     assert_eq!(watcher.received(), [push]);
     assert!(node.metric("muster_held_services") < 0.1);
-    wait_kept(&node, &[&ip]);
+    wait_persisted(&node, &[&ip]);
 }
 
 #[test]
-fn who_waits_for_providers_that_never_were_is_told_when_the_hold_is_over() {
+fn empty_list_is_pushed_when_the_hold_ends() {
     let node = Node::with(Config::new().text("naming", "restart-hold", "6s"));
     let (s, t) = (name("orders"), name("stock"));
     let (watcher, provider) = (connect(&node), connect(&node));
@@ -184,16 +193,16 @@ fn who_waits_for_providers_that_never_were_is_told_when_the_hold_is_over() {
         assert!(grpc_subscribe(&watcher, service).is_empty());
     }
     grpc_register(&provider, &t, &addr());
-    watcher.wait_for(SOON, |message| message.hosts().len() == 1);
+    watcher.wait_for(SHORT_TIMEOUT, |message| message.hosts().len() == 1);
     watcher.wait_push(secs(20.0), &s, &[]);
     assert!(node.metric("muster_held_services") < 0.1);
     // A service that becomes empty while the node is running is pushed immediately, as usual.
     drop(provider);
-    watcher.wait_push(SOON, &t, &[]);
+    watcher.wait_push(SHORT_TIMEOUT, &t, &[]);
     // So is a first subscription, now that the hold has ended.
     let late = name("late");
     assert!(grpc_subscribe(&watcher, &late).is_empty());
-    watcher.wait_push(SOON, &late, &[]);
+    watcher.wait_push(SHORT_TIMEOUT, &late, &[]);
 }
 
 #[test]
@@ -218,9 +227,9 @@ fn redo_after_a_restart_leaves_the_same_registry() {
     drop(before);
     let after = publish(&node);
     for (s, ip) in &services {
-        eventually(SOON, || {
+        eventually(SHORT_TIMEOUT, || {
             let list = grpc_list(&after[0], s, "");
-            hold(list == [format!("{ip}:8080=true")], || format!("{s}: {list:?}"))
+            ensure(list == [format!("{ip}:8080=true")], || format!("{s}: {list:?}"))
         });
     }
 }

@@ -1,10 +1,10 @@
 //! J: TLS and mutual TLS, with generated certificates.
 
-use crate::common::{SOON, grpc_register, secs};
+use crate::common::{SHORT_TIMEOUT, grpc_register, secs};
 use muster_tests::grpc::{SETUP, wait};
 use muster_tests::process::Process;
-use muster_tests::tls::{Files, issue, issuer};
-use muster_tests::wait::hold;
+use muster_tests::tls::{TlsFiles, issue, new_issuer};
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, addr, eventually, name};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -22,19 +22,19 @@ fn try_tls(to: SocketAddr, config: ClientConfig) -> io::Result<Grpc> {
         let stream = tokio::net::TcpStream::connect(to).await?;
         let local = stream.local_addr()?;
         let name = ServerName::try_from("localhost").expect("a name");
-        Grpc::over(connector.connect(name, stream).await?, local).await
+        Grpc::handshake(connector.connect(name, stream).await?, local).await
     })?;
-    client.try_ask("ServerCheckRequest", "{}").map_err(|refused| io::Error::other(refused.message))?;
+    client.try_call("ServerCheckRequest", "{}").map_err(|refused| io::Error::other(refused.message))?;
     Ok(client)
 }
 
 fn is_open_to_plaintext(node: &Node) -> bool {
-    Grpc::try_connect(node.grpc()).is_ok_and(|client| client.try_ask("ServerCheckRequest", "{}").is_ok())
+    Grpc::try_connect(node.grpc()).is_ok_and(|client| client.try_call("ServerCheckRequest", "{}").is_ok())
 }
 
 #[test]
 fn n232_one_port_serves_tls_and_plaintext() {
-    let files = Files::new();
+    let files = TlsFiles::new();
     let node = Node::with(files.config(true));
     let encrypted = try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("over TLS").set_up(SETUP);
     let plain = Grpc::connect(node.grpc()).set_up(SETUP);
@@ -58,48 +58,49 @@ fn n232_one_port_serves_tls_and_plaintext() {
 
 #[test]
 fn n233_without_compatibility_plaintext_is_refused() {
-    let files = Files::new();
+    let files = TlsFiles::new();
     let node = Node::with(files.config(false));
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("over TLS");
     assert!(!is_open_to_plaintext(&node));
     // A client that trusts another CA rejects the server.
-    try_tls(node.grpc(), Files::new().client(None, &[b"h2"])).expect_err("an issuer that nobody trusts");
+    try_tls(node.grpc(), TlsFiles::new().client(None, &[b"h2"])).expect_err("an issuer that nobody trusts");
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("still over TLS");
 }
 
 #[test]
 fn n234_mutual_tls_refuses_clients_without_a_certificate_of_the_issuer() {
-    let files = Files::new();
+    let files = TlsFiles::new();
     let node = Node::with(files.mutual());
-    let known = issue(&files.issuer);
-    let client = try_tls(node.grpc(), files.client(Some(known), &[b"h2"])).expect("with a certificate");
+    let trusted = issue(&files.issuer);
+    let client = try_tls(node.grpc(), files.client(Some(trusted), &[b"h2"])).expect("with a certificate");
     let client = client.set_up(SETUP);
     grpc_register(&client, &name("orders"), &addr());
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect_err("no certificate");
-    let stranger = issue(&issuer());
-    try_tls(node.grpc(), files.client(Some(stranger), &[b"h2"])).expect_err("a certificate of somebody else");
+    let untrusted = issue(&new_issuer());
+    try_tls(node.grpc(), files.client(Some(untrusted), &[b"h2"]))
+        .expect_err("a certificate of somebody else");
     assert!(!is_open_to_plaintext(&node));
 }
 
 #[test]
-fn a_client_that_says_nothing_does_not_keep_its_place() {
-    let files = Files::new();
+fn silent_connection_is_closed() {
+    let files = TlsFiles::new();
     let node = Node::with(files.config(true));
     let silent = std::net::TcpStream::connect(node.grpc()).expect("a transport");
-    eventually(SOON, || {
+    eventually(SHORT_TIMEOUT, || {
         let now = node.metric("muster_grpc_connections");
-        hold(now > 0.5, || format!("{now}"))
+        ensure(now > 0.5, || format!("{now}"))
     });
     eventually(secs(30.0), || {
         let now = node.metric("muster_grpc_connections");
-        hold(now < 0.5, || format!("{now}"))
+        ensure(now < 0.5, || format!("{now}"))
     });
     drop(silent);
 }
 
 #[test]
-fn renewed_certificates_are_read_on_a_hangup() {
-    let (files, renewed) = (Files::new(), Files::new());
+fn certificates_are_reloaded_on_sighup() {
+    let (files, renewed) = (TlsFiles::new(), TlsFiles::new());
     let node = Node::with(files.config(false));
     let before = try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("over TLS").set_up(SETUP);
     let s = name("orders");
@@ -108,9 +109,9 @@ fn renewed_certificates_are_read_on_a_hangup() {
     let key = std::fs::read_to_string(files.path("server.key")).expect("a key");
     files.write("server.key", "nothing\n");
     node.signal("HUP");
-    eventually(SOON, || {
+    eventually(SHORT_TIMEOUT, || {
         let log = node.log();
-        hold(
+        ensure(
             log.contains("failed to reload certificates") && log.contains("contains no private key"),
             || log,
         )
@@ -122,7 +123,7 @@ fn renewed_certificates_are_read_on_a_hangup() {
         files.write(file, &std::fs::read_to_string(renewed.path(file)).expect("a file"));
     }
     node.signal("HUP");
-    eventually(SOON, || {
+    eventually(SHORT_TIMEOUT, || {
         try_tls(node.grpc(), renewed.client(None, &[b"h2"])).map(drop).map_err(|error| error.to_string())
     });
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect_err("the certificate of before");
@@ -130,25 +131,25 @@ fn renewed_certificates_are_read_on_a_hangup() {
     assert_eq!(crate::common::grpc_list(&before, &s, "").len(), 1);
 }
 
-fn check(folder: &Path, config: &Config) -> (bool, String) {
-    let file = folder.join("muster.toml");
-    std::fs::write(&file, config.render(&folder.join("data"), &folder.join("cache"))).expect("written");
+fn check_config(dir: &Path, config: &Config) -> (bool, String) {
+    let file = dir.join("muster.toml");
+    std::fs::write(&file, config.render(&dir.join("data"), &dir.join("cache"))).expect("written");
     let mut process =
         Process::start(Command::new(muster_tests::node::binary()).arg("check-config").arg(&file), None);
     let status = process.wait(muster_tests::node::START_DEADLINE);
-    let said = eventually(SOON, || {
+    let output = eventually(SHORT_TIMEOUT, || {
         let text = process.log.text();
         if text.ends_with('\n') { Ok(text) } else { Err(text) }
     });
-    (status.success(), said)
+    (status.success(), output)
 }
 
 #[test]
-fn files_that_cannot_serve_are_named_with_the_way_out() {
-    let files = Files::new();
-    let folder = files.folder();
-    let (good, said) = check(folder, &files.mutual());
-    assert!(good, "{said}");
+fn invalid_tls_files_are_reported_with_a_fix() {
+    let files = TlsFiles::new();
+    let dir = files.dir();
+    let (succeeded, output) = check_config(dir, &files.mutual());
+    assert!(succeeded, "{output}");
     let (_, other_key) = issue(&files.issuer);
     files.write("other.key", &other_key.serialize_pem());
     files.write("empty.pem", "nothing\n");
@@ -158,7 +159,7 @@ fn files_that_cannot_serve_are_named_with_the_way_out() {
         "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n",
     );
     let with = |key: &str, file: &str| files.mutual().text("grpc.tls", key, file);
-    for (config, words) in [
+    for (config, fragments) in [
         (with("certificate", "missing.pem"), &["grpc.tls.certificate: cannot read", "missing.pem"][..]),
         (
             with("certificate", "empty.pem"),
@@ -180,11 +181,11 @@ fn files_that_cannot_serve_are_named_with_the_way_out() {
         (with("min-version", "1.1"), &["grpc.tls.min-version", "\"1.2\", \"1.3\""]),
         (Config::new().set("nacos.remote.server.rpc.tls", "enableTls", "true"), &["nacos"]),
     ] {
-        let (good, said) = check(folder, &config);
-        assert!(!good, "accepted: {config:?}");
-        for word in words {
-            assert!(said.contains(word), "no {word:?} in {said}");
+        let (succeeded, output) = check_config(dir, &config);
+        assert!(!succeeded, "accepted: {config:?}");
+        for word in fragments {
+            assert!(output.contains(word), "no {word:?} in {output}");
         }
-        assert!(!said.contains("panicked") && !said.contains("BEGIN ENCRYPTED"), "{said}");
+        assert!(!output.contains("panicked") && !output.contains("BEGIN ENCRYPTED"), "{output}");
     }
 }

@@ -1,10 +1,11 @@
 //! J: transport and handshake.
 
 use crate::common::{
-    SOON, client, grpc_register, grpc_subscribe, instance_body, listed, node, secs, service_body,
+    SHORT_TIMEOUT, client, grpc_register, grpc_subscribe, instance_body, listed_hosts, node, secs,
+    service_body,
 };
 use muster_tests::grpc::{Payload, SETUP, frame};
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, addr, eventually, name, never};
 use prost::Message as _;
 use serde_json::{Value, json};
@@ -33,14 +34,14 @@ fn connections(node: &Node) -> Value {
 }
 
 fn id(client: &Grpc) -> String {
-    let answer = client.ask("ServerCheckRequest", HEALTH);
-    answer.ok("ServerCheckResponse")["connectionId"].as_str().unwrap_or_default().to_owned()
+    let response = client.call("ServerCheckRequest", HEALTH);
+    response.ok("ServerCheckResponse")["connectionId"].as_str().unwrap_or_default().to_owned()
 }
 
 #[test]
-fn n203_n205_n206_n207_the_documented_bytes_are_answered_with_the_connection_id() {
+fn n203_n205_n206_n207_documented_server_check_returns_the_connection_id() {
     let client = connect();
-    let bytes = client.raw(UNARY, &SERVER_CHECK).expect("an answer");
+    let bytes = client.call_raw(UNARY, &SERVER_CHECK).expect("an answer");
     let payload = Payload::decode(&bytes[..]).expect("a Payload");
     // Only the type and the body are set.
     assert_eq!(bytes[..23], *b"\x12\x15\x1a\x13ServerCheckResponse");
@@ -74,7 +75,7 @@ fn n204_headers_and_address_of_the_metadata_are_read_from_their_fields() {
     request.push(0x1a);
     prost::encoding::encode_varint(inner.len() as u64, &mut request);
     request.extend_from_slice(&inner);
-    client.raw(UNARY, &request).expect("an answer");
+    client.call_raw(UNARY, &request).expect("an answer");
     let list =
         node().get(format!("/nacos/v3/admin/ns/client/service/subscriber/list?serviceName={s}")).data();
     assert_eq!(list[0]["appName"], "from-a-header!", "{list}");
@@ -95,24 +96,24 @@ fn n209_n221_before_the_setup_requests_are_refused_with_301() {
         ("HealthCheckRequest", HEALTH.into()),
         ("ServiceQueryRequest", "{".into()),
     ] {
-        let answer = client.ask(kind, &body);
-        assert_eq!(answer.kind, "ErrorResponse");
+        let response = client.call(kind, &body);
+        assert_eq!(response.kind, "ErrorResponse");
         assert_eq!(
-            answer.text,
+            response.text,
             r#"{"resultCode":500,"errorCode":301,"message":"Connection is unregistered.","success":false}"#
         );
     }
 }
 
 #[test]
-fn n210_n211_an_unknown_type_is_answered_with_302_before_and_after_the_setup() {
+fn n210_n211_unknown_type_returns_302_before_and_after_setup() {
     let (before, after) = (connect(), client());
     for kind in ["NoSuchRequest", "LockOperationRequest", ""] {
         for client in [&before, &after] {
-            let answer = client.ask(kind, "{}");
-            assert_eq!(answer.kind, "ErrorResponse");
+            let response = client.call(kind, "{}");
+            assert_eq!(response.kind, "ErrorResponse");
             assert_eq!(
-                answer.text,
+                response.text,
                 r#"{"resultCode":500,"errorCode":302,"message":"RequestHandler Not Found","success":false}"#
             );
         }
@@ -120,35 +121,35 @@ fn n210_n211_an_unknown_type_is_answered_with_302_before_and_after_the_setup() {
 }
 
 #[test]
-fn n212_what_only_members_may_send_is_forbidden() {
+fn n212_member_only_requests_are_forbidden() {
     let (before, after) = (connect(), client());
     for kind in ["DistroDataRequest", "MemberReportRequest", "ServerLoaderInfoRequest", "ServerReloadRequest"]
     {
         for client in [&before, &after] {
-            let text = client.ask(kind, "{}").fails("ErrorResponse", 500, 502).to_owned();
+            let text = client.call(kind, "{}").fails("ErrorResponse", 500, 502).to_owned();
             assert_eq!(text, format!(" invoke {kind} from sdk is forbidden"));
         }
     }
 }
 
 #[test]
-fn n213_undecodable_json_is_answered_with_502() {
+fn n213_undecodable_json_returns_502() {
     let client = client();
     for body in ["{", "7", "[]", r#"{"serviceName":[],"groupKeyPattern":[]}"#, ""] {
         for kind in ["InstanceRequest", "ServiceQueryRequest", "NamingFuzzyWatchRequest"] {
-            let answer = client.ask(kind, body);
-            assert_eq!(answer.json["errorCode"], 502, "{kind} {body}: {answer:?}");
-            answer.fails("ErrorResponse", 500, 502);
+            let response = client.call(kind, body);
+            assert_eq!(response.json["errorCode"], 502, "{kind} {body}: {response:?}");
+            response.fails("ErrorResponse", 500, 502);
         }
     }
-    client.ask("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
+    client.call("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
 }
 
 #[test]
 fn n215_n217_a_setup_with_an_ability_table_is_acknowledged_with_ours() {
     for setup in [JAVA_SETUP, &JAVA_SETUP.replace(r#"{"fuzzyWatch":true,"lock":true,"mcp":true}"#, "{}")] {
         let client = connect().set_up(setup);
-        let ack = client.wait_for(SOON, |message| message.kind == "SetupAckRequest");
+        let ack = client.wait_for(SHORT_TIMEOUT, |message| message.kind == "SetupAckRequest");
         assert_eq!(
             ack.text,
             r#"{"headers":{},"abilityTable":{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":true},"module":"internal"}"#
@@ -160,15 +161,15 @@ fn n215_n217_a_setup_with_an_ability_table_is_acknowledged_with_ours() {
 fn n216_n218_without_an_ability_table_nothing_is_sent_and_a_second_setup_changes_nothing() {
     let null = JAVA_SETUP.replace(r#"{"fuzzyWatch":true,"lock":true,"mcp":true}"#, "null");
     let clients = [client(), connect().set_up(&null), client()];
-    clients[2].say("ConnectionSetupRequest", JAVA_SETUP);
+    clients[2].send_on_stream("ConnectionSetupRequest", JAVA_SETUP);
     let id = id(&clients[2]);
     never(secs(1.5), || {
         let sent: Vec<_> = clients.iter().flat_map(Grpc::received).collect();
-        hold(sent.is_empty(), || format!("{sent:?}"))
+        ensure(sent.is_empty(), || format!("{sent:?}"))
     });
-    let known = connections(node())[&id]["metaInfo"].clone();
+    let meta_info = connections(node())[&id]["metaInfo"].clone();
     assert_eq!(
-        (&known["version"], &known["appName"]),
+        (&meta_info["version"], &meta_info["appName"]),
         (&json!("Nacos-Go-Client:v2.3.5"), &json!("orders-app"))
     );
 }
@@ -179,41 +180,42 @@ fn n219_a_connection_of_another_module_has_no_naming_client() {
     let register = instance_body("registerInstance", "orders", "127.0.0.1", "");
     let subscribe = service_body("orders", r#","subscribe":true,"clusters":"""#);
     for (kind, body) in [("InstanceRequest", register), ("SubscribeServiceRequest", subscribe)] {
-        let text = client.ask(kind, &body).fails("ErrorResponse", -401, -401).to_owned();
+        let text = client.call(kind, &body).fails("ErrorResponse", -401, -401).to_owned();
         assert!(text.starts_with("errCode: -401, errMsg: Client ["), "{text}");
     }
 }
 
 #[test]
-fn n220_a_health_check_is_answered() {
-    let answer = client().ask("HealthCheckRequest", HEALTH);
-    assert_eq!((answer.kind.as_str(), answer.text.as_str()), ("HealthCheckResponse", HEALTHY));
+fn n220_health_check_succeeds() {
+    let response = client().call("HealthCheckRequest", HEALTH);
+    assert_eq!((response.kind.as_str(), response.text.as_str()), ("HealthCheckResponse", HEALTHY));
 }
 
 #[test]
-fn a_request_that_follows_its_setup_at_once_finds_it() {
+fn request_immediately_after_setup_succeeds() {
     for _ in 0..20 {
         let (client, s) = (connect(), name("orders"));
         client.open();
-        client.say("ConnectionSetupRequest", SETUP);
+        client.send_on_stream("ConnectionSetupRequest", SETUP);
         // The stream exists before the setup is read; the request waits for the setup.
-        eventually(SOON, || {
-            let answer = client.ask("InstanceRequest", &instance_body("registerInstance", &s, &addr(), ""));
-            hold(answer.kind == "InstanceResponse", || format!("{answer:?}"))
+        eventually(SHORT_TIMEOUT, || {
+            let response =
+                client.call("InstanceRequest", &instance_body("registerInstance", &s, &addr(), ""));
+            ensure(response.kind == "InstanceResponse", || format!("{response:?}"))
         });
     }
 }
 
 #[test]
-fn n225_the_end_of_a_transport_takes_its_instances_at_once_and_is_pushed() {
+fn n225_disconnect_removes_instances_immediately_and_pushes() {
     let (provider, watcher) = (client(), client());
     let (s, ip) = (name("orders"), addr());
     grpc_register(&provider, &s, &ip);
     assert_eq!(grpc_subscribe(&watcher, &s), [format!("{ip}:8080=true")]);
-    watcher.wait_push(SOON, &s, &[&format!("{ip}:8080=true")]);
+    watcher.wait_push(SHORT_TIMEOUT, &s, &[&format!("{ip}:8080=true")]);
     drop(provider);
-    eventually(SOON, || hold(listed(node(), &s).is_empty(), || "still there".into()));
-    watcher.wait_push(SOON, &s, &[]);
+    eventually(SHORT_TIMEOUT, || ensure(listed_hosts(node(), &s).is_empty(), || "still there".into()));
+    watcher.wait_push(SHORT_TIMEOUT, &s, &[]);
 }
 
 #[test]
@@ -223,17 +225,17 @@ fn n226_pings_do_not_end_a_connection() {
         early.ping().expect("answered before the setup");
         client.ping().expect("answered without a call under way");
     }
-    client.ask("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
+    client.call("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
     assert!(!early.is_closed());
 }
 
 #[test]
-fn n227_success_says_the_same_as_the_result_code() {
+fn n227_success_flag_matches_the_result_code() {
     let client = client();
-    client.ask("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
-    client.ask("ServiceQueryRequest", &service_body("nobody", "")).ok("QueryServiceResponse");
-    client.ask("NoSuchRequest", "{}").fails("ErrorResponse", 500, 302);
-    client.ask("InstanceRequest", &instance_body("x", "orders", "127.0.0.1", "")).fails(
+    client.call("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
+    client.call("ServiceQueryRequest", &service_body("nobody", "")).ok("QueryServiceResponse");
+    client.call("NoSuchRequest", "{}").fails("ErrorResponse", 500, 302);
+    client.call("InstanceRequest", &instance_body("x", "orders", "127.0.0.1", "")).fails(
         "ErrorResponse",
         400,
         400,
@@ -241,7 +243,7 @@ fn n227_success_says_the_same_as_the_result_code() {
 }
 
 #[test]
-fn n229_answers_that_nobody_waits_for_are_ignored() {
+fn n229_unsolicited_responses_are_ignored() {
     let client = client();
     for (kind, body) in [
         (
@@ -254,46 +256,47 @@ fn n229_answers_that_nobody_waits_for_are_ignored() {
         ("NoSuchThing", "{}"),
         ("ConnectionSetupRequest", "{"),
     ] {
-        client.say(kind, body);
+        client.send_on_stream(kind, body);
     }
-    client.ask("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
+    client.call("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
     assert!(!client.is_stream_closed());
 }
 
 #[test]
-fn n230_a_client_is_asked_to_go_elsewhere() {
+fn n230_connect_reset_redirects_a_client() {
     let node = Node::start();
     let [one, two, three] = [(); 3].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
-    let here = id(&one);
+    let connection_id = id(&one);
     let target = "&redirectAddress=10.0.0.2%3A8848";
-    node.get(format!("/nacos/v2/core/loader/reloadClient?connectionId={here}{target}")).is(200, "success");
-    let reset = one.wait_for(SOON, |message| message.kind == "ConnectResetRequest");
+    node.get(format!("/nacos/v2/core/loader/reloadClient?connectionId={connection_id}{target}"))
+        .is(200, "success");
+    let reset = one.wait_for(SHORT_TIMEOUT, |message| message.kind == "ConnectResetRequest");
     let request = reset.json["requestId"].as_str().expect("an id");
     assert_eq!(
         reset.json,
         json!({"headers": {}, "requestId": request, "serverIp": "10.0.0.2", "serverPort": "8848",
-            "connectionId": here, "module": "internal"})
+            "connectionId": connection_id, "module": "internal"})
     );
     assert!(two.received().is_empty() && three.received().is_empty());
     // O-030: v3 uses POST for changes and wraps the response in an envelope.
     node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=2").data();
-    let reset = three.wait_for(SOON, |message| message.kind == "ConnectResetRequest");
+    let reset = three.wait_for(SHORT_TIMEOUT, |message| message.kind == "ConnectResetRequest");
     assert_eq!((&reset.json["serverIp"], &reset.json["serverPort"]), (&Value::Null, &Value::Null));
     node.get("/nacos/v2/core/loader/reloadClient?connectionId=nobody").is(200, "success");
     node.get("/nacos/v2/core/loader/reloadCurrent?count=x").has(400, "count");
 }
 
 #[test]
-fn a_client_that_does_not_take_its_reset_is_closed() {
+fn client_that_ignores_a_reset_is_closed() {
     let node = Node::start();
     let client = Grpc::connect(node.grpc()).set_up(SETUP);
-    client.stop_answering();
+    client.stop_replying();
     node.post(format!("/nacos/v3/admin/core/loader/reloadClient?connectionId={}", id(&client))).data();
-    eventually(secs(15.0), || hold(client.is_closed(), || "still open".into()));
+    eventually(secs(15.0), || ensure(client.is_closed(), || "still open".into()));
 }
 
 #[test]
-fn the_loads_of_connections_are_shown() {
+fn loader_api_reports_connection_counts() {
     let node = Node::start();
     let _clients = [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
     let v2 = node.get("/nacos/v2/core/loader/cluster").json();
@@ -316,14 +319,14 @@ fn n231_fifteen_mebibytes_are_accepted_and_seventeen_refused() {
     let client = client();
     let padded =
         |mebibytes: usize| service_body("big", &format!(r#","pad":"{}""#, "x".repeat(mebibytes << 20)));
-    client.ask("ServiceQueryRequest", &padded(15)).ok("QueryServiceResponse");
-    let refused = client.try_ask("ServiceQueryRequest", &padded(17)).expect_err("too large");
+    client.call("ServiceQueryRequest", &padded(15)).ok("QueryServiceResponse");
+    let refused = client.try_call("ServiceQueryRequest", &padded(17)).expect_err("too large");
     assert!(refused.status.is_some_and(|status| status != 0), "{refused:?}");
-    client.ask("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
+    client.call("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
 }
 
 #[test]
-fn malformed_frames_are_refused_and_the_connection_goes_on() {
+fn malformed_frames_are_rejected_without_closing_the_connection() {
     let client = client();
     let health = Payload::new("HealthCheckRequest", HEALTH).encode_to_vec();
     let whole = frame(&health);
@@ -335,21 +338,24 @@ fn malformed_frames_are_refused_and_the_connection_goes_on() {
         let refused = client.send_frame(UNARY, bytes.clone().into()).expect_err("malformed");
         assert!(refused.status.is_some_and(|status| status != 0), "{bytes:?}: {refused:?}");
     }
-    let refused = client.raw("/Request/other", &health).expect_err("no such method");
+    let refused = client.call_raw("/Request/other", &health).expect_err("no such method");
     assert_eq!(refused.status, Some(12));
-    client.ask("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
+    client.call("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
 }
 
 #[test]
-fn the_port_of_members_answers_checks_and_lets_nobody_in() {
+fn cluster_port_serves_only_server_checks() {
     let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port");
     let _node = Node::with(Config::new().text("grpc", "cluster-bind", &port.to_string()));
     let member = Grpc::connect(port);
     assert!(!id(&member).is_empty());
-    member.ask("InstanceRequest", "{}").fails("ErrorResponse", 500, 301);
+    member.call("InstanceRequest", "{}").fails("ErrorResponse", 500, 301);
     // There is no handler until members can authenticate.
-    member.ask("DistroDataRequest", "{}").fails("ErrorResponse", 500, 302);
+    member.call("DistroDataRequest", "{}").fails("ErrorResponse", 500, 302);
     member.open();
-    member.say("ConnectionSetupRequest", &SETUP.replace(r#""source":"sdk""#, r#""source":"cluster""#));
-    eventually(secs(10.0), || hold(member.is_closed(), || "let in".into()));
+    member.send_on_stream(
+        "ConnectionSetupRequest",
+        &SETUP.replace(r#""source":"sdk""#, r#""source":"cluster""#),
+    );
+    eventually(secs(10.0), || ensure(member.is_closed(), || "let in".into()));
 }

@@ -3,39 +3,39 @@
 //! The MYSQL statements are in `tests/mariadb.rs`, against real servers. N300 and N301 are about
 //! several members.
 
-use crate::common::{client, instance_body, node, secs, turn};
+use crate::common::{client, instance_body, node, secs, set_switch};
 use muster_tests::ports::free_port;
 use muster_tests::target::{BlackHole, HttpTarget, TcpTarget};
-use muster_tests::wait::{SCHEDULING_SLACK, hold};
-use muster_tests::{Clock, Config, Node, assert_timer, encode, eventually, name, never};
+use muster_tests::wait::{SCHEDULING_SLACK, ensure};
+use muster_tests::{Config, Node, Stopwatch, assert_timer, encode, eventually, name, never};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The first probe runs within 7 s.
-const FIRST_CHECK: Duration = Duration::from_secs(7).saturating_add(SCHEDULING_SLACK);
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(7).saturating_add(SCHEDULING_SLACK);
 
 const HTTP: &str = r#"{"type":"HTTP","path":"/health","headers":"","expectedResponseCode":200}"#;
 
 /// Creates a persistent service with this checker. Its protection threshold does not matter, because the
 /// tests read the actual health.
 #[track_caller]
-fn service(node: &Node, checker: &str) -> String {
+fn create_service(node: &Node, checker: &str) -> String {
     let s = name("db");
-    add(node, &s, checker);
+    add_service(node, &s, checker);
     s
 }
 
 #[track_caller]
-fn add(node: &Node, s: &str, checker: &str) {
+fn add_service(node: &Node, s: &str, checker: &str) {
     node.post(format!("/nacos/v1/ns/service?serviceName={s}")).ok();
     let query = format!("serviceName={s}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
     node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(checker))).ok();
 }
 
 #[track_caller]
-fn register(node: &Node, service: &str, port: u16, healthy: bool) -> Clock {
+fn register(node: &Node, service: &str, port: u16, healthy: bool) -> Stopwatch {
     let query = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false&healthy={healthy}");
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
     clock
 }
@@ -51,38 +51,47 @@ fn healthy(node: &Node, service: &str) -> bool {
 
 /// Waits for the given health and returns the elapsed time.
 #[track_caller]
-fn wait(node: &Node, service: &str, clock: Clock, wanted: bool, deadline: Duration) -> Duration {
+fn wait_for_health(
+    node: &Node,
+    service: &str,
+    clock: Stopwatch,
+    expected: bool,
+    deadline: Duration,
+) -> Duration {
     eventually(deadline, || {
-        hold(healthy(node, service) == wanted, || format!("{service} is healthy: {}", !wanted))
+        ensure(healthy(node, service) == expected, || format!("{service} is healthy: {}", !expected))
             .map(|()| clock.elapsed())
     })
 }
 
 #[track_caller]
-fn stays(node: &Node, service: &str, wanted: bool, time: Duration) {
+fn assert_health_stays(node: &Node, service: &str, expected: bool, time: Duration) {
     never(time, || {
-        hold(healthy(node, service) == wanted, || format!("{service} turned healthy: {}", !wanted))
+        ensure(healthy(node, service) == expected, || format!("{service} turned healthy: {}", !expected))
     });
 }
 
 /// Returns the new value of a field in an audit log entry.
-fn field(entry: &Value, name: &str) -> Value {
+fn audit_field(entry: &Value, name: &str) -> Value {
     let fields = entry["altered"][0]["fields"].as_array().expect("fields");
-    fields.iter().find(|field| field["name"] == name).expect("a field of this name")["after"].clone()
+    fields.iter().find(|audit_field| audit_field["name"] == name).expect("a field of this name")["after"]
+        .clone()
 }
 
 #[test]
 fn n283_a_refused_connection_is_unhealthy_at_the_first_check() {
-    let s = service(node(), r#"{"type":"TCP"}"#);
+    let s = create_service(node(), r#"{"type":"TCP"}"#);
     let clock = register(node(), &s, free_port(), true);
-    let at = wait(node(), &s, clock, false, FIRST_CHECK);
+    let at = wait_for_health(node(), &s, clock, false, FIRST_CHECK_TIMEOUT);
     assert_timer(at, 2.0..=7.0);
-    let turns = node().get("/nacos/v3/admin/muster/audit?of=health&size=1000").data();
-    let is_about = |turn: &&Value| turn["altered"][0]["what"].as_str().is_some_and(|what| what.ends_with(&s));
-    let turn = turns.as_array().unwrap().iter().find(is_about).unwrap();
-    let [health, why] = ["healthy", "because"].map(|name| field(turn, name));
-    assert_eq!((&turn["by"], &health), (&json!("health checks"), &json!("false")));
-    assert!(why.as_str().unwrap().starts_with("tcp.refused"), "{why}");
+    let transitions = node().get("/nacos/v3/admin/muster/audit?of=health&size=1000").data();
+    let is_about = |transition: &&Value| {
+        transition["altered"][0]["what"].as_str().is_some_and(|what| what.ends_with(&s))
+    };
+    let transition = transitions.as_array().unwrap().iter().find(is_about).unwrap();
+    let [health, reason] = ["healthy", "because"].map(|name| audit_field(transition, name));
+    assert_eq!((&transition["by"], &health), (&json!("health checks"), &json!("false")));
+    assert!(reason.as_str().unwrap().starts_with("tcp.refused"), "{reason}");
 }
 
 #[test]
@@ -91,16 +100,16 @@ fn n283_without_settings_the_check_is_tcp_on_the_instance_port() {
     let target = TcpTarget::open();
     let clock = register(node(), &refused, free_port(), true);
     register(node(), &open, target.port, false);
-    wait(node(), &refused, clock, false, FIRST_CHECK);
-    wait(node(), &open, clock, true, secs(25.0));
+    wait_for_health(node(), &refused, clock, false, FIRST_CHECK_TIMEOUT);
+    wait_for_health(node(), &open, clock, true, secs(25.0));
 }
 
 #[test]
-fn n284_timeouts_count_to_three() {
-    let s = service(node(), r#"{"type":"TCP"}"#);
+fn n284_three_timeouts_make_an_instance_unhealthy() {
+    let s = create_service(node(), r#"{"type":"TCP"}"#);
     let hole = BlackHole::open();
     let clock = register(node(), &s, hole.port, true);
-    let at = wait(node(), &s, clock, false, secs(30.0));
+    let at = wait_for_health(node(), &s, clock, false, secs(30.0));
     // The first probe runs after at least 2 s, then two intervals of at least 1 s; each probe times out after
     // 500 ms.
     assert!(at > secs(4.4), "{at:?}");
@@ -108,46 +117,46 @@ fn n284_timeouts_count_to_three() {
 
 #[test]
 fn n285_recovery_takes_three_successes_in_a_row() {
-    let s = service(node(), HTTP);
+    let s = create_service(node(), HTTP);
     let target = HttpTarget::open(200);
-    target.answer_first(&[200, 200, 503, 200, 200]);
+    target.queue_statuses(&[200, 200, 503, 200, 200]);
     let clock = register(node(), &s, target.port, false);
-    let at = wait(node(), &s, clock, true, secs(45.0));
-    let asked = target.asked().len();
-    assert!(asked >= 6, "healthy after {asked} checks, {at:?}");
+    let at = wait_for_health(node(), &s, clock, true, secs(45.0));
+    let requests = target.requests().len();
+    assert!(requests >= 6, "healthy after {requests} checks, {at:?}");
 }
 
 #[test]
-fn n286_n291_a_success_in_between_starts_the_count_again() {
-    let s = service(node(), HTTP);
+fn n286_n291_success_resets_the_failure_count() {
+    let s = create_service(node(), HTTP);
     let target = HttpTarget::open(200);
-    target.answer_first(&[503, 503, 200, 503, 503, 200]);
+    target.queue_statuses(&[503, 503, 200, 503, 503, 200]);
     let clock = register(node(), &s, target.port, true);
     eventually(secs(45.0), || {
-        assert!(healthy(node(), &s), "after {} checks", target.asked().len());
-        hold(target.asked().len() >= 8, || "not checked".into())
+        assert!(healthy(node(), &s), "after {} checks", target.requests().len());
+        ensure(target.requests().len() >= 8, || "not checked".into())
     });
     // N291: three in a row
-    target.answer(503);
-    let before = target.asked().len();
-    wait(node(), &s, clock, false, secs(60.0));
-    let asked = target.asked().len();
-    assert!(asked >= before + 3, "{before} {asked}");
+    target.set_status(503);
+    let before = target.requests().len();
+    wait_for_health(node(), &s, clock, false, secs(60.0));
+    let requests = target.requests().len();
+    assert!(requests >= before + 3, "{before} {requests}");
 }
 
 #[test]
 fn n287_the_first_check_comes_after_2_to_7_seconds() {
-    let s = service(node(), r#"{"type":"TCP"}"#);
+    let s = create_service(node(), r#"{"type":"TCP"}"#);
     let targets: Vec<_> = (0..6).map(|_| TcpTarget::open()).collect();
     let clocks: Vec<_> = targets.iter().map(|t| register(node(), &s, t.port, true)).collect();
     let mut first = vec![None; targets.len()];
-    eventually(FIRST_CHECK, || {
+    eventually(FIRST_CHECK_TIMEOUT, || {
         for ((seen, target), clock) in first.iter_mut().zip(&targets).zip(&clocks) {
             if seen.is_none() && target.accepted() > 0 {
                 *seen = Some(clock.elapsed());
             }
         }
-        hold(first.iter().all(Option::is_some), || format!("{first:?}"))
+        ensure(first.iter().all(Option::is_some), || format!("{first:?}"))
     });
     for at in first.into_iter().flatten() {
         assert_timer(at, 2.0..=7.0);
@@ -156,71 +165,74 @@ fn n287_the_first_check_comes_after_2_to_7_seconds() {
 
 #[test]
 fn n288_200_is_healthy() {
-    let s = service(node(), HTTP);
+    let s = create_service(node(), HTTP);
     let target = HttpTarget::open(200);
     let clock = register(node(), &s, target.port, false);
-    wait(node(), &s, clock, true, secs(30.0));
-    assert!(target.asked().iter().all(|a| a.line == "GET /health HTTP/1.1"), "{:?}", target.asked());
-    stays(node(), &s, true, secs(5.0));
+    wait_for_health(node(), &s, clock, true, secs(30.0));
+    assert!(target.requests().iter().all(|a| a.line == "GET /health HTTP/1.1"), "{:?}", target.requests());
+    assert_health_stays(node(), &s, true, secs(5.0));
 }
 
 #[test]
 fn n289_n290_any_other_status_is_unhealthy_at_once() {
     for status in [404, 204, 500, 301] {
-        let s = service(node(), HTTP);
+        let s = create_service(node(), HTTP);
         let target = HttpTarget::open(status);
         let clock = register(node(), &s, target.port, true);
-        wait(node(), &s, clock, false, FIRST_CHECK);
-        let asked = target.asked().len();
-        assert!(asked <= 2, "{status}: {asked} checks");
+        wait_for_health(node(), &s, clock, false, FIRST_CHECK_TIMEOUT);
+        let requests = target.requests().len();
+        assert!(requests <= 2, "{status}: {requests} checks");
     }
 }
 
 #[test]
 fn n292_a_redirect_is_a_soft_failure_and_not_followed() {
-    let s = service(node(), HTTP);
+    let s = create_service(node(), HTTP);
     let (target, elsewhere) = (HttpTarget::open(302), HttpTarget::open(200));
     target.redirect_to(&format!("http://127.0.0.1:{}/health", elsewhere.port));
     let clock = register(node(), &s, target.port, true);
-    wait(node(), &s, clock, false, secs(40.0));
-    let asked = target.asked().len();
-    assert!(asked >= 3, "unhealthy after {asked}");
-    assert!(elsewhere.asked().is_empty(), "the redirect was followed");
+    wait_for_health(node(), &s, clock, false, secs(40.0));
+    let requests = target.requests().len();
+    assert!(requests >= 3, "unhealthy after {requests}");
+    assert!(elsewhere.requests().is_empty(), "the redirect was followed");
 }
 
 /// Nacos stores the expected code but ignores it. So does Muster, unless the checker selects the `expected`
 /// rule.
 #[test]
 fn n293_an_expected_404_is_not_healthy_unless_the_rule_says_so() {
-    let nacos = service(node(), r#"{"type":"HTTP","path":"/","headers":"","expectedResponseCode":404}"#);
+    let nacos =
+        create_service(node(), r#"{"type":"HTTP","path":"/","headers":"","expectedResponseCode":404}"#);
     let rule = r#"{"type":"HTTP","path":"/","headers":"","expectedResponseCode":404,"rule":"expected"}"#;
-    let own = service(node(), rule);
+    let own = create_service(node(), rule);
     let target = HttpTarget::open(404);
     let clock = register(node(), &nacos, target.port, true);
     register(node(), &own, target.port, false);
-    wait(node(), &nacos, clock, false, FIRST_CHECK);
-    wait(node(), &own, clock, true, secs(30.0));
+    wait_for_health(node(), &nacos, clock, false, FIRST_CHECK_TIMEOUT);
+    wait_for_health(node(), &own, clock, true, secs(30.0));
 }
 
 /// `a:b|c:d` is two headers; an item that is not exactly one pair is skipped.
 #[test]
 fn n030_n294_the_configured_headers_are_sent() {
     let checker = r#"{"type":"HTTP","path":"/h?deep=1","headers":"X-One:1|X-Bad|X-Worse:a:b|X-Two:2","expectedResponseCode":200}"#;
-    let s = service(node(), checker);
+    let s = create_service(node(), checker);
     let target = HttpTarget::open(200);
     register(node(), &s, target.port, true);
-    let asked = eventually(FIRST_CHECK, || target.asked().first().cloned().ok_or_else(|| "not asked".into()));
-    assert_eq!(asked.line, "GET /h?deep=1 HTTP/1.1");
-    let value = |name: &str| asked.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
-    assert_eq!((value("x-one"), value("x-two")), (Some("1"), Some("2")), "{asked:?}");
-    assert_eq!((value("x-bad"), value("x-worse")), (None, None), "{asked:?}");
-    assert!(value("host").is_some(), "{asked:?}");
+    let requests = eventually(FIRST_CHECK_TIMEOUT, || {
+        target.requests().first().cloned().ok_or_else(|| "not asked".into())
+    });
+    assert_eq!(requests.line, "GET /h?deep=1 HTTP/1.1");
+    let value = |name: &str| requests.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
+    assert_eq!((value("x-one"), value("x-two")), (Some("1"), Some("2")), "{requests:?}");
+    assert_eq!((value("x-bad"), value("x-worse")), (None, None), "{requests:?}");
+    assert!(value("host").is_some(), "{requests:?}");
 }
 
 /// The host inserts a secret from the settings into a header and the target echoes it. It must not appear in
 /// any API response, metric or log line.
 #[test]
-fn a_secret_in_a_header_is_for_the_target_alone() {
+fn header_secret_is_sent_only_to_the_target() {
     const SECRET: &str = "Marked-Secret-of-the-check";
     const OTHER: &str = "Marked-Secret-of-the-members";
     let config = Config::new()
@@ -230,18 +242,22 @@ fn a_secret_in_a_header_is_for_the_target_alone() {
         .env("MUSTER_LOG", "trace");
     let node = Node::with(config);
     let token = "Authorization:Bearer ${secret.token}";
-    let s = service(&node, &json!({"type": "HTTP", "headers": token, "token": "secret:probe"}).to_string());
+    let s = create_service(
+        &node,
+        &json!({"type": "HTTP", "headers": token, "token": "secret:probe"}).to_string(),
+    );
     let target = HttpTarget::open(200);
-    target.say(SECRET);
+    target.set_body(SECRET);
     register(&node, &s, target.port, true);
-    let asked = eventually(secs(20.0), || target.asked().first().cloned().ok_or_else(|| "not asked".into()));
+    let requests =
+        eventually(secs(20.0), || target.requests().first().cloned().ok_or_else(|| "not asked".into()));
     let sent =
-        asked.headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value.as_str());
+        requests.headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value.as_str());
     assert_eq!(sent, Some(format!("Bearer {SECRET}").as_str()));
     let instance = format!("serviceName={s}&ip=127.0.0.1&port={}", target.port);
     let explained = eventually(secs(20.0), || {
-        let said = node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).body;
-        if said.contains("passed") { Ok(said) } else { Err(said) }
+        let output = node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).body;
+        if output.contains("passed") { Ok(output) } else { Err(output) }
     });
     let get = |path: String| node.get(path).body;
     let shown = [
@@ -256,61 +272,61 @@ fn a_secret_in_a_header_is_for_the_target_alone() {
     }
     // Permission to register a service does not give access to all of the node's secrets.
     let query = format!("serviceName={s}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
-    let thief = json!({"type": "HTTP", "headers": token, "token": "secret:members"}).to_string();
-    let refused = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&thief)));
+    let ungranted = json!({"type": "HTTP", "headers": token, "token": "secret:members"}).to_string();
+    let refused = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&ungranted)));
     assert_eq!(refused.status, 400);
     assert!(refused.body.contains("HTTP is not granted the secret"), "{}", refused.body);
-    let wrong = json!({"type": "HTTP", "headers": token}).to_string();
-    let refused = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&wrong)));
+    let invalid = json!({"type": "HTTP", "headers": token}).to_string();
+    let refused = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&invalid)));
     assert!(refused.status >= 400 && refused.body.contains("token"), "{}", refused.body);
 }
 
 #[test]
 fn n298_none_changes_nothing() {
-    let s = service(node(), r#"{"type":"NONE"}"#);
+    let s = create_service(node(), r#"{"type":"NONE"}"#);
     register(node(), &s, free_port(), true);
-    stays(node(), &s, true, secs(12.0));
+    assert_health_stays(node(), &s, true, secs(12.0));
 }
 
 #[test]
-fn n299_with_checks_off_health_stays() {
+fn n299_health_is_unchanged_with_checks_off() {
     let node = Node::start();
-    let s = service(&node, r#"{"type":"TCP"}"#);
-    turn(&node, "check", "false");
+    let s = create_service(&node, r#"{"type":"TCP"}"#);
+    set_switch(&node, "check", "false");
     register(&node, &s, free_port(), true);
-    stays(&node, &s, true, secs(12.0));
-    turn(&node, "check", "true");
-    wait(&node, &s, Clock::start(), false, FIRST_CHECK);
+    assert_health_stays(&node, &s, true, secs(12.0));
+    set_switch(&node, "check", "true");
+    wait_for_health(&node, &s, Stopwatch::start(), false, FIRST_CHECK_TIMEOUT);
 }
 
 #[test]
-fn n302_one_failure_is_enough_when_the_switch_says_so() {
+fn n302_health_check_times_switch_sets_the_failure_threshold() {
     let node = Node::start();
-    turn(&node, "healthCheckTimes", "1");
+    set_switch(&node, "healthCheckTimes", "1");
     assert_eq!(node.get("/nacos/v1/ns/operator/switches").json()["checkTimes"], json!(1));
-    let s = service(&node, HTTP);
+    let s = create_service(&node, HTTP);
     let target = HttpTarget::open(503);
     let clock = register(&node, &s, target.port, true);
-    wait(&node, &s, clock, false, FIRST_CHECK);
-    assert!(target.asked().len() <= 2, "{}", target.asked().len());
+    wait_for_health(&node, &s, clock, false, FIRST_CHECK_TIMEOUT);
+    assert!(target.requests().len() <= 2, "{}", target.requests().len());
 }
 
 /// Measured at the target, HTTP probes arrive every 0.5 to 5 s. Fast responses shorten the interval to the
 /// minimum; hard failures lengthen it.
 #[test]
 fn n303_intervals_stay_between_their_limits() {
-    let s = service(node(), HTTP);
+    let s = create_service(node(), HTTP);
     let target = HttpTarget::open(200);
     register(node(), &s, target.port, true);
     let mut times = Vec::new();
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     while clock.elapsed() < secs(50.0) {
-        let asked = target.asked().len();
-        while times.len() < asked {
+        let requests = target.requests().len();
+        while times.len() < requests {
             times.push(clock.elapsed());
         }
         if clock.elapsed() > secs(25.0) {
-            target.answer(404);
+            target.set_status(404);
         }
         muster_tests::wait::pause(Duration::from_millis(10));
     }
@@ -328,23 +344,23 @@ fn n303_intervals_stay_between_their_limits() {
 }
 
 #[test]
-fn a_target_that_stops_and_comes_back_is_followed() {
-    let s = service(node(), r#"{"type":"TCP"}"#);
+fn health_follows_a_target_that_restarts() {
+    let s = create_service(node(), r#"{"type":"TCP"}"#);
     let target = TcpTarget::open();
     let port = target.port;
     register(node(), &s, port, false);
-    wait(node(), &s, Clock::start(), true, secs(25.0));
+    wait_for_health(node(), &s, Stopwatch::start(), true, secs(25.0));
     target.close();
-    wait(node(), &s, Clock::start(), false, FIRST_CHECK);
+    wait_for_health(node(), &s, Stopwatch::start(), false, FIRST_CHECK_TIMEOUT);
     let again = TcpTarget::open_at(port);
-    wait(node(), &s, Clock::start(), true, secs(25.0));
+    wait_for_health(node(), &s, Stopwatch::start(), true, secs(25.0));
     drop(again);
 }
 
 /// A rule's thresholds and flap damping apply only to its services. Nacos has no damping, so it is off unless
 /// a half-life is set.
 #[test]
-fn an_instance_that_keeps_turning_is_held_until_it_has_been_steady_where_a_rule_says_so() {
+fn flapping_instance_is_damped_when_a_rule_enables_it() {
     let mut config = Config::new();
     for (key, value) in [("first-delay", "100ms"), ("first-spread", "100ms"), ("max-interval", "1s")] {
         config = config.text("health", key, value);
@@ -352,9 +368,9 @@ fn an_instance_that_keeps_turning_is_held_until_it_has_been_steady_where_a_rule_
     // A second transition within one half-life suppresses the instance for at least a third of a half-life.
     let rule = "[[health.rule]]\nservice = \"restless\"\nrise = 1\nflap-half-life = \"20s\"\nflap-suppress = 1.5\n\
                 flap-reuse = 1.2\n";
-    let node = Node::with(config.more(rule));
-    let (damped, other) = ("restless", service(&node, HTTP));
-    add(&node, damped, HTTP);
+    let node = Node::with(config.append(rule));
+    let (damped, other) = ("restless", create_service(&node, HTTP));
+    add_service(&node, damped, HTTP);
     let target = HttpTarget::open(200);
     for s in [damped, &other] {
         register(&node, s, target.port, true);
@@ -363,21 +379,21 @@ fn an_instance_that_keeps_turning_is_held_until_it_has_been_steady_where_a_rule_
         let query = format!("serviceName={service}&ip=127.0.0.1&port={}", target.port);
         node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"].clone()
     };
-    for (status, wanted) in [(500, false), (200, true), (500, false)] {
-        target.answer(status);
-        wait(&node, damped, Clock::start(), wanted, secs(20.0));
+    for (status, expected) in [(500, false), (200, true), (500, false)] {
+        target.set_status(status);
+        wait_for_health(&node, damped, Stopwatch::start(), expected, secs(20.0));
     }
-    wait(&node, &other, Clock::start(), false, secs(20.0));
-    target.answer(200);
+    wait_for_health(&node, &other, Stopwatch::start(), false, secs(20.0));
+    target.set_status(200);
     eventually(secs(20.0), || {
         let probe = explained(damped);
-        hold(probe["last"]["outcome"] == "passed", || probe.to_string())
+        ensure(probe["last"]["outcome"] == "passed", || probe.to_string())
     });
     let probe = explained(damped);
     assert_eq!(probe["damping"]["held"], true, "{probe}");
     assert!(!healthy(&node, damped), "its checks pass, and it is not let go yet: {probe}");
     assert_eq!(explained(&other)["damping"]["penalty"], 0.0);
-    wait(&node, damped, Clock::start(), true, secs(40.0));
+    wait_for_health(&node, damped, Stopwatch::start(), true, secs(40.0));
     assert_eq!(explained(damped)["damping"]["held"], false);
 }
 
@@ -385,36 +401,38 @@ fn an_instance_that_keeps_turning_is_held_until_it_has_been_steady_where_a_rule_
 /// lists.
 #[test]
 fn an_ephemeral_instance_is_checked_where_its_cluster_has_a_checker() {
-    let (good, ill, s) = (HttpTarget::open(200), HttpTarget::open(200), name("web"));
-    let clients = [&good, &ill].map(|target| {
+    let (healthy_target, failing_target, s) = (HttpTarget::open(200), HttpTarget::open(200), name("web"));
+    let clients = [&healthy_target, &failing_target].map(|target| {
         let client = client();
         let body = instance_body("registerInstance", &s, "127.0.0.1", "");
         let body = body.replace("8080", &target.port.to_string());
-        client.ask("InstanceRequest", &body).ok("InstanceResponse");
+        client.call("InstanceRequest", &body).ok("InstanceResponse");
         client
     });
     let query = format!("serviceName={s}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(HTTP))).ok();
     let seen = |ports: &[u16], deadline: f64| {
-        let mut wanted: Vec<_> = ports.iter().map(|port| u64::from(*port)).collect();
-        wanted.sort_unstable();
+        let mut expected: Vec<_> = ports.iter().map(|port| u64::from(*port)).collect();
+        expected.sort_unstable();
         eventually(secs(deadline), || {
             let list = node().get(format!("/nacos/v1/ns/instance/list?serviceName={s}&healthyOnly=true"));
             let hosts = list.json()["hosts"].clone();
             let mut ports: Vec<u64> =
                 hosts.as_array().into_iter().flatten().filter_map(|host| host["port"].as_u64()).collect();
             ports.sort_unstable();
-            hold(ports == wanted, || format!("{ports:?}, not {wanted:?}"))
+            ensure(ports == expected, || format!("{ports:?}, not {expected:?}"))
         });
     };
-    eventually(secs(15.0), || hold(!ill.asked().is_empty(), || "not checked".into()));
-    seen(&[good.port, ill.port], 1.0);
-    ill.answer(503);
-    seen(&[good.port], 30.0);
-    let why =
-        node().get(format!("/nacos/v3/admin/muster/explain?serviceName={s}&ip=127.0.0.1&port={}", ill.port));
-    assert_eq!(why.data()["checker"], "HTTP", "{}", why.body);
-    ill.answer(200);
-    seen(&[good.port, ill.port], 30.0);
+    eventually(secs(15.0), || ensure(!failing_target.requests().is_empty(), || "not checked".into()));
+    seen(&[healthy_target.port, failing_target.port], 1.0);
+    failing_target.set_status(503);
+    seen(&[healthy_target.port], 30.0);
+    let reason = node().get(format!(
+        "/nacos/v3/admin/muster/explain?serviceName={s}&ip=127.0.0.1&port={}",
+        failing_target.port
+    ));
+    assert_eq!(reason.data()["checker"], "HTTP", "{}", reason.body);
+    failing_target.set_status(200);
+    seen(&[healthy_target.port, failing_target.port], 30.0);
     drop(clients);
 }

@@ -72,7 +72,7 @@ fn the_size_of_headers_is_bounded() {
 
 #[test]
 fn the_consoles_probes_and_state_need_no_login() {
-    let node = muster_tests::login::closed(Config::new());
+    let node = muster_tests::login::start_with_auth(Config::new());
     for path in [
         "v2/console/health/liveness",
         "v2/console/health/readiness",

@@ -2,8 +2,8 @@
 
 use muster_tests::grpc::wait;
 use muster_tests::node::binary;
-use muster_tests::tls::{Files, issue};
-use muster_tests::wait::hold;
+use muster_tests::tls::{TlsFiles, issue};
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually, name};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -17,7 +17,7 @@ use tokio_rustls::TlsConnector;
 
 const LIVENESS: &str = "/nacos/v1/console/health/liveness";
 
-fn settings(files: &Files, plaintext: bool) -> Config {
+fn settings(files: &TlsFiles, plaintext: bool) -> Config {
     Config::new()
         .set("http.tls", "enabled", "true")
         .text("http.tls", "certificate", &files.path("server.pem"))
@@ -26,7 +26,7 @@ fn settings(files: &Files, plaintext: bool) -> Config {
 }
 
 /// Returns whether the liveness endpoint responds over TLS.
-fn ask(node: &Node, config: ClientConfig) -> io::Result<bool> {
+fn is_live_over_tls(node: &Node, config: ClientConfig) -> io::Result<bool> {
     let (connector, to) = (TlsConnector::from(Arc::new(config)), node.http().addr);
     wait(async move {
         let stream = tokio::net::TcpStream::connect(to).await?;
@@ -34,75 +34,78 @@ fn ask(node: &Node, config: ClientConfig) -> io::Result<bool> {
         let mut stream = connector.connect(name, stream).await?;
         let request = format!("GET {LIVENESS} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok(answer.starts_with("HTTP/1.1 200") && answer.ends_with("OK"))
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        Ok(response.starts_with("HTTP/1.1 200") && response.ends_with("OK"))
     })
 }
 
-fn command(node: &Node, arguments: &[&str]) -> (bool, String) {
+fn run_status(node: &Node, arguments: &[&str]) -> (bool, String) {
     let server = format!("https://{}/nacos", node.http().addr);
     let run = Command::new(binary()).args(["status", "--server", &server]).args(arguments).output();
     let run = run.expect("it runs");
-    let said = [run.stdout, run.stderr].concat();
-    (run.status.success(), String::from_utf8_lossy(&said).into_owned())
+    let output = [run.stdout, run.stderr].concat();
+    (run.status.success(), String::from_utf8_lossy(&output).into_owned())
 }
 
 #[test]
-fn one_port_serves_tls_and_plaintext_until_that_is_over() {
-    let files = Files::new();
+fn one_port_serves_tls_and_plaintext_unless_disabled() {
+    let files = TlsFiles::new();
     let node = Node::with(settings(&files, true));
-    assert!(ask(&node, files.client(None, &[])).unwrap());
+    assert!(is_live_over_tls(&node, files.client(None, &[])).unwrap());
     node.get(LIVENESS).is(200, "OK");
-    let (is_well, said) = command(&node, &["--ca", &files.path("ca.pem")]);
-    assert!(is_well, "{said}");
-    let (is_well, said) = command(&node, &[]);
-    assert!(!is_well && said.contains("pass the CA certificate with --ca"), "{said}");
+    let (succeeded, output) = run_status(&node, &["--ca", &files.path("ca.pem")]);
+    assert!(succeeded, "{output}");
+    let (succeeded, output) = run_status(&node, &[]);
+    assert!(!succeeded && output.contains("pass the CA certificate with --ca"), "{output}");
 
     let strict = Node::with(settings(&files, false));
-    assert!(ask(&strict, files.client(None, &[b"http/1.1"])).unwrap());
+    assert!(is_live_over_tls(&strict, files.client(None, &[b"http/1.1"])).unwrap());
     assert!(strict.http().try_send(&muster_tests::Request::new("GET", LIVENESS)).is_err());
 }
 
 #[test]
-fn who_shows_no_certificate_is_not_served_where_that_is_wanted() {
-    let files = Files::new();
+fn mutual_tls_rejects_clients_without_a_certificate() {
+    let files = TlsFiles::new();
     let mutual = settings(&files, false).set("http.tls", "mutual", "true");
     let node = Node::with(mutual.text("http.tls", "client-ca", &files.path("ca.pem")));
-    assert!(ask(&node, files.client(Some(issue(&files.issuer)), &[])).unwrap());
-    assert!(!ask(&node, files.client(None, &[])).unwrap_or(false));
+    assert!(is_live_over_tls(&node, files.client(Some(issue(&files.issuer)), &[])).unwrap());
+    assert!(!is_live_over_tls(&node, files.client(None, &[])).unwrap_or(false));
     let read = |name: &str| std::fs::read_to_string(files.path(name)).unwrap();
     files.write("me.pem", &(read("client.pem") + &read("client.key")));
-    let (is_well, said) = command(&node, &["--ca", &files.path("ca.pem"), "--cert", &files.path("me.pem")]);
-    assert!(is_well, "{said}");
-    assert!(!command(&node, &["--ca", &files.path("ca.pem")]).0);
+    let (succeeded, output) =
+        run_status(&node, &["--ca", &files.path("ca.pem"), "--cert", &files.path("me.pem")]);
+    assert!(succeeded, "{output}");
+    assert!(!run_status(&node, &["--ca", &files.path("ca.pem")]).0);
 }
 
 #[test]
-fn a_new_certificate_counts_without_a_restart() {
-    let (files, other) = (Files::new(), Files::new());
+fn certificate_is_reloaded_without_a_restart() {
+    let (files, other) = (TlsFiles::new(), TlsFiles::new());
     let node = Node::with(settings(&files, false));
-    assert!(ask(&node, other.client(None, &[])).is_err());
+    assert!(is_live_over_tls(&node, other.client(None, &[])).is_err());
     for name in ["server.pem", "server.key"] {
         files.write(name, &std::fs::read_to_string(other.path(name)).unwrap());
     }
     node.signal("HUP");
     eventually(Duration::from_secs(10), || {
-        hold(ask(&node, other.client(None, &[])).is_ok_and(|is_well| is_well), || "the old one".into())
+        ensure(is_live_over_tls(&node, other.client(None, &[])).is_ok_and(|succeeded| succeeded), || {
+            "the old one".into()
+        })
     });
 }
 
 #[test]
-fn the_http_check_asks_over_tls() {
-    let files = Files::new();
+fn http_check_supports_tls() {
+    let files = TlsFiles::new();
     let node = Node::with(settings(&files, true));
     let port = node.port();
-    let authority = std::fs::read_to_string(files.path("ca.pem")).unwrap();
-    for (more, outcome, code, says) in [
-        (json!({"tls-ca": authority}), "passed", "", ""),
+    let ca_pem = std::fs::read_to_string(files.path("ca.pem")).unwrap();
+    for (extra, outcome, code, expected_text) in [
+        (json!({"tls-ca": ca_pem}), "passed", "", ""),
         (json!({}), "failed", "http.tls", "add a private CA to the setting \"tls-ca\""),
         (
-            json!({"tls-ca": authority, "tls-server-name": "a.example"}),
+            json!({"tls-ca": ca_pem, "tls-server-name": "a.example"}),
             "failed",
             "http.tls",
             "but for localhost",
@@ -115,7 +118,7 @@ fn the_http_check_asks_over_tls() {
         ),
     ] {
         let mut checker = json!({"type": "HTTP", "path": LIVENESS, "tls": true});
-        checker.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        checker.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
         let (service, checker) = (name("web"), encode(&checker.to_string()));
         node.post(format!("/nacos/v1/ns/service?serviceName={service}")).ok();
         let query =
@@ -124,11 +127,12 @@ fn the_http_check_asks_over_tls() {
         let query = format!("serviceName={service}&ip=127.0.0.1&port={port}");
         node.post(format!("/nacos/v1/ns/instance?{query}&ephemeral=false&healthy=false")).ok();
         eventually(Duration::from_secs(30), || {
-            let known = node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data();
-            let last = &known["probe"]["last"];
+            let explanation = node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data();
+            let last = &explanation["probe"]["last"];
             let message = last["message"].as_str().unwrap_or_default();
-            let is_so = last["outcome"] == outcome && last["code"] == code && message.contains(says);
-            hold(is_so, || last.to_string())
+            let is_expected =
+                last["outcome"] == outcome && last["code"] == code && message.contains(expected_text);
+            ensure(is_expected, || last.to_string())
         });
     }
 }

@@ -1,6 +1,6 @@
 //! Identity, defaults and the JSON format of responses.
 
-use crate::common::{beat, host, list, listed, node, register};
+use crate::common::{beat, host, list, listed_hosts, node, register};
 use muster_tests::wait::now_ms;
 use muster_tests::{addr, encode, name};
 use serde_json::json;
@@ -12,13 +12,13 @@ fn n001_a_blank_or_missing_namespace_is_public() {
     register(node(), &s, &other, "");
     let public = list(node(), &s, "&namespaceId=public");
     assert_eq!(public["hosts"].as_array().map(Vec::len), Some(2), "{public}");
-    let but_time = |extra: &str| {
+    let list_without_time = |extra: &str| {
         let mut list = list(node(), &s, extra);
         list.as_object_mut().map(|l| l.remove("lastRefTime"));
         list
     };
-    assert_eq!(but_time(""), but_time("&namespaceId=public"));
-    assert_eq!(but_time("&namespaceId="), but_time("&namespaceId=public"));
+    assert_eq!(list_without_time(""), list_without_time("&namespaceId=public"));
+    assert_eq!(list_without_time("&namespaceId="), list_without_time("&namespaceId=public"));
 }
 
 #[test]
@@ -36,29 +36,29 @@ fn n003_a_blank_cluster_is_default() {
 }
 
 #[test]
-fn n004_n005_n006_a_group_in_the_name_equals_and_beats_the_group_parameter() {
+fn n004_n005_n006_group_in_the_name_overrides_the_group_parameter() {
     let (s, ip, ip2) = (name("orders"), addr(), addr());
     register(node(), &s, &ip, "&groupName=G1");
-    assert_eq!(listed(node(), &format!("G1@@{s}")), [format!("{ip}:8080=true")]);
+    assert_eq!(listed_hosts(node(), &format!("G1@@{s}")), [format!("{ip}:8080=true")]);
     // N005: the group in the name wins
     let both = list(node(), &format!("G1@@{s}"), "&groupName=G2");
     assert_eq!((&both["name"], &both["groupName"]), (&json!(format!("G1@@{s}")), &json!("G1")));
     assert_eq!(both["hosts"][0]["ip"], ip);
     // N006: the same bare name in another group is another service
     register(node(), &format!("G2@@{s}"), &ip2, "");
-    assert_eq!(listed(node(), &format!("G1@@{s}")), [format!("{ip}:8080=true")]);
-    assert_eq!(listed(node(), &format!("G2@@{s}")), [format!("{ip2}:8080=true")]);
+    assert_eq!(listed_hosts(node(), &format!("G1@@{s}")), [format!("{ip}:8080=true")]);
+    assert_eq!(listed_hosts(node(), &format!("G2@@{s}")), [format!("{ip2}:8080=true")]);
 }
 
 #[test]
-fn n007_n008_namespaces_are_apart_and_default_is_not_public() {
+fn n007_n008_namespaces_are_isolated_and_default_is_not_public() {
     let (s, ip, ns) = (name("orders"), addr(), name("ns"));
     register(node(), &s, &ip, &format!("&namespaceId={ns}"));
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
     assert_eq!(list(node(), &s, &format!("&namespaceId={ns}"))["hosts"][0]["ip"], ip);
     let other = addr();
     register(node(), &s, &other, "&namespaceId=default");
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
     assert_eq!(list(node(), &s, "&namespaceId=default")["hosts"][0]["ip"], other);
 }
 
@@ -105,11 +105,11 @@ fn n012_n013_n014_n015_a_host_has_all_its_fields() {
 
 #[test]
 fn n016_the_ephemeral_flag_of_hosts_is_that_of_the_service() {
-    let (fleeting, lasting) = (name("orders"), name("db"));
-    register(node(), &fleeting, &addr(), "");
-    register(node(), &lasting, &addr(), "&ephemeral=false");
-    assert_eq!(host(node(), &fleeting)["ephemeral"], true);
-    assert_eq!(host(node(), &lasting)["ephemeral"], false);
+    let (ephemeral, persistent) = (name("orders"), name("db"));
+    register(node(), &ephemeral, &addr(), "");
+    register(node(), &persistent, &addr(), "&ephemeral=false");
+    assert_eq!(host(node(), &ephemeral)["ephemeral"], true);
+    assert_eq!(host(node(), &persistent)["ephemeral"], false);
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn n027_n028_cluster_settings_default_to_tcp_on_the_instance_port() {
 /// Nacos stores an unknown type as NONE, so a typo silently disables health checks. Muster rejects it and
 /// lists the known types.
 #[test]
-fn n029_an_unknown_checker_type_is_refused_with_the_known_ones() {
+fn n029_unknown_checker_type_error_lists_the_known_types() {
     let s = name("db");
     register(node(), &s, &addr(), "&ephemeral=false");
     let change = format!("serviceName={s}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");

@@ -1,6 +1,6 @@
 //! Parameter parsing: body types, charsets and malformed input.
 
-use crate::common::{host, listed, node, register};
+use crate::common::{host, listed_hosts, node, register};
 use muster_tests::{Reply, Request, addr, encode, name};
 use serde_json::json;
 
@@ -30,13 +30,13 @@ fn n056_fields_of_multipart_forms_are_parameters_of_every_method() {
         assert_eq!(host(node(), &s)["metadata"], json!({"owner": "\u{5f20}\u{4e09}"}));
         let reply = node().send(&multipart("DELETE", path, &fields[..3]));
         assert_eq!(reply.status, 200, "{path}: {}", reply.body);
-        assert!(listed(node(), &s).is_empty(), "{path}");
+        assert!(listed_hosts(node(), &s).is_empty(), "{path}");
     }
     let file = "--b-1\r\nContent-Disposition: form-data; name=\"metadata\"; filename=\"m.json\"\r\n\r\n{}\r\n--b-1--\r\n";
     let file = Request::new("POST", V1).body("multipart/form-data; boundary=b-1", file);
     node().send(&file).has(400, "Param 'metadata' is sent as a file");
-    let cut = Request::new("POST", V1).body("multipart/form-data; boundary=b-1", "--b-1\r\n");
-    node().send(&cut).has(400, "the multipart/form-data body is malformed");
+    let truncated = Request::new("POST", V1).body("multipart/form-data; boundary=b-1", "--b-1\r\n");
+    node().send(&truncated).has(400, "the multipart/form-data body is malformed");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_charset_matters_only_beyond_ascii() {
 }
 
 #[test]
-fn text_that_is_not_utf8_is_refused_by_name() {
+fn invalid_utf8_error_names_the_parameter() {
     let (s, ip) = (name("orders"), addr());
     let text = "Param 'metadata' is not UTF-8 text";
     let start = format!("serviceName={s}&ip={ip}&port=8080&metadata=owner=");
@@ -73,11 +73,11 @@ fn text_that_is_not_utf8_is_refused_by_name() {
     let field =
         b"--b-1\r\nContent-Disposition: form-data; name=\"metadata\"\r\n\r\n\xD5\xC5\r\n--b-1--".to_vec();
     refused(node().send(&Request::new("POST", V1).body("multipart/form-data; boundary=b-1", field)));
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
 }
 
 #[test]
-fn forms_may_be_saved_by_editors_of_windows() {
+fn forms_accept_bom_crlf_and_utf16() {
     let (s, ip) = (name("orders"), addr());
     let form = format!("\u{feff}serviceName={s}&ip={ip}&port=8080&metadata=owner=\u{5f20}\r\n");
     let utf16: Vec<u8> = form.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -89,7 +89,7 @@ fn forms_may_be_saved_by_editors_of_windows() {
 }
 
 #[test]
-fn a_body_that_is_no_form_is_named_when_a_parameter_is_missing() {
+fn missing_parameter_error_mentions_a_non_form_body() {
     let request = |path| node().send(&Request::new("POST", path).json(&json!({"serviceName": "orders"})));
     let text = "the body is 'application/json', which is not searched for parameters";
     request(V1).has(400, "Param 'serviceName' is required.").has(400, text);
@@ -98,7 +98,7 @@ fn a_body_that_is_no_form_is_named_when_a_parameter_is_missing() {
 }
 
 #[test]
-fn probes_of_deployments_find_the_health_endpoints() {
+fn actuator_health_endpoints_report_up() {
     for end in ["", "/liveness", "/readiness"] {
         assert_eq!(
             node().get(format!("/nacos/actuator/health{end}")).json(),

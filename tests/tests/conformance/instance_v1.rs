@@ -1,14 +1,14 @@
 //! The v1 instance API.
 
 use crate::common::{
-    LASTING, SOON, admin_list, deregister, grpc_subscribe, host, list, listed, node, register, secs, turn,
-    wait_listed,
+    LONG_LIVED, SHORT_TIMEOUT, admin_list, deregister, grpc_subscribe, host, list, listed_hosts, node,
+    register, secs, set_switch, wait_listed,
 };
-use muster_tests::{Clock, Config, Node, Request, addr, encode, name};
+use muster_tests::{Config, Node, Request, Stopwatch, addr, encode, name};
 use serde_json::json;
 
 #[test]
-fn n055_register_answers_exactly_ok() {
+fn n055_register_returns_exactly_ok() {
     let reply = node().post(format!("/nacos/v1/ns/instance?serviceName={}&ip={}&port=1", name("s"), addr()));
     reply.ok();
     let kind = reply.header("content-type").unwrap_or_default().to_ascii_lowercase();
@@ -27,14 +27,14 @@ fn n056_parameters_come_in_query_or_form_or_both() {
     // A value in the query takes precedence.
     let twice = Request::new("POST", format!("/nacos/v1/ns/instance?serviceName={s}&ip={d}"));
     node().send(&twice.form("ip=127.9.9.9&port=8080")).ok();
-    let mut wanted = [a, b, c, d].map(|ip| format!("{ip}:8080=true"));
-    wanted.sort();
-    assert_eq!(listed(node(), &s), wanted);
+    let mut expected = [a, b, c, d].map(|ip| format!("{ip}:8080=true"));
+    expected.sort();
+    assert_eq!(listed_hosts(node(), &s), expected);
     for method in ["PUT", "DELETE"] {
-        let form = format!("serviceName={s}&ip={}&port=8080", wanted[0].split(':').next().unwrap_or("?"));
+        let form = format!("serviceName={s}&ip={}&port=8080", expected[0].split(':').next().unwrap_or("?"));
         node().send(&Request::new(method, "/nacos/v1/ns/instance").form(form)).ok();
     }
-    assert_eq!(listed(node(), &s), &wanted[1..]);
+    assert_eq!(listed_hosts(node(), &s), &expected[1..]);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn n057_n058_n059_spellings_of_enabled_and_cluster() {
     register(node(), &s, &python, "&enabled=False");
     register(node(), &s, &old, "&enable=false");
     register(node(), &s, &both, "&enabled=True&enable=false&cluster=C1");
-    assert_eq!(listed(node(), &s), [format!("{both}:8080=true")]);
+    assert_eq!(listed_hosts(node(), &s), [format!("{both}:8080=true")]);
     assert_eq!(host(node(), &s)["clusterName"], "C1");
     let all = admin_list(node(), &s);
     let off =
@@ -57,7 +57,7 @@ fn n060_ephemeral_follows_the_switch() {
     let node = Node::start();
     register(&node, "first", &addr(), "");
     assert_eq!(host(&node, "first")["ephemeral"], true);
-    turn(&node, "defaultInstanceEphemeral", "false");
+    set_switch(&node, "defaultInstanceEphemeral", "false");
     register(&node, "second", &addr(), "");
     assert_eq!(host(&node, "second")["ephemeral"], false);
 }
@@ -75,21 +75,21 @@ fn n061_n062_registering_again_replaces_and_moves() {
 }
 
 #[test]
-fn n063_n064_deleting_what_is_not_there_is_ok_and_persistence_must_be_said() {
+fn n063_n064_deregister_is_idempotent_and_needs_the_ephemeral_flag() {
     let (s, ip) = (name("db"), addr());
     deregister(node(), &s, &ip, "");
     register(node(), &s, &ip, "&ephemeral=false");
     deregister(node(), &s, &ip, "");
     assert_eq!(list(node(), &s, "")["hosts"][0]["ip"], ip);
     deregister(node(), &s, &ip, "&ephemeral=false");
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
 }
 
 #[test]
 fn n065_n066_a_service_is_ephemeral_or_persistent() {
     let (s, t) = (name("db"), name("orders"));
-    let at = |s: &str, more: &str| {
-        node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={}&port=1{more}", addr()))
+    let at = |s: &str, extra: &str| {
+        node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={}&port=1{extra}", addr()))
     };
     node().post(format!("/nacos/v1/ns/service?serviceName={s}")).ok();
     let refused = format!(
@@ -115,26 +115,26 @@ fn n067_updating_in_an_unknown_service_is_refused() {
 fn n068_n069_an_operators_weight_and_enabled_survive_registration() {
     let (s, ip) = (name("orders"), addr());
     let put =
-        |more: &str| node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080{more}"));
+        |extra: &str| node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080{extra}"));
     register(node(), &s, &ip, "");
     put("&weight=5").ok();
     assert_eq!(host(node(), &s)["weight"], 5.0);
     register(node(), &s, &ip, "&weight=1");
     assert_eq!(host(node(), &s)["weight"], 5.0);
     put("&weight=5&enabled=false").ok();
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
     register(node(), &s, &ip, "&enabled=true");
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
     put("&enabled=true").ok();
     // PUT replaces the whole overlay, so the weight returns to its default.
     assert_eq!(host(node(), &s)["weight"], 1.0);
 }
 
 #[test]
-fn n070_n071_n072_patch_changes_what_it_names() {
+fn n070_n071_n072_patch_changes_only_the_given_fields() {
     let (s, ip) = (name("orders"), addr());
     let patch =
-        |more: &str| node().patch(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080{more}"));
+        |extra: &str| node().patch(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080{extra}"));
     register(node(), &s, &ip, "&metadata=own%3D1");
     patch("&metadata=a%3D1").ok();
     patch("&weight=7").ok();
@@ -148,13 +148,13 @@ fn n070_n071_n072_patch_changes_what_it_names() {
     patch("&healthy=false").ok();
     assert_eq!(host(node(), &s)["healthy"], true);
     patch("&enabled=false").ok();
-    assert!(listed(node(), &s).is_empty());
+    assert!(listed_hosts(node(), &s).is_empty());
     let hidden = admin_list(node(), &s)[0].clone();
     assert_eq!((&hidden["weight"], &hidden["metadata"]), (&json!(7.0), &json!({"own": "1", "b": "2"})));
 }
 
 #[test]
-fn n073_n075_n076_unknown_instances_have_two_texts() {
+fn n073_n075_n076_unknown_instances_have_two_error_messages() {
     let (s, ip) = (name("orders"), addr());
     let query = |cluster: &str| format!("serviceName={s}&ip={ip}&port=8080&clusterName={cluster}");
     let empty = format!("no ips found for cluster C1 in service DEFAULT_GROUP@@{s}");
@@ -197,38 +197,41 @@ fn n078_n079_clusters_are_chosen_by_exact_name() {
         register(node(), &s, &ip, &format!("&clusterName={cluster}"));
         format!("{ip}:8080=true")
     });
-    let of = |clusters: &str| crate::common::hosts(&list(node(), &s, &format!("&clusters={clusters}")));
-    assert_eq!(of("A,B"), [ips[0].clone(), ips[1].clone()]);
-    assert_eq!(of(""), ips);
-    assert!(of("a").is_empty() && of("AB").is_empty());
+    let hosts_in = |clusters: &str| crate::common::hosts(&list(node(), &s, &format!("&clusters={clusters}")));
+    assert_eq!(hosts_in("A,B"), [ips[0].clone(), ips[1].clone()]);
+    assert_eq!(hosts_in(""), ips);
+    assert!(hosts_in("a").is_empty() && hosts_in("AB").is_empty());
 }
 
 #[test]
 fn n080_n081_unhealthy_hosts_are_dropped_on_request_and_disabled_ones_always() {
     let s = name("orders");
-    let (well, ill, off) = (addr(), addr(), addr());
-    register(node(), &s, &well, "");
-    register(node(), &s, &ill, "&healthy=false");
+    let (healthy_ip, unhealthy, off) = (addr(), addr(), addr());
+    register(node(), &s, &healthy_ip, "");
+    register(node(), &s, &unhealthy, "&healthy=false");
     register(node(), &s, &off, "&enabled=false");
-    assert_eq!(listed(node(), &s), [format!("{well}:8080=true"), format!("{ill}:8080=false")]);
+    assert_eq!(
+        listed_hosts(node(), &s),
+        [format!("{healthy_ip}:8080=true"), format!("{unhealthy}:8080=false")]
+    );
     for yes in ["true", "True"] {
         let list = list(node(), &s, &format!("&healthyOnly={yes}"));
-        assert_eq!(crate::common::hosts(&list), [format!("{well}:8080=true")]);
+        assert_eq!(crate::common::hosts(&list), [format!("{healthy_ip}:8080=true")]);
     }
 }
 
 #[test]
 fn n082_n083_n084_batch_metadata() {
     let (s, a, b) = (name("orders"), addr(), addr());
-    let batch = |method: &str, metadata: &str, more: &str| {
-        let query = format!("serviceName={s}&metadata={}{more}", encode(metadata));
+    let batch = |method: &str, metadata: &str, extra: &str| {
+        let query = format!("serviceName={s}&metadata={}{extra}", encode(metadata));
         node().send(&Request::new(method, format!("/nacos/v1/ns/instance/metadata/batch?{query}"))).json()
     };
     register(node(), &s, &a, "&metadata=own%3D1");
     register(node(), &s, &b, "&clusterName=C2");
     let (ea, eb) = (format!("{a}:8080:unknown:DEFAULT:ephemeral"), format!("{b}:8080:unknown:C2:ephemeral"));
     let all = batch("PUT", r#"{"k":"v"}"#, "");
-    assert_eq!(crate::common::texts(&all["updated"]), [ea.clone(), eb.clone()]);
+    assert_eq!(crate::common::sorted_strings(&all["updated"]), [ea.clone(), eb.clone()]);
     // N083: unknown instances are skipped
     let some = json!([
         {"ip": b, "port": 8080, "ephemeral": true, "clusterName": "C2"},
@@ -263,23 +266,23 @@ fn n085_statuses() {
 fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
     let s = name("orders");
     let (quick, late, stays) = (addr(), addr(), addr());
-    register(node(), &s, &stays, LASTING);
+    register(node(), &s, &stays, LONG_LIVED);
     for ip in [&quick, &late] {
-        register(node(), &s, ip, LASTING);
+        register(node(), &s, ip, LONG_LIVED);
         node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&weight=5")).ok();
         deregister(node(), &s, ip, "");
     }
-    let clock = Clock::start();
-    wait_listed(node(), &s, SOON, &[&format!("{stays}:8080=true")]);
+    let clock = Stopwatch::start();
+    wait_listed(node(), &s, SHORT_TIMEOUT, &[&format!("{stays}:8080=true")]);
     let weight = |ip: &str| {
-        register(node(), &s, ip, LASTING);
+        register(node(), &s, ip, LONG_LIVED);
         let list = list(node(), &s, "");
         let found = list["hosts"].as_array().and_then(|a| a.iter().find(|h| h["ip"] == ip)).cloned();
         found.unwrap_or_default()["weight"].clone()
     };
-    clock.until(secs(50.0));
+    clock.sleep_until(secs(50.0));
     assert_eq!(weight(&quick), 5.0);
-    clock.until(secs(72.0));
+    clock.sleep_until(secs(72.0));
     assert_eq!(weight(&late), 1.0);
     // The instance that returned in time keeps its overlay permanently.
     assert_eq!(weight(&quick), 5.0);
@@ -287,30 +290,30 @@ fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
 
 /// Changes to a service with subscribers reach the snapshot by a different code path.
 #[test]
-fn n087_an_instance_that_restarts_under_the_eyes_of_a_subscriber_stays_disabled() {
+fn n087_restarted_instance_with_a_subscriber_stays_disabled() {
     let (s, ip) = (name("orders"), addr());
-    register(node(), &s, &ip, LASTING);
+    register(node(), &s, &ip, LONG_LIVED);
     node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&enabled=false")).ok();
     deregister(node(), &s, &ip, "");
-    let (clock, subscriber) = (Clock::start(), crate::common::client());
+    let (clock, subscriber) = (Stopwatch::start(), crate::common::client());
     grpc_subscribe(&subscriber, &s);
-    register(node(), &s, &ip, LASTING);
-    clock.until(secs(72.0));
-    let shown = listed(node(), &s);
+    register(node(), &s, &ip, LONG_LIVED);
+    clock.sleep_until(secs(72.0));
+    let shown = listed_hosts(node(), &s);
     assert!(shown.is_empty(), "lost [enabled=false] of {shown:?}");
 }
 
 /// Uses a shorter expiry to show that the setting is applied.
 #[test]
-fn n086_the_life_of_an_overlay_can_be_set() {
+fn n086_overlay_expiry_is_configurable() {
     let node = Node::with(Config::new().text("naming", "metadata-expiry", "1s"));
     let (s, ip, stays) = (name("orders"), addr(), addr());
-    register(&node, &s, &stays, LASTING);
-    register(&node, &s, &ip, LASTING);
+    register(&node, &s, &stays, LONG_LIVED);
+    register(&node, &s, &ip, LONG_LIVED);
     node.put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&weight=5")).ok();
     deregister(&node, &s, &ip, "");
-    Clock::start().until(secs(8.0));
-    register(&node, &s, &ip, LASTING);
+    Stopwatch::start().sleep_until(secs(8.0));
+    register(&node, &s, &ip, LONG_LIVED);
     let list = list(&node, &s, "");
     let weights: Vec<_> =
         list["hosts"].as_array().into_iter().flatten().map(|h| h["weight"].to_string()).collect();

@@ -1,42 +1,42 @@
 //! Rollout of new versions of the active member lookup.
 
 use muster_test_guests::component;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, eventually};
 use std::time::Duration;
 use tempfile::TempDir;
 
 #[test]
-fn a_version_that_loses_the_members_is_given_up_before_it_is_asked() {
-    let folder = TempDir::with_prefix("muster-lookups-").expect("a temporary folder");
-    let put = |way: &str| {
-        std::fs::write(folder.path().join("guest.wasm"), component(&format!("names_members:{way}")))
+fn candidate_that_loses_members_is_rolled_back_before_use() {
+    let dir = TempDir::with_prefix("muster-lookups-").expect("a temporary folder");
+    let write_guest = |variant: &str| {
+        std::fs::write(dir.path().join("guest.wasm"), component(&format!("names_members:{variant}")))
             .expect("written");
     };
     let manifest = "[plugin]\nname = \"guest\"\nkind = \"member-lookup\"\n";
-    std::fs::write(folder.path().join("guest.toml"), manifest).expect("written");
-    put("honest");
-    let directory = folder.path().to_string_lossy().into_owned();
+    std::fs::write(dir.path().join("guest.toml"), manifest).expect("written");
+    write_guest("honest");
+    let directory = dir.path().to_string_lossy().into_owned();
     let node =
         Node::with(Config::new().text("plugins", "directory", &directory).text("lookup", "type", "guest"));
     let versions = || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
     let first = versions()[0]["versions"][0]["sha256"].clone();
-    for (way, why) in [
+    for (variant, reason) in [
         ("nobody", "it finds no members, but the active version finds 1"),
         ("others", "it finds 127.0.0.77, but none of the 1 members"),
         ("breaks", "it fails where the active version finds members"),
     ] {
-        put(way);
+        write_guest(variant);
         eventually(Duration::from_secs(60), || {
             let all = versions().to_string();
-            hold(all.contains(why), || format!("{way}: {all}"))
+            ensure(all.contains(reason), || format!("{variant}: {all}"))
         });
-        assert_eq!(versions()[0]["versions"][0]["sha256"], first, "{way}");
+        assert_eq!(versions()[0]["versions"][0]["sha256"], first, "{variant}");
     }
-    put("honest-2");
+    write_guest("honest-2");
     eventually(Duration::from_secs(60), || {
         let all = versions();
         let is_new = all[0]["versions"][0]["sha256"] != first && all[0]["versions"][0]["state"] == "active";
-        hold(is_new, || all.to_string())
+        ensure(is_new, || all.to_string())
     });
 }

@@ -2,12 +2,12 @@
 
 use crate::common::list;
 use muster_tests::grpc::SETUP;
-use muster_tests::metrics::problems;
+use muster_tests::metrics::lint;
 use muster_tests::{Grpc, Node, addr, name};
 use serde_json::json;
 
 #[test]
-fn metrics_follow_the_rules_and_count_requests_by_route() {
+fn metrics_follow_conventions_and_count_requests_by_route() {
     let (node, service, ip) = (Node::start(), name("orders"), addr());
     for _ in 0..3 {
         node.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip={ip}&port=80")).ok();
@@ -19,11 +19,11 @@ fn metrics_follow_the_rules_and_count_requests_by_route() {
     assert_eq!(node.get(format!("/{secret}")).status, 404);
     let client = Grpc::connect(node.grpc()).set_up(SETUP);
     client.wait_registered();
-    client.ask("HealthCheckRequest", "{}").ok("HealthCheckResponse");
-    client.ask(&format!("{secret}Request"), "{}").fails("ErrorResponse", 500, 302);
+    client.call("HealthCheckRequest", "{}").ok("HealthCheckResponse");
+    client.call(&format!("{secret}Request"), "{}").fails("ErrorResponse", 500, 302);
 
     let text = node.get("/metrics?former=false").body;
-    assert_eq!(problems(&text), [""; 0], "{text}");
+    assert_eq!(lint(&text), [""; 0], "{text}");
     assert!(!text.contains(secret), "{text}");
     for line in [
         "muster_up 1",
@@ -44,8 +44,8 @@ fn metrics_follow_the_rules_and_count_requests_by_route() {
         assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");
     }
     // The test client also sends health checks until it is registered, so the count varies.
-    let asked = "muster_grpc_requests_total{type=\"HealthCheckRequest\",outcome=\"answered\"} ";
-    assert!(text.lines().any(|line| line.starts_with(asked)), "{text}");
+    let series = "muster_grpc_requests_total{type=\"HealthCheckRequest\",outcome=\"answered\"} ";
+    assert!(text.lines().any(|line| line.starts_with(series)), "{text}");
     for name in [
         "muster_raft_committed_index",
         "muster_raft_log_bytes",
@@ -56,20 +56,20 @@ fn metrics_follow_the_rules_and_count_requests_by_route() {
     ] {
         assert!(node.metric(name) > 0.0, "{name}\nin\n{text}");
     }
-    let (said, seen) = (node.metric("process_resident_memory_bytes"), node.resident() as f64);
-    assert!((said - seen).abs() < 0.5 * seen, "{said} {seen}");
+    let (reported, measured) = (node.metric("process_resident_memory_bytes"), node.resident_bytes() as f64);
+    assert!((reported - measured).abs() < 0.5 * measured, "{reported} {measured}");
     // Released metrics keep their names and units.
     let all = node.get("/nacos/metrics").body;
-    let former = ["_ms: ", "_microseconds: ", "_milliseconds_total: "];
+    let legacy_suffixes = ["_ms: ", "_microseconds: ", "_milliseconds_total: "];
     let others =
-        problems(&all).into_iter().filter(|problem| !former.iter().any(|name| problem.contains(name)));
+        lint(&all).into_iter().filter(|problem| !legacy_suffixes.iter().any(|name| problem.contains(name)));
     assert_eq!(others.collect::<Vec<_>>(), [""; 0]);
     assert!(all.contains("\nmuster_check_lateness_ms_bucket{le=\"1\"} "), "{all}");
     assert_eq!(node.get("/metrics?former=perhaps").status, 400);
 }
 
 #[test]
-fn a_node_says_whether_it_is_ready_current_and_writable() {
+fn status_reports_ready_current_and_writable() {
     let node = Node::start();
     let status = node.get("/nacos/v3/admin/muster/status").data();
     let yes = json!({"ok": true, "reason": null});

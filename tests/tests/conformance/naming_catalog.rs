@@ -1,29 +1,29 @@
 //! Lists of services and clients: what a caller sees, and how long ones are sent.
 
-use crate::common::{LASTING, register, service_body, texts};
+use crate::common::{LONG_LIVED, register, service_body, sorted_strings};
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{Somebody, closed};
+use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::{Config, Grpc, Node, encode};
 use serde_json::Value;
 
 #[test]
 fn callers_see_only_the_clients_of_services_they_may_read() {
-    let node = closed(Config::new());
-    let admin = Somebody::first(&node);
-    let rita = admin.create("rita", &[("team-a:*:*", "r")]);
-    let configs_only = admin.create("conny", &[("team-a:*:config/*", "rw")]);
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    let rita = admin.create_user("rita", &[("team-a:*:*", "r")]);
+    let configs_only = admin.create_user("conny", &[("team-a:*:config/*", "rw")]);
     for (namespace, ip) in [("team-a", "127.0.0.1"), ("team-b", "127.0.0.2")] {
         admin
             .send(
                 "POST",
                 &format!(
-                    "/nacos/v1/ns/instance?namespaceId={namespace}&serviceName=s&ip={ip}&port=1{LASTING}"
+                    "/nacos/v1/ns/instance?namespaceId={namespace}&serviceName=s&ip={ip}&port=1{LONG_LIVED}"
                 ),
             )
             .ok();
     }
     for base in ["/nacos/v2/ns/client", "/nacos/v3/admin/ns/client"] {
-        let clients = |caller: &Somebody<'_>| texts(&caller.data(&format!("{base}/list")));
+        let clients = |caller: &UserSession<'_>| sorted_strings(&caller.data(&format!("{base}/list")));
         assert_eq!(clients(&admin), ["127.0.0.1:1#true", "127.0.0.2:1#true"]);
         assert_eq!(clients(&rita), ["127.0.0.1:1#true"]);
         assert_eq!(clients(&configs_only), [""; 0]);
@@ -36,13 +36,13 @@ fn callers_see_only_the_clients_of_services_they_may_read() {
 
 #[test]
 fn headers_of_a_health_check_are_hidden_from_readers() {
-    let node = closed(Config::new());
-    let admin = Somebody::first(&node);
-    let rita = admin.create("rita", &[(":*:*", "r")]);
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    let rita = admin.create_user("rita", &[(":*:*", "r")]);
     admin
         .send(
             "POST",
-            &format!("/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.1&port={}{LASTING}", node.port()),
+            &format!("/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.1&port={}{LONG_LIVED}", node.port()),
         )
         .ok();
     let set_headers = |headers: &str| {
@@ -70,13 +70,13 @@ fn headers_of_a_health_check_are_hidden_from_readers() {
 #[test]
 fn a_long_catalog_is_streamed_and_a_page_is_not() {
     let node = Node::start();
-    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    let client_exists = Grpc::connect(node.grpc()).set_up(SETUP);
     let instance = |port| format!(r#"{{"ip":"127.0.0.1","port":{port},"clusterName":"C{}"}}"#, port % 3);
     let instances = (0..2_100).map(instance).collect::<Vec<_>>().join(",");
     let body =
         service_body("large", &format!(r#","type":"batchRegisterInstance","instances":[{instances}]"#));
-    client.ask("BatchInstanceRequest", &body).ok("BatchInstanceResponse");
-    register(&node, "small", "127.0.0.1", LASTING);
+    client_exists.call("BatchInstanceRequest", &body).ok("BatchInstanceResponse");
+    register(&node, "small", "127.0.0.1", LONG_LIVED);
 
     let check = |services: &Value| {
         for remainder in 0..3 {

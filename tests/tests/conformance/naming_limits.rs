@@ -1,7 +1,7 @@
 //! Limits on the requests and the state of services, instances and subscriptions.
 
 use crate::common::{
-    LASTING, admin_list, grpc_register, grpc_subscribe, instance_body, list, node, register, service_body,
+    LONG_LIVED, admin_list, grpc_register, grpc_subscribe, instance_body, list, node, register, service_body,
 };
 use muster_tests::grpc::{Message, Payload, SETUP};
 use muster_tests::process::run;
@@ -23,8 +23,8 @@ fn connect(node: &Node) -> Grpc {
 }
 
 #[track_caller]
-fn assert_refused(answer: &Message, text: &str) {
-    assert!(answer.json["errorCode"] == 400 && answer.text.contains(text), "{answer:?}");
+fn assert_refused(response: &Message, text: &str) {
+    assert!(response.json["errorCode"] == 400 && response.text.contains(text), "{response:?}");
 }
 
 fn batch_body(service: &str, instances: &str) -> String {
@@ -47,16 +47,17 @@ fn cap_memory(node: &Node, bytes: u64) {
 #[test]
 fn oversized_requests_take_little_memory_while_others_are_answered() {
     let node = Node::start();
-    register(&node, "orders", "127.0.0.1", LASTING);
+    register(&node, "orders", "127.0.0.1", LONG_LIVED);
     let client = connect(&node);
     cap_memory(&node, 512 << 20);
     let form = |method, path: &str, form: String| node.send(&Request::new(method, path).form(form));
     let oversized = || {
-        for (pattern, why) in
+        for (pattern, reason) in
             [(r"\w".repeat(300_000), "at most 1024 bytes"), (r"(\w{99}){99}".into(), "size limit")]
         {
             for parameter in ["serviceNameParam", "groupNameParam"] {
-                form("POST", "/nacos/v1/ns/catalog/services", format!("{parameter}={pattern}")).has(400, why);
+                form("POST", "/nacos/v1/ns/catalog/services", format!("{parameter}={pattern}"))
+                    .has(400, reason);
             }
         }
         let long = "a".repeat(2_000);
@@ -69,11 +70,11 @@ fn oversized_requests_take_little_memory_while_others_are_answered() {
         form("PUT", BATCH, format!("serviceName=orders&metadata=a=1&instances=[{instances}]"))
             .has(400, "max-batch-instances");
         assert_refused(
-            &client.ask("BatchInstanceRequest", &batch_body("s", &instances)),
+            &client.call("BatchInstanceRequest", &batch_body("s", &instances)),
             "max-batch-instances",
         );
         let unknown_field = service_body("orders", &format!(r#","unknown":[{}0]"#, "[0],".repeat(1 << 20)));
-        assert_eq!(client.ask("ServiceQueryRequest", &unknown_field).hosts(), ["127.0.0.1:8080=true"]);
+        assert_eq!(client.call("ServiceQueryRequest", &unknown_field).hosts(), ["127.0.0.1:8080=true"]);
     };
     let growth = node.peak_growth(|| {
         std::thread::scope(|scope| {
@@ -98,21 +99,21 @@ fn instances_are_limited_per_batch_connection_and_address() {
     let batch = |count| {
         let instances: Vec<_> =
             (0..count).map(|port| format!(r#"{{"ip":"127.0.0.1","port":{port}}}"#)).collect();
-        client.ask("BatchInstanceRequest", &batch_body("a", &instances.join(",")))
+        client.call("BatchInstanceRequest", &batch_body("a", &instances.join(",")))
     };
     assert_refused(&batch(3), "naming.max-batch-instances");
     batch(2).ok("BatchInstanceResponse");
     grpc_register(&client, "b", "127.0.0.1");
-    let more = client.ask("InstanceRequest", &instance_body("registerInstance", "c", "127.0.0.1", ""));
-    assert_refused(&more, "naming.max-instances-per-connection");
+    let extra = client.call("InstanceRequest", &instance_body("registerInstance", "c", "127.0.0.1", ""));
+    assert_refused(&extra, "naming.max-instances-per-connection");
 
-    register(&node, "c", "127.0.0.2", LASTING);
+    register(&node, "c", "127.0.0.2", LONG_LIVED);
     let target = "/nacos/v1/ns/instance?serviceName=c&ip=127.0.0.3&port=1";
     node.post(target).has(400, "naming.max-instances-per-address");
     let beat = encode(r#"{"ip":"127.0.0.3","port":1}"#);
     node.put(format!("/nacos/v1/ns/instance/beat?serviceName=c&beat={beat}"))
         .has(400, "naming.max-instances-per-address");
-    register(&node, "c", "127.0.0.2", LASTING);
+    register(&node, "c", "127.0.0.2", LONG_LIVED);
     node.send(&Request::new("POST", target).header("X-Forwarded-For", "127.0.0.9")).ok();
 }
 
@@ -121,12 +122,12 @@ fn subscriptions_are_limited_per_connection_and_address() {
     let node = limited(&[("max-subscriptions-per-connection", "1"), ("max-subscriptions-per-address", "2")]);
     let client = connect(&node);
     grpc_subscribe(&client, "a");
-    let more = client.ask("SubscribeServiceRequest", &service_body("b", r#","subscribe":true"#));
-    assert_refused(&more, "naming.max-subscriptions-per-connection");
+    let extra = client.call("SubscribeServiceRequest", &service_body("b", r#","subscribe":true"#));
+    assert_refused(&extra, "naming.max-subscriptions-per-connection");
 
     let udp = Subscriber::new();
     for (service, subscribers) in [("b", 1), ("c", 0)] {
-        register(&node, service, "127.0.0.1", LASTING);
+        register(&node, service, "127.0.0.1", LONG_LIVED);
         let poll = format!("/nacos/v1/ns/instance/list?serviceName={service}&udpPort={}", udp.port());
         let polled = node.send(&Request::new("GET", poll).agent("Nacos-Java-Client:v1.4.8")).json();
         assert_eq!(polled["hosts"][0]["ip"], "127.0.0.1", "it gets its list in any case");
@@ -172,7 +173,7 @@ fn stored_data_is_limited_but_opens_whole_under_lower_limits() {
 #[test]
 fn metadata_does_not_outgrow_its_limit_through_batches() {
     let (service, value) = (name("batched"), "v".repeat(400));
-    register(node(), &service, "127.0.0.1", LASTING);
+    register(node(), &service, "127.0.0.1", LONG_LIVED);
     let put = |key: &str| node().put(format!("{BATCH}?serviceName={service}&metadata={key}%3D{value}"));
     let replies = std::thread::scope(|scope| {
         ["a", "b", "c", "d", "e", "f"]
@@ -188,7 +189,7 @@ fn metadata_does_not_outgrow_its_limit_through_batches() {
 #[test]
 fn updates_of_absent_instances_are_limited() {
     let node = limited(&[("max-absent-instances-per-service", "1"), ("metadata-expiry", r#""1h""#)]);
-    register(&node, "s", "127.0.0.1", LASTING);
+    register(&node, "s", "127.0.0.1", LONG_LIVED);
     let update = |ip| node.put(format!("/nacos/v1/ns/instance?serviceName=s&ip={ip}&port=8080&weight=2"));
     update("127.0.0.2").ok();
     update("127.0.0.3").has(400, "naming.max-absent-instances-per-service");
@@ -200,7 +201,7 @@ fn updates_of_absent_instances_are_limited() {
 fn retained_values_are_short() {
     let (service, client, long) = (name("retained"), connect(node()), "x".repeat(5_000));
     let subscribe = Payload::new("SubscribeServiceRequest", &service_body(&service, r#","subscribe":true"#));
-    client.raw("/Request/request", &subscribe.header("app", &long).encode_to_vec()).unwrap();
+    client.call_raw("/Request/request", &subscribe.header("app", &long).encode_to_vec()).unwrap();
     let udp = Subscriber::new();
     let poll = format!("/nacos/v1/ns/instance/list?serviceName={service}&udpPort={}", udp.port());
     let agent = format!("Nacos-Java-Client:v1.4.8 {long}");
@@ -216,7 +217,7 @@ fn retained_values_are_short() {
         .has(400, "should not exceed 128");
     let with_id =
         instance_body("registerInstance", &service, "127.0.0.1", &format!(r#","instanceId":"{long}""#));
-    assert_refused(&client.ask("InstanceRequest", &with_id), "instanceId");
+    assert_refused(&client.call("InstanceRequest", &with_id), "instanceId");
     let selector =
         json!({"type": "label", "expression": format!("CONSUMER.label.{long}=PROVIDER.label.{long}")});
     let form = format!("serviceName={service}&selector={}", encode(&selector.to_string()));
@@ -256,7 +257,7 @@ fn one_namespace_cannot_take_all_fuzzy_patterns() {
     let (ann, bob) = (connect(&node), connect(&node));
     let watch = |client: &Grpc, pattern: &str| {
         let body = json!({"groupKeyPattern": pattern, "watchType": "WATCH"}).to_string();
-        client.ask("NamingFuzzyWatchRequest", &body).json["errorCode"].clone()
+        client.call("NamingFuzzyWatchRequest", &body).json["errorCode"].clone()
     };
     assert_eq!(
         ["a>>*>>1", "a>>*>>2", "a>>*>>3", "a>>*>>4"].map(|pattern| watch(&ann, pattern)),
@@ -264,7 +265,7 @@ fn one_namespace_cannot_take_all_fuzzy_patterns() {
     );
     assert_eq!(["b>>*>>1", "b>>*>>2"].map(|pattern| watch(&bob, pattern)), [0, 0]);
     muster_tests::eventually(Duration::from_secs(30), || {
-        muster_tests::wait::hold(ann.is_stream_closed(), || "still connected".into())
+        muster_tests::wait::ensure(ann.is_stream_closed(), || "still connected".into())
     });
     assert!(!bob.is_stream_closed());
 }

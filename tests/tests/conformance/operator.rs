@@ -1,10 +1,10 @@
 //! Switches, metrics and the traffic gate. Tests that change a switch use their own node.
 
-use crate::common::{SOON, keys, list, node, register, secs, turn};
+use crate::common::{SHORT_TIMEOUT, keys, list, node, register, secs, set_switch};
 use muster_tests::ports::free_port;
 use muster_tests::process::Process;
 use muster_tests::udp::Subscriber;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Http, Node, Reply, Request, addr, encode, eventually, name, never};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -104,7 +104,7 @@ fn n175_n176_n177_n178_values_out_of_range_are_refused() {
 }
 
 #[test]
-fn values_in_range_are_taken() {
+fn values_in_range_are_accepted() {
     let node = Node::start();
     put(&node, "pushCacheMillis", "10000").ok();
     put(&node, "defaultCacheMillis", "1000").ok();
@@ -127,15 +127,15 @@ fn subscribe(node: &Node, service: &str, agent: &str) -> Subscriber {
 #[test]
 fn n179_a_push_version_above_the_clients_stops_its_pushes() {
     let node = Node::start();
-    turn(&node, "pushVersion", "java:9.9.9");
+    set_switch(&node, "pushVersion", "java:9.9.9");
     assert_eq!(switches(&node)["pushJavaVersion"], "9.9.9");
     let java = subscribe(&node, "orders", "Nacos-Java-Client:v1.4.3");
     let newer = subscribe(&node, "orders", "Nacos-Java-Client:v10.0.0");
     let go = subscribe(&node, "orders", "Nacos-Go-Client:v1.1.4");
     register(&node, "orders", &addr(), "");
     // Versions are compared numerically.
-    newer.wait_for(SOON, |p| p.hosts().len() == 1);
-    go.wait_for(SOON, |p| p.hosts().len() == 1);
+    newer.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 1);
+    go.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 1);
     assert!(java.receive(secs(2.0)).is_none());
 }
 
@@ -160,9 +160,9 @@ fn n181_debug_is_for_this_node_only() {
 }
 
 #[test]
-fn n182_limited_urls_answer_with_their_status() {
+fn n182_limited_urls_return_their_status() {
     let node = Node::start();
-    turn(&node, "limitedUrlMap", "/nacos/v1/ns/instance/list:501,/nacos/v1/ns/catalog:429");
+    set_switch(&node, "limitedUrlMap", "/nacos/v1/ns/instance/list:501,/nacos/v1/ns/catalog:429");
     node.get("/nacos/v1/ns/instance/list?serviceName=orders").is(501, "");
     node.get("/nacos/v1/ns/catalog/services?pageNo=1&pageSize=1").is(429, "");
     register(&node, "orders", &addr(), "");
@@ -195,7 +195,7 @@ fn n183_n184_n185_n186_n187_an_overridden_status_closes_the_gate() {
     node.post(&post).ok();
     // N187: the computed status returns
     peer("PUT", "null").ok();
-    eventually(SOON, || hold(node.get(get).status == 200, || "closed".into()));
+    eventually(SHORT_TIMEOUT, || ensure(node.get(get).status == 200, || "closed".into()));
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json(), json!({"status": "UP"}));
 }
 
@@ -203,13 +203,13 @@ fn n183_n184_n185_n186_n187_an_overridden_status_closes_the_gate() {
 /// STARTING.
 #[test]
 fn n188_a_node_is_starting_until_it_is_up() {
-    let folder = tempfile::TempDir::with_prefix("muster-starting-").expect("a temporary folder");
+    let dir = tempfile::TempDir::with_prefix("muster-starting-").expect("a temporary folder");
     let port = free_port();
     let config = Config::new().text("http", "bind", &format!("127.0.0.1:{port}"));
-    let process = Process::start(&mut muster_tests::node::command(&config, folder.path()), None);
+    let process = Process::start(&mut muster_tests::node::command(&config, dir.path()), None);
     let http = Http { addr: SocketAddr::from(([127, 0, 0, 1], port)) };
-    let ask = Request::new("GET", "/nacos/v1/ns/instance/list?serviceName=orders");
-    eventually(muster_tests::node::START_DEADLINE, || match http.try_send(&ask) {
+    let request = Request::new("GET", "/nacos/v1/ns/instance/list?serviceName=orders");
+    eventually(muster_tests::node::START_DEADLINE, || match http.try_send(&request) {
         Ok(reply) if reply.status == 200 => Ok(()),
         Ok(reply) => {
             assert!(reply.status == 503 && reply.body.starts_with("server is STARTINGnow, "), "{reply:?}");
@@ -217,7 +217,7 @@ fn n188_a_node_is_starting_until_it_is_up() {
         }
         Err(error) => Err(format!("{error}; {}", process.log.text())),
     });
-    never(secs(2.0), || hold(http.send(&ask).status == 200, || "no longer up".into()));
+    never(secs(2.0), || ensure(http.send(&request).status == 200, || "no longer up".into()));
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn n189_console_health() {
 }
 
 #[test]
-fn n190_an_api_that_is_off_is_gone() {
+fn n190_disabled_api_returns_410() {
     let node = Node::with(Config::new().set("compat", "admin", "false"));
     for path in ["/nacos/v1/ns/operator/switches", "/nacos/v1/ns/catalog/services?pageNo=1&pageSize=1"] {
         let reply = node.get(path);
@@ -243,7 +243,7 @@ fn n190_an_api_that_is_off_is_gone() {
 }
 
 #[test]
-fn health_of_the_server_and_its_checkers() {
+fn server_health_and_checker_list() {
     let hello = node().get("/nacos/v1/ns/health/server").json();
     let text = hello["msg"].as_str().unwrap_or_default().to_owned();
     assert!(text.starts_with("Hello! I am Nacos-Naming and healthy! total services: "), "{text}");

@@ -1,6 +1,6 @@
 //! Durability across graceful restarts and `kill -9`.
 
-use crate::common::{LASTING, host, list, listed, register};
+use crate::common::{LONG_LIVED, host, list, listed_hosts, register};
 use muster_tests::{Config, Node, addr, encode};
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ fn fill(node: &Node) {
 }
 
 #[test]
-fn n346_n347_n348_what_was_acknowledged_survives_a_restart_and_a_kill() {
+fn n346_n347_n348_acknowledged_writes_survive_a_restart_and_a_kill() {
     let mut node = Node::start();
     fill(&node);
     let before = stored(&node);
@@ -62,7 +62,7 @@ fn n346_n347_n348_what_was_acknowledged_survives_a_restart_and_a_kill() {
 fn n348_an_overlay_waits_for_its_ephemeral_instance() {
     let mut node = Node::with(Config::new().text("naming", "restart-hold", "0s"));
     let ip = addr();
-    register(&node, "orders", &ip, LASTING);
+    register(&node, "orders", &ip, LONG_LIVED);
     node.put(format!(
         "/nacos/v1/ns/instance?serviceName=orders&ip={ip}&port=8080&weight=5&metadata=by%3Doperator"
     ))
@@ -70,8 +70,8 @@ fn n348_an_overlay_waits_for_its_ephemeral_instance() {
     node.kill();
     node.start_again();
     // Ephemeral instances are not persisted, and without a restart hold they are not listed either.
-    assert!(listed(&node, "orders").is_empty());
-    register(&node, "orders", &ip, LASTING);
+    assert!(listed_hosts(&node, "orders").is_empty());
+    register(&node, "orders", &ip, LONG_LIVED);
     let host = host(&node, "orders");
     assert_eq!(host["weight"], 5.0);
     assert_eq!(host["metadata"]["by"], "operator");

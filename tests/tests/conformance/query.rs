@@ -1,6 +1,6 @@
 //! Query results: protection, selectors and pushes.
 
-use crate::common::{SOON, admin_list, hosts, list, node, register, secs};
+use crate::common::{SHORT_TIMEOUT, admin_list, hosts, list, node, register, secs};
 use muster_tests::udp::Subscriber;
 use muster_tests::{Config, Node, Request, addr, encode, name};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ fn fill(service: &str, health: &[bool]) -> Vec<String> {
     health.iter().map(one).collect()
 }
 
-fn healths(list: &Value) -> Vec<bool> {
+fn health_flags(list: &Value) -> Vec<bool> {
     let hosts = list["hosts"].as_array().cloned().unwrap_or_default();
     let mut all: Vec<_> = hosts.iter().map(|h| h["healthy"] == true).collect();
     all.sort_unstable();
@@ -40,12 +40,12 @@ fn n108_n109_protection_starts_at_the_threshold() {
     let s = create("0.5");
     fill(&s, &[true, false]);
     let now = list(node(), &s, "");
-    assert_eq!((healths(&now), protected(&now)), (vec![true, true], true), "{now}");
+    assert_eq!((health_flags(&now), protected(&now)), (vec![true, true], true), "{now}");
     // The 1.x alias has the same value.
     assert!(now["hosts"].as_array().is_some_and(|a| a.iter().all(|h| h["valid"] == true)), "{now}");
     fill(&s, &[true]);
     let now = list(node(), &s, "");
-    assert_eq!((healths(&now), protected(&now)), (vec![false, true, true], false), "{now}");
+    assert_eq!((health_flags(&now), protected(&now)), (vec![false, true, true], false), "{now}");
 }
 
 #[test]
@@ -54,20 +54,20 @@ fn n110_n111_n112_n113_protection_needs_stored_metadata_and_hosts() {
     assert!(!protected(&list(node(), &s, "")), "an empty service");
     fill(&s, &[false, false]);
     let now = list(node(), &s, "");
-    assert_eq!((healths(&now), protected(&now)), (vec![true, true], true), "{now}");
+    assert_eq!((health_flags(&now), protected(&now)), (vec![true, true], true), "{now}");
     fill(&s, &[true]);
     assert!(!protected(&list(node(), &s, "")));
     // N111
     let plain = name("orders");
     fill(&plain, &[false, false]);
     let now = list(node(), &plain, "");
-    assert_eq!((healths(&now), protected(&now)), (vec![false, false], false), "{now}");
+    assert_eq!((health_flags(&now), protected(&now)), (vec![false, false], false), "{now}");
     // N113
     let negative = create("0.5");
     fill(&negative, &[false]);
     node().put(format!("/nacos/v1/ns/service?serviceName={negative}&protectThreshold=-1")).ok();
     let now = list(node(), &negative, "");
-    assert_eq!((healths(&now), protected(&now)), (vec![true], true), "{now}");
+    assert_eq!((health_flags(&now), protected(&now)), (vec![true], true), "{now}");
     fill(&negative, &[true]);
     assert!(!protected(&list(node(), &negative, "")));
 }
@@ -81,24 +81,24 @@ fn n114_healthy_only_is_not_protected_below_1() {
 }
 
 #[test]
-fn n115_n116_protection_counts_what_the_filters_left() {
+fn n115_n116_protection_applies_after_filtering() {
     let s = create("0.5");
     register(node(), &s, &addr(), "&clusterName=A");
     register(node(), &s, &addr(), "&clusterName=B&healthy=false");
     let (a, b) = (list(node(), &s, "&clusters=A"), list(node(), &s, "&clusters=B"));
-    assert_eq!((healths(&a), protected(&a)), (vec![true], false), "{a}");
-    assert_eq!((healths(&b), protected(&b)), (vec![true], true), "{b}");
+    assert_eq!((health_flags(&a), protected(&a)), (vec![true], false), "{a}");
+    assert_eq!((health_flags(&b), protected(&b)), (vec![true], true), "{b}");
     // N116: with the disabled ones, one of three would be below the threshold
     let s = create("0.5");
     fill(&s, &[true]);
     register(node(), &s, &addr(), "&enabled=false&healthy=false");
     register(node(), &s, &addr(), "&enabled=false&healthy=false");
     let now = list(node(), &s, "");
-    assert_eq!((healths(&now), protected(&now)), (vec![true], false), "{now}");
+    assert_eq!((health_flags(&now), protected(&now)), (vec![true], false), "{now}");
 }
 
 #[test]
-fn n117_protection_leaves_the_real_health() {
+fn n117_protection_does_not_change_actual_health() {
     let s = create("0.8");
     let ips = fill(&s, &[true, false]);
     assert!(protected(&list(node(), &s, "")));
@@ -110,12 +110,12 @@ fn n117_protection_leaves_the_real_health() {
 }
 
 /// Subscribes a UDP port as Java 1.x does.
-fn subscribe(service: &str, more: &str) -> Subscriber {
+fn subscribe(service: &str, extra: &str) -> Subscriber {
     let subscriber = Subscriber::new();
-    let query = format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1{more}", subscriber.port());
-    let ask =
+    let query = format!("serviceName={service}&udpPort={}&clientIP=127.0.0.1{extra}", subscriber.port());
+    let request =
         Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}")).agent("Nacos-Java-Client:v1.4.3");
-    node().send(&ask).json();
+    node().send(&request).json();
     subscriber
 }
 
@@ -123,13 +123,13 @@ fn subscribe(service: &str, more: &str) -> Subscriber {
 fn n118_n120_pushes_carry_unhealthy_but_not_disabled_hosts() {
     let s = name("orders");
     let subscriber = subscribe(&s, "");
-    let ill = fill(&s, &[false]).remove(0);
+    let unhealthy = fill(&s, &[false]).remove(0);
     register(node(), &s, &addr(), "&enabled=false");
-    let well = fill(&s, &[true]).remove(0);
-    let mut wanted = [format!("{ill}:8080=false"), format!("{well}:8080=true")];
-    wanted.sort();
-    let push = subscriber.wait_for(SOON, |p| p.hosts().len() > 1);
-    assert_eq!(push.hosts(), wanted);
+    let healthy_ip = fill(&s, &[true]).remove(0);
+    let mut expected = [format!("{unhealthy}:8080=false"), format!("{healthy_ip}:8080=true")];
+    expected.sort();
+    let push = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() > 1);
+    assert_eq!(push.hosts(), expected);
     assert_eq!(push.data["reachProtectionThreshold"], false);
 }
 
@@ -138,18 +138,23 @@ fn n119_pushes_are_protected_like_queries() {
     let s = create("0.5");
     let subscriber = subscribe(&s, "");
     fill(&s, &[true, false]);
-    let push = subscriber.wait_for(SOON, |p| p.hosts().len() == 2);
-    assert_eq!((healths(&push.data), protected(&push.data)), (vec![true, true], true), "{:?}", push.data);
+    let push = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 2);
+    assert_eq!(
+        (health_flags(&push.data), protected(&push.data)),
+        (vec![true, true], true),
+        "{:?}",
+        push.data
+    );
 }
 
 #[test]
-fn n121_pushes_hold_the_subscribed_clusters() {
+fn n121_pushes_contain_only_the_subscribed_clusters() {
     let s = name("orders");
     let subscriber = subscribe(&s, "&clusters=A,B");
     let (a, c) = (addr(), addr());
     register(node(), &s, &c, "&clusterName=C");
     register(node(), &s, &a, "&clusterName=A");
-    let push = subscriber.wait_for(SOON, |p| !p.hosts().is_empty());
+    let push = subscriber.wait_for(SHORT_TIMEOUT, |p| !p.hosts().is_empty());
     assert_eq!((push.hosts(), &push.data["clusters"]), (vec![format!("{a}:8080=true")], &json!("A,B")));
     register(node(), &s, &addr(), "&clusterName=C");
     while let Some(push) = subscriber.receive(secs(2.0)) {
@@ -190,7 +195,7 @@ fn n125_selector_types() {
     let v1 = node().get("/nacos/v1/ns/service/selector/types").json();
     let v3 = node().get("/nacos/v3/admin/ns/service/selector/types").data();
     for types in [&v1["data"], &v3] {
-        assert_eq!(crate::common::texts(types), ["label", "none"]);
+        assert_eq!(crate::common::sorted_strings(types), ["label", "none"]);
     }
     assert_eq!(v1["code"], 200);
 }
@@ -207,12 +212,12 @@ fn protection_can_be_strict_or_off() {
                 register(&node, s, &addr(), &format!("&healthy={healthy}"));
             }
             let now = list(&node, s, "");
-            (healths(&now), protected(&now))
+            (health_flags(&now), protected(&now))
         };
         assert_eq!(create("zero", "0", &[false]), (vec![false], false), "{mode}");
         assert_eq!(create("equal", "0.5", &[false, true]), (vec![false, true], false), "{mode}");
         let below = create("below", "0.6", &[false, true]);
-        let wanted = if mode == "strict" { (vec![true, true], true) } else { (vec![false, true], false) };
-        assert_eq!(below, wanted, "{mode}");
+        let expected = if mode == "strict" { (vec![true, true], true) } else { (vec![false, true], false) };
+        assert_eq!(below, expected, "{mode}");
     }
 }

@@ -1,13 +1,14 @@
 //! Services, service clusters and operator-set health.
 
 use crate::common::{
-    LASTING, SOON, deregister, host, keys, list, listed, node, register, secs, texts, wait_listed,
+    LONG_LIVED, SHORT_TIMEOUT, deregister, host, keys, list, listed_hosts, node, register, secs,
+    sorted_strings, wait_listed,
 };
 use muster_tests::ports::free_port;
 use muster_tests::target::TcpTarget;
-use muster_tests::wait::{hold, pause};
+use muster_tests::wait::{ensure, pause};
 use muster_tests::{
-    Clock, Config, Node, Reply, Request, addr, assert_timer, encode, eventually, name, never,
+    Config, Node, Reply, Request, Stopwatch, addr, assert_timer, encode, eventually, name, never,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -32,24 +33,24 @@ fn n127_n128_a_service_is_created_once() {
 }
 
 #[test]
-fn n129_v1_creates_persistent_services_and_v2_what_is_asked() {
-    let (v1, v2, v3, fleeting) = (name("db"), name("db"), name("db"), name("orders"));
+fn n129_v1_creates_persistent_services_and_v2_the_requested_kind() {
+    let (v1, v2, v3, ephemeral) = (name("db"), name("db"), name("db"), name("orders"));
     service_v1("POST", &format!("serviceName={v1}")).ok();
     assert_eq!(service_v2("POST", &format!("serviceName={v2}")).data(), "ok");
     assert_eq!(node().post(format!("/nacos/v3/admin/ns/service?serviceName={v3}")).data(), "ok");
-    assert_eq!(service_v2("POST", &format!("serviceName={fleeting}&ephemeral=true")).data(), "ok");
+    assert_eq!(service_v2("POST", &format!("serviceName={ephemeral}&ephemeral=true")).data(), "ok");
     let at = |s: &str| node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={}&port=1", addr()));
     for persistent in [&v1, &v2, &v3] {
         at(persistent).has(400, "is persistent service, can't register ephemeral instance.");
         assert_eq!(service_v2("GET", &format!("serviceName={persistent}")).data()["ephemeral"], false);
     }
-    at(&fleeting).ok();
-    assert_eq!(service_v2("GET", &format!("serviceName={fleeting}")).data()["ephemeral"], true);
+    at(&ephemeral).ok();
+    assert_eq!(service_v2("GET", &format!("serviceName={ephemeral}")).data()["ephemeral"], true);
 }
 
 #[test]
 fn n130_n131_n132_deleting_and_updating_services() {
-    let (s, nobody) = (name("orders"), name("nobody"));
+    let (s, unknown) = (name("orders"), name("nobody"));
     register(node(), &s, &addr(), "");
     let full =
         format!("Service DEFAULT_GROUP@@{s} is not empty, can't be delete. Please unregister instance first");
@@ -57,11 +58,11 @@ fn n130_n131_n132_deleting_and_updating_services() {
     let data =
         service_v2("DELETE", &format!("serviceName={s}")).failure(400, 21009, "service delete failure");
     assert_eq!(data, full);
-    let missing = format!("service DEFAULT_GROUP@@{nobody} not found!");
-    service_v1("DELETE", &format!("serviceName={nobody}")).is(400, &missing);
-    service_v1("PUT", &format!("serviceName={nobody}&protectThreshold=0.1")).is(400, &missing);
+    let missing = format!("service DEFAULT_GROUP@@{unknown} not found!");
+    service_v1("DELETE", &format!("serviceName={unknown}")).is(400, &missing);
+    service_v1("PUT", &format!("serviceName={unknown}&protectThreshold=0.1")).is(400, &missing);
     for method in ["DELETE", "PUT", "GET"] {
-        let reply = service_v2(method, &format!("serviceName={nobody}&protectThreshold=0.1"));
+        let reply = service_v2(method, &format!("serviceName={unknown}&protectThreshold=0.1"));
         let data = reply.failure(400, 21008, "service not exist");
         assert!(method == "GET" || data == missing, "{method}: {data}");
     }
@@ -101,7 +102,7 @@ fn n133_put_replaces_threshold_metadata_and_selector_but_not_clusters() {
 
 #[test]
 fn n134_n135_n136_service_detail() {
-    let (s, nobody) = (name("orders"), name("nobody"));
+    let (s, unknown) = (name("orders"), name("nobody"));
     register(node(), &s, &addr(), "&groupName=G&clusterName=C1");
     let detail = service_v1("GET", &format!("serviceName={s}&groupName=G")).json();
     assert_eq!(
@@ -115,8 +116,8 @@ fn n134_n135_n136_service_detail() {
     assert_eq!((&detail["metadata"], detail["protectThreshold"].as_f64()), (&json!({}), Some(0.0)));
     assert_eq!(detail["selector"]["type"], "none");
     assert_eq!(detail["clusters"], json!([{"name": "C1", "healthChecker": {"type": "TCP"}, "metadata": {}}]));
-    let text = format!("service not found, namespace: public, serviceName: DEFAULT_GROUP@@{nobody}");
-    service_v1("GET", &format!("serviceName={nobody}")).is(400, &text);
+    let text = format!("service not found, namespace: public, serviceName: DEFAULT_GROUP@@{unknown}");
+    service_v1("GET", &format!("serviceName={unknown}")).is(400, &text);
     // N136: settings of a cluster without instances are kept, but not listed
     let checker = encode(r#"{"type":"NONE"}"#);
     let cluster = format!("serviceName=G@@{s}&clusterName=C2&checkPort=80&useInstancePort4Check=true");
@@ -146,13 +147,13 @@ fn n137_n138_service_list_v1() {
     let page = |query: &str| node().get(format!("/nacos/v1/ns/service/list?namespaceId={ns}&{query}")).json();
     let all = page("pageNo=1&pageSize=10&groupName=G");
     assert_eq!(
-        (keys(&all), texts(&all["doms"])),
+        (keys(&all), sorted_strings(&all["doms"])),
         (vec!["count", "doms"], vec!["orders".into(), "stock".into(), "users".into()])
     );
     assert_eq!(all["count"], 3);
     assert_eq!(page("pageNo=1&pageSize=10")["doms"], json!(["other"]));
     let (first, second) = (page("pageNo=1&pageSize=2&groupName=G"), page("pageNo=2&pageSize=2&groupName=G"));
-    let mut both = [texts(&first["doms"]), texts(&second["doms"])].concat();
+    let mut both = [sorted_strings(&first["doms"]), sorted_strings(&second["doms"])].concat();
     both.sort();
     assert_eq!(both, ["orders", "stock", "users"]);
     assert_eq!(page("pageNo=9&pageSize=10&groupName=G"), json!({"count": 3, "doms": []}));
@@ -163,7 +164,7 @@ fn n139_n140_page_sizes() {
     let ns = name("ns");
     let ip = addr();
     for i in 0..501 {
-        register(node(), &format!("s{i}"), &ip, &format!("&namespaceId={ns}{LASTING}"));
+        register(node(), &format!("s{i}"), &ip, &format!("&namespaceId={ns}{LONG_LIVED}"));
     }
     let v2 = |query: &str| node().get(format!("/nacos/v2/ns/service/list?namespaceId={ns}{query}")).data();
     let large = v2("&pageNo=1&pageSize=1000");
@@ -192,7 +193,7 @@ fn n141_n142_n143_the_admin_list_filters_and_details() {
     };
     let names = |items: Vec<Value>| {
         let name = |v: &Value| v.get("name").or(v.get("serviceName")).cloned().unwrap_or_default();
-        texts(&items.iter().map(name).collect())
+        sorted_strings(&items.iter().map(name).collect())
     };
     assert_eq!(names(page("")), ["empty", "orders-api", "stock-api"]);
     assert_eq!(names(page("&ignoreEmptyService=true")), ["orders-api", "stock-api"]);
@@ -209,7 +210,7 @@ fn n141_n142_n143_the_admin_list_filters_and_details() {
 }
 
 #[test]
-fn n144_the_trigger_flag_is_that_of_the_threshold() {
+fn n144_trigger_flag_reflects_the_threshold() {
     let ns = name("ns");
     let create = |s: &str, threshold: &str, health: &[bool]| {
         let query = format!("namespaceId={ns}&serviceName={s}&ephemeral=true&protectThreshold={threshold}");
@@ -224,12 +225,12 @@ fn n144_the_trigger_flag_is_that_of_the_threshold() {
     let list =
         node().get(format!("/nacos/v1/ns/catalog/services?namespaceId={ns}&pageNo=1&pageSize=10")).json();
     assert_eq!(list["count"], 3);
-    let of = |s: &str| {
+    let lookup = |s: &str| {
         let all = list["serviceList"].as_array().cloned().unwrap_or_default();
         all.into_iter().find(|v| v["name"] == s).unwrap_or_default()
     };
     let expected = |s: &str, clusters: u32, ips: u32, healthy: u32, flag: &str| {
-        let view = of(s);
+        let view = lookup(s);
         let wanted = json!({"name": s, "groupName": "DEFAULT_GROUP", "clusterCount": clusters, "ipCount": ips,
             "healthyInstanceCount": healthy, "triggerFlag": flag});
         assert_eq!(view, wanted);
@@ -248,10 +249,10 @@ fn n145_names_by_namespace() {
         |query: &str| node().get(format!("/nacos/v1/ns/service/names?namespaceId={ns}{query}")).json();
     let all = names("");
     for key in ["services", "META-INF/services"] {
-        assert_eq!(texts(&all[key][&ns]), ["DEFAULT_GROUP@@stock", "G1@@orders"], "{all}");
+        assert_eq!(sorted_strings(&all[key][&ns]), ["DEFAULT_GROUP@@stock", "G1@@orders"], "{all}");
     }
     assert_eq!(all["count"], 2);
-    assert_eq!(texts(&names("&expr=rder")["services"][&ns]), ["G1@@orders"]);
+    assert_eq!(sorted_strings(&names("&expr=rder")["services"][&ns]), ["G1@@orders"]);
 }
 
 fn exists(node: &Node, service: &str) -> bool {
@@ -261,27 +262,27 @@ fn exists(node: &Node, service: &str) -> bool {
 /// Uses Nacos's defaults: a scan every 60 s removes services that have been empty for 60 s.
 #[test]
 fn n147_an_empty_service_is_removed_after_60_seconds() {
-    let clock = Clock::start();
-    let (never_used, left) = (name("db"), name("orders"));
+    let clock = Stopwatch::start();
+    let (never_used, emptied) = (name("db"), name("orders"));
     service_v1("POST", &format!("serviceName={never_used}")).ok();
-    register(node(), &left, &addr(), LASTING);
-    let kept = name("orders");
-    register(node(), &kept, &addr(), LASTING);
-    let ip = host(node(), &left)["ip"].as_str().unwrap_or_default().to_owned();
-    deregister(node(), &left, &ip, "");
-    for service in [&never_used, &left] {
+    register(node(), &emptied, &addr(), LONG_LIVED);
+    let in_use = name("orders");
+    register(node(), &in_use, &addr(), LONG_LIVED);
+    let ip = host(node(), &emptied)["ip"].as_str().unwrap_or_default().to_owned();
+    deregister(node(), &emptied, &ip, "");
+    for service in [&never_used, &emptied] {
         let gone = eventually(secs(135.0), || {
             pause(Duration::from_millis(200));
-            hold(!exists(node(), service), || format!("{service} is there")).map(|()| clock.elapsed())
+            ensure(!exists(node(), service), || format!("{service} is there")).map(|()| clock.elapsed())
         });
         assert_timer(gone, 60.0..=125.0);
     }
-    assert!(exists(node(), &kept));
+    assert!(exists(node(), &in_use));
 }
 
 /// Uses shorter timers. The metadata of a removed service is retained in case it returns.
 #[test]
-fn n147_n148_the_metadata_of_a_removed_service_goes_later() {
+fn n147_n148_metadata_of_a_removed_service_expires_later() {
     let quick = Config::new()
         .text("naming", "empty-service-interval", "500ms")
         .text("naming", "empty-service-expiry", "500ms")
@@ -295,19 +296,19 @@ fn n147_n148_the_metadata_of_a_removed_service_goes_later() {
         assert_eq!(threshold(s), Some(0.75));
     }
     for s in ["soon", "late"] {
-        eventually(SOON, || hold(!exists(&node, s), || format!("{s} is there")));
+        eventually(SHORT_TIMEOUT, || ensure(!exists(&node, s), || format!("{s} is there")));
     }
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     // The service returns in time, so the operator's settings apply again.
-    register(&node, "soon", &addr(), LASTING);
+    register(&node, "soon", &addr(), LONG_LIVED);
     assert_eq!(threshold("soon"), Some(0.75));
-    clock.until(secs(14.0));
-    register(&node, "late", &addr(), LASTING);
+    clock.sleep_until(secs(14.0));
+    register(&node, "late", &addr(), LONG_LIVED);
     assert_eq!(threshold("late"), Some(0.0));
     assert_eq!(threshold("soon"), Some(0.75));
     // No health check caused a change, so the audit log names none.
-    let record = node.get("/nacos/v3/admin/muster/audit?size=1000").data();
-    assert!(!record.to_string().contains("health checks"), "{record}");
+    let audit_log = node.get("/nacos/v3/admin/muster/audit?size=1000").data();
+    assert!(!audit_log.to_string().contains("health checks"), "{audit_log}");
 }
 
 fn put_cluster(service: &str, cluster: &str, port: u16, own_port: bool, checker: &str) -> Reply {
@@ -329,7 +330,7 @@ fn n149_a_cluster_of_an_unknown_service_is_refused() {
 }
 
 #[test]
-fn n150_checks_use_the_check_port_when_told() {
+fn n150_checks_use_the_check_port_when_configured() {
     let s = name("db");
     let open = TcpTarget::open();
     node().post(format!("/nacos/v1/ns/service?serviceName={s}")).ok();
@@ -340,7 +341,7 @@ fn n150_checks_use_the_check_port_when_told() {
         let list = node().get(format!(
             "/nacos/v1/ns/catalog/instances?serviceName={s}&clusterName=DEFAULT&pageNo=1&pageSize=9"
         ));
-        hold(list.json()["list"][0]["healthy"] == true, || {
+        ensure(list.json()["list"][0]["healthy"] == true, || {
             format!("{} after {} checks", list.body, open.accepted())
         })
     });
@@ -353,7 +354,7 @@ fn set_health(service: &str, ip: &str, flag: &str) -> Reply {
 }
 
 #[test]
-fn n151_n152_n153_operators_set_health_only_where_nothing_checks() {
+fn n151_n152_n153_operators_set_health_only_without_a_checker() {
     let (s, ip) = (name("db"), addr());
     register(node(), &s, &ip, "&ephemeral=false&healthy=true");
     let text = format!("health check is still working, service: DEFAULT_GROUP@@{s}, cluster: DEFAULT");
@@ -370,19 +371,19 @@ fn n151_n152_n153_operators_set_health_only_where_nothing_checks() {
     set_health(&s, &other, "healthy=true").ok();
     set_health(&s, &ip, "healthy=false").ok();
     let both = |healthy: bool| [format!("{ip}:8080={healthy}"), format!("{other}:8080=true")];
-    assert_eq!(listed(node(), &s), both(false));
+    assert_eq!(listed_hosts(node(), &s), both(false));
     set_health(&s, &ip, "valid=true").ok();
-    assert_eq!(listed(node(), &s), both(true));
+    assert_eq!(listed_hosts(node(), &s), both(true));
     set_health(&s, &ip, "x=1").is(400, "Param 'healthy' is required.");
     // An unknown instance with checker NONE is a no-op.
     set_health(&s, &addr(), "healthy=true").ok();
     let query = format!("serviceName={s}&ip={ip}&port=8080&healthy=false");
     assert_eq!(node().put(format!("/nacos/v3/admin/ns/health/instance?{query}")).data(), "ok");
-    assert_eq!(listed(node(), &s), both(false));
+    assert_eq!(listed_hosts(node(), &s), both(false));
     // Without a checker nothing reverts the health.
     never(secs(9.0), || {
-        let now = listed(node(), &s);
-        hold(now == both(false), || format!("{now:?}"))
+        let now = listed_hosts(node(), &s);
+        ensure(now == both(false), || format!("{now:?}"))
     });
 }
 
@@ -391,14 +392,14 @@ fn catalog_instances_are_paged_and_missing_ones_named() {
     let s = name("orders");
     register(node(), &s, &addr(), "&clusterName=C1");
     register(node(), &s, &addr(), "&clusterName=C1&enabled=false");
-    let of =
-        |s: &str, more: &str| node().get(format!("/nacos/v1/ns/catalog/instances?serviceName={s}{more}"));
-    let page = of(&s, "&clusterName=C1&pageNo=1&pageSize=1").json();
+    let lookup =
+        |s: &str, extra: &str| node().get(format!("/nacos/v1/ns/catalog/instances?serviceName={s}{extra}"));
+    let page = lookup(&s, "&clusterName=C1&pageNo=1&pageSize=1").json();
     assert_eq!((page["list"].as_array().map(Vec::len), &page["count"]), (Some(1), &json!(2)));
-    of(&s, "&clusterName=C9&pageNo=1&pageSize=1").is(404, "cluster C9 is not found!");
-    let nobody = name("nobody");
-    let text = format!("service DEFAULT_GROUP@@{nobody} is not found!");
-    of(&nobody, "&clusterName=C1&pageNo=1&pageSize=1").is(404, &text);
+    lookup(&s, "&clusterName=C9&pageNo=1&pageSize=1").is(404, "cluster C9 is not found!");
+    let unknown = name("nobody");
+    let text = format!("service DEFAULT_GROUP@@{unknown} is not found!");
+    lookup(&unknown, "&clusterName=C1&pageNo=1&pageSize=1").is(404, &text);
     assert_eq!(list(node(), &s, "")["hosts"].as_array().map(Vec::len), Some(1));
-    wait_listed(node(), &nobody, SOON, &[]);
+    wait_listed(node(), &unknown, SHORT_TIMEOUT, &[]);
 }

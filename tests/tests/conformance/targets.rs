@@ -1,42 +1,43 @@
 //! The health-check target allow-list. All addresses are loopback; the tests deny part of that range.
 
-use crate::common::{SOON, host, instance_body, secs};
+use crate::common::{SHORT_TIMEOUT, host, instance_body, secs};
 use muster_tests::grpc::SETUP;
 use muster_tests::node::binary;
 use muster_tests::process::{TARGETS, run};
 use muster_tests::target::TcpTarget;
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, encode, eventually};
 use serde_json::Value;
 use std::process::Command;
 
-const REFUSED: &str = "may not dial 127.0.0.1 for health checks: the setting health.targets excludes it";
+const DENIED_MESSAGE: &str =
+    "may not dial 127.0.0.1 for health checks: the setting health.targets excludes it";
 
 fn without_127_0_0_1() -> Config {
     Config::new().env(TARGETS, "loopback, !127.0.0.1, !::1")
 }
 
 #[test]
-fn who_may_not_be_dialled_is_refused_by_every_api_and_told_why() {
+fn denied_target_is_rejected_by_every_api_with_a_reason() {
     let node = Node::with(without_127_0_0_1());
     let at = |service: &str, ip: &str| format!("serviceName={service}&ip={ip}&port=1&ephemeral=false");
     for api in ["v1/ns", "v2/ns", "v3/admin/ns", "v3/client/ns"] {
-        node.post(format!("/nacos/{api}/instance?{}", at("db", "127.0.0.1"))).has(400, REFUSED);
-        node.post(format!("/nacos/{api}/instance?{}", at("db", "::ffff:127.0.0.1"))).has(400, REFUSED);
+        node.post(format!("/nacos/{api}/instance?{}", at("db", "127.0.0.1"))).has(400, DENIED_MESSAGE);
+        node.post(format!("/nacos/{api}/instance?{}", at("db", "::ffff:127.0.0.1"))).has(400, DENIED_MESSAGE);
     }
     let body = instance_body("registerInstance", "db", "127.0.0.1", "").replace("true", "false");
-    let answer = Grpc::connect(node.grpc()).set_up(SETUP).ask("PersistentInstanceRequest", &body);
-    assert!(answer.fails("ErrorResponse", 400, 400).contains(REFUSED), "{}", answer.text);
+    let response = Grpc::connect(node.grpc()).set_up(SETUP).call("PersistentInstanceRequest", &body);
+    assert!(response.fails("ErrorResponse", 400, 400).contains(DENIED_MESSAGE), "{}", response.text);
 
     node.post(format!("/nacos/v1/ns/instance?{}", at("db", "127.0.0.2"))).ok();
-    node.put(format!("/nacos/v1/ns/instance?{}", at("db", "127.0.0.1"))).has(400, REFUSED);
+    node.put(format!("/nacos/v1/ns/instance?{}", at("db", "127.0.0.1"))).has(400, DENIED_MESSAGE);
     node.put(format!("/nacos/v1/ns/instance?{}&weight=2", at("db", "127.0.0.2"))).ok();
     assert_eq!(host(&node, "db")["ip"], "127.0.0.2");
     node.post("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=1").ok();
 }
 
 #[test]
-fn checks_do_not_begin_where_there_is_somebody_who_may_not_be_dialled() {
+fn checker_cannot_be_enabled_for_a_denied_target() {
     let node = Node::with(without_127_0_0_1());
     node.post("/nacos/v1/ns/service?serviceName=db").ok();
     let set = |api: &str, kind: &str| {
@@ -46,13 +47,13 @@ fn checks_do_not_begin_where_there_is_somebody_who_may_not_be_dialled() {
     };
     set("v1", "NONE").ok();
     node.post("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=1&ephemeral=false").ok();
-    set("v1", "TCP").has(400, REFUSED);
-    set("v3/admin", "HTTP").has(400, REFUSED);
+    set("v1", "TCP").has(400, DENIED_MESSAGE);
+    set("v3/admin", "HTTP").has(400, DENIED_MESSAGE);
 }
 
 /// An instance stored earlier, or registered by host name, keeps its health and is not probed.
 #[test]
-fn who_is_there_already_is_shown_never_dialled_and_the_reason_is_told() {
+fn existing_denied_target_is_listed_and_explained_but_never_probed() {
     let target = TcpTarget::open();
     let mut node = Node::start();
     let register = |node: &Node, service: &str, ip: &str| {
@@ -60,7 +61,7 @@ fn who_is_there_already_is_shown_never_dialled_and_the_reason_is_told() {
         node.post(format!("/nacos/v1/ns/instance?{at}")).ok();
     };
     register(&node, "db", "127.0.0.1");
-    eventually(secs(20.0), || hold(target.accepted() > 0, || "not dialled yet".into()));
+    eventually(secs(20.0), || ensure(target.accepted() > 0, || "not dialled yet".into()));
     node.stop();
     let before = target.accepted();
     node.start_again_with(without_127_0_0_1());
@@ -68,21 +69,26 @@ fn who_is_there_already_is_shown_never_dialled_and_the_reason_is_told() {
     for (service, ip) in [("db", "127.0.0.1"), ("named", "localhost")] {
         let at = format!("serviceName={service}&ip={ip}&port={}", target.port);
         let probe = eventually(secs(30.0), || {
-            let said: Value = node.get(format!("/nacos/v3/admin/muster/explain?{at}")).data();
-            let probe = said["probe"].clone();
-            hold(probe["inconclusive"].as_u64() >= Some(2), || said.to_string()).map(|()| probe)
+            let explanation: Value = node.get(format!("/nacos/v3/admin/muster/explain?{at}")).data();
+            let probe = explanation["probe"].clone();
+            ensure(probe["inconclusive"].as_u64() >= Some(2), || explanation.to_string()).map(|()| probe)
         });
         assert_eq!(probe["last"]["code"], "host.off-limits", "{probe}");
         assert!(
-            probe["last"]["message"].as_str().is_some_and(|why| why.contains("health.targets")),
+            probe["last"]["message"].as_str().is_some_and(|reason| reason.contains("health.targets")),
             "{probe}"
         );
         assert_eq!(host(&node, service)["healthy"], true);
     }
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let instance = format!("127.0.0.1:{}", target.port);
-    let said =
-        run(Command::new(binary()).args(["explain", "instance", "db", &instance, "--server", &server]), SOON);
-    assert!(said.contains("inconclusive host.off-limits") && said.contains(REFUSED), "{said}");
+    let explanation = run(
+        Command::new(binary()).args(["explain", "instance", "db", &instance, "--server", &server]),
+        SHORT_TIMEOUT,
+    );
+    assert!(
+        explanation.contains("inconclusive host.off-limits") && explanation.contains(DENIED_MESSAGE),
+        "{explanation}"
+    );
     assert_eq!(target.accepted(), before, "it was dialled");
 }

@@ -1,15 +1,15 @@
 //! UDP push to 1.x subscribers.
 
-use crate::common::{LASTING, SOON, list, node, register, secs, turn};
-use muster_tests::udp::{Packet, Subscriber};
-use muster_tests::wait::hold;
-use muster_tests::{Clock, Node, Request, addr, assert_timer, encode, eventually, name};
+use crate::common::{LONG_LIVED, SHORT_TIMEOUT, list, node, register, secs, set_switch};
+use muster_tests::udp::{PushPacket, Subscriber};
+use muster_tests::wait::ensure;
+use muster_tests::{Node, Request, Stopwatch, addr, assert_timer, encode, eventually, name};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 const JAVA: &str = "Nacos-Java-Client:v1.4.3";
 
-fn ask(node: &Node, service: &str, subscriber: &Subscriber, agent: Option<&str>) {
+fn query_list(node: &Node, service: &str, subscriber: &Subscriber, agent: Option<&str>) {
     let query = format!("serviceName={service}&clusters=&udpPort={}&clientIP=127.0.0.1", subscriber.port());
     let request = Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}&healthyOnly=false"));
     let request = match agent {
@@ -21,7 +21,7 @@ fn ask(node: &Node, service: &str, subscriber: &Subscriber, agent: Option<&str>)
 
 fn subscribe(service: &str, agent: Option<&str>) -> Subscriber {
     let subscriber = Subscriber::new();
-    ask(node(), service, &subscriber, agent);
+    query_list(node(), service, &subscriber, agent);
     subscriber
 }
 
@@ -33,9 +33,9 @@ fn subscribers(service: &str) -> Value {
 fn n191_n194_n195_n197_a_change_is_pushed_to_the_subscribed_address() {
     let (s, ip) = (name("orders"), addr());
     let subscriber = subscribe(&s, Some(JAVA));
-    let known = subscribers(&s);
-    assert_eq!(known["count"], 1, "{known}");
-    let one = &known["subscribers"][0];
+    let listing = subscribers(&s);
+    assert_eq!(listing["count"], 1, "{listing}");
+    let one = &listing["subscribers"][0];
     assert_eq!(one["addrStr"], format!("127.0.0.1:{}", subscriber.port()), "{one}");
     assert_eq!((&one["ip"], &one["agent"]), (&json!("127.0.0.1"), &json!(JAVA)), "{one}");
     assert_eq!(
@@ -45,7 +45,7 @@ fn n191_n194_n195_n197_a_change_is_pushed_to_the_subscribed_address() {
     // The first subscription triggers a push, possibly empty.
     subscriber.drain(secs(1.5));
     register(node(), &s, &ip, "");
-    let push = subscriber.wait_for(SOON, |p| p.hosts().len() == 1);
+    let push = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 1);
     let mut outer: Vec<_> = push.json.as_object().into_iter().flatten().map(|(k, _)| k.as_str()).collect();
     outer.sort_unstable();
     assert_eq!(outer, ["data", "lastRefTime", "type"]);
@@ -74,15 +74,15 @@ fn n192_n193_other_agents_do_not_subscribe() {
         Some("Mozilla/5.0"),
         None,
     ];
-    let strangers = agents.map(|agent| (agent, subscribe(&s, agent)));
+    let unsupported = agents.map(|agent| (agent, subscribe(&s, agent)));
     let java = subscribe(&s, Some(JAVA));
     let node_js = subscribe(&s, Some("Nacos-Java-Client:v1.0.0"));
     let go = subscribe(&s, Some("Nacos-Go-Client:v1.1.4"));
     register(node(), &s, &addr(), "");
     for subscriber in [&java, &node_js, &go] {
-        subscriber.wait_for(SOON, |p| p.hosts().len() == 1);
+        subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 1);
     }
-    for (agent, subscriber) in &strangers {
+    for (agent, subscriber) in &unsupported {
         assert!(subscriber.receive(secs(0.5)).is_none(), "{agent:?}");
     }
     assert_eq!(subscribers(&s)["count"], 3);
@@ -93,28 +93,28 @@ fn n196_long_packets_are_compressed() {
     let s = name("orders");
     let subscriber = subscribe(&s, Some(JAVA));
     register(node(), &s, &addr(), "");
-    let short = subscriber.wait_for(SOON, |p| p.hosts().len() == 1);
+    let short = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 1);
     assert!(short.length < 1024 && !short.gzip, "{} bytes", short.length);
     for _ in 0..9 {
         register(node(), &s, &addr(), &format!("&metadata={}", encode(r#"{"zone":"a"}"#)));
     }
-    let long = subscriber.wait_for(SOON, |p| p.hosts().len() == 10);
+    let long = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 10);
     assert!(long.length >= 1024 && long.gzip, "{} bytes", long.length);
     assert!(long.raw.len() < long.length, "{} of {}", long.raw.len(), long.length);
 }
 
 /// Returns a subscriber and a push of one host that it has not acknowledged.
-fn unacknowledged() -> (Subscriber, Packet) {
+fn unacknowledged() -> (Subscriber, PushPacket) {
     let s = name("orders");
     let subscriber = subscribe(&s, Some(JAVA));
     subscriber.drain(secs(1.5));
-    register(node(), &s, &addr(), LASTING);
-    let packet = subscriber.receive(SOON).expect("a push");
+    register(node(), &s, &addr(), LONG_LIVED);
+    let packet = subscriber.receive(SHORT_TIMEOUT).expect("a push");
     (subscriber, packet)
 }
 
 #[test]
-fn n198_an_acknowledgement_with_text_stops_the_resend() {
+fn n198_acknowledgement_with_a_string_stops_the_resend() {
     let (subscriber, packet) = unacknowledged();
     subscriber.acknowledge(&packet);
     assert!(subscriber.receive(secs(13.0)).is_none());
@@ -128,8 +128,8 @@ fn n199_an_acknowledgement_with_a_number_stops_the_resend() {
 }
 
 #[test]
-fn n200_without_acknowledgement_the_same_packet_comes_once_more() {
-    let clock = Clock::start();
+fn n200_unacknowledged_packet_is_resent_once() {
+    let clock = Stopwatch::start();
     let (subscriber, packet) = unacknowledged();
     let again = subscriber.receive(secs(20.0)).expect("a resend");
     // `unacknowledged` waits 1.5 s before the first push.
@@ -139,10 +139,10 @@ fn n200_without_acknowledgement_the_same_packet_comes_once_more() {
 }
 
 #[test]
-fn an_acknowledgement_from_elsewhere_or_of_nonsense_counts_for_nothing() {
+fn foreign_or_malformed_acknowledgements_are_ignored() {
     let (subscriber, packet) = unacknowledged();
-    let stranger = Subscriber::new();
-    stranger.acknowledge(&packet);
+    let unknown_client = Subscriber::new();
+    unknown_client.acknowledge(&packet);
     for text in ["", "{", "null", r#"{"type":"push-ack"}"#, r#"{"type":"push-ack","lastRefTime":[]}"#] {
         subscriber.reply(&packet, text);
     }
@@ -154,38 +154,38 @@ fn an_acknowledgement_from_elsewhere_or_of_nonsense_counts_for_nothing() {
 }
 
 #[test]
-fn n201_a_subscriber_that_does_not_ask_again_is_forgotten_after_30_seconds() {
+fn n201_subscription_expires_after_30_seconds_without_renewal() {
     let (s, quiet_ip) = (name("orders"), addr());
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     let quiet = subscribe(&s, Some(JAVA));
-    let asking = subscribe(&s, Some(JAVA));
+    let renewing = subscribe(&s, Some(JAVA));
     let gone = eventually(secs(45.0), || {
-        ask(node(), &s, &asking, Some(JAVA));
+        query_list(node(), &s, &renewing, Some(JAVA));
         muster_tests::wait::pause(Duration::from_millis(250));
         let now = subscribers(&s);
-        hold(!now.to_string().contains(&format!(":{}\"", quiet.port())), || now.to_string())
+        ensure(!now.to_string().contains(&format!(":{}\"", quiet.port())), || now.to_string())
             .map(|()| clock.elapsed())
     });
     assert_timer(gone, 30.0..=35.0);
     assert_eq!(subscribers(&s)["count"], 1);
     quiet.drain(secs(0.2));
     register(node(), &s, &quiet_ip, "");
-    asking.wait_for(SOON, |p| p.hosts().len() == 1);
+    renewing.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 1);
     assert!(quiet.receive(secs(1.0)).is_none());
 }
 
 #[test]
 fn n202_pushes_can_be_switched_off() {
     let node = Node::start();
-    turn(&node, "pushEnabled", "false");
+    set_switch(&node, "pushEnabled", "false");
     let subscriber = Subscriber::new();
-    ask(&node, "orders", &subscriber, Some(JAVA));
+    query_list(&node, "orders", &subscriber, Some(JAVA));
     register(&node, "orders", &addr(), "");
     assert!(subscriber.receive(secs(3.0)).is_none());
-    turn(&node, "pushEnabled", "true");
-    ask(&node, "orders", &subscriber, Some(JAVA));
+    set_switch(&node, "pushEnabled", "true");
+    query_list(&node, "orders", &subscriber, Some(JAVA));
     register(&node, "orders", &addr(), "");
-    subscriber.wait_for(SOON, |p| p.hosts().len() == 2);
+    subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 2);
 }
 
 /// A burst of changes neither floods nor starves a subscriber.
@@ -194,13 +194,13 @@ fn a_steady_stream_of_changes_is_merged() {
     let s = name("orders");
     let subscriber = subscribe(&s, Some(JAVA));
     subscriber.drain(secs(1.5));
-    let clock = Clock::start();
+    let clock = Stopwatch::start();
     let writer = {
         let s = s.clone();
         std::thread::spawn(move || {
             for i in 1..=20 {
                 register(node(), &s, &addr(), "");
-                clock.until(secs(0.15 * f64::from(i)));
+                clock.sleep_until(secs(0.15 * f64::from(i)));
             }
         })
     };
@@ -211,6 +211,6 @@ fn a_steady_stream_of_changes_is_merged() {
     });
     assert!(writer.join().is_ok());
     // At most two per second, plus the first one.
-    let most = clock.elapsed().as_secs_f64() * 2.0 + 2.0;
-    assert!(pushes.len() >= 2 && (pushes.len() as f64) < most, "{pushes:?}");
+    let max_pushes = clock.elapsed().as_secs_f64() * 2.0 + 2.0;
+    assert!(pushes.len() >= 2 && (pushes.len() as f64) < max_pushes, "{pushes:?}");
 }

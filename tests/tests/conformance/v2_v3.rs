@@ -1,11 +1,11 @@
 //! Differences of the v2 and v3 APIs from v1.
 
-use crate::common::{admin_list, host, hosts, keys, list, node, register, texts};
+use crate::common::{admin_list, host, hosts, keys, list, node, register, sorted_strings};
 use muster_tests::{Request, addr, encode, name};
 use serde_json::{Value, json};
 
 #[test]
-fn n154_n155_v2_answers_in_an_envelope() {
+fn n154_n155_v2_responses_have_an_envelope() {
     let (s, ip) = (name("orders"), addr());
     let query =
         format!("serviceName={s}&ip={ip}&port=8080&weight=2&groupName=G&clusterName=C1&metadata=a%3D1");
@@ -35,15 +35,15 @@ fn n156_v2_list_is_a_service_info() {
     let (a, b) = (addr(), addr());
     register(node(), &s, &a, "&clusterName=A");
     register(node(), &s, &b, "&clusterName=B");
-    let of = |more: &str| node().get(format!("/nacos/v2/ns/instance/list?serviceName={s}{more}")).data();
-    let all = of("");
+    let fetch = |extra: &str| node().get(format!("/nacos/v2/ns/instance/list?serviceName={s}{extra}")).data();
+    let all = fetch("");
     assert_eq!((&all["name"], hosts(&all).len()), (&json!(format!("DEFAULT_GROUP@@{s}")), 2));
-    assert_eq!(hosts(&of("&clusterName=B")), [format!("{b}:8080=true")]);
-    assert_eq!(of("&clusterName=B")["clusters"], "B");
+    assert_eq!(hosts(&fetch("&clusterName=B")), [format!("{b}:8080=true")]);
+    assert_eq!(fetch("&clusterName=B")["clusters"], "B");
 }
 
 #[test]
-fn n157_v2_beats_are_bare() {
+fn n157_v2_heartbeats_have_no_envelope() {
     let (s, ip) = (name("orders"), addr());
     register(node(), &s, &ip, "");
     let query = format!("serviceName=DEFAULT_GROUP@@{s}&ip={ip}&port=8080&clusterName=DEFAULT");
@@ -62,11 +62,11 @@ fn n157_v2_beats_are_bare() {
 #[test]
 fn n158_v2_detail_of_an_unknown_instance() {
     let (s, ip) = (name("orders"), addr());
-    let of = || node().get(format!("/nacos/v2/ns/instance?serviceName={s}&ip={ip}&port=8080"));
-    let data = of().failure(404, 20004, "resource not found");
+    let fetch = || node().get(format!("/nacos/v2/ns/instance?serviceName={s}&ip={ip}&port=8080"));
+    let data = fetch().failure(404, 20004, "resource not found");
     assert_eq!(data, format!("no ips found for cluster DEFAULT in service DEFAULT_GROUP@@{s}"));
     register(node(), &s, &addr(), "");
-    assert_eq!(of().failure(404, 20004, "resource not found"), "no matched ip found!");
+    assert_eq!(fetch().failure(404, 20004, "resource not found"), "no matched ip found!");
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn n159_n160_clients_are_listed_and_shown() {
     register(node(), &s, &ip, "");
     let id = format!("{ip}:8080#true");
     for path in ["/nacos/v2/ns/client/list", "/nacos/v3/admin/ns/client/list"] {
-        let ids = texts(&node().get(path).data());
+        let ids = sorted_strings(&node().get(path).data());
         assert!(ids.contains(&id), "{path}: {ids:?}");
     }
     let query = encode(&id);
@@ -108,14 +108,14 @@ fn n161_n162_v3_client_list_is_an_array_of_one_cluster() {
     register(node(), &s, &plain, "");
     register(node(), &s, &other, "&clusterName=C1");
     register(node(), &s, &off, "&enabled=false");
-    let of = |s: &str, more: &str| {
-        node().get(format!("/nacos/v3/client/ns/instance/list?serviceName={s}{more}")).data()
+    let fetch = |s: &str, extra: &str| {
+        node().get(format!("/nacos/v3/client/ns/instance/list?serviceName={s}{extra}")).data()
     };
     let as_hosts = |hosts_: Value| hosts(&json!({"hosts": hosts_}));
-    assert_eq!(as_hosts(of(&s, "")), [format!("{plain}:8080=true")]);
-    assert_eq!(as_hosts(of(&s, "&clusterName=")), [format!("{plain}:8080=true")]);
-    assert_eq!(as_hosts(of(&s, "&clusterName=C1")), [format!("{other}:8080=true")]);
-    assert_eq!(of(&name("nobody"), ""), json!([]));
+    assert_eq!(as_hosts(fetch(&s, "")), [format!("{plain}:8080=true")]);
+    assert_eq!(as_hosts(fetch(&s, "&clusterName=")), [format!("{plain}:8080=true")]);
+    assert_eq!(as_hosts(fetch(&s, "&clusterName=C1")), [format!("{other}:8080=true")]);
+    assert_eq!(fetch(&name("nobody"), ""), json!([]));
 }
 
 #[test]
@@ -132,14 +132,14 @@ fn n163_n164_v3_light_beats() {
 }
 
 #[test]
-fn n165_n166_v3_admin_list_knows_disabled_and_missing() {
+fn n165_n166_v3_admin_list_shows_disabled_and_reports_missing() {
     let s = name("orders");
     let off = addr();
     register(node(), &s, &off, "&enabled=false");
     assert_eq!(admin_list(node(), &s)[0]["enabled"], false);
-    let of = |query: &str| node().get(format!("/nacos/v3/admin/ns/instance/list?{query}"));
-    assert_eq!(of(&format!("serviceName={}", name("nobody"))).status, 404);
-    assert_eq!(of(&format!("serviceName={s}&clusterName=C9")).status, 404);
+    let fetch = |query: &str| node().get(format!("/nacos/v3/admin/ns/instance/list?{query}"));
+    assert_eq!(fetch(&format!("serviceName={}", name("nobody"))).status, 404);
+    assert_eq!(fetch(&format!("serviceName={s}&clusterName=C9")).status, 404);
     let instance =
         node().get(format!("/nacos/v3/admin/ns/instance?serviceName={s}&ip={off}&port=8080")).data();
     assert_eq!((&instance["ip"], &instance["enabled"]), (&json!(off), &json!(false)));
@@ -147,11 +147,11 @@ fn n165_n166_v3_admin_list_knows_disabled_and_missing() {
 
 /// Nacos resets omitted fields to 1.0 and true; Muster keeps them.
 #[test]
-fn v3_partial_update_leaves_what_is_absent() {
+fn v3_partial_update_keeps_omitted_fields() {
     let (s, ip) = (name("orders"), addr());
     register(node(), &s, &ip, "");
-    let partial = |more: &str| {
-        let query = format!("serviceName={s}&ip={ip}&port=8080{more}");
+    let partial = |extra: &str| {
+        let query = format!("serviceName={s}&ip={ip}&port=8080{extra}");
         assert_eq!(node().put(format!("/nacos/v3/admin/ns/instance/partial?{query}")).data(), "ok");
     };
     partial("&weight=6");
@@ -215,7 +215,7 @@ fn n171_a_bad_switch_value_is_a_server_error_on_v2_and_v3() {
 }
 
 #[test]
-fn unknown_paths_and_parts_that_a_naming_node_lacks_are_answered() {
+fn unknown_paths_and_login_without_auth_get_a_response() {
     for path in ["/nacos/v1/ns/nothing", "/nacos/v9/ns/instance", "/elsewhere"] {
         let reply = node().get(path);
         assert!((400..=501).contains(&reply.status), "{path}: {reply:?}");

@@ -14,7 +14,7 @@
 use muster_tests::Node;
 use muster_tests::node::binary;
 use muster_tests::ports::free_port;
-use muster_tests::process::{Process, kept_folder, run};
+use muster_tests::process::{Process, cache_dir, run};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -106,7 +106,7 @@ fn run_session(page: &str, setup: &str, commands: &str) {
         .current_dir(directory.path())
         .env("MUSTER", &binary)
         .env("MUSTER_SERVER", ports.apply("http://127.0.0.1:8848/nacos"))
-        .env("MUSTER_PLUGINS__CACHE_DIR", kept_folder().join("plugin-cache"))
+        .env("MUSTER_PLUGINS__CACHE_DIR", cache_dir().join("plugin-cache"))
         .env("XDG_CONFIG_HOME", directory.path())
         .env_remove("MUSTER_TOKEN");
     let (status, output) = Process::start(&mut command, None).finish(DEADLINE + Duration::from_secs(30));

@@ -7,7 +7,7 @@
 //! `MUSTER_CHAOS_SECONDS=600` runs more, with longer intermittent phases, and prints statistics.
 
 use muster_tests::target::TcpTarget;
-use muster_tests::wait::{Clock, hold, pause};
+use muster_tests::wait::{Stopwatch, ensure, pause};
 use muster_tests::{Config, Node, encode, eventually};
 use serde_json::Value;
 use std::io::Write;
@@ -18,68 +18,69 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-const GOOD: usize = 12;
-const SICK: usize = 4;
-const WILD: usize = 10;
+const HEALTHY_TARGETS: usize = 12;
+const FAILING_TARGETS: usize = 4;
+const CHAOS_TARGETS: usize = 10;
 
 /// Faults that the plugin can produce: trap, abort, spin, exhaust memory, recurse, sleep, flood the host with
 /// calls, return an invalid "unhealthy at once" verdict, return a fault, leak memory while passing.
-const WRONG: &[u8] = b"tasmrzfnih";
+const FAULT_CODES: &[u8] = b"tasmrzfnih";
 
 /// Allowed memory growth from discarding and recreating plugin instances, in bytes.
-const GROWTH: u64 = 64 << 20;
+const MAX_MEMORY_GROWTH: u64 = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Season {
-    Drizzle,
-    Storm,
-    Calm,
+enum ChaosPhase {
+    Intermittent,
+    Failing,
+    Healthy,
 }
 
 /// State shared by all targets of the plugin.
-struct Weather {
-    season: AtomicU8,
+struct FaultInjector {
+    phase: AtomicU8,
     random: AtomicU64,
     /// number of faults injected
-    wrong: AtomicU64,
+    faults: AtomicU64,
 }
 
-impl Weather {
-    fn turn(&self, season: Season) {
-        self.season.store(season as u8, Ordering::Relaxed);
+impl FaultInjector {
+    fn set_phase(&self, phase: ChaosPhase) {
+        self.phase.store(phase as u8, Ordering::Relaxed);
     }
 
     /// Returns the next command. The quality of the random numbers is irrelevant.
-    fn word(&self) -> u8 {
+    fn next_command(&self) -> u8 {
         let number = self.random.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
         let number = (number ^ (number >> 31)).wrapping_mul(0x94d0_49bb_1331_11eb) >> 33;
-        let season = self.season.load(Ordering::Relaxed);
-        let wrong = season == Season::Storm as u8 || (season == Season::Drizzle as u8 && number % 100 < 15);
-        if !wrong {
+        let phase = self.phase.load(Ordering::Relaxed);
+        let inject = phase == ChaosPhase::Failing as u8
+            || (phase == ChaosPhase::Intermittent as u8 && number % 100 < 15);
+        if !inject {
             return b'g';
         }
-        self.wrong.fetch_add(1, Ordering::Relaxed);
-        let kinds = u64::try_from(WRONG.len()).unwrap_or(1);
-        WRONG[usize::try_from(number / 100 % kinds).unwrap_or(0)]
+        self.faults.fetch_add(1, Ordering::Relaxed);
+        let kinds = u64::try_from(FAULT_CODES.len()).unwrap_or(1);
+        FAULT_CODES[usize::try_from(number / 100 % kinds).unwrap_or(0)]
     }
 }
 
 /// Starts a target that sends a command on each connection. It runs until the test process exits.
-fn wild(weather: &Arc<Weather>) -> u16 {
+fn chaos_target(injector: &Arc<FaultInjector>) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("bound").port();
-    let weather = weather.clone();
+    let injector = injector.clone();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             // The plugin may already have disconnected.
-            let _ = stream.write_all(&[weather.word()]);
+            let _ = stream.write_all(&[injector.next_command()]);
         }
     });
     port
 }
 
 /// Reserves a port without listening on it.
-fn refusing() -> (TcpSocket, u16) {
+fn refusing_port() -> (TcpSocket, u16) {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
     let port = socket.local_addr().expect("bound").port();
@@ -89,12 +90,11 @@ fn refusing() -> (TcpSocket, u16) {
 /// Returns a directory with the plugin. Its deadline is two seconds, so that a busy machine is not mistaken
 /// for a slow target.
 fn plugins() -> TempDir {
-    let folder = TempDir::with_prefix("muster-chaos-").expect("a temporary folder");
-    std::fs::write(folder.path().join("CHAOS.wasm"), muster_test_guests::component("chaos"))
-        .expect("written");
+    let dir = TempDir::with_prefix("muster-chaos-").expect("a temporary folder");
+    std::fs::write(dir.path().join("CHAOS.wasm"), muster_test_guests::component("chaos")).expect("written");
     let manifest = "[plugin]\nname = \"CHAOS\"\nkind = \"health-check\"\n[grants]\ndial = true\n[limits]\ndeadline = \"2s\"\n";
-    std::fs::write(folder.path().join("CHAOS.toml"), manifest).expect("written");
-    folder
+    std::fs::write(dir.path().join("CHAOS.toml"), manifest).expect("written");
+    dir
 }
 
 fn service(node: &Node, name: &str, checker: &str, ports: impl IntoIterator<Item = u16>, healthy: bool) {
@@ -123,34 +123,34 @@ fn plugin(node: &Node) -> Value {
 }
 
 #[track_caller]
-fn nothing_turned(node: &Node) {
-    assert_eq!(health(node, "chaos-good"), (GOOD, GOOD), "good targets");
-    assert_eq!(health(node, "chaos-sick"), (SICK, 0), "sick targets");
+fn assert_no_transitions(node: &Node) {
+    assert_eq!(health(node, "chaos-good"), (HEALTHY_TARGETS, HEALTHY_TARGETS), "good targets");
+    assert_eq!(health(node, "chaos-sick"), (FAILING_TARGETS, 0), "sick targets");
     assert_eq!(
         health(node, "chaos-wild"),
-        (WILD, WILD),
+        (CHAOS_TARGETS, CHAOS_TARGETS),
         "what the plugin's faults say of its targets: nothing"
     );
 }
 
 /// Waits until the plugin is in `state`, asserting that no instance changes health meanwhile.
-fn until(node: &Node, state: &str, deadline: Duration) {
+fn wait_plugin_state(node: &Node, state: &str, deadline: Duration) {
     eventually(deadline, || {
-        nothing_turned(node);
+        assert_no_transitions(node);
         pause(Duration::from_millis(200));
         let plugin = plugin(node);
-        hold(plugin["state"] == state, || format!("not {state}: {plugin}"))
+        ensure(plugin["state"] == state, || format!("not {state}: {plugin}"))
     });
 }
 
 #[test]
-fn whatever_a_plugin_does_nothing_else_turns_and_it_recovers_by_itself() {
+fn faulty_plugin_causes_no_health_transitions_and_recovers() {
     let seconds = std::env::var_os("MUSTER_CHAOS_SECONDS").and_then(|text| text.to_str()?.parse().ok());
-    let drizzle = Duration::from_secs(if seconds.is_some() { 60 } else { 8 });
-    let whole = Duration::from_secs(seconds.unwrap_or(0));
-    let folder = plugins();
+    let intermittent_time = Duration::from_secs(if seconds.is_some() { 60 } else { 8 });
+    let total_time = Duration::from_secs(seconds.unwrap_or(0));
+    let dir = plugins();
     let config = Config::new()
-        .text("plugins", "directory", &folder.path().to_string_lossy())
+        .text("plugins", "directory", &dir.path().to_string_lossy())
         .text("health", "first-delay", "100ms")
         .text("health", "first-spread", "500ms")
         .text("health", "min-interval", "200ms")
@@ -158,59 +158,60 @@ fn whatever_a_plugin_does_nothing_else_turns_and_it_recovers_by_itself() {
         .text("health", "timeout", "5s")
         .env("MUSTER_LOG", "warn,muster_core=info");
     let node = Node::with(config);
-    let weather = Weather { season: AtomicU8::new(0), random: AtomicU64::new(7), wrong: AtomicU64::new(0) };
-    let weather = Arc::new(weather);
-    weather.turn(Season::Calm);
-    let mut good: Vec<_> = (0..GOOD).map(|_| TcpTarget::open()).collect();
+    let injector =
+        FaultInjector { phase: AtomicU8::new(0), random: AtomicU64::new(7), faults: AtomicU64::new(0) };
+    let injector = Arc::new(injector);
+    injector.set_phase(ChaosPhase::Healthy);
+    let mut good: Vec<_> = (0..HEALTHY_TARGETS).map(|_| TcpTarget::open()).collect();
     service(&node, "chaos-good", "TCP", good.iter().map(|target| target.port), true);
-    let sick: Vec<_> = (0..SICK).map(|_| refusing()).collect();
-    service(&node, "chaos-sick", "TCP", sick.iter().map(|(_, port)| *port), false);
-    service(&node, "chaos-wild", "CHAOS", (0..WILD).map(|_| wild(&weather)), true);
+    let failing: Vec<_> = (0..FAILING_TARGETS).map(|_| refusing_port()).collect();
+    service(&node, "chaos-sick", "TCP", failing.iter().map(|(_, port)| *port), false);
+    service(&node, "chaos-wild", "CHAOS", (0..CHAOS_TARGETS).map(|_| chaos_target(&injector)), true);
     eventually(Duration::from_secs(60), || {
         let calls = plugin(&node)["calls"].as_u64().unwrap_or(0);
-        hold(calls > 50, || format!("{calls} calls"))
+        ensure(calls > 50, || format!("{calls} calls"))
     });
 
-    let clock = Clock::start();
-    let (mut rounds, mut warm, mut most, mut after) = (0, 0, 0, Vec::new());
-    while rounds == 0 || clock.elapsed() < whole {
-        weather.turn(Season::Drizzle);
+    let clock = Stopwatch::start();
+    let (mut rounds, mut warm, mut peak, mut after) = (0, 0, 0, Vec::new());
+    while rounds == 0 || clock.elapsed() < total_time {
+        injector.set_phase(ChaosPhase::Intermittent);
         let began = clock.elapsed();
-        while clock.elapsed() - began < drizzle {
-            nothing_turned(&node);
-            most = most.max(node.resident());
+        while clock.elapsed() - began < intermittent_time {
+            assert_no_transitions(&node);
+            peak = peak.max(node.resident_bytes());
             pause(Duration::from_millis(200));
         }
-        warm = if rounds == 0 { node.resident() } else { warm };
-        weather.turn(Season::Storm);
-        until(&node, "quarantined", Duration::from_secs(60));
-        weather.turn(Season::Calm);
+        warm = if rounds == 0 { node.resident_bytes() } else { warm };
+        injector.set_phase(ChaosPhase::Failing);
+        wait_plugin_state(&node, "quarantined", Duration::from_secs(60));
+        injector.set_phase(ChaosPhase::Healthy);
         // Takes 30 s, or twice that if the intermittent phase has just caused a quarantine.
-        until(&node, "ready", Duration::from_secs(180));
-        after.push(node.resident() >> 20);
-        most = most.max(node.resident());
+        wait_plugin_state(&node, "ready", Duration::from_secs(180));
+        after.push(node.resident_bytes() >> 20);
+        peak = peak.max(node.resident_bytes());
         rounds += 1;
     }
 
-    assert!(most <= warm + GROWTH, "memory grew from {warm} to {most} bytes");
-    let turned = node.log().lines().filter(|line| line.contains("instance health changed")).count();
-    assert_eq!(turned, 0, "{}", node.log());
-    let wrong = weather.wrong.load(Ordering::Relaxed);
-    assert!(wrong > 20, "only {wrong} calls went wrong");
+    assert!(peak <= warm + MAX_MEMORY_GROWTH, "memory grew from {warm} to {peak} bytes");
+    let transitions = node.log().lines().filter(|line| line.contains("instance health changed")).count();
+    assert_eq!(transitions, 0, "{}", node.log());
+    let faults = injector.faults.load(Ordering::Relaxed);
+    assert!(faults > 20, "only {faults} calls went wrong");
     // Health checks still work: a closed target is detected.
     drop(good.pop());
     eventually(Duration::from_secs(60), || {
         let seen = health(&node, "chaos-good");
-        hold(seen == (GOOD, GOOD - 1), || format!("{seen:?}"))
+        ensure(seen == (HEALTHY_TARGETS, HEALTHY_TARGETS - 1), || format!("{seen:?}"))
     });
     if seconds.is_some() {
         let checks = node.metric("muster_checks_overlapped_total");
         println!(
-            "{:?}: {rounds} rounds, {wrong} wrong calls, 0 turns, memory {} MiB warm and {} MiB at most, \
+            "{:?}: {rounds} rounds, {faults} wrong calls, 0 turns, memory {} MiB warm and {} MiB at most, \
              {after:?} MiB after each round, {checks} overlaps\n{}",
             clock.elapsed(),
             warm >> 20,
-            most >> 20,
+            peak >> 20,
             plugin(&node)
         );
     }

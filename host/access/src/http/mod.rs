@@ -1,28 +1,28 @@
 //! HTTP API for access control: Nacos's login, user, role and permission routes, and Muster's API keys,
 //! permission checks and audit log.
 
+mod extensions;
 mod nacos;
-mod own;
 
-use super::{Access, AccessError};
-use muster_core::access::{Place, Thing};
+use super::{AccessControl, AccessError};
+use muster_core::access::{ResourceKind, ResourceRef};
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::{Table, codes};
+use muster_protocols::http::{HttpRouteTable, codes};
 use std::sync::Arc;
 
-type Call<'a> = muster_protocols::http::Call<'a, Access>;
+type Call<'a> = muster_protocols::http::HttpCall<'a, AccessControl>;
 
 /// All users. Roles, permissions and keys need a permission for this: whoever changes them can grant anything to anybody.
-const ALL_USERS: Place<'static> = Place::own(Thing::Users, "*");
+const ALL_USERS: ResourceRef<'static> = ResourceRef::global(ResourceKind::Users, "*");
 
-const fn user_place(name: &str) -> Place<'_> {
-    Place::own(Thing::Users, name)
+const fn user_place(name: &str) -> ResourceRef<'_> {
+    ResourceRef::global(ResourceKind::Users, name)
 }
 
 /// Registers all access control routes.
-pub fn routes(table: &mut Table, access: &Arc<Access>) {
-    nacos::routes(&mut table.of(access, Thing::Users));
-    own::routes(&mut table.of(access, Thing::Users));
+pub fn routes(table: &mut HttpRouteTable, access: &Arc<AccessControl>) {
+    nacos::routes(&mut table.scope(access, ResourceKind::Users));
+    extensions::routes(&mut table.scope(access, ResourceKind::Users));
 }
 
 impl From<AccessError> for ApiError {
@@ -30,7 +30,7 @@ impl From<AccessError> for ApiError {
         match error {
             AccessError::Propose(error) if error.is_internal() => Self::internal(&error),
             AccessError::Propose(error) => Self::unavailable(&error),
-            error => Self::refused(codes::PARAMETER_VALIDATE_ERROR, error.to_string()),
+            error => Self::bad_request(codes::PARAMETER_VALIDATE_ERROR, error.to_string()),
         }
     }
 }

@@ -1,66 +1,68 @@
 //! `/v1/auth` and `/v3/auth`. Source: Nacos `UserController`, `RoleController`, `PermissionController` and those of v3.
 
-use super::{ALL_USERS, Access, Call, user_place};
-use crate::FIRST;
+use super::{ALL_USERS, AccessControl, Call, user_place};
+use crate::DEFAULT_ADMIN;
 use crate::monitor::shortened;
 use http::header::{AUTHORIZATION, HeaderValue};
 use http::{HeaderMap, StatusCode};
 use muster_core::access::{ADMINISTRATOR, Action, Permission, Role};
-use muster_core::audit::By;
-use muster_core::config::Pattern;
-use muster_protocols::access::{ANONYMOUS_TOKEN_PREFIX, Denied};
-use muster_protocols::http::error::{ApiError, Dialect};
-use muster_protocols::http::reply::{self, Reply};
-use muster_protocols::http::router::{DELETE, Family, GET, Outcome, POST, PUT, Routes, Version};
-use muster_protocols::http::{Run, codes, page};
+use muster_core::audit::AuditActor;
+use muster_core::config::WildcardPattern;
+use muster_protocols::access::{ANONYMOUS_TOKEN_PREFIX, AccessDenied};
+use muster_protocols::http::error::{ApiError, ErrorFormat};
+use muster_protocols::http::reply::{self, HttpResponse};
+use muster_protocols::http::router::{
+    ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily,
+};
+use muster_protocols::http::{RouteHandler, codes, page};
 use muster_protocols::later;
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-const V1: Family = Family::new(Version::V1, Dialect::Text);
-const V3: Family = Family::new(Version::V3, Dialect::Envelope);
+const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text);
+const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 /// Lifetime in seconds of the token for a failed login. SDKs log in again only when it runs out, so it bounds how long they take
 /// to get a real token once their user exists.
 const ANONYMOUS_TOKEN_SECONDS: u64 = 20;
 
-pub(super) fn routes(table: &mut Routes<'_, Access>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
     for (family, path) in [(V1, "/v1/auth/login"), (V1, "/v1/auth/users/login"), (V3, "/v3/auth/user/login")]
     {
-        table.open(family, POST, path, later!(login));
+        table.public(family, POST, path, later!(login));
     }
-    for (family, users, first) in
+    for (family, users, bootstrap) in
         [(V1, "/v1/auth/users", "/v1/auth/users/admin"), (V3, "/v3/auth/user", "/v3/auth/user/admin")]
     {
-        table.open(family, POST, first, later!(create_first));
+        table.public(family, POST, bootstrap, later!(bootstrap_admin));
         table.write(family, POST, users, later!(create_user));
         table.write(family, DELETE, users, later!(delete_user));
-        table.signed_in(family, PUT, users, later!(set_password));
-        table.read(family, GET, format!("{users}/search"), Run::Now(search_users));
+        table.authenticated(family, PUT, users, later!(set_password));
+        table.read(family, GET, format!("{users}/search"), RouteHandler::Immediate(search_users));
     }
-    table.signed_in(V1, PUT, "/v1/auth/users/password", later!(change_password));
-    table.read(V1, GET, "/v1/auth/users", Run::Now(users));
-    table.read(V3, GET, "/v3/auth/user/list", Run::Now(users));
+    table.authenticated(V1, PUT, "/v1/auth/users/password", later!(change_password));
+    table.read(V1, GET, "/v1/auth/users", RouteHandler::Immediate(users));
+    table.read(V3, GET, "/v3/auth/user/list", RouteHandler::Immediate(users));
     for (family, roles) in [(V1, "/v1/auth/roles"), (V3, "/v3/auth/role")] {
-        table.write(family, POST, roles, later!(bind));
-        table.write(family, DELETE, roles, later!(unbind));
-        table.read(family, GET, format!("{roles}/search"), Run::Now(search_roles));
+        table.write(family, POST, roles, later!(assign_role));
+        table.write(family, DELETE, roles, later!(unassign_role));
+        table.read(family, GET, format!("{roles}/search"), RouteHandler::Immediate(search_roles));
     }
-    table.read(V1, GET, "/v1/auth/roles", Run::Now(roles));
-    table.read(V3, GET, "/v3/auth/role/list", Run::Now(roles));
+    table.read(V1, GET, "/v1/auth/roles", RouteHandler::Immediate(roles));
+    table.read(V3, GET, "/v3/auth/role/list", RouteHandler::Immediate(roles));
     for (family, permissions) in [(V1, "/v1/auth/permissions"), (V3, "/v3/auth/permission")] {
-        table.write(family, POST, permissions, later!(permit, true));
-        table.write(family, DELETE, permissions, later!(permit, false));
+        table.write(family, POST, permissions, later!(set_permission, true));
+        table.write(family, DELETE, permissions, later!(set_permission, false));
     }
-    table.read(V1, GET, "/v1/auth/permissions", Run::Now(permissions));
-    table.read(V3, GET, "/v3/auth/permission", Run::Now(is_permitted));
-    table.read(V3, GET, "/v3/auth/permission/list", Run::Now(permissions));
+    table.read(V1, GET, "/v1/auth/permissions", RouteHandler::Immediate(permissions));
+    table.read(V3, GET, "/v3/auth/permission", RouteHandler::Immediate(has_permission));
+    table.read(V3, GET, "/v3/auth/permission/list", RouteHandler::Immediate(permissions));
 }
 
 /// Wraps `data` in the envelope of the request's API version.
-fn data<T: Serialize + ?Sized>(call: &Call<'_>, data: &T) -> Outcome {
-    if call.version == Version::V1 { reply::rest(data) } else { reply::data(data) }
+fn data<T: Serialize + ?Sized>(call: &Call<'_>, data: &T) -> HttpResult {
+    if call.version == ApiVersion::V1 { reply::rest(data) } else { reply::data(data) }
 }
 
 fn from(call: &Call<'_>) -> IpAddr {
@@ -70,7 +72,7 @@ fn from(call: &Call<'_>) -> IpAddr {
 /// Login response. SDKs require `tokenTtl` to be a number.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct LoggedIn<'a> {
+struct LoginResponse<'a> {
     access_token: &'a str,
     token_ttl: u64,
     global_admin: bool,
@@ -80,8 +82,8 @@ struct LoggedIn<'a> {
     anonymous: bool,
 }
 
-impl LoggedIn<'_> {
-    fn reply(&self) -> Outcome {
+impl LoginResponse<'_> {
+    fn reply(&self) -> HttpResult {
         let mut reply = reply::json(self)?;
         let bearer = HeaderValue::try_from(format!("Bearer {}", self.access_token));
         let headers: HeaderMap = bearer.into_iter().map(|value| (AUTHORIZATION, value)).collect();
@@ -92,35 +94,35 @@ impl LoggedIn<'_> {
 
 /// Handles a login. If clients need none, a failed login gets a dummy token, because some SDKs would
 /// otherwise refuse to start with unused credentials.
-async fn login(call: &Call<'_>) -> Outcome {
+async fn login(call: &Call<'_>) -> HttpResult {
     let name = call.params.credential("username").map(str::trim).unwrap_or_default();
     let password = call.params.credential("password").unwrap_or_default();
     match call.app.user_of(name, password, from(call)).await {
         Ok(known) => {
-            let (token, life) = call.app.issue(&known, from(call)).await?;
-            let logged_in = LoggedIn {
+            let (token, ttl) = call.app.issue(&known, from(call)).await?;
+            let response = LoginResponse {
                 access_token: &token,
-                token_ttl: life,
-                global_admin: known.account.all,
+                token_ttl: ttl,
+                global_admin: known.account.is_admin,
                 username: &known.account.name,
                 anonymous: false,
             };
-            logged_in.reply()
+            response.reply()
         }
-        Err(Denied::Slowed(wait)) => {
-            let text = Denied::Slowed(wait).to_string();
+        Err(AccessDenied::LoginThrottled(wait)) => {
+            let text = AccessDenied::LoginThrottled(wait).to_string();
             Ok(reply::text(StatusCode::TOO_MANY_REQUESTS, text))
         }
-        Err(_) if !call.app.asks_clients() => {
+        Err(_) if !call.app.requires_client_login() => {
             // Random and unsigned.
-            let logged_in = LoggedIn {
-                access_token: &format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::drawn()),
+            let response = LoginResponse {
+                access_token: &format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::random_token()),
                 token_ttl: ANONYMOUS_TOKEN_SECONDS,
                 global_admin: false,
                 username: shortened(name),
                 anonymous: true,
             };
-            logged_in.reply()
+            response.reply()
         }
         Err(denied) => Ok(reply::text(StatusCode::FORBIDDEN, denied.to_string())),
     }
@@ -128,89 +130,91 @@ async fn login(call: &Call<'_>) -> Outcome {
 
 /// Creates the first administrator, once per cluster. Requires the bootstrap token rather than trusting the
 /// first caller (A-037).
-async fn create_first(call: &Call<'_>) -> Outcome {
-    let taken = || {
+async fn bootstrap_admin(call: &Call<'_>) -> HttpResult {
+    let already_exists = || {
         let text = "have admin user cannot use it";
-        if call.version == Version::V1 {
+        if call.version == ApiVersion::V1 {
             return reply::json(&json!({"code": 409, "message": null, "data": text}));
         }
         reply::json(&json!({"code": 409, "message": text, "data": null}))
     };
-    if call.app.is_administrated() {
-        return taken();
+    if call.app.has_administrator() {
+        return already_exists();
     }
     let token = call.params.credential("bootstrapToken").or_else(|| call.header("bootstrap-token"));
-    if !token.is_some_and(|token| call.app.is_first_token(token)) {
+    if !token.is_some_and(|token| call.app.is_bootstrap_token(token)) {
         let text = format!(
             "creating the first administrator requires the bootstrap token: run `muster access \
              bootstrap` on the node's machine, or send the content of its {} as bootstrapToken",
-            crate::files::FIRST
+            crate::files::BOOTSTRAP_TOKEN_FILE
         );
         return Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text));
     }
-    let name = call.params.get("username").unwrap_or(FIRST);
-    let drawn = crate::files::drawn()[..16].to_owned();
-    let password = call.params.credential("password").unwrap_or(&drawn);
-    let by = By { name: Some("first administrator".into()), from: call.client().into() };
-    if let Err(error) = call.app.create_first(name, password, by).await {
-        return if call.app.is_administrated() { taken() } else { Err(error.into()) };
+    let name = call.params.get("username").unwrap_or(DEFAULT_ADMIN);
+    let generated = crate::files::random_token()[..16].to_owned();
+    let password = call.params.credential("password").unwrap_or(&generated);
+    let actor = AuditActor { name: Some("first administrator".into()), from: call.client().into() };
+    if let Err(error) = call.app.bootstrap_admin(name, password, actor).await {
+        return if call.app.has_administrator() { already_exists() } else { Err(error.into()) };
     }
-    let mut shown = json!({"username": name, "password": password});
+    let mut view = json!({"username": name, "password": password});
     // Until now any local user could create these.
-    let users: Vec<_> = call.app.0.known.users().into_values().filter(|known| !known.account.all).collect();
+    let users: Vec<_> =
+        call.app.0.accounts.users().into_values().filter(|known| !known.account.is_admin).collect();
     let users: Vec<&str> = users.iter().map(|known| &*known.account.name).collect();
-    let keys: Vec<_> = call.app.0.known.keys().into_keys().collect();
+    let keys: Vec<_> = call.app.0.accounts.keys().into_keys().collect();
     if !users.is_empty() || !keys.is_empty() {
         tracing::warn!(
             ?users,
             ?keys,
             "users and keys created before the first administrator stay valid; review them"
         );
-        shown["existing"] = json!({"users": users, "keys": keys});
+        view["existing"] = json!({"users": users, "keys": keys});
     }
-    if call.version == Version::V1 { reply::json(&shown) } else { reply::data(&shown) }
+    if call.version == ApiVersion::V1 { reply::json(&view) } else { reply::data(&view) }
 }
 
 fn password<'c>(call: &'c Call<'_>, name: &'static str) -> Result<&'c str, ApiError> {
     call.params.credential(name).ok_or_else(|| ApiError::missing(name))
 }
 
-async fn create_user(call: &Call<'_>) -> Outcome {
+async fn create_user(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
-    call.allow(user_place(name.trim()))?;
-    if name == FIRST && !call.app.is_administrated() {
-        let text = "'nacos' is reserved for the first administrator: create it with `muster access bootstrap`";
-        return Err(ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, text));
+    call.authorize(user_place(name.trim()))?;
+    if name == DEFAULT_ADMIN && !call.app.has_administrator() {
+        let text =
+            "'nacos' is reserved for the first administrator: create it with `muster access bootstrap`";
+        return Err(ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, text));
     }
     call.app.create_user(name, password(call, "password")?).await?;
     data(call, "create user ok!")
 }
 
-async fn delete_user(call: &Call<'_>) -> Outcome {
+async fn delete_user(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
-    call.allow(user_place(name))?;
+    call.authorize(user_place(name))?;
     call.app.delete_user(name).await?;
     data(call, "delete user ok!")
 }
 
 /// Sets the caller's own password, or any password given write permission on users (A-029).
-async fn set_password(call: &Call<'_>) -> Outcome {
+async fn set_password(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
-    let is_own = call.who.account.as_ref().is_some_and(|account| *account.name == *name);
-    if !is_own {
-        call.allow_to(Action::Write, user_place(name))?;
+    let is_self = call.principal.account.as_ref().is_some_and(|account| *account.name == *name);
+    if !is_self {
+        call.authorize_action(Action::Write, user_place(name))?;
         // Setting an administrator's password would be a privilege escalation.
-        let is_administrator = call.app.0.known.user(name).is_some_and(|known| known.account.all);
-        if is_administrator && !call.who.is_administrator() {
-            return Err(Denied::Forbidden.into());
+        let is_administrator = call.app.0.accounts.user(name).is_some_and(|known| known.account.is_admin);
+        if is_administrator && !call.principal.is_administrator() {
+            return Err(AccessDenied::Forbidden.into());
         }
     }
     call.app.set_password(name, password(call, "newPassword")?).await?;
     data(call, "update user ok!")
 }
 
-async fn change_password(call: &Call<'_>) -> Outcome {
-    let name = call.who.name().ok_or(Denied::Unknown)?;
+async fn change_password(call: &Call<'_>) -> HttpResult {
+    let name = call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     let (old, new) = (password(call, "oldPassword")?, password(call, "newPassword")?);
     if call.app.user_of(name, old, from(call)).await.is_err() {
         return reply::rest_failed(401, "Old password is invalid");
@@ -222,109 +226,117 @@ async fn change_password(call: &Call<'_>) -> Outcome {
 /// A page in Nacos's format.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Page<'a, T> {
+struct PageResponse<'a, T> {
     total_count: usize,
     page_number: usize,
     pages_available: usize,
     page_items: &'a [T],
 }
 
-fn paged<T: Serialize>(call: &Call<'_>, all: &[T]) -> Outcome {
+fn paged<T: Serialize>(call: &Call<'_>, all: &[T]) -> HttpResult {
     let page = page(call, 1, 100)?;
-    let shown = Page {
+    let view = PageResponse {
         total_count: all.len(),
         page_number: page.number,
-        pages_available: page.pages(all.len()),
-        page_items: page.of(all),
+        pages_available: page.page_count(all.len()),
+        page_items: page.slice(all),
     };
-    if call.version == Version::V1 { reply::json(&shown) } else { reply::data(&shown) }
+    if call.version == ApiVersion::V1 { reply::json(&view) } else { reply::data(&view) }
 }
 
 /// Returns the filter in parameter `name`: exact, or with `*` wildcards if `search=blur`.
-fn pattern(call: &Call<'_>, name: &str) -> Pattern {
+fn pattern(call: &Call<'_>, name: &str) -> WildcardPattern {
     let text = call.params.or(name, "");
-    if call.params.get("search") == Some("blur") { Pattern::wild(text) } else { Pattern::exact(text) }
+    if call.params.get("search") == Some("blur") {
+        WildcardPattern::wildcard(text)
+    } else {
+        WildcardPattern::exact(text)
+    }
 }
 
 #[derive(Serialize)]
-struct ShownUser {
+struct UserView {
     username: Box<str>,
     /// Always empty: hashes are never exposed (A-034).
     password: &'static str,
 }
 
 fn visible_users(call: &Call<'_>) -> impl Iterator<Item = Box<str>> {
-    call.app.0.known.users().into_keys().filter(|name| call.sees(user_place(name)))
+    call.app.0.accounts.users().into_keys().filter(|name| call.may_read(user_place(name)))
 }
 
 /// Returns the roles of the users that the caller may read, each with only those users.
 fn visible_roles(call: &Call<'_>) -> BTreeMap<String, Role> {
-    let mut roles = call.app.0.known.roles();
+    let mut roles = call.app.0.accounts.roles();
     roles.retain(|_, role| {
-        role.users.retain(|name| call.sees(user_place(name)));
+        role.users.retain(|name| call.may_read(user_place(name)));
         !role.users.is_empty()
     });
     roles
 }
 
-fn users(call: &Call<'_>) -> Outcome {
-    let wanted = pattern(call, "username");
-    let all = visible_users(call).filter(|name| wanted.matches(name));
-    paged(call, &all.map(|username| ShownUser { username, password: "" }).collect::<Vec<_>>())
+fn users(call: &Call<'_>) -> HttpResult {
+    let filter = pattern(call, "username");
+    let all = visible_users(call).filter(|name| filter.matches(name));
+    paged(call, &all.map(|username| UserView { username, password: "" }).collect::<Vec<_>>())
 }
 
 /// Responds with the names that contain the value of `parameter`.
-fn holding(call: &Call<'_>, parameter: &str, names: impl Iterator<Item = String>) -> Result<Reply, ApiError> {
-    let wanted = call.params.or(parameter, "");
-    let found: Vec<String> = names.filter(|name| name.contains(wanted)).collect();
-    if call.version == Version::V1 { reply::json(&found) } else { reply::data(&found) }
+fn search_names(
+    call: &Call<'_>,
+    parameter: &str,
+    names: impl Iterator<Item = String>,
+) -> Result<HttpResponse, ApiError> {
+    let filter = call.params.or(parameter, "");
+    let found: Vec<String> = names.filter(|name| name.contains(filter)).collect();
+    if call.version == ApiVersion::V1 { reply::json(&found) } else { reply::data(&found) }
 }
 
-fn search_users(call: &Call<'_>) -> Outcome {
-    holding(call, "username", visible_users(call).map(String::from))
+fn search_users(call: &Call<'_>) -> HttpResult {
+    search_names(call, "username", visible_users(call).map(String::from))
 }
 
-fn search_roles(call: &Call<'_>) -> Outcome {
-    holding(call, "role", visible_roles(call).into_keys())
+fn search_roles(call: &Call<'_>) -> HttpResult {
+    search_names(call, "role", visible_roles(call).into_keys())
 }
 
 #[derive(Serialize)]
-struct ShownRole {
+struct RoleView {
     role: String,
     username: String,
 }
 
-fn roles(call: &Call<'_>) -> Outcome {
+fn roles(call: &Call<'_>) -> HttpResult {
     let (role, user) = (pattern(call, "role"), pattern(call, "username"));
     let all = visible_roles(call).into_iter().filter(|(name, _)| role.matches(name));
     let all = all.flat_map(|(name, role)| {
-        role.users.into_iter().map(move |username| ShownRole { role: name.clone(), username })
+        role.users.into_iter().map(move |username| RoleView { role: name.clone(), username })
     });
-    paged(call, &all.filter(|shown| user.matches(&shown.username)).collect::<Vec<_>>())
+    paged(call, &all.filter(|view| user.matches(&view.username)).collect::<Vec<_>>())
 }
 
 /// Rejects the administrator role, which has its own API for administrators only (A-030).
-fn is_ordinary(role: &str, done: &str) -> Result<(), ApiError> {
+fn reject_admin_role(role: &str, verb: &str) -> Result<(), ApiError> {
     if role == ADMINISTRATOR {
-        let text = format!("role '{ADMINISTRATOR}' is not permitted to {done}!");
-        return Err(ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, text));
+        let text = format!("role '{ADMINISTRATOR}' is not permitted to {verb}!");
+        return Err(ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, text));
     }
     Ok(())
 }
 
-async fn bind(call: &Call<'_>) -> Outcome {
+async fn assign_role(call: &Call<'_>) -> HttpResult {
     let (role, user) = (call.params.required("role")?, call.params.required("username")?);
-    call.allow(ALL_USERS)?;
-    is_ordinary(role, "create")?;
-    call.app.bind(role, user).await?;
+    call.authorize(ALL_USERS)?;
+    reject_admin_role(role, "create")?;
+    call.app.assign_role(role, user).await?;
     data(call, "add role ok!")
 }
 
-async fn unbind(call: &Call<'_>) -> Outcome {
+async fn unassign_role(call: &Call<'_>) -> HttpResult {
     let (role, user) = (call.params.required("role")?, call.params.get("username"));
-    call.allow(ALL_USERS)?;
-    is_ordinary(role, "delete")?;
-    call.app.unbind(role, user).await?;
+    call.authorize(ALL_USERS)?;
+    reject_admin_role(role, "delete")?;
+    call.app.unassign_role(role, user).await?;
     data(call, &format!("delete role of user {} ok!", user.unwrap_or_default()))
 }
 
@@ -335,42 +347,42 @@ fn permission(call: &Call<'_>) -> Result<(String, Permission), ApiError> {
     Ok((role.to_owned(), permission))
 }
 
-async fn permit(call: &Call<'_>, is_allowed: bool) -> Outcome {
+async fn set_permission(call: &Call<'_>, grant: bool) -> HttpResult {
     let (role, permission) = permission(call)?;
-    call.allow(ALL_USERS)?;
-    call.app.permit(&role, permission, is_allowed).await?;
-    data(call, if is_allowed { "add permission ok!" } else { "delete permission ok!" })
+    call.authorize(ALL_USERS)?;
+    call.app.set_permission(&role, permission, grant).await?;
+    data(call, if grant { "add permission ok!" } else { "delete permission ok!" })
 }
 
 #[derive(Serialize)]
-struct ShownPermission {
+struct PermissionView {
     role: String,
     resource: String,
     action: &'static str,
 }
 
 /// Lists permissions. On v1 without `search`, checks for one permission instead.
-fn permissions(call: &Call<'_>) -> Outcome {
-    if call.version == Version::V1
+fn permissions(call: &Call<'_>) -> HttpResult {
+    if call.version == ApiVersion::V1
         && call.params.get("search").is_none()
         && call.params.get("resource").is_some()
     {
-        return is_permitted(call);
+        return has_permission(call);
     }
     let role = pattern(call, "role");
     let all = visible_roles(call).into_iter().filter(|(name, _)| role.matches(name));
     let all = all.flat_map(|(name, role)| {
-        role.permissions.into_iter().map(move |Permission { resource, action }| ShownPermission {
+        role.permissions.into_iter().map(move |Permission { resource, action }| PermissionView {
             role: name.clone(),
             resource,
-            action: action.letters(),
+            action: action.as_str(),
         })
     });
     paged(call, &all.collect::<Vec<_>>())
 }
 
 /// Reports whether a role already has a permission (A-036).
-fn is_permitted(call: &Call<'_>) -> Outcome {
+fn has_permission(call: &Call<'_>) -> HttpResult {
     let (role, permission) = permission(call)?;
     let roles = visible_roles(call);
     reply::data(&roles.get(&role).is_some_and(|role| role.permissions.contains(&permission)))

@@ -1,17 +1,17 @@
 //! `muster audit`: prints the audit log.
 
-use super::{done, form};
-use crate::config::output::{Output, date};
-use crate::node_api::Server;
+use super::{form, run_async};
+use crate::config::output::{OutputArgs, date};
+use crate::node_api::NodeClient;
 use crate::{Failure, exit, print_line};
 use http::Method;
 use serde_json::Value;
 
 /// Number of entries per request.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Audit {
+pub(crate) struct AuditArgs {
     /// Number of entries to show, newest first
     #[arg(long, short = 'n', default_value_t = 50)]
     last: usize,
@@ -25,44 +25,44 @@ pub(crate) struct Audit {
     #[arg(long)]
     health: bool,
     #[command(flatten)]
-    output: Output,
+    output: OutputArgs,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
-impl Audit {
-    fn wants(&self, entry: &Value) -> bool {
-        let is_by = self.by.as_deref().is_none_or(|name| entry["by"] == name);
-        is_by && self.about.as_deref().is_none_or(|text| entry.to_string().contains(text))
+impl AuditArgs {
+    fn matches(&self, entry: &Value) -> bool {
+        let actor_matches = self.by.as_deref().is_none_or(|name| entry["by"] == name);
+        actor_matches && self.about.as_deref().is_none_or(|text| entry.to_string().contains(text))
     }
 }
 
-pub(crate) fn run(audit: &Audit) -> Result<u8, Failure> {
-    done(async {
+pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
+    run_async(async {
         let (mut found, mut before) = (Vec::new(), None::<u64>);
         while found.len() < audit.last {
-            let (size, at) = (PAGE.to_string(), before.map(|number| number.to_string()));
-            let of = if audit.health { "health" } else { "changes" };
-            let mut fields = vec![("size", size.as_str()), ("of", of)];
+            let (size, at) = (PAGE_SIZE.to_string(), before.map(|number| number.to_string()));
+            let kind = if audit.health { "health" } else { "changes" };
+            let mut fields = vec![("size", size.as_str()), ("of", kind)];
             fields.extend(at.as_deref().map(|at| ("before", at)));
             let page = form(&audit.server, Method::GET, "/v3/admin/muster/audit", &fields).await?;
             let page = page.as_array().cloned().unwrap_or_default();
             before = page.last().and_then(|entry| entry["number"].as_u64());
-            let is_last = page.len() < PAGE;
-            found.extend(page.into_iter().filter(|entry| audit.wants(entry)));
+            let is_last = page.len() < PAGE_SIZE;
+            found.extend(page.into_iter().filter(|entry| audit.matches(entry)));
             if is_last {
                 break;
             }
         }
         found.truncate(audit.last);
         if !audit.output.print(&Value::Array(found.clone()))? {
-            found.iter().for_each(|entry| print_line(&shown(&crate::escaped(entry))));
+            found.iter().for_each(|entry| print_line(&format_entry(&crate::escaped(entry))));
         }
         Ok(exit::OK)
     })
 }
 
-fn shown(entry: &Value) -> String {
+fn format_entry(entry: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let by = entry["by"].as_str().unwrap_or("somebody");
     let from = match text(&entry["from"]) {
@@ -73,18 +73,18 @@ fn shown(entry: &Value) -> String {
     if entry["note"].as_str().is_some_and(|note| !note.is_empty()) {
         lines.push(format!("    {}", text(&entry["note"])));
     }
-    for altered in entry["altered"].as_array().into_iter().flatten() {
-        let done = match (altered["was"] == true, altered["is"] == true) {
+    for change in entry["altered"].as_array().into_iter().flatten() {
+        let action = match (change["was"] == true, change["is"] == true) {
             (false, _) => "created",
             (true, false) => "removed",
             (true, true) => "changed",
         };
-        lines.push(format!("    {} {done}", text(&altered["what"])));
-        if done == "removed" {
+        lines.push(format!("    {} {action}", text(&change["what"])));
+        if action == "removed" {
             continue;
         }
-        for field in altered["fields"].as_array().into_iter().flatten() {
-            let [before, after] = ["before", "after"].map(|side| told(&field["name"], &field[side]));
+        for field in change["fields"].as_array().into_iter().flatten() {
+            let [before, after] = ["before", "after"].map(|side| format_field(&field["name"], &field[side]));
             let before = if before.is_empty() { String::new() } else { format!("{before} -> ") };
             lines.push(format!("        {}: {before}{after}", text(&field["name"])));
         }
@@ -96,7 +96,7 @@ fn shown(entry: &Value) -> String {
 }
 
 /// Formats a field value; timestamps are shown as dates.
-fn told(name: &Value, value: &Value) -> String {
+fn format_field(name: &Value, value: &Value) -> String {
     let text = value.as_str().unwrap_or_default();
     let is_time = name == "created" || name == "until";
     match text.parse::<u64>() {
@@ -111,13 +111,13 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn an_entry_says_who_did_what() {
+    fn entry_shows_actor_and_changes() {
         let fields = json!([{"name": "roles", "before": "a", "after": "a, b"}, {"name": "until", "before": "", "after": "0"}]);
-        let altered = json!([{"what": "user dana", "was": true, "is": true, "fields": fields}]);
+        let change = json!([{"what": "user dana", "was": true, "is": true, "fields": fields}]);
         let entry =
-            json!({"at": 0, "by": "nacos", "from": "127.0.0.1", "note": "", "altered": altered, "more": 2});
+            json!({"at": 0, "by": "nacos", "from": "127.0.0.1", "note": "", "altered": change, "more": 2});
         let expected = "Thu, 01 Jan 1970 00:00:00 GMT  nacos, from 127.0.0.1\n    user dana changed\n        roles: a -> a, b\n        \
                         until: Thu, 01 Jan 1970 00:00:00 GMT\n    and 2 more";
-        assert_eq!(shown(&entry), expected);
+        assert_eq!(format_entry(&entry), expected);
     }
 }

@@ -1,8 +1,8 @@
 //! `muster access key`.
 
 use super::form;
-use crate::config::output::{Output, date, rows};
-use crate::node_api::Server;
+use crate::config::output::{OutputArgs, date, rows};
+use crate::node_api::NodeClient;
 use crate::{eprint_line, print_line};
 use http::Method;
 use serde_json::Value;
@@ -12,9 +12,9 @@ pub(crate) enum Command {
     /// List keys with their permissions and expiry dates
     List {
         #[command(flatten)]
-        server: Server,
+        server: NodeClient,
         #[command(flatten)]
-        output: Output,
+        output: OutputArgs,
     },
     /// Create a key and print it; it is shown only once
     ///
@@ -30,14 +30,14 @@ pub(crate) enum Command {
         #[arg(long, default_value_t = 365)]
         days: u32,
         #[command(flatten)]
-        server: Server,
+        server: NodeClient,
     },
     /// Remove a key, revoking it immediately
     Remove {
         /// Name of the key
         name: String,
         #[command(flatten)]
-        server: Server,
+        server: NodeClient,
     },
 }
 
@@ -48,11 +48,11 @@ impl Command {
             Self::Add { name, allow, days, server } => {
                 let fields =
                     [("name", name.as_str()), ("permissions", &allow.join(",")), ("days", &days.to_string())];
-                let made = form(&server, Method::POST, "/v3/admin/muster/access/key", &fields).await?;
-                print_line(made["key"].as_str().unwrap_or_default());
+                let created = form(&server, Method::POST, "/v3/admin/muster/access/key", &fields).await?;
+                print_line(created["key"].as_str().unwrap_or_default());
                 eprint_line(&format!(
                     "Store this key securely: it cannot be shown again. It expires on {}",
-                    date(&made["until"])
+                    date(&created["until"])
                 ));
                 Ok(())
             }
@@ -65,7 +65,7 @@ impl Command {
     }
 }
 
-async fn list(server: &Server, output: Output) -> Result<(), String> {
+async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
     let found = form(server, Method::GET, "/v3/admin/muster/access/keys", &[]).await?;
     if !output.print(&found)? {
         let allowed = |key: &Value| {
@@ -76,11 +76,11 @@ async fn list(server: &Server, output: Output) -> Result<(), String> {
                 .collect::<Vec<_>>()
                 .join(", ")
         };
-        let shown = |key: &Value| {
+        let to_row = |key: &Value| {
             let until = if key["until"].is_null() { "never".into() } else { date(&key["until"]) };
             vec![key["name"].as_str().unwrap_or_default().to_owned(), allowed(key), until]
         };
-        rows(["KEY", "PERMISSIONS", "EXPIRES"], found.as_array().into_iter().flatten().map(shown));
+        rows(["KEY", "PERMISSIONS", "EXPIRES"], found.as_array().into_iter().flatten().map(to_row));
     }
     Ok(())
 }

@@ -7,14 +7,14 @@ mod login;
 mod role;
 mod user;
 
-pub(super) use audit::{Audit, run as audit};
-pub(super) use login::{Login, Logout, log_in, log_out};
+pub(super) use audit::{AuditArgs, run as audit};
+pub(super) use login::{LoginArgs, LogoutArgs, log_in, log_out};
 
-use super::node_api::Server;
+use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
 use form_urlencoded::Serializer;
 use http::Method;
-use muster_server::rights::{Api, apis};
+use muster_server::permissions::{ApiPermission, apis};
 use serde_json::Value;
 
 #[derive(Debug, clap::Subcommand)]
@@ -24,11 +24,11 @@ pub(super) enum Command {
     /// Run this on a member's machine as the user that runs the node: it authenticates with a token file that
     /// only that user can read. From another machine, copy that file and pass it with --token-file.
     #[command(alias = "first")]
-    Bootstrap(login::First),
+    Bootstrap(login::BootstrapArgs),
     /// Show the current principal and whether it is an administrator
     Whoami {
         #[command(flatten)]
-        server: Server,
+        server: NodeClient,
     },
     /// Check whether a principal may perform an action, and show the deciding permission
     ///
@@ -41,7 +41,7 @@ pub(super) enum Command {
         /// NAMESPACE:GROUP:config/NAME, NAMESPACE:GROUP:naming/NAME, or another resource such as plugins/NAME
         resource: String,
         #[command(flatten)]
-        server: Server,
+        server: NodeClient,
     },
     /// List all API requests with the permission that each requires
     #[command(alias = "rights")]
@@ -67,17 +67,22 @@ pub(super) enum Command {
 }
 
 /// Sends a form and returns the response data.
-async fn form(server: &Server, method: Method, path: &str, fields: &[(&str, &str)]) -> Result<Value, String> {
+async fn form(
+    server: &NodeClient,
+    method: Method,
+    path: &str,
+    fields: &[(&str, &str)],
+) -> Result<Value, String> {
     let form = Serializer::new(String::new()).extend_pairs(fields).finish();
     server.send_form(method, path, form).await
 }
 
-fn done(work: impl Future<Output = Result<u8, String>>) -> Result<u8, Failure> {
-    runtime()?.block_on(work).map_err(|why| Failure::new(exit::FAILED, why))
+fn run_async(work: impl Future<Output = Result<u8, String>>) -> Result<u8, Failure> {
+    runtime()?.block_on(work).map_err(|reason| Failure::new(exit::FAILED, reason))
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
-    done(async {
+    run_async(async {
         match command {
             Command::Bootstrap(first) => first.run().await?,
             Command::Whoami { server } => {
@@ -88,15 +93,15 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
             }
             Command::Check { user, action, resource, server } => {
                 let fields = [("user", user.as_str()), ("action", &action), ("resource", &resource)];
-                let answer = form(&server, Method::GET, "/v3/admin/muster/access/check", &fields).await?;
-                let is_allowed = answer["allowed"] == true;
+                let response = form(&server, Method::GET, "/v3/admin/muster/access/check", &fields).await?;
+                let is_allowed = response["allowed"] == true;
                 let word = if is_allowed { "yes" } else { "no" };
-                print_line(&format!("{word}: {}", answer["why"].as_str().unwrap_or_default()));
+                print_line(&format!("{word}: {}", response["why"].as_str().unwrap_or_default()));
                 return Ok(if is_allowed { exit::OK } else { exit::FAILED });
             }
             Command::Permissions { text } => {
-                for Api { asked, what, right } in apis() {
-                    let line = format!("{asked:<6}  {right:<18}  {what}");
+                for ApiPermission { method: request, target: what, permission: right } in apis() {
+                    let line = format!("{request:<6}  {right:<18}  {what}");
                     if text.as_ref().is_none_or(|text| line.to_lowercase().contains(&text.to_lowercase())) {
                         print_line(&line);
                     }

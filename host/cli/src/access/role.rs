@@ -1,8 +1,8 @@
 //! `muster access role`.
 
 use super::form;
-use crate::config::output::{Output, rows};
-use crate::node_api::Server;
+use crate::config::output::{OutputArgs, rows};
+use crate::node_api::NodeClient;
 use crate::print_line;
 use http::Method;
 use serde_json::Value;
@@ -15,36 +15,36 @@ pub(crate) enum Command {
     /// List the permissions of each role
     List {
         #[command(flatten)]
-        server: Server,
+        server: NodeClient,
         #[command(flatten)]
-        output: Output,
+        output: OutputArgs,
     },
     /// Assign a role to a user, creating the role if needed
     #[command(alias = "give")]
-    Assign(Bound),
+    Assign(RoleBindingArgs),
     /// Remove a role from a user
     #[command(alias = "take")]
-    Unassign(Bound),
+    Unassign(RoleBindingArgs),
     /// Grant a permission to a role
     ///
     /// Example: muster access role grant readers 'dev:*:*' r
     #[command(alias = "allow")]
-    Grant(Permission),
+    Grant(PermissionArgs),
     /// Revoke a permission from a role
     #[command(alias = "deny")]
-    Revoke(Permission),
+    Revoke(PermissionArgs),
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Bound {
+pub(crate) struct RoleBindingArgs {
     role: String,
     user: String,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Permission {
+pub(crate) struct PermissionArgs {
     role: String,
     /// NAMESPACE:GROUP:config/NAME or NAMESPACE:GROUP:naming/NAME, with * as a wildcard, such as 'dev:*:*';
     /// or one of plugins/*, members/*, users/*, namespaces/*, node/*, backups/*, audit/*
@@ -52,36 +52,40 @@ pub(crate) struct Permission {
     /// r, w or rw
     action: String,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 impl Command {
     pub(super) async fn run(self) -> Result<(), String> {
         match self {
             Self::List { server, output } => list(&server, output).await,
-            Self::Assign(bound) => bind(bound, Method::POST, "assigned to").await,
-            Self::Unassign(bound) => bind(bound, Method::DELETE, "unassigned from").await,
-            Self::Grant(permission) => permit(permission, Method::POST, "granted").await,
-            Self::Revoke(permission) => permit(permission, Method::DELETE, "revoked").await,
+            Self::Assign(binding) => change_binding(binding, Method::POST, "assigned to").await,
+            Self::Unassign(binding) => change_binding(binding, Method::DELETE, "unassigned from").await,
+            Self::Grant(permission) => change_permission(permission, Method::POST, "granted").await,
+            Self::Revoke(permission) => change_permission(permission, Method::DELETE, "revoked").await,
         }
     }
 }
 
-async fn bind(Bound { role, user, server }: Bound, method: Method, said: &str) -> Result<(), String> {
+async fn change_binding(
+    RoleBindingArgs { role, user, server }: RoleBindingArgs,
+    method: Method,
+    outcome: &str,
+) -> Result<(), String> {
     form(&server, method, ROLE, &[("role", &role), ("username", &user)]).await?;
-    print_line(&format!("{role}: {said} {user}"));
+    print_line(&format!("{role}: {outcome} {user}"));
     Ok(())
 }
 
-async fn permit(permission: Permission, method: Method, said: &str) -> Result<(), String> {
-    let Permission { role, resource, action, server } = permission;
+async fn change_permission(permission: PermissionArgs, method: Method, outcome: &str) -> Result<(), String> {
+    let PermissionArgs { role, resource, action, server } = permission;
     form(&server, method, PERMISSION, &[("role", &role), ("resource", &resource), ("action", &action)])
         .await?;
-    print_line(&format!("{role}: {said} {resource} {action}"));
+    print_line(&format!("{role}: {outcome} {resource} {action}"));
     Ok(())
 }
 
-async fn list(server: &Server, output: Output) -> Result<(), String> {
+async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
     let fields = [("pageSize", "1000000")];
     let found = form(server, Method::GET, "/v3/auth/permission/list", &fields).await?;
     if !output.print(&found["pageItems"])? {

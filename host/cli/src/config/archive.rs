@@ -1,19 +1,19 @@
 //! Export and import of configuration archives.
 
-use super::{PATH, Place, encoded, namespace, read_bytes};
+use super::{ConfigScopeArgs, PATH, encode_query, namespace, read_bytes};
 use crate::{eprint_line, print_line};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;
-use muster_config::transfer::Policy;
+use muster_config::transfer::ConflictPolicy;
 use serde_json::Value;
 use std::io::{BufReader, Write};
 use std::path::PathBuf;
 
 /// Arguments of `config export`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Export {
+pub(crate) struct ConfigExportArgs {
     #[command(flatten)]
-    place: Place,
+    place: ConfigScopeArgs,
     /// Zip archive to write
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -24,15 +24,15 @@ pub(crate) struct Export {
 
 /// Arguments of `config import`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Import {
+pub(crate) struct ConfigImportArgs {
     #[command(flatten)]
-    place: Place,
+    place: ConfigScopeArgs,
     /// Zip archive to read; - is standard input
     #[arg(value_name = "FILE|-")]
     file: PathBuf,
     /// Action for a configuration that already exists: abort (stops the import), skip or overwrite
     #[arg(long, default_value = "abort")]
-    policy: Policy,
+    policy: ConflictPolicy,
     /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -42,15 +42,17 @@ pub(crate) struct Import {
 }
 
 /// Exports to a file, which appears only once it is complete.
-pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<(), String> {
+pub(super) async fn export(
+    ConfigExportArgs { place, file, pattern }: ConfigExportArgs,
+) -> Result<(), String> {
     let group = place.group.as_deref().unwrap_or_default();
     let fields = [("dataId", pattern.as_str()), ("groupName", group), ("namespaceId", &place.namespace)];
-    let path = format!("{PATH}/config/export?{}", encoded(fields));
+    let path = format!("{PATH}/config/export?{}", encode_query(fields));
     let failed = |error: std::io::Error| format!("{}: {error}", file.display());
     let mut new =
         super::follow_links(&file).and_then(|target| AtomicFile::create(&target, PRIVATE)).map_err(failed)?;
-    let mut take = |piece: &[u8]| new.write_all(piece).map_err(|error| error.to_string());
-    place.server.stream(&path, &mut take).await?;
+    let mut on_chunk = |chunk: &[u8]| new.write_all(chunk).map_err(|error| error.to_string());
+    place.server.stream(&path, &mut on_chunk).await?;
     let count = archive::count(BufReader::new(new.as_file()))
         .map_err(|error| format!("the archive is truncated ({error}): see the node's log"))?;
     if count == 0 {
@@ -68,7 +70,7 @@ pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<()
 }
 
 pub(super) async fn import(
-    Import { place, file, policy, dry_run, create_namespace }: Import,
+    ConfigImportArgs { place, file, policy, dry_run, create_namespace }: ConfigImportArgs,
 ) -> Result<(), String> {
     if place.group.is_some() {
         return Err("import takes the groups from the archive's directories: omit --group".into());
@@ -92,10 +94,11 @@ pub(super) async fn import(
     body.extend_from_slice(&archive);
     body.extend_from_slice(format!("\r\n--{boundary}--\r\n").as_bytes());
     let (path, kind) = (
-        format!("{PATH}/config/import?{}", encoded(fields)),
+        format!("{PATH}/config/import?{}", encode_query(fields)),
         format!("multipart/form-data; boundary={boundary}"),
     );
-    let report = place.server.post_file(&path, &kind, body.into()).await.map_err(|why| printable(&why))?;
+    let report =
+        place.server.post_file(&path, &kind, body.into()).await.map_err(|reason| printable(&reason))?;
     print_report(&report, dry_run)
 }
 
@@ -131,7 +134,9 @@ fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
         eprint_line(&format!("muster: warning: {} has a syntax error: {message}", name(item)));
     }
     if is_aborted {
-        return Err("import aborted at a configuration that already exists: pass --policy skip or overwrite".into());
+        return Err(
+            "import aborted at a configuration that already exists: pass --policy skip or overwrite".into()
+        );
     }
     match list("unrecognizedData").len() {
         0 => Ok(()),

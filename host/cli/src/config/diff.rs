@@ -1,16 +1,16 @@
 //! `muster config diff`.
 
-use super::output::raw;
-use super::{Of, list, read, text};
+use super::output::print_raw;
+use super::{ConfigKeyArgs, content, list, read_text};
 use crate::exit;
 use similar::TextDiff;
 use std::path::PathBuf;
 
 /// Arguments of `config diff`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Diff {
+pub(crate) struct ConfigDiffArgs {
     #[command(flatten)]
-    of: Of,
+    of: ConfigKeyArgs,
     /// History record to compare from [default: the newest]
     #[arg(value_name = "NUMBER", conflicts_with = "file")]
     one: Option<u64>,
@@ -23,7 +23,11 @@ pub(crate) struct Diff {
 }
 
 /// Returns the content before change `number`, or an empty string if that change created it.
-async fn before(of: &Of, number: u64, records: &[serde_json::Value]) -> Result<String, String> {
+async fn content_before(
+    config: &ConfigKeyArgs,
+    number: u64,
+    records: &[serde_json::Value],
+) -> Result<String, String> {
     let id = number.to_string();
     let record = records.iter().find(|record| record["id"] == id.as_str());
     if record.ok_or_else(|| format!("the history has no record {number} of the formal release"))?["opType"]
@@ -31,29 +35,33 @@ async fn before(of: &Of, number: u64, records: &[serde_json::Value]) -> Result<S
     {
         return Ok(String::new());
     }
-    text::recorded(of, number).await
+    content::record_content(config, number).await
 }
 
-pub(super) async fn run(Diff { of, one, other, file }: Diff) -> Result<u8, String> {
+pub(super) async fn run(
+    ConfigDiffArgs { of: config, one, other, file }: ConfigDiffArgs,
+) -> Result<u8, String> {
     let (old, new, names) = if let Some(file) = &file {
-        (of.text().await?, read(Some(file))?, [of.name.clone(), file.display().to_string()])
+        (config.content().await?, read_text(Some(file))?, [config.name.clone(), file.display().to_string()])
     } else {
-        let mut records = list::records(&of).await?;
+        let mut records = list::history_records(&config).await?;
         // Beta releases have their own history.
         records.retain(|record| record["publishType"] == "formal");
         let newest = || records.first()?["id"].as_str()?.parse().ok();
-        let one = one.or_else(newest).ok_or_else(|| format!("{} has no history", of.name))?;
-        let old = before(&of, one, &records).await?;
+        let one = one.or_else(newest).ok_or_else(|| format!("{} has no history", config.name))?;
+        let old = content_before(&config, one, &records).await?;
         match other {
-            Some(other) => {
-                (old, before(&of, other, &records).await?, [one, other].map(|n| format!("before {n}")))
-            }
-            None => (old, of.text().await?, [format!("before {one}"), "now".into()]),
+            Some(other) => (
+                old,
+                content_before(&config, other, &records).await?,
+                [one, other].map(|n| format!("before {n}")),
+            ),
+            None => (old, config.content().await?, [format!("before {one}"), "now".into()]),
         }
     };
     if old == new {
         return Ok(exit::OK);
     }
-    raw(&TextDiff::from_lines(&old, &new).unified_diff().header(&names[0], &names[1]).to_string())?;
+    print_raw(&TextDiff::from_lines(&old, &new).unified_diff().header(&names[0], &names[1]).to_string())?;
     Ok(exit::FAILED)
 }

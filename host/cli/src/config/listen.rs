@@ -1,7 +1,7 @@
 //! `muster config listen`: long-polls for changes, like a client.
 
 use super::output::date;
-use super::{Of, encoded};
+use super::{ConfigKeyArgs, encode_query};
 use crate::print_line;
 use http::{Method, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -15,9 +15,9 @@ use std::time::Duration;
 
 /// Arguments of `config listen`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Listen {
+pub(crate) struct ListenArgs {
     #[command(flatten)]
-    of: Of,
+    of: ConfigKeyArgs,
     /// Write each new text into this file; whoever reads it finds the old or the new one, whole. A file that is there keeps
     /// its owner and mode, and a symbolic link is followed; a new one is for this user alone
     #[arg(long, value_name = "FILE")]
@@ -31,52 +31,54 @@ pub(crate) struct Listen {
 }
 
 /// Delay before retrying a failed request.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long the node may hold a long poll.
-const HELD: &str = "30000";
+const LONG_POLL_TIMEOUT_MILLIS: &str = "30000";
 /// Maximum response size. A response names a single configuration.
-const MOST: usize = 64 << 10;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Current state of the configuration.
 #[derive(Default, PartialEq)]
-struct State {
+struct ListenedConfig {
     /// Empty if the configuration does not exist.
     md5: String,
-    text: String,
+    content: String,
     modified: u64,
 }
 
-async fn state(of: &Of) -> Result<State, String> {
-    let fields = encoded(of.fields());
+async fn state(config: &ConfigKeyArgs) -> Result<ListenedConfig, String> {
+    let fields = encode_query(config.fields());
     let path = format!("/v3/client/cs/config?{fields}");
-    let found = match of.place.server.ask(Method::GET, &path, hyper::body::Bytes::new()).await {
+    let found = match config.place.server.request(Method::GET, &path, hyper::body::Bytes::new()).await {
         Ok(found) => found,
-        Err(why) if why.contains("resource not found") => return Ok(State::default()),
-        Err(why) => return Err(why),
+        Err(reason) if reason.contains("resource not found") => return Ok(ListenedConfig::default()),
+        Err(reason) => return Err(reason),
     };
     let text = |name: &str| found[name].as_str().unwrap_or_default().to_owned();
-    Ok(State {
+    Ok(ListenedConfig {
         md5: text("md5"),
-        text: text("content"),
+        content: text("content"),
         modified: found["lastModified"].as_u64().unwrap_or_default(),
     })
 }
 
 /// Returns when the content may have changed.
-async fn changed(of: &Of, md5: &str) -> Result<(), String> {
-    let line = [&of.name, of.group(), md5, &of.place.namespace].join("\u{2}") + "\u{1}";
-    let form = encoded([("Listening-Configs", line.as_str())]);
-    let read = async |reply: Response<Incoming>| {
-        let status = reply.status();
-        let body =
-            Limited::new(reply.into_body(), MOST).collect().await.map_err(|error| error.to_string())?;
+async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), String> {
+    let line = [&config.name, config.group(), md5, &config.place.namespace].join("\u{2}") + "\u{1}";
+    let form = encode_query([("Listening-Configs", line.as_str())]);
+    let read = async |response: Response<Incoming>| {
+        let status = response.status();
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
+            .collect()
+            .await
+            .map_err(|error| error.to_string())?;
         match status {
             StatusCode::OK => Ok(()),
             _ => Err(String::from_utf8_lossy(&body.to_bytes()).into_owned()),
         }
     };
-    let headers = vec![("Long-Pulling-Timeout", HELD.to_owned())];
-    of.place.server.post_form("/v1/cs/configs/listener", form, headers, read).await
+    let headers = vec![("Long-Pulling-Timeout", LONG_POLL_TIMEOUT_MILLIS.to_owned())];
+    config.place.server.post_form("/v1/cs/configs/listener", form, headers, read).await
 }
 
 fn write(file: &Path, text: &str) -> Result<(), String> {
@@ -96,11 +98,11 @@ fn write(file: &Path, text: &str) -> Result<(), String> {
     written.map_err(|error| format!("{}: {error}", file.display()))
 }
 
-fn tell(listen: &Listen, state: &State) -> Result<(), String> {
+fn report(listen: &ListenArgs, state: &ListenedConfig) -> Result<(), String> {
     if let Some(file) = listen.to.as_deref().filter(|_| !state.md5.is_empty()) {
-        write(file, &state.text)?;
+        write(file, &state.content)?;
     }
-    let State { md5, text, modified } = state;
+    let ListenedConfig { md5, content: text, modified } = state;
     if listen.json {
         print_line(
             &json!({"name": listen.of.name, "md5": md5, "modified": modified, "text": text}).to_string(),
@@ -114,26 +116,26 @@ fn tell(listen: &Listen, state: &State) -> Result<(), String> {
 }
 
 /// Reports the current state, then every change. Retries while the node is unreachable.
-pub(super) async fn run(listen: Listen) -> Result<(), String> {
-    let mut known = state(&listen.of).await?;
-    tell(&listen, &known)?;
+pub(super) async fn run(listen: ListenArgs) -> Result<(), String> {
+    let mut current = state(&listen.of).await?;
+    report(&listen, &current)?;
     loop {
-        let news = match changed(&listen.of, &known.md5).await {
+        let latest = match wait_for_change(&listen.of, &current.md5).await {
             Ok(()) => state(&listen.of).await,
-            Err(why) => Err(why),
+            Err(reason) => Err(reason),
         };
-        match news {
-            Ok(new) if new.md5 != known.md5 => {
-                tell(&listen, &new)?;
-                known = new;
+        match latest {
+            Ok(new) if new.md5 != current.md5 => {
+                report(&listen, &new)?;
+                current = new;
                 if listen.once {
                     return Ok(());
                 }
             }
             Ok(_) => {}
-            Err(why) => {
-                crate::eprint_line(&format!("muster: {why}; retrying"));
-                tokio::time::sleep(AGAIN).await;
+            Err(reason) => {
+                crate::eprint_line(&format!("muster: {reason}; retrying"));
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }

@@ -1,21 +1,21 @@
 //! `muster config`: manages configurations.
 
 mod archive;
+mod content;
 mod diff;
 mod list;
 mod listen;
 mod namespace;
 pub(super) mod output;
 mod quota;
-mod text;
 
-use super::node_api::Server;
+use super::node_api::NodeClient;
 use super::{Failure, exit, runtime};
 use form_urlencoded::Serializer;
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::config::canonical_namespace;
-use output::Output;
+use output::OutputArgs;
 use serde_json::Value;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,28 +25,28 @@ pub(super) enum Command {
     /// Print the content of a configuration, byte for byte
     Get {
         #[command(flatten)]
-        of: Of,
+        of: ConfigKeyArgs,
         /// Print the metadata as well
         #[command(flatten)]
-        output: Output,
+        output: OutputArgs,
     },
     /// Publish a configuration
     ///
     /// Reads the content from a file or from standard input: `muster config set app.yaml < app.yaml`. The
     /// type is inferred from the name's extension unless you pass --type.
-    Set(text::Set),
+    Set(content::ConfigSetArgs),
     /// Delete a configuration; rollback can restore it
     Delete {
         #[command(flatten)]
-        of: Of,
+        of: ConfigKeyArgs,
         /// Delete only the beta release with this name; `muster explain config` lists them
-        #[arg(long = "beta", alias = "gray", value_name = "VERSION", value_parser = text::some)]
+        #[arg(long = "beta", alias = "gray", value_name = "VERSION", value_parser = content::non_blank)]
         gray: Option<String>,
     },
     /// List configurations
     List {
         #[command(flatten)]
-        place: Place,
+        place: ConfigScopeArgs,
         /// Data IDs to list; * is a wildcard
         #[arg(value_name = "PATTERN", default_value = "*")]
         pattern: String,
@@ -54,63 +54,63 @@ pub(super) enum Command {
         #[arg(long, value_name = "TEXT")]
         containing: Option<String>,
         #[command(flatten)]
-        output: Output,
+        output: OutputArgs,
     },
     /// Search all configurations and print the matching lines
     Search {
         #[command(flatten)]
-        place: Place,
+        place: ConfigScopeArgs,
         /// Text to search for
         #[arg(value_name = "TEXT")]
         text: String,
         #[command(flatten)]
-        output: Output,
+        output: OutputArgs,
     },
     /// Show the history of a configuration: who changed it, when and from where
     History {
         #[command(flatten)]
-        of: Of,
+        of: ConfigKeyArgs,
         /// Print the content of this record instead: the new content for I, the previous content for U and D
         #[arg(value_name = "NUMBER")]
         number: Option<u64>,
         #[command(flatten)]
-        output: Output,
+        output: OutputArgs,
     },
     /// Compare two versions; exits with 1 if they differ
     ///
     /// `diff NAME` shows the last change, `diff NAME 12` the changes since history record 12,
     /// `diff NAME 12 15` the changes between two records, and `diff NAME --file app.yaml` what publishing the
     /// file would change.
-    Diff(diff::Diff),
+    Diff(diff::ConfigDiffArgs),
     /// Roll back an update, a creation or a deletion
     ///
     /// Restores the content from before that change. Rolling back a creation deletes the configuration, so it
     /// is rejected if the configuration has changed since.
     Rollback {
         #[command(flatten)]
-        of: Of,
+        of: ConfigKeyArgs,
         /// Record number, as shown by `muster config history`
         #[arg(value_name = "NUMBER")]
         number: u64,
     },
     /// Export configurations to a Nacos-compatible zip archive
-    Export(archive::Export),
+    Export(archive::ConfigExportArgs),
     /// Import a zip archive exported by Muster, Nacos or r-nacos
-    Import(archive::Import),
+    Import(archive::ConfigImportArgs),
     /// Show or set the limits on the number and size of configurations
     ///
     /// Applies to a namespace (--namespace), a group of the default namespace (--group), or the whole
     /// cluster.
-    Quota(quota::Quota),
+    Quota(quota::QuotaArgs),
     /// Watch a configuration for changes, optionally syncing it to a file
-    Listen(listen::Listen),
+    Listen(listen::ListenArgs),
 }
 
 /// Selects a node, namespace and group.
 #[derive(Debug, clap::Args)]
-pub(super) struct Place {
+pub(super) struct ConfigScopeArgs {
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
     /// Namespace ID
     #[arg(long, short, value_name = "ID", env = "MUSTER_NAMESPACE", default_value = "public")]
     namespace: String,
@@ -121,9 +121,9 @@ pub(super) struct Place {
 
 /// Selects a configuration.
 #[derive(Debug, clap::Args)]
-pub(super) struct Of {
+pub(super) struct ConfigKeyArgs {
     #[command(flatten)]
-    place: Place,
+    place: ConfigScopeArgs,
     /// Data ID of the configuration
     #[arg(value_name = "NAME")]
     name: String,
@@ -133,7 +133,7 @@ const PATH: &str = "/v3/admin/cs";
 
 type Fields<'a> = Vec<(&'a str, &'a str)>;
 
-impl Of {
+impl ConfigKeyArgs {
     fn group(&self) -> &str {
         self.place.group.as_deref().unwrap_or(muster_core::ids::DEFAULT_GROUP)
     }
@@ -143,21 +143,24 @@ impl Of {
     }
 
     /// Returns the content of the formal release, or an empty string if there is none.
-    async fn text(&self) -> Result<String, String> {
-        match self.ask(Method::GET, "/config", Vec::new()).await {
+    async fn content(&self) -> Result<String, String> {
+        match self.request(Method::GET, "/config", Vec::new()).await {
             Ok(found) => Ok(found["content"].as_str().unwrap_or_default().to_owned()),
-            Err(why) if why.contains("Config not exist") => Ok(String::new()),
-            Err(why) => Err(why),
+            Err(reason) if reason.contains("Config not exist") => Ok(String::new()),
+            Err(reason) => Err(reason),
         }
     }
 
-    async fn ask(&self, method: Method, path: &str, more: Fields<'_>) -> Result<Value, String> {
-        let fields = self.fields().into_iter().chain(more);
-        self.place.server.ask(method, &format!("{PATH}{path}?{}", encoded(fields)), Bytes::new()).await
+    async fn request(&self, method: Method, path: &str, extra: Fields<'_>) -> Result<Value, String> {
+        let fields = self.fields().into_iter().chain(extra);
+        self.place
+            .server
+            .request(method, &format!("{PATH}{path}?{}", encode_query(fields)), Bytes::new())
+            .await
     }
 }
 
-impl std::fmt::Display for Of {
+impl std::fmt::Display for ConfigKeyArgs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -169,24 +172,26 @@ impl std::fmt::Display for Of {
     }
 }
 
-fn encoded<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+fn encode_query<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     Serializer::new(String::new()).extend_pairs(fields).finish()
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
-    let done = runtime()?.block_on(async {
+    let result = runtime()?.block_on(async {
         match command {
-            Command::Get { of, output } => text::get(&of, output).await,
-            Command::Set(set) => text::set(set).await,
-            Command::Delete { of, gray } => text::delete(&of, gray.as_deref()).await,
+            Command::Get { of: config, output } => content::get(&config, output).await,
+            Command::Set(set) => content::set(set).await,
+            Command::Delete { of: config, gray } => content::delete(&config, gray.as_deref()).await,
             Command::List { place, pattern, containing, output } => {
                 list::list(&place, &pattern, containing.as_deref(), output).await
             }
             Command::Search { place, text, output } => list::search(&place, &text, output).await,
-            Command::History { of, number: Some(number), output } => text::record(&of, number, output).await,
-            Command::History { of, number: None, output } => list::history(&of, output).await,
+            Command::History { of: config, number: Some(number), output } => {
+                content::record(&config, number, output).await
+            }
+            Command::History { of: config, number: None, output } => list::history(&config, output).await,
             Command::Diff(diff) => return diff::run(diff).await,
-            Command::Rollback { of, number } => text::roll_back(&of, number).await,
+            Command::Rollback { of: config, number } => content::roll_back(&config, number).await,
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,
             Command::Quota(quota) => quota::run(quota).await,
@@ -194,7 +199,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         }
         .map(|()| exit::OK)
     });
-    done.map_err(|why| Failure::new(exit::FAILED, why))
+    result.map_err(|reason| Failure::new(exit::FAILED, reason))
 }
 
 /// Returns the path that `path` finally links to, which need not exist. Replacing that file leaves the links in place.
@@ -214,7 +219,7 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
 }
 
 /// Reads and decodes a file or standard input.
-fn read(path: Option<&PathBuf>) -> Result<String, String> {
+fn read_text(path: Option<&PathBuf>) -> Result<String, String> {
     muster_config::encoding::decode(read_bytes(path)?).map_err(|error| error.to_string())
 }
 
@@ -223,8 +228,8 @@ fn read_bytes(path: Option<&PathBuf>) -> Result<Vec<u8>, String> {
         Some(path) => std::fs::read(path).map_err(|error| format!("{}: {error}", path.display())),
         None => {
             let mut bytes = Vec::new();
-            let read = std::io::Read::read_to_end(&mut std::io::stdin().lock(), &mut bytes);
-            read.map(|_| bytes).map_err(|error| format!("standard input: {error}"))
+            let read_text = std::io::Read::read_to_end(&mut std::io::stdin().lock(), &mut bytes);
+            read_text.map(|_| bytes).map_err(|error| format!("standard input: {error}"))
         }
     }
 }

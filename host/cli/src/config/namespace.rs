@@ -1,6 +1,6 @@
 //! Catches a namespace's display name given in place of its id.
 
-use super::Place;
+use super::ConfigScopeArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::config::canonical_namespace;
@@ -11,20 +11,20 @@ use serde_json::Value;
 ///
 /// # Errors
 /// Fails if no namespace has this id, but one has it as its name.
-pub(super) async fn check(place: &Place) -> Result<Option<bool>, String> {
-    let wanted = canonical_namespace(&place.namespace);
-    if wanted == PUBLIC {
+pub(super) async fn check(scope: &ConfigScopeArgs) -> Result<Option<bool>, String> {
+    let id = canonical_namespace(&scope.namespace);
+    if id == PUBLIC {
         return Ok(Some(true));
     }
     // A user may have access to configurations without the permission to list namespaces.
-    let listed = place.server.ask(Method::GET, "/v3/admin/core/namespace/list", Bytes::new()).await;
+    let listed = scope.server.request(Method::GET, "/v3/admin/core/namespace/list", Bytes::new()).await;
     let Ok(Value::Array(namespaces)) = listed else { return Ok(None) };
-    if namespaces.iter().any(|namespace| namespace["namespace"] == wanted) {
+    if namespaces.iter().any(|namespace| namespace["namespace"] == id) {
         return Ok(Some(true));
     }
-    match namespaces.iter().find(|namespace| namespace["namespaceShowName"] == wanted) {
+    match namespaces.iter().find(|namespace| namespace["namespaceShowName"] == id) {
         Some(named) => Err(format!(
-            "{wanted:?} is the name of a namespace, but --namespace takes its id: pass --namespace {}",
+            "{id:?} is the name of a namespace, but --namespace takes its id: pass --namespace {}",
             named["namespace"]
         )),
         None => Ok(Some(false)),

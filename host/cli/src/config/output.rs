@@ -10,7 +10,7 @@ use std::io::{self, IsTerminal, Write};
 
 /// Output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Format {
+enum OutputFormat {
     Json,
     Yaml,
     Table,
@@ -18,23 +18,23 @@ enum Format {
 
 /// Selects the output format.
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub(crate) struct Output {
+pub(crate) struct OutputArgs {
     /// Output format
     #[arg(long, short, value_enum, value_name = "FORMAT")]
-    output: Option<Format>,
+    output: Option<OutputFormat>,
     /// Same as --output json
     #[arg(long, hide = true)]
     json: bool,
 }
 
-impl Output {
+impl OutputArgs {
     /// Prints `value` as JSON or YAML. Returns `false` without printing if neither was requested.
     pub(crate) fn print(self, value: &Value) -> Result<bool, String> {
         match self.output {
             _ if self.json => print_line(&format!("{value:#}")),
-            Some(Format::Json) => print_line(&format!("{value:#}")),
-            Some(Format::Yaml) => raw(&(yaml(value)? + "\n"))?,
-            Some(Format::Table) | None => return Ok(false),
+            Some(OutputFormat::Json) => print_line(&format!("{value:#}")),
+            Some(OutputFormat::Yaml) => print_raw(&(yaml(value)? + "\n"))?,
+            Some(OutputFormat::Table) | None => return Ok(false),
         }
         Ok(true)
     }
@@ -49,13 +49,13 @@ fn yaml(value: &Value) -> Result<String, String> {
     Ok(text.trim_start_matches("---").trim_start().to_owned())
 }
 
-pub(crate) fn rows<const N: usize>(head: [&str; N], rows: impl Iterator<Item = Vec<String>>) {
-    let head = head.map(str::to_owned).to_vec();
-    print_line(&table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+pub(crate) fn rows<const N: usize>(header: [&str; N], rows: impl Iterator<Item = Vec<String>>) {
+    let header = header.map(str::to_owned).to_vec();
+    print_line(&table(&std::iter::once(header).chain(rows).collect::<Vec<_>>()));
 }
 
 /// Writes `text` byte for byte to a file or pipe, and with control characters escaped to a terminal.
-pub(crate) fn raw(text: &str) -> Result<(), String> {
+pub(crate) fn print_raw(text: &str) -> Result<(), String> {
     let mut out = io::stdout().lock();
     let text = if out.is_terminal() { muster_base::escape::lines(text) } else { text.into() };
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
@@ -73,7 +73,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn yaml_says_the_same_as_json() {
+    fn yaml_output_is_equivalent_to_json() {
         let value = json!([{"name": "a: b", "yes": "true", "n": 1, "none": null, "text": "x\n\u{5f20}\u{1}", "list": []}]);
         let written = yaml(&value).unwrap();
         assert!(written.contains("\n  name: \"a: b\"\n"), "{written}");

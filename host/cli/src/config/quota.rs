@@ -1,15 +1,15 @@
 //! `muster config quota`.
 
-use super::output::{Output, rows};
-use super::{Fields, PATH, Place, encoded};
+use super::output::{OutputArgs, rows};
+use super::{ConfigScopeArgs, Fields, PATH, encode_query};
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::ids::PUBLIC;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Quota {
+pub(crate) struct QuotaArgs {
     #[command(flatten)]
-    place: Place,
+    place: ConfigScopeArgs,
     /// Maximum number of configurations; 0 means unlimited
     #[arg(long = "max-count", alias = "most", value_name = "COUNT")]
     most: Option<u64>,
@@ -17,24 +17,25 @@ pub(crate) struct Quota {
     #[arg(long, value_name = "BYTES")]
     max_size: Option<u64>,
     #[command(flatten)]
-    output: Output,
+    output: OutputArgs,
 }
 
-pub(super) async fn run(Quota { place, most, max_size, output }: Quota) -> Result<(), String> {
-    let of: Fields<'_> = match (place.namespace.as_str(), place.group.as_deref()) {
+pub(super) async fn run(QuotaArgs { place, most: max, max_size, output }: QuotaArgs) -> Result<(), String> {
+    let scope: Fields<'_> = match (place.namespace.as_str(), place.group.as_deref()) {
         (PUBLIC | "", group) => vec![("groupName", group.unwrap_or_default())],
         (namespace, None) => vec![("namespaceId", namespace)],
         (_, Some(_)) => return Err("a namespace has one quota for all its groups: omit --group".into()),
     };
-    let given = [("quota", most), ("maxSize", max_size)];
-    let given = given.map(|(name, number)| Some((name, number?.to_string())));
-    let mut fields = of.clone();
-    fields.extend(given.iter().flatten().map(|(name, number)| (*name, number.as_str())));
+    let limits = [("quota", max), ("maxSize", max_size)];
+    let limits = limits.map(|(name, number)| Some((name, number?.to_string())));
+    let mut fields = scope.clone();
+    fields.extend(limits.iter().flatten().map(|(name, number)| (*name, number.as_str())));
     let path = format!("{PATH}/capacity?");
-    if fields.len() > of.len() {
-        place.server.ask(Method::POST, &format!("{path}{}", encoded(fields)), Bytes::new()).await?;
+    if fields.len() > scope.len() {
+        place.server.request(Method::POST, &format!("{path}{}", encode_query(fields)), Bytes::new()).await?;
     }
-    let found = place.server.ask(Method::GET, &format!("{path}{}", encoded(of)), Bytes::new()).await?;
+    let found =
+        place.server.request(Method::GET, &format!("{path}{}", encode_query(scope)), Bytes::new()).await?;
     if output.print(&found)? {
         return Ok(());
     }

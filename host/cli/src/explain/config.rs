@@ -1,7 +1,7 @@
 //! `muster explain config` and `muster explain listener`.
 
-use super::{exit_code, length, shown, table};
-use crate::node_api::Server;
+use super::{display_value, exit_code, format_duration, table};
+use crate::node_api::NodeClient;
 use crate::plugin::pretty;
 use crate::{Failure, exit, print_line, runtime};
 use form_urlencoded::Serializer;
@@ -12,7 +12,7 @@ use muster_core::ids::{DEFAULT_GROUP, PUBLIC};
 use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Config {
+pub(crate) struct ExplainConfigArgs {
     /// Data ID of the configuration
     name: String,
     /// Namespace ID
@@ -31,41 +31,46 @@ pub(crate) struct Config {
     #[arg(long)]
     labels: Option<String>,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Listener {
+pub(crate) struct ExplainListenerArgs {
     /// IP address of the client
     ip: String,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
-pub(super) fn run(config: &Config) -> Result<u8, Failure> {
+pub(super) fn run(config: &ExplainConfigArgs) -> Result<u8, Failure> {
     let mut query = Serializer::new(String::new());
     let named = [("namespaceId", &config.namespace), ("groupName", &config.group), ("dataId", &config.name)];
     query.extend_pairs(named);
-    let who = [("ip", &config.ip), ("tag", &config.tag), ("labels", &config.labels)];
-    query.extend_pairs(who.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))));
+    let client = [("ip", &config.ip), ("tag", &config.tag), ("labels", &config.labels)];
+    query.extend_pairs(client.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))));
     show(&config.server, &format!("config?{}", query.finish()), config.json, as_text)
 }
 
-pub(super) fn run_listener(listener: &Listener) -> Result<u8, Failure> {
+pub(super) fn run_listener(listener: &ExplainListenerArgs) -> Result<u8, Failure> {
     let query = Serializer::new(String::new()).append_pair("ip", &listener.ip).finish();
     show(&listener.server, &format!("listener?{query}"), listener.json, listener_as_text)
 }
 
-fn show(server: &Server, what: &str, json: bool, as_text: fn(&Value, u64) -> String) -> Result<u8, Failure> {
+fn show(
+    server: &NodeClient,
+    what: &str,
+    json: bool,
+    as_text: fn(&Value, u64) -> String,
+) -> Result<u8, Failure> {
     let target = format!("/v3/admin/muster/explain/{what}");
-    let asked = server.ask(Method::GET, &target, Bytes::new());
-    let data = runtime()?.block_on(asked).map_err(|why| Failure::new(exit::FAILED, why))?;
+    let request = server.request(Method::GET, &target, Bytes::new());
+    let data = runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))?;
     if json {
         print_line(&pretty(&data));
     } else {
@@ -83,47 +88,47 @@ fn name(name: &Value) -> &str {
 }
 
 fn ago(at: &Value, now: u64) -> String {
-    at.as_u64().map_or_else(|| "-".into(), |at| length(now.saturating_sub(at)))
+    at.as_u64().map_or_else(|| "-".into(), |at| format_duration(now.saturating_sub(at)))
 }
 
-fn head(names: &[&str]) -> Vec<String> {
+fn header(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
 /// Formats `columns` and the client's version for each entry. Returns `None` if there are no entries.
-fn holdings(all: &Value, columns: &[(&str, &str)], now: u64) -> Option<String> {
+fn listener_table(all: &Value, columns: &[(&str, &str)], now: u64) -> Option<String> {
     let headings: Vec<_> =
         columns.iter().map(|(heading, _)| *heading).chain(["has", "gets", "out of date for"]).collect();
-    let mut rows = vec![head(&headings)];
-    rows.extend(all.as_array()?.iter().map(|held| {
-        let is_older = held["version"].is_null() && held["md5"] != "";
-        let has = if is_older { "older content" } else { name(&held["version"]) };
-        let holding = [has.into(), name(&held["gets"]).into(), ago(&held["staleSince"], now)];
-        columns.iter().map(|(_, field)| shown(&held[field])).chain(holding).collect()
+    let mut rows = vec![header(&headings)];
+    rows.extend(all.as_array()?.iter().map(|entry| {
+        let is_older = entry["version"].is_null() && entry["md5"] != "";
+        let has = if is_older { "older content" } else { name(&entry["version"]) };
+        let cells = [has.into(), name(&entry["gets"]).into(), ago(&entry["staleSince"], now)];
+        columns.iter().map(|(_, field)| display_value(&entry[field])).chain(cells).collect()
     }));
     (rows.len() > 1).then(|| table(&rows))
 }
 
 fn as_text(data: &Value, now: u64) -> String {
-    let mut versions = vec![head(&["", "version", "for", "md5", "changed"])];
+    let mut versions = vec![header(&["", "version", "for", "md5", "changed"])];
     versions.extend(data["versions"].as_array().into_iter().flatten().map(|version| {
-        let whom = match &version["rule"] {
+        let audience = match &version["rule"] {
             Value::Null => "all clients".into(),
-            rule => format!("{} {}", shown(&rule["type"]), shown(&rule["expr"])),
+            rule => format!("{} {}", display_value(&rule["type"]), display_value(&rule["expr"])),
         };
-        let is_seen = if version["name"] == data["sees"] { "->" } else { "" };
+        let marker = if version["name"] == data["sees"] { "->" } else { "" };
         let changed = format!("{} ago", ago(&version["modified"], now));
-        vec![is_seen.into(), name(&version["name"]).into(), whom, shown(&version["md5"]), changed]
+        vec![marker.into(), name(&version["name"]).into(), audience, display_value(&version["md5"]), changed]
     }));
-    let clients = holdings(&data["listeners"], &[("client", "ip")], now);
+    let clients = listener_table(&data["listeners"], &[("client", "ip")], now);
     let clients = clients.as_deref().unwrap_or("no listeners");
     format!("serving  {}\n\n{}\n\n{clients}", name(&data["sees"]), table(&versions))
 }
 
 fn listener_as_text(data: &Value, now: u64) -> String {
     let columns = [("namespace", "namespaceId"), ("group", "groupName"), ("name", "dataId")];
-    let nobody = || format!("no client at {} listens to a configuration", shown(&data["ip"]));
-    holdings(&data["configs"], &columns, now).unwrap_or_else(nobody)
+    let no_listeners = || format!("no client at {} listens to a configuration", display_value(&data["ip"]));
+    listener_table(&data["configs"], &columns, now).unwrap_or_else(no_listeners)
 }
 
 #[cfg(test)]
@@ -132,7 +137,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_a_client_gets_is_marked() {
+    fn served_version_is_marked() {
         let rule = json!({"type": "beta", "expr": "127.0.0.9"});
         let data = json!({
             "sees": "beta",
@@ -142,7 +147,7 @@ mod tests {
             ],
             "listeners": [{"ip": "127.0.0.9", "md5": "x", "version": null, "gets": "beta", "staleSince": 1_000}],
         });
-        let wanted = [
+        let expected = [
             "serving  beta",
             "",
             "    version  for             md5  changed",
@@ -152,23 +157,23 @@ mod tests {
             "client     has            gets  out of date for",
             "127.0.0.9  older content  beta  3.0 s",
         ];
-        assert_eq!(as_text(&data, 4_000), wanted.join("\n"));
+        assert_eq!(as_text(&data, 4_000), expected.join("\n"));
     }
 
     #[test]
-    fn a_listener_is_shown_with_all_that_it_has() {
-        let held = |name, md5, version: Option<&str>, since: Option<u64>| {
+    fn listener_is_shown_with_all_its_configurations() {
+        let entry = |name, md5, version: Option<&str>, since: Option<u64>| {
             json!({"namespaceId": "dev", "groupName": "G", "dataId": name,
                 "md5": md5, "version": version, "gets": "", "staleSince": since})
         };
-        let data = json!({"configs": [held("a", "x", Some(""), None), held("b", "", None, Some(1_000))]});
-        let wanted = [
+        let data = json!({"configs": [entry("a", "x", Some(""), None), entry("b", "", None, Some(1_000))]});
+        let expected = [
             "namespace  group  name  has     gets    out of date for",
             "dev        G      a     formal  formal  -",
             "dev        G      b     none    formal  3.0 s",
         ];
-        assert_eq!(listener_as_text(&data, 4_000), wanted.join("\n"));
-        let nobody = listener_as_text(&json!({"ip": "127.0.0.9", "configs": []}), 0);
-        assert_eq!(nobody, "no client at 127.0.0.9 listens to a configuration");
+        assert_eq!(listener_as_text(&data, 4_000), expected.join("\n"));
+        let no_listeners = listener_as_text(&json!({"ip": "127.0.0.9", "configs": []}), 0);
+        assert_eq!(no_listeners, "no client at 127.0.0.9 listens to a configuration");
     }
 }

@@ -1,13 +1,18 @@
 //! Text output of `muster explain instance`.
 
-use super::{length, shown, table};
+use super::{display_value, format_duration, table};
 use serde_json::Value;
 
 pub(super) fn as_text(data: &Value) -> String {
     let mut rows = vec![
         row(
             "instance",
-            format!("{}:{} of cluster {}", shown(&data["ip"]), data["port"], shown(&data["clusterName"])),
+            format!(
+                "{}:{} of cluster {}",
+                display_value(&data["ip"]),
+                data["port"],
+                display_value(&data["clusterName"])
+            ),
         ),
         row("health", health(data)),
         row("lists", lists(data)),
@@ -22,7 +27,7 @@ pub(super) fn as_text(data: &Value) -> String {
     }
     let numbers = data["profile"].as_object().into_iter().flatten();
     let number = |(name, number): (&String, &Value)| {
-        vec![format!("  {name}"), shown(&number["value"]), shown(&number["source"])]
+        vec![format!("  {name}"), display_value(&number["value"]), display_value(&number["source"])]
     };
     let numbers: Vec<_> = numbers.map(number).collect();
     if data["checker"].is_null() {
@@ -35,16 +40,16 @@ fn row(name: &str, text: String) -> Vec<String> {
     vec![name.to_owned(), text]
 }
 
-fn word(healthy: &Value) -> &'static str {
+fn health_label(healthy: &Value) -> &'static str {
     if healthy == true { "healthy" } else { "unhealthy" }
 }
 
 fn health(data: &Value) -> String {
     let (own, effective) = (&data["healthy"], &data["effectiveHealthy"]);
     if effective.is_boolean() && own != effective {
-        return format!("{}, shown as {}", word(own), word(effective));
+        return format!("{}, shown as {}", health_label(own), health_label(effective));
     }
-    word(own).to_owned()
+    health_label(own).to_owned()
 }
 
 fn lists(data: &Value) -> String {
@@ -58,14 +63,14 @@ fn lists(data: &Value) -> String {
 /// Describes the protection threshold. Also used for subscribers.
 pub(super) fn protection(protection: &Value) -> String {
     if protection["threshold"].is_null() {
-        return format!("not evaluated ({})", shown(&protection["mode"]));
+        return format!("not evaluated ({})", display_value(&protection["mode"]));
     }
     let compared = format!(
         "{} of {} are healthy, threshold {:.2} ({})",
         protection["healthy"],
         protection["of"],
         protection["threshold"].as_f64().unwrap_or(0.0),
-        shown(&protection["mode"])
+        display_value(&protection["mode"])
     );
     if protection["reached"] == true {
         format!("reached, all are shown as healthy: {compared}")
@@ -77,12 +82,12 @@ pub(super) fn protection(protection: &Value) -> String {
 fn checked(data: &Value) -> String {
     let mut text = match &data["checker"] {
         Value::Null => "by its client".to_owned(),
-        checker => format!("by {}", shown(checker)),
+        checker => format!("by {}", display_value(checker)),
     };
     if let Some(interval) = data["probe"]["intervalMillis"].as_u64() {
-        text.push_str(&format!(", every {}", length(interval)));
+        text.push_str(&format!(", every {}", format_duration(interval)));
     } else if let Some(silent) = data["silentMillis"].as_u64().filter(|_| data["checker"].is_null()) {
-        text.push_str(&format!("; last heartbeat {} ago", length(silent)));
+        text.push_str(&format!("; last heartbeat {} ago", format_duration(silent)));
     }
     match data["judgedBy"].as_str() {
         Some(member) => format!("{text}; member {member} is responsible"),
@@ -94,7 +99,7 @@ fn checked(data: &Value) -> String {
 /// Returns rows for the recent verdict streaks, newest first, and the latest message.
 fn verdicts(data: &Value) -> Vec<Vec<String>> {
     let now = number(&data["time"]);
-    let ago = |at: &Value| length(now.saturating_sub(number(at)));
+    let ago = |at: &Value| format_duration(now.saturating_sub(number(at)));
     let probe = &data["probe"];
     let mut rows = Vec::new();
     for streak in probe["history"].as_array().into_iter().flatten() {
@@ -103,12 +108,15 @@ fn verdicts(data: &Value) -> Vec<Vec<String>> {
             count => format!("{count} times, {} to {} ago", ago(&streak["since"]), ago(&streak["until"])),
         };
         let name = if rows.is_empty() { "verdicts" } else { "" };
-        rows.push(row(name, format!("{} {} {times}", shown(&streak["outcome"]), shown(&streak["code"]))));
+        rows.push(row(
+            name,
+            format!("{} {} {times}", display_value(&streak["outcome"]), display_value(&streak["code"])),
+        ));
     }
     if rows.is_empty() {
         rows.push(row("verdicts", "none yet".into()));
-    } else if let Some(said) = probe["last"]["message"].as_str().filter(|said| !said.is_empty()) {
-        rows.push(row("", format!("last message: {said}")));
+    } else if let Some(message) = probe["last"]["message"].as_str().filter(|message| !message.is_empty()) {
+        rows.push(row("", format!("last message: {message}")));
     }
     rows
 }
@@ -134,7 +142,7 @@ fn damping(data: &Value) -> String {
     match damping["heldForMillis"].as_u64() {
         Some(left) => format!(
             "held unhealthy for {} more if it stays stable: penalty {penalty:.2}, released below {reuse}",
-            length(left)
+            format_duration(left)
         ),
         None => format!("not held: penalty {penalty:.2}, threshold {suppress}"),
     }
@@ -150,7 +158,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_led_to_the_health_is_read_at_a_glance() {
+    fn output_explains_the_health_state() {
         let number = |value: Value| json!({"value": value, "source": "switches"});
         let data = json!({
             "ip": "10.0.0.5", "port": 3306, "clusterName": "DEFAULT", "healthy": false, "enabled": true,
@@ -190,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_that_its_client_keeps_alive_has_no_check() {
+    fn heartbeat_instance_has_no_health_check() {
         let data = json!({
             "ip": "10.0.0.5", "port": 80, "clusterName": "A", "healthy": true, "checker": null, "judgedHere": false,
             "silentMillis": 4_200, "probe": null, "profile": {}, "effectiveHealthy": true,

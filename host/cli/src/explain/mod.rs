@@ -4,7 +4,7 @@ mod config;
 mod instance;
 mod subscriber;
 
-use super::node_api::Server;
+use super::node_api::NodeClient;
 use super::plugin::pretty;
 use super::{Failure, exit, print_line, runtime};
 use crate::arguments::target;
@@ -20,26 +20,26 @@ pub(super) enum Command {
     /// Shows recent verdicts, the pass and failure counters, each parameter with its source, flap damping,
     /// the protection threshold, and how the instance appears in lists. Example: muster explain instance
     /// orders 10.0.0.5:8080
-    Instance(Instance),
+    Instance(ExplainInstanceArgs),
     /// Explain the instance list that a subscriber receives
     ///
     /// Shows which instances remain after each step: clusters, disabled, unhealthy, protection, filter.
     /// Example: muster explain subscriber orders 10.0.0.9
-    Subscriber(Subscriber),
+    Subscriber(ExplainSubscriberArgs),
     /// Explain which version of a configuration a client receives
     ///
     /// Shows the versions in matching order, and the listeners on all members with the version that each has.
     /// Example: muster explain config app.yaml --ip 10.0.0.9
-    Config(config::Config),
+    Config(config::ExplainConfigArgs),
     /// Show the configurations that a client listens to, and which are out of date
     ///
     /// Covers all clients at the address, on all members. Example: muster explain listener 10.0.0.9
-    Listener(config::Listener),
+    Listener(config::ExplainListenerArgs),
 }
 
 /// Selects a service and a node.
 #[derive(Debug, clap::Args)]
-struct Of {
+struct ExplainServiceArgs {
     /// Name of the service
     service: String,
     /// Namespace of the service
@@ -49,38 +49,38 @@ struct Of {
     #[arg(long, default_value = DEFAULT_GROUP)]
     group: String,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
-impl Of {
+impl ExplainServiceArgs {
     /// Requests `path` for this service with additional `params`.
-    fn ask(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
+    fn request(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
         let mut query = form_urlencoded::Serializer::new(String::new());
         let own =
             [("namespaceId", &self.namespace), ("groupName", &self.group), ("serviceName", &self.service)];
         query.extend_pairs(own).extend_pairs(params);
         let target = format!("{path}?{}", query.finish());
-        let asked = self.server.ask(Method::GET, &target, Bytes::new());
-        runtime()?.block_on(asked).map_err(|why| Failure::new(exit::FAILED, why))
+        let request = self.server.request(Method::GET, &target, Bytes::new());
+        runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))
     }
 }
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Instance {
+pub(super) struct ExplainInstanceArgs {
     #[command(flatten)]
-    of: Of,
+    of: ExplainServiceArgs,
     /// Address of the instance
     #[arg(value_name = "HOST:PORT")]
     instance: String,
 }
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Subscriber {
+pub(super) struct ExplainSubscriberArgs {
     #[command(flatten)]
-    of: Of,
+    of: ExplainServiceArgs,
     /// IP address of the subscriber
     ip: String,
     /// Application name [default: from its subscription]
@@ -98,35 +98,44 @@ pub(super) struct Subscriber {
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
-    let (of, data, as_text): (Of, Value, fn(&Value) -> String) = match command {
-        Command::Instance(Instance { of, instance }) => {
+    let (service, data, as_text): (ExplainServiceArgs, Value, fn(&Value) -> String) = match command {
+        Command::Instance(ExplainInstanceArgs { of: service, instance }) => {
             let (ip, port) = target(&instance)
                 .ok_or_else(|| Failure::new(exit::USAGE, format!("{instance:?} is not HOST:PORT")))?;
-            let data = of.ask("/v3/admin/muster/explain", &[("ip", &ip), ("port", &port.to_string())])?;
-            (of, data, instance::as_text)
+            let data =
+                service.request("/v3/admin/muster/explain", &[("ip", &ip), ("port", &port.to_string())])?;
+            (service, data, instance::as_text)
         }
-        Command::Subscriber(Subscriber { of, ip, app, agent, clusters, healthy_only }) => {
+        Command::Subscriber(ExplainSubscriberArgs {
+            of: service,
+            ip,
+            app,
+            agent,
+            clusters,
+            healthy_only,
+        }) => {
             let mut params = vec![("ip", ip.as_str())];
             let given = [("app", &app), ("agent", &agent), ("clusters", &clusters)];
             params.extend(given.iter().filter_map(|(key, value)| Some((*key, value.as_deref()?))));
             params.push(("healthyOnly", if healthy_only { "true" } else { "false" }));
-            let data = of.ask("/v3/admin/muster/explain/subscriber", &params)?;
-            (of, data, subscriber::as_text)
+            let data = service.request("/v3/admin/muster/explain/subscriber", &params)?;
+            (service, data, subscriber::as_text)
         }
         Command::Config(config) => return config::run(&config),
         Command::Listener(listener) => return config::run_listener(&listener),
     };
-    if of.json {
+    if service.json {
         print_line(&pretty(&data));
     } else {
-        of.server.print(&as_text(&crate::escaped(&data)));
+        service.server.print(&as_text(&crate::escaped(&data)));
     }
     exit_code(&data)
 }
 
 /// Fails if a member's data is missing from the explanation.
 fn exit_code(data: &Value) -> Result<u8, Failure> {
-    let describe = |one: &Value| format!("\n  {}: {}", shown(&one["member"]), shown(&one["reason"]));
+    let describe =
+        |one: &Value| format!("\n  {}: {}", display_value(&one["member"]), display_value(&one["reason"]));
     let members: String = data["missingMembers"].as_array().into_iter().flatten().map(describe).collect();
     // Older nodes only count them.
     if members.is_empty() && data["silentMembers"].as_u64().unwrap_or(0) == 0 {
@@ -139,7 +148,7 @@ fn exit_code(data: &Value) -> Result<u8, Failure> {
 }
 
 /// Formats a JSON value for display.
-fn shown(value: &Value) -> String {
+fn display_value(value: &Value) -> String {
     match value {
         Value::Null => "none".into(),
         Value::String(text) => text.clone(),
@@ -164,7 +173,7 @@ pub(super) fn table(rows: &[Vec<String>]) -> String {
 }
 
 /// Formats a duration in a readable unit.
-fn length(millis: u64) -> String {
+fn format_duration(millis: u64) -> String {
     match millis {
         0..1_000 => format!("{millis} ms"),
         1_000..120_000 => format!("{}.{} s", millis / 1_000, millis % 1_000 / 100),
@@ -178,13 +187,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lengths_are_short() {
-        let said = [7, 1_250, 119_999, 180_000, 7_200_000].map(length);
-        assert_eq!(said, ["7 ms", "1.2 s", "119.9 s", "3 min", "2 h"]);
+    fn durations_are_formatted_compactly() {
+        let formatted = [7, 1_250, 119_999, 180_000, 7_200_000].map(format_duration);
+        assert_eq!(formatted, ["7 ms", "1.2 s", "119.9 s", "3 min", "2 h"]);
     }
 
     #[test]
-    fn columns_line_up() {
+    fn columns_are_aligned() {
         let rows = [vec!["a".into(), "bb".into()], vec!["ccc".into(), "d".into()]];
         assert_eq!(table(&rows), "a    bb\nccc  d");
     }

@@ -1,34 +1,40 @@
 //! Text output of `muster explain subscriber`.
 
 use super::instance::protection;
-use super::{shown, table};
+use super::{display_value, table};
 use serde_json::Value;
 
 pub(super) fn as_text(data: &Value) -> String {
-    let who = &data["subscriber"];
-    let mut rows = vec![vec!["subscriber".to_owned(), format!("{}, {}", shown(&who["ip"]), subscribed(who))]];
+    let subscriber = &data["subscriber"];
+    let mut rows = vec![vec![
+        "subscriber".to_owned(),
+        format!("{}, {}", display_value(&subscriber["ip"]), subscribed(subscriber)),
+    ]];
     let steps = data["steps"].as_array().map(Vec::as_slice).unwrap_or_default();
     rows.push(vec!["sees".into(), format!("{} of {}", data["shown"], data["known"])]);
     for (nth, step) in steps.iter().enumerate() {
-        rows.push(vec![format!("{}. {}", nth + 1, shown(&step["step"])), said(step, &data["query"])]);
+        rows.push(vec![
+            format!("{}. {}", nth + 1, display_value(&step["step"])),
+            describe_step(step, &data["query"]),
+        ]);
     }
     let mut instances = vec![["", "instance", "cluster", "health", "list"].map(str::to_owned).to_vec()];
     instances.extend(data["instances"].as_array().into_iter().flatten().map(instance));
     format!("{}\n\n{}", table(&rows), table(&instances))
 }
 
-fn subscribed(who: &Value) -> String {
-    let given = [("app", &who["app"]), ("agent", &who["agent"])];
-    let given = given.iter().filter(|(_, value)| value.as_str().is_some_and(|text| !text.is_empty()));
-    let given: String = given.map(|(name, value)| format!(", {name} {}", shown(value))).collect();
-    match who["member"].as_str() {
-        Some(member) => format!("subscribed at member {member}{given}"),
-        None if who["subscriptions"] == 0 => format!("no subscription found{given}"),
-        None => format!("subscribed{given}"),
+fn subscribed(subscriber: &Value) -> String {
+    let details = [("app", &subscriber["app"]), ("agent", &subscriber["agent"])];
+    let details = details.iter().filter(|(_, value)| value.as_str().is_some_and(|text| !text.is_empty()));
+    let details: String = details.map(|(name, value)| format!(", {name} {}", display_value(value))).collect();
+    match subscriber["member"].as_str() {
+        Some(member) => format!("subscribed at member {member}{details}"),
+        None if subscriber["subscriptions"] == 0 => format!("no subscription found{details}"),
+        None => format!("subscribed{details}"),
     }
 }
 
-fn said(step: &Value, query: &Value) -> String {
+fn describe_step(step: &Value, query: &Value) -> String {
     let counted = format!("{} left, {} removed", step["left"], step["leftOut"]);
     match step["step"].as_str() {
         Some("clusters") => match query["clusters"].as_str().filter(|names| !names.trim().is_empty()) {
@@ -45,8 +51,12 @@ fn said(step: &Value, query: &Value) -> String {
 }
 
 fn filter(step: &Value) -> String {
-    let mut text =
-        format!("{} {} ({})", shown(&step["plugin"]), shown(&step["version"]), shown(&step["scope"]));
+    let mut text = format!(
+        "{} {} ({})",
+        display_value(&step["plugin"]),
+        display_value(&step["version"]),
+        display_value(&step["scope"])
+    );
     let network = step["network"].as_str().map(|network| format!(" from {network}")).unwrap_or_default();
     match pairs(&step["labels"]).as_str() {
         "" => text.push_str(", no labels"),
@@ -57,7 +67,7 @@ fn filter(step: &Value) -> String {
         text.push_str(&format!(", settings {settings}"));
     }
     match &step["fault"] {
-        Value::Null => text.push_str(&asked(&step["asked"])),
+        Value::Null => text.push_str(&describe_inputs(&step["asked"])),
         fault => {
             let last = match (&fault["policy"], &fault["lastAnswerKnown"]) {
                 (Value::String(policy), Value::Bool(false)) if policy == "last" => {
@@ -65,7 +75,7 @@ fn filter(step: &Value) -> String {
                 }
                 _ => "",
             };
-            let (code, policy) = (shown(&fault["code"]), shown(&fault["policy"]));
+            let (code, policy) = (display_value(&fault["code"]), display_value(&fault["policy"]));
             text.push_str(&format!("; the filter failed ({code}): on-fault = {policy}{last}"));
         }
     }
@@ -74,13 +84,13 @@ fn filter(step: &Value) -> String {
 
 /// Describes the subscriber attributes that the filter read. Subscribers with the same values get the same
 /// result.
-fn asked(asked: &Value) -> String {
+fn describe_inputs(inputs: &Value) -> String {
     let own =
-        ["address", "app", "agent"].into_iter().filter(|name| !asked[*name].is_null()).map(str::to_owned);
-    let labels = asked["labels"].as_object().into_iter().flatten();
+        ["address", "app", "agent"].into_iter().filter(|name| !inputs[*name].is_null()).map(str::to_owned);
+    let labels = inputs["labels"].as_object().into_iter().flatten();
     let labels = labels.map(|(key, value)| match value {
         Value::Null => format!("label {key} (none)"),
-        value => format!("label {key} ({})", shown(value)),
+        value => format!("label {key} ({})", display_value(value)),
     });
     let all: Vec<String> = own.chain(labels).collect();
     if all.is_empty() {
@@ -91,7 +101,8 @@ fn asked(asked: &Value) -> String {
 }
 
 fn pairs(map: &Value) -> String {
-    let pairs = map.as_object().into_iter().flatten().map(|(key, value)| format!("{key}={}", shown(value)));
+    let pairs =
+        map.as_object().into_iter().flatten().map(|(key, value)| format!("{key}={}", display_value(value)));
     pairs.collect::<Vec<_>>().join(" ")
 }
 
@@ -104,8 +115,8 @@ fn instance(instance: &Value) -> Vec<String> {
         _ => "shown".to_owned(),
     };
     let mark = if instance["shown"] == true { "*" } else { "" };
-    let address = format!("{}:{}", shown(&instance["ip"]), instance["port"]);
-    vec![mark.into(), address, shown(&instance["clusterName"]), own.into(), list]
+    let address = format!("{}:{}", display_value(&instance["ip"]), instance["port"]);
+    vec![mark.into(), address, display_value(&instance["clusterName"]), own.into(), list]
 }
 
 #[cfg(test)]
@@ -138,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn each_step_and_each_instance_has_a_line() {
+    fn output_has_a_line_per_step_and_instance() {
         let text = as_text(&data());
         for line in [
             "subscriber     10.9.0.1, subscribed, app shop",
@@ -155,13 +166,15 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_told_with_the_policy_that_followed() {
+    fn filter_fault_is_shown_with_its_policy() {
         let mut data = data();
         data["steps"][4]["fault"] =
             json!({"code": "plugin.trap", "policy": "last", "lastAnswerKnown": false});
         let text = as_text(&data);
         assert!(
-            text.contains("the filter failed (plugin.trap): on-fault = last, and there is no previous result"),
+            text.contains(
+                "the filter failed (plugin.trap): on-fault = last, and there is no previous result"
+            ),
             "{text}"
         );
     }

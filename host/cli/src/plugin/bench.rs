@@ -1,20 +1,20 @@
 //! `muster plugin bench`: measures load time and call latency.
 
-use super::ask::{Loaded, checked, selected, this_node};
-use super::check::{MARKER, brief_target};
-use super::list::List;
+use super::call::{LoadedPlugin, filter_call, synthetic_target, this_node};
+use super::check::{SECRET_MARKER, closing_target};
+use super::list::CandidateList;
 use super::{Failure, failed, load_one, pretty};
-use crate::arguments::flattened;
+use crate::arguments::parse_plugin_settings;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::{PluginKind, Settings};
-use muster_wasm::{CheckCall, HostOptions, LiveCall, LookupCall, LookupFiles, LookupNames, PluginHost};
+use muster_wasm::{CheckCall, LiveCall, LookupCall, LookupFiles, LookupNames, PluginHost, PluginHostOptions};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Bench {
+pub(crate) struct BenchArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Plugin settings; missing required ones are generated
@@ -29,12 +29,12 @@ pub(crate) struct Bench {
 }
 
 /// One row of the report.
-struct Line {
-    what: &'static str,
+struct Measurement {
+    label: &'static str,
     times: Vec<Duration>,
 }
 
-impl Line {
+impl Measurement {
     fn quantile(&self, percent: usize) -> Duration {
         let mut sorted = self.times.clone();
         sorted.sort();
@@ -43,13 +43,13 @@ impl Line {
     }
 }
 
-pub(super) fn run(bench: &Bench) -> Result<u8, Failure> {
-    let given = flattened(&bench.settings).map_err(super::usage)?;
-    let (lines, memory) = runtime()?.block_on(measure(bench, given))?;
+pub(super) fn run(bench: &BenchArgs) -> Result<u8, Failure> {
+    let overrides = parse_plugin_settings(&bench.settings).map_err(super::usage)?;
+    let (lines, memory) = runtime()?.block_on(measure(bench, overrides))?;
     if bench.json {
-        let line = |line: &Line| {
+        let line = |line: &Measurement| {
             let us = |percent| line.quantile(percent).as_secs_f64() * 1e6;
-            json!({"what": line.what, "count": line.times.len(), "p50-us": us(50), "p99-us": us(99)})
+            json!({"what": line.label, "count": line.times.len(), "p50-us": us(50), "p99-us": us(99)})
         };
         let lines: Vec<Value> = lines.iter().map(line).collect();
         print_line(&pretty(&json!({"lines": lines, "instance-memory": memory})));
@@ -59,7 +59,7 @@ pub(super) fn run(bench: &Bench) -> Result<u8, Failure> {
             let show = |percent| format!("{:.1} us", line.quantile(percent).as_secs_f64() * 1e6);
             print_line(&format!(
                 "{:<44} {:>7} {:>12} {:>12}",
-                line.what,
+                line.label,
                 line.times.len(),
                 show(50),
                 show(99)
@@ -70,15 +70,19 @@ pub(super) fn run(bench: &Bench) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-async fn measure(bench: &Bench, given: Settings) -> Result<(Vec<Line>, u64), Failure> {
-    let loaded = Loaded::new(&bench.plugin).await?;
-    let settings = Arc::new(loaded.descriptor.completed(given, MARKER));
-    let mut lines = vec![Line { what: "load: compile, link, describe", times: load(&loaded, None).await? }];
+async fn measure(bench: &BenchArgs, overrides: Settings) -> Result<(Vec<Measurement>, u64), Failure> {
+    let loaded = LoadedPlugin::new(&bench.plugin).await?;
+    let settings = Arc::new(loaded.descriptor.with_samples(overrides, SECRET_MARKER));
+    let mut lines =
+        vec![Measurement { label: "load: compile, link, describe", times: load(&loaded, None).await? }];
     let cache = tempfile::tempdir().map_err(failed)?;
     load(&loaded, Some(&cache)).await?;
-    lines.push(Line { what: "load: from the compilation cache", times: load(&loaded, Some(&cache)).await? });
-    let target = brief_target().await.map_err(failed)?;
-    let question = || question(&loaded, &settings, target);
+    lines.push(Measurement {
+        label: "load: from the compilation cache",
+        times: load(&loaded, Some(&cache)).await?,
+    });
+    let target = closing_target().await.map_err(failed)?;
+    let question = || build_call(&loaded, &settings, target);
     let first = loaded.host.record(loaded.name(), question(), false).await.map_err(failed)?;
     for (what, reuse) in
         [("call in a fresh instance, recorded", false), ("call in a reused instance, recorded", true)]
@@ -87,7 +91,7 @@ async fn measure(bench: &Bench, given: Settings) -> Result<(Vec<Line>, u64), Fai
         for _ in 0..bench.calls {
             times.push(loaded.host.record(loaded.name(), question(), reuse).await.map_err(failed)?.took);
         }
-        lines.push(Line { what, times });
+        lines.push(Measurement { label: what, times });
     }
     if let Some(check) = loaded.host.health_check(loaded.name()) {
         let mut times = Vec::new();
@@ -96,38 +100,39 @@ async fn measure(bench: &Bench, given: Settings) -> Result<(Vec<Line>, u64), Fai
                 times.push(check.check(call).await.took);
             }
         }
-        lines.push(Line { what: "call as on a node, not recorded", times });
+        lines.push(Measurement { label: "call as on a node, not recorded", times });
         let mut times = Vec::new();
         for _ in 0..bench.calls {
-            let began = Instant::now();
+            let start = Instant::now();
             tokio::net::TcpStream::connect(target).await.map_err(failed)?;
-            times.push(began.elapsed());
+            times.push(start.elapsed());
         }
-        lines.push(Line { what: "baseline: a native connect to the same target", times });
+        lines.push(Measurement { label: "baseline: a native connect to the same target", times });
     }
     Ok((lines, first.cost.memory))
 }
 
 /// Times three loads, each into a new host.
-async fn load(loaded: &Loaded, cache: Option<&tempfile::TempDir>) -> Result<Vec<Duration>, Failure> {
+async fn load(loaded: &LoadedPlugin, cache: Option<&tempfile::TempDir>) -> Result<Vec<Duration>, Failure> {
     let mut times = Vec::new();
     for _ in 0..3 {
-        let cache_dir = cache.map(|folder| folder.path().join("cache"));
-        let options = HostOptions { pool: 64, max_in_flight: 32, cache_dir, ..HostOptions::default() };
+        let cache_dir = cache.map(|directory| directory.path().join("cache"));
+        let options =
+            PluginHostOptions { pool: 64, max_in_flight: 32, cache_dir, ..PluginHostOptions::default() };
         let host = PluginHost::new(options).map_err(failed)?;
-        let began = Instant::now();
+        let start = Instant::now();
         load_one(&host, loaded.component.clone()).await?;
-        times.push(began.elapsed());
+        times.push(start.elapsed());
     }
     Ok(times)
 }
 
-fn question(loaded: &Loaded, settings: &Arc<Settings>, target: std::net::SocketAddr) -> LiveCall {
+fn build_call(loaded: &LoadedPlugin, settings: &Arc<Settings>, target: std::net::SocketAddr) -> LiveCall {
     let (settings, deadline) = (Arc::clone(settings), Duration::from_secs(3));
     match loaded.kind {
         PluginKind::HealthCheck => {
-            let instance = checked(&target.ip().to_string(), target.port());
-            LiveCall::Check(CheckCall { target: instance, reach: target, settings, deadline, trace: false })
+            let instance = synthetic_target(&target.ip().to_string(), target.port());
+            LiveCall::Check(CheckCall { target: instance, address: target, settings, deadline, trace: false })
         }
         PluginKind::MemberLookup => LiveCall::Find(LookupCall {
             node: this_node(),
@@ -136,12 +141,12 @@ fn question(loaded: &Loaded, settings: &Arc<Settings>, target: std::net::SocketA
             files: LookupFiles::default(),
             endpoints: Vec::new(),
             names: LookupNames::default(),
-            lacking: None,
+            denial_hint: None,
             deadline,
         }),
         PluginKind::PushFilter => {
             let labels = [("zone".to_owned(), "x".to_owned()), ("cluster".to_owned(), "a".to_owned())].into();
-            LiveCall::Select(selected(List::made(1000, true), labels, settings, deadline))
+            LiveCall::Select(filter_call(CandidateList::generate(1000, true), labels, settings, deadline))
         }
     }
 }

@@ -1,10 +1,10 @@
 //! `muster plugin build`: builds a project with cargo or its own script, and writes the component and
 //! manifest to `dist/`.
 
-use super::project::{MANIFEST, Toolchain, component_of, manifest, run_script, toolchain};
+use super::project::{MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
 use super::{Failure, failed, load_component};
 use crate::{exit, print_line, runtime};
-use muster_wasm::Inspection;
+use muster_wasm::ComponentInfo;
 use serde_json::Value;
 use std::fs;
 use std::io;
@@ -14,24 +14,24 @@ use std::process::{Command, Stdio};
 const TARGET: &str = "wasm32-wasip2";
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Build {
+pub(crate) struct BuildArgs {
     /// Project directory
     #[arg(default_value = ".")]
     project: PathBuf,
 }
 
-pub(super) fn run(build: &Build) -> Result<u8, Failure> {
+pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
     let root = &build.project;
     let manifest = manifest(root)?;
     let built = match toolchain(root)? {
         Toolchain::Cargo => {
-            have_target(root)?;
+            check_target_installed(root)?;
             compile(root)?
         }
-        Toolchain::Script { script, left } => run_script(&script, left)?,
+        Toolchain::Script { script, output } => run_script(&script, output)?,
     };
-    let component = component_of(root)?;
-    let inspection = keep(root, &built, &component).map_err(failed)?;
+    let component = component_path(root)?;
+    let inspection = write_dist(root, &built, &component).map_err(failed)?;
     // Load it as a node would, to catch a wrong name or a missing grant.
     let path = component.to_string_lossy();
     runtime()?.block_on(load_component(&path))?;
@@ -46,15 +46,15 @@ pub(super) fn run(build: &Build) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-fn have_target(root: &Path) -> Result<(), Failure> {
-    let asked = Command::new("rustc")
+fn check_target_installed(root: &Path) -> Result<(), Failure> {
+    let output = Command::new("rustc")
         .current_dir(root)
         .args(["--print", "target-libdir", "--target", TARGET])
         .output()
         .map_err(|error| not_found("rustc", &error))?;
-    let folder = PathBuf::from(String::from_utf8_lossy(&asked.stdout).trim());
+    let directory = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
     let is_std = |entry: fs::DirEntry| entry.file_name().to_string_lossy().starts_with("libstd-");
-    if fs::read_dir(folder).is_ok_and(|entries| entries.flatten().any(is_std)) {
+    if fs::read_dir(directory).is_ok_and(|entries| entries.flatten().any(is_std)) {
         return Ok(());
     }
     Err(failed(format!("the Rust toolchain has no target {TARGET}; run: rustup target add {TARGET}")))
@@ -83,11 +83,13 @@ fn compile(root: &Path) -> Result<PathBuf, Failure> {
         // The last artifact is the package itself.
         found = files.rfind(|file| file.ends_with(".wasm")).map(PathBuf::from).or(found);
     }
-    found.ok_or_else(|| failed("cargo produced no component; Cargo.toml needs: [lib] crate-type = [\"cdylib\"]"))
+    found.ok_or_else(|| {
+        failed("cargo produced no component; Cargo.toml needs: [lib] crate-type = [\"cdylib\"]")
+    })
 }
 
 /// Writes the component and its manifest, with the component's digest, to `dist/`.
-fn keep(root: &Path, built: &Path, component: &Path) -> Result<Inspection, String> {
+fn write_dist(root: &Path, built: &Path, component: &Path) -> Result<ComponentInfo, String> {
     let text = |error: io::Error| format!("{}: {error}", component.display());
     let wasm = fs::read(built).map_err(|error| format!("{}: {error}", built.display()))?;
     let inspection = muster_wasm::inspect(&wasm).map_err(|error| format!("{}: {error}", built.display()))?;
@@ -111,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_digest_is_added_once() {
+    fn digest_is_added_once() {
         let manifest = "# mine\n[plugin]\nname = \"x\"\n";
         let with = with_digest(manifest, "ab");
         assert_eq!(with, "# mine\n[plugin]\nsha256 = \"ab\"\nname = \"x\"\n");

@@ -1,7 +1,7 @@
 //! Embedded project templates and SDK sources, so that a new project needs no registry or checkout.
 
 /// Relative path and content of a file.
-pub(super) type File = (&'static str, &'static str);
+pub(super) type EmbeddedFile = (&'static str, &'static str);
 
 macro_rules! files {
     ($root:literal: $($path:literal),+ $(,)?) => {
@@ -12,7 +12,7 @@ macro_rules! files {
 pub(super) use files;
 
 /// The SDK sources.
-pub(super) const SDK: &[File] = files!("sdk":
+pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "README.md",
     "docs/rust-api.md",
     "src/bindings.rs",
@@ -42,7 +42,7 @@ pub(super) const SDK: &[File] = files!("sdk":
 );
 
 /// The WIT files, for reference. The SDK contains the generated bindings.
-pub(super) const WIT: &[File] = files!("wit/since_v0.1.4":
+pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.4":
     "about.wit",
     "candidates.wit",
     "checker.wit",
@@ -67,11 +67,11 @@ pub(super) const IGNORE: &str = include_str!("../../../../sdk/templates/rust/git
 pub(super) const README: &str = include_str!("../../../../sdk/templates/rust/README.md");
 
 /// Sample instances for trying a push filter.
-pub(super) const INSTANCES: File =
+pub(super) const INSTANCES: EmbeddedFile =
     ("instances.json", include_str!("../../../../sdk/templates/instances.json"));
 
 /// Template files for one plugin kind.
-pub(super) struct Template {
+pub(super) struct RustTemplate {
     pub(super) manifest: &'static str,
     pub(super) source: &'static str,
     /// Example command for the README.
@@ -80,7 +80,7 @@ pub(super) struct Template {
 
 macro_rules! template {
     ($kind:literal, $run:literal) => {
-        Template {
+        RustTemplate {
             manifest: include_str!(concat!("../../../../sdk/templates/rust/", $kind, "/plugin.toml")),
             source: include_str!(concat!("../../../../sdk/templates/rust/", $kind, "/lib.rs")),
             run: $run,
@@ -88,15 +88,15 @@ macro_rules! template {
     };
 }
 
-pub(super) const HEALTH_CHECK: Template = template!(
+pub(super) const HEALTH_CHECK: RustTemplate = template!(
     "health-check",
     "muster plugin run dist/{{name}}.wasm --target 127.0.0.1:6379   # every host call, its time and cost"
 );
-pub(super) const MEMBER_LOOKUP: Template = template!(
+pub(super) const MEMBER_LOOKUP: RustTemplate = template!(
     "member-lookup",
     "muster plugin run dist/{{name}}.wasm --settings '{\"url\":\"http://127.0.0.1:8080/members\"}'"
 );
-pub(super) const PUSH_FILTER: Template = template!(
+pub(super) const PUSH_FILTER: RustTemplate = template!(
     "push-filter",
     "muster plugin run dist/{{name}}.wasm --instances instances.json --label zone=a"
 );
@@ -109,29 +109,29 @@ pub(super) mod tests {
     use std::path::Path;
 
     /// Collects all files under `directory` as paths relative to `base`.
-    pub(in super::super) fn on_disk(folder: &Path, below: &Path, found: &mut BTreeSet<String>) {
-        for entry in fs::read_dir(folder).unwrap().flatten() {
+    pub(in super::super) fn collect_files(directory: &Path, base: &Path, found: &mut BTreeSet<String>) {
+        for entry in fs::read_dir(directory).unwrap().flatten() {
             let path = entry.path();
             if path.is_dir() {
-                on_disk(&path, below, found);
+                collect_files(&path, base, found);
             } else {
-                found.insert(path.strip_prefix(below).unwrap().to_string_lossy().into_owned());
+                found.insert(path.strip_prefix(base).unwrap().to_string_lossy().into_owned());
             }
         }
     }
 
     #[test]
-    fn no_file_of_the_sdk_is_missing() {
+    fn all_sdk_files_are_embedded() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let sdk = root.join("sdk");
         let mut found = BTreeSet::new();
-        on_disk(&sdk.join("src"), &sdk, &mut found);
+        collect_files(&sdk.join("src"), &sdk, &mut found);
         let embedded: BTreeSet<_> = SDK.iter().map(|(path, _)| (*path).to_owned()).collect();
         assert_eq!(embedded.difference(&found).collect::<Vec<_>>(), ["README.md", "docs/rust-api.md"]);
         assert!(found.is_subset(&embedded), "{:?}", found.difference(&embedded));
         let mut found = BTreeSet::new();
         let newest = root.join("wit/since_v0.1.4");
-        on_disk(&newest, &newest, &mut found);
+        collect_files(&newest, &newest, &mut found);
         assert_eq!(WIT.iter().map(|(path, _)| (*path).to_owned()).collect::<BTreeSet<_>>(), found);
     }
 }

@@ -1,6 +1,6 @@
 //! `muster plugin bind|unbind|filters`: manages the cluster's push filter bindings.
 
-use super::super::node_api::Server;
+use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
 use super::versions::{PATH, encode};
 use super::{failed, pretty};
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// Scope of a binding. An omitted field matches everything.
 #[derive(Debug, clap::Args)]
-struct Lists {
+struct FilterScopeArgs {
     /// Name of the push filter
     #[arg(value_name = "NAME")]
     name: String,
@@ -28,9 +28,9 @@ struct Lists {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Bind {
+pub(crate) struct FilterBindArgs {
     #[command(flatten)]
-    lists: Lists,
+    lists: FilterScopeArgs,
     /// Filter settings; `muster plugin inspect NAME` lists the keys
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
@@ -41,27 +41,27 @@ pub(crate) struct Bind {
     #[arg(long, value_parser = deadline)]
     timeout: Option<Duration>,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Unbind {
+pub(crate) struct FilterUnbindArgs {
     #[command(flatten)]
-    lists: Lists,
+    lists: FilterScopeArgs,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Show {
+pub(crate) struct FilterListArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
-impl Lists {
+impl FilterScopeArgs {
     fn query(&self) -> String {
         let pair =
             |(key, value): (&str, &Option<String>)| Some(format!("&{key}={}", encode(value.as_deref()?)));
@@ -70,7 +70,7 @@ impl Lists {
     }
 }
 
-pub(super) fn bind(bind: &Bind) -> Result<u8, Failure> {
+pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
     let mut query = format!("{}&settings={}", bind.lists.query(), encode(&bind.settings));
     if let Some(policy) = &bind.on_fault {
         query.push_str(&format!("&onFault={policy}"));
@@ -78,42 +78,48 @@ pub(super) fn bind(bind: &Bind) -> Result<u8, Failure> {
     if let Some(timeout) = bind.timeout {
         query.push_str(&format!("&timeout={}ms", timeout.as_millis()));
     }
-    ask(&bind.server, Method::POST, &format!("bind?{query}"), false, SHOWN)
+    request_and_print(&bind.server, Method::POST, &format!("bind?{query}"), false, FORMAT)
 }
 
-pub(super) fn unbind(unbind: &Unbind) -> Result<u8, Failure> {
-    ask(&unbind.server, Method::POST, &format!("unbind?{}", unbind.lists.query()), false, SHOWN)
+pub(super) fn unbind(unbind: &FilterUnbindArgs) -> Result<u8, Failure> {
+    request_and_print(
+        &unbind.server,
+        Method::POST,
+        &format!("unbind?{}", unbind.lists.query()),
+        false,
+        FORMAT,
+    )
 }
 
-pub(super) fn show(show: &Show) -> Result<u8, Failure> {
-    ask(&show.server, Method::GET, "filters", show.json, SHOWN)
+pub(super) fn show(show: &FilterListArgs) -> Result<u8, Failure> {
+    request_and_print(&show.server, Method::GET, "filters", show.json, FORMAT)
 }
 
 /// Formatter for one entry, and the message for an empty list.
-pub(super) type Shown = (fn(&Value) -> String, &'static str);
-const SHOWN: Shown = (as_text, "no push filters are bound");
+pub(super) type ListFormat = (fn(&Value) -> String, &'static str);
+const FORMAT: ListFormat = (as_text, "no push filters are bound");
 
 /// Sends a request and prints the effective entries that it returns.
-pub(super) fn ask(
-    server: &Server,
+pub(super) fn request_and_print(
+    server: &NodeClient,
     method: Method,
     path: &str,
     json: bool,
-    (as_text, nothing): Shown,
+    (as_text, empty_message): ListFormat,
 ) -> Result<u8, Failure> {
     let path = format!("{PATH}/{path}");
-    let data = runtime()?.block_on(server.ask(method, &path, Bytes::new())).map_err(failed)?;
+    let data = runtime()?.block_on(server.request(method, &path, Bytes::new())).map_err(failed)?;
     let lines: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();
     match (json, lines.is_empty()) {
         (true, _) => print_line(&pretty(&data)),
-        (false, true) => server.print(nothing),
+        (false, true) => server.print(empty_message),
         (false, false) => server.print(&lines.join("\n")),
     }
     Ok(exit::OK)
 }
 
-fn as_text(one: &Value) -> String {
-    let text = |key: &str| one[key].as_str();
+fn as_text(binding: &Value) -> String {
+    let text = |key: &str| binding[key].as_str();
     let scope: Vec<String> = ["namespace", "group", "service"]
         .into_iter()
         .filter_map(|key| Some(format!("{key} {}", text(key)?)))
@@ -121,7 +127,7 @@ fn as_text(one: &Value) -> String {
     let scope = if scope.is_empty() { "every service".to_owned() } else { scope.join(", ") };
     let by = if text("by") == Some("cluster") { "on all members" } else { "from this node's settings" };
     let (plugin, policy) = (text("plugin").unwrap_or("-"), text("onFault").unwrap_or("-"));
-    let (settings, timeout) = (&one["settings"], &one["timeoutMillis"]);
+    let (settings, timeout) = (&binding["settings"], &binding["timeoutMillis"]);
     format!("{plugin:<20} {scope}; {settings}; on-fault {policy}; {timeout} ms; {by}")
 }
 
@@ -131,13 +137,13 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_line_says_whose_lists_how_and_by_whom() {
-        let one = json!({
+    fn line_shows_scope_settings_and_source() {
+        let binding = json!({
             "plugin": "canary", "namespace": null, "group": "G", "service": "orders", "settings": {"percent": "5"},
             "onFault": "last", "timeoutMillis": 200, "by": "cluster",
         });
-        let wanted = "canary               group G, service orders; {\"percent\":\"5\"}; on-fault last; 200 ms; on all members";
-        assert_eq!(as_text(&one), wanted);
+        let expected = "canary               group G, service orders; {\"percent\":\"5\"}; on-fault last; 200 ms; on all members";
+        assert_eq!(as_text(&binding), expected);
         assert!(as_text(&json!({"plugin": "subset"})).contains("every service"));
     }
 }

@@ -9,12 +9,12 @@
 //! Other mutations (bit flips, truncation, repetition) may legitimately pass, so their outcomes are only
 //! counted.
 
-use super::ask::Loaded;
+use super::call::LoadedPlugin;
 use super::run::read;
 use super::{Failure, failed, pretty, usage};
 use crate::{exit, print_line, runtime};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use muster_wasm::{End, Illness, Question, Step, Trace};
+use muster_wasm::{CallTrace, TargetFault, TraceEnd, TraceInput, TraceStep};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
@@ -22,10 +22,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Name of the case without mutations.
-const UNSPOILT: &str = "the unmodified trace";
+const UNMODIFIED_TRACE: &str = "the unmodified trace";
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Fuzz {
+pub(crate) struct FuzzArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Trace of a passing check
@@ -38,7 +38,7 @@ pub(crate) struct Fuzz {
     seed: u64,
     /// Kind of dead target that may pass, for a plugin that ignores the response
     #[arg(long, value_name = "KIND", value_enum)]
-    may_pass: Vec<Dead>,
+    may_pass: Vec<TargetFailure>,
     /// Save the first trace that violates a rule to this file
     #[arg(long = "save-trace", alias = "keep", value_name = "FILE")]
     keep: Option<PathBuf>,
@@ -49,7 +49,7 @@ pub(crate) struct Fuzz {
 
 /// Kinds of dead target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Dead {
+enum TargetFailure {
     /// Connections are refused
     Refuses,
     /// Connections time out
@@ -60,19 +60,19 @@ enum Dead {
     Noise,
 }
 
-impl Dead {
+impl TargetFailure {
     const ALL: [Self; 4] = [Self::Refuses, Self::TimesOut, Self::Closes, Self::Noise];
 
-    const fn illness(self) -> Illness {
+    const fn fault(self) -> TargetFault {
         match self {
-            Self::Refuses => Illness::Refuses,
-            Self::TimesOut => Illness::TimesOut,
-            Self::Closes => Illness::Closes,
-            Self::Noise => Illness::Noise,
+            Self::Refuses => TargetFault::Refuses,
+            Self::TimesOut => TargetFault::TimesOut,
+            Self::Closes => TargetFault::Closes,
+            Self::Noise => TargetFault::Noise,
         }
     }
 
-    const fn word(self) -> &'static str {
+    const fn name(self) -> &'static str {
         match self {
             Self::Refuses => "refuses",
             Self::TimesOut => "times-out",
@@ -83,76 +83,87 @@ impl Dead {
 }
 
 /// A case that violated a rule.
-struct Broken {
-    what: String,
-    why: String,
-    trace: Trace,
+struct Violation {
+    case: String,
+    reason: String,
+    trace: CallTrace,
 }
 
-pub(super) fn run(fuzz: &Fuzz) -> Result<u8, Failure> {
+pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
     let trace = read(&fuzz.trace)?;
-    let passed = |end: &End| matches!(end, End::Answer(said) if said["outcome"] == "passed" || said["outcome"] == "warning");
-    if !matches!(trace.head.question, Question::Check(_)) || !passed(&trace.end) {
-        return Err(usage(format!("{}: must be a trace of a health check that passed", fuzz.trace.display())));
+    let passed = |end: &TraceEnd| matches!(end, TraceEnd::Answer(output) if output["outcome"] == "passed" || output["outcome"] == "warning");
+    if !matches!(trace.header.input, TraceInput::Check(_)) || !passed(&trace.end) {
+        return Err(usage(format!(
+            "{}: must be a trace of a health check that passed",
+            fuzz.trace.display()
+        )));
     }
-    let mut chance = StdRng::seed_from_u64(fuzz.seed);
-    let mut changed: Vec<(String, bool, Trace)> = Vec::new();
-    for way in Dead::ALL {
-        let may_pass = fuzz.may_pass.contains(&way) || !way.illness().touches(&trace.steps);
-        changed.push((format!("target {}", way.word()), may_pass, dead(&trace, way, &mut chance)));
+    let mut rng = StdRng::seed_from_u64(fuzz.seed);
+    let mut cases: Vec<(String, bool, CallTrace)> = Vec::new();
+    for failure in TargetFailure::ALL {
+        let may_pass = fuzz.may_pass.contains(&failure) || !failure.fault().affects(&trace.steps);
+        cases.push((
+            format!("target {}", failure.name()),
+            may_pass,
+            inject_failure(&trace, failure, &mut rng),
+        ));
     }
     for nth in 0..fuzz.runs {
-        let (what, trace) = change(&trace, &mut chance);
-        changed.push((format!("run {nth}: {what}"), true, trace));
+        let (what, trace) = mutate(&trace, &mut rng);
+        cases.push((format!("run {nth}: {what}"), true, trace));
     }
-    let (ends, broken) = runtime()?.block_on(try_all(fuzz, trace, changed, passed))?;
-    if let (Some(file), Some(first)) = (&fuzz.keep, broken.first()) {
+    let (outcomes, violations) = runtime()?.block_on(try_all(fuzz, trace, cases, passed))?;
+    if let (Some(file), Some(first)) = (&fuzz.keep, violations.first()) {
         let text = first.trace.to_text();
         std::fs::write(file, text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
     }
-    print_line(&if fuzz.json { as_json(&ends, &broken, fuzz) } else { as_text(&ends, &broken, fuzz) });
-    Ok(if broken.is_empty() { exit::OK } else { exit::FAILED })
+    print_line(&if fuzz.json {
+        as_json(&outcomes, &violations, fuzz)
+    } else {
+        as_text(&outcomes, &violations, fuzz)
+    });
+    Ok(if violations.is_empty() { exit::OK } else { exit::FAILED })
 }
 
-type Ends = BTreeMap<String, u32>;
+type OutcomeCounts = BTreeMap<String, u32>;
 
 async fn try_all(
-    fuzz: &Fuzz,
-    good: Trace,
-    changed: Vec<(String, bool, Trace)>,
-    passed: impl Fn(&End) -> bool,
-) -> Result<(Ends, Vec<Broken>), Failure> {
-    let loaded = Loaded::new(&fuzz.plugin).await?;
-    let (mut ends, mut broken) = (Ends::new(), Vec::new());
-    let now = loaded.host.improvise(loaded.name(), &good).await.map_err(failed)?.trace.end;
+    fuzz: &FuzzArgs,
+    good: CallTrace,
+    cases: Vec<(String, bool, CallTrace)>,
+    passed: impl Fn(&TraceEnd) -> bool,
+) -> Result<(OutcomeCounts, Vec<Violation>), Failure> {
+    let loaded = LoadedPlugin::new(&fuzz.plugin).await?;
+    let (mut outcomes, mut violations) = (OutcomeCounts::new(), Vec::new());
+    let now = loaded.host.replay_lenient(loaded.name(), &good).await.map_err(failed)?.trace.end;
     if !passed(&now) {
-        let why = format!("its healthy target no longer passes: {}", in_words(&now));
-        broken.push(Broken { what: UNSPOILT.into(), why, trace: good });
-        return Ok((ends, broken));
+        let reason = format!("its healthy target no longer passes: {}", describe_end(&now));
+        violations.push(Violation { case: UNMODIFIED_TRACE.into(), reason, trace: good });
+        return Ok((outcomes, violations));
     }
-    for (what, may_pass, trace) in changed {
-        let trial = loaded.host.improvise(loaded.name(), &trace).await.map_err(failed)?;
-        let (word, why) = match &trial.trace.end {
-            End::Error { code, message } => (code.clone(), Some(message.clone())),
-            End::TimedOut => ("timed-out".to_owned(), None),
-            End::Answer(said) => {
-                let word = said["outcome"].as_str().unwrap_or("nothing").to_owned();
-                let accident = passed(&trial.trace.end) && !may_pass;
-                (word, accident.then(|| "it passed".to_owned()))
+    for (what, may_pass, trace) in cases {
+        let trial = loaded.host.replay_lenient(loaded.name(), &trace).await.map_err(failed)?;
+        let (word, reason) = match &trial.trace.end {
+            TraceEnd::Error { code, message } => (code.clone(), Some(message.clone())),
+            TraceEnd::TimedOut => ("timed-out".to_owned(), None),
+            TraceEnd::Answer(output) => {
+                let word = output["outcome"].as_str().unwrap_or("nothing").to_owned();
+                let false_pass = passed(&trial.trace.end) && !may_pass;
+                (word, false_pass.then(|| "it passed".to_owned()))
             }
         };
-        *ends.entry(word).or_default() += 1;
-        if let Some(why) = why {
-            broken.push(Broken { what, why, trace });
+        *outcomes.entry(word).or_default() += 1;
+        if let Some(reason) = reason {
+            violations.push(Violation { case: what, reason, trace });
         }
     }
-    Ok((ends, broken))
+    Ok((outcomes, violations))
 }
 
 /// Returns advice if the unmodified trace fails. Only the author knows whether the plugin or the trace is
 /// wrong.
-fn advice(fuzz: &Fuzz, broken: &[Broken]) -> Option<String> {
-    broken.first().filter(|one| one.what == UNSPOILT)?;
+fn advice(fuzz: &FuzzArgs, violations: &[Violation]) -> Option<String> {
+    violations.first().filter(|one| one.case == UNMODIFIED_TRACE)?;
     let (plugin, trace) = (&fuzz.plugin, fuzz.trace.display());
     Some(format!(
         "no mutations were run\n\
@@ -161,68 +172,69 @@ fn advice(fuzz: &Fuzz, broken: &[Broken]) -> Option<String> {
     ))
 }
 
-fn in_words(end: &End) -> String {
+fn describe_end(end: &TraceEnd) -> String {
     match end {
-        End::Answer(said) => {
-            let word = |key: &str| said[key].as_str().unwrap_or_default().to_owned();
+        TraceEnd::Answer(output) => {
+            let word = |key: &str| output[key].as_str().unwrap_or_default().to_owned();
             [word("outcome"), word("code"), word("message")].join(" ").trim().to_owned()
         }
-        End::TimedOut => "timed-out".to_owned(),
-        End::Error { code, message } => format!("{code} {message}"),
+        TraceEnd::TimedOut => "timed-out".to_owned(),
+        TraceEnd::Error { code, message } => format!("{code} {message}"),
     }
 }
 
 /// Returns the trace as it would be with a dead target.
-fn dead(trace: &Trace, way: Dead, chance: &mut StdRng) -> Trace {
+fn inject_failure(trace: &CallTrace, failure: TargetFailure, rng: &mut StdRng) -> CallTrace {
     let mut trace = trace.clone();
-    way.illness().spoil(&mut trace.steps, |bytes| chance.fill(bytes));
+    failure.fault().inject(&mut trace.steps, |bytes| rng.fill(bytes));
     trace
 }
 
 /// Applies one random mutation to one response.
-fn change(trace: &Trace, chance: &mut StdRng) -> (String, Trace) {
+fn mutate(trace: &CallTrace, rng: &mut StdRng) -> (String, CallTrace) {
     let mut trace = trace.clone();
-    let holds = |step: &Step| step.output.as_ref().and_then(bytes_of).is_some_and(|bytes| !bytes.is_empty());
-    let places: Vec<usize> = (0..trace.steps.len()).filter(|at| holds(&trace.steps[*at])).collect();
-    if places.is_empty() {
+    let has_bytes =
+        |step: &TraceStep| step.output.as_ref().and_then(bytes_of).is_some_and(|bytes| !bytes.is_empty());
+    let candidates: Vec<usize> = (0..trace.steps.len()).filter(|at| has_bytes(&trace.steps[*at])).collect();
+    if candidates.is_empty() {
         return ("nothing to change".to_owned(), trace);
     }
-    let at = places[chance.random_range(0..places.len())];
+    let at = candidates[rng.random_range(0..candidates.len())];
     let output = trace.steps[at].output.clone().unwrap_or_default();
     let mut bytes = bytes_of(&output).unwrap_or_default();
-    let place = chance.random_range(0..bytes.len());
-    let what = match chance.random_range(0..7_u8) {
+    let offset = rng.random_range(0..bytes.len());
+    let what = match rng.random_range(0..7_u8) {
         0 => {
-            bytes[place] ^= 1 << chance.random_range(0..8_u8);
+            bytes[offset] ^= 1 << rng.random_range(0..8_u8);
             "a bit flipped"
         }
         1 => {
-            bytes[place] = chance.random();
+            bytes[offset] = rng.random();
             "a byte replaced"
         }
         2 => {
-            bytes.truncate(place);
+            bytes.truncate(offset);
             "truncated"
         }
         3 => {
-            bytes.drain(..place);
+            bytes.drain(..offset);
             "prefix removed"
         }
         4 => {
-            let again = bytes[place..].to_vec();
+            let again = bytes[offset..].to_vec();
             bytes.extend(again);
             "suffix repeated"
         }
         5 => {
             let mut noise = [0; 32];
-            chance.fill(&mut noise);
-            bytes.splice(place..place, noise);
+            rng.fill(&mut noise);
+            bytes.splice(offset..offset, noise);
             "random bytes inserted"
         }
         _ => {
-            let edge = [0, 0x7f, 0x80, 0xff][chance.random_range(0..4_usize)];
-            let end = (place + 4).min(bytes.len());
-            bytes[place..end].fill(edge);
+            let edge = [0, 0x7f, 0x80, 0xff][rng.random_range(0..4_usize)];
+            let end = (offset + 4).min(bytes.len());
+            bytes[offset..end].fill(edge);
             "four bytes set to a boundary value"
         }
     };
@@ -254,40 +266,41 @@ fn with_bytes(output: &Value, bytes: &[u8]) -> Value {
     output
 }
 
-fn as_text(ends: &Ends, broken: &[Broken], fuzz: &Fuzz) -> String {
+fn as_text(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> String {
     let seed = fuzz.seed;
-    let mut lines: Vec<String> = ends.iter().map(|(end, count)| format!("{count:>8}  {end}")).collect();
-    lines.extend(alike(broken).iter().take(20).map(|(first, count)| {
+    let mut lines: Vec<String> = outcomes.iter().map(|(end, count)| format!("{count:>8}  {end}")).collect();
+    lines.extend(group_violations(violations).iter().take(20).map(|(first, count)| {
         let more = if *count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
-        format!("BROKEN    {}{more}: {}", first.what, first.why)
+        format!("BROKEN    {}{more}: {}", first.case, first.reason)
     }));
-    lines.push(match broken.len() {
+    lines.push(match violations.len() {
         0 => format!("no faults, and no dead target passed (seed {seed})"),
-        count => advice(fuzz, broken).unwrap_or_else(|| format!("{count} broken (seed {seed})")),
+        count => advice(fuzz, violations).unwrap_or_else(|| format!("{count} broken (seed {seed})")),
     });
     lines.join("\n")
 }
 
 /// Groups runs by reason, since one bug shows up in hundreds of them. Returns the first of each group and its
 /// size.
-fn alike(broken: &[Broken]) -> Vec<(&Broken, usize)> {
-    let is_run = |one: &Broken| one.what.starts_with("run ");
-    let mut ways: Vec<(&Broken, usize)> = Vec::new();
-    for one in broken {
-        let same = |first: &Broken| is_run(first) && is_run(one) && first.why == one.why;
-        match ways.iter_mut().find(|(first, _)| same(first)) {
+fn group_violations(violations: &[Violation]) -> Vec<(&Violation, usize)> {
+    let is_run = |one: &Violation| one.case.starts_with("run ");
+    let mut groups: Vec<(&Violation, usize)> = Vec::new();
+    for one in violations {
+        let same = |first: &Violation| is_run(first) && is_run(one) && first.reason == one.reason;
+        match groups.iter_mut().find(|(first, _)| same(first)) {
             Some((_, count)) => *count += 1,
-            None => ways.push((one, 1)),
+            None => groups.push((one, 1)),
         }
     }
-    ways
+    groups
 }
 
-fn as_json(ends: &Ends, broken: &[Broken], fuzz: &Fuzz) -> String {
-    let advice = advice(fuzz, broken);
-    let shown: Vec<Value> = broken.iter().map(|one| json!({"what": one.what, "why": one.why})).collect();
+fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> String {
+    let advice = advice(fuzz, violations);
+    let shown: Vec<Value> =
+        violations.iter().map(|one| json!({"what": one.case, "why": one.reason})).collect();
     pretty(
-        &json!({"ok": broken.is_empty(), "seed": fuzz.seed, "ends": ends, "broken": shown, "advice": advice}),
+        &json!({"ok": violations.is_empty(), "seed": fuzz.seed, "ends": outcomes, "broken": shown, "advice": advice}),
     )
 }
 
@@ -296,13 +309,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_changed_where_they_are() {
+    fn bytes_are_replaced_in_reads_and_response_bodies() {
         let read = json!({"ok": "+PONG"});
         assert_eq!(bytes_of(&read).unwrap(), b"+PONG");
         assert_eq!(bytes_of(&with_bytes(&read, b"\xff")).unwrap(), b"\xff");
         let fetched = json!({"ok": {"status": 200, "headers": [], "body": "yes", "cut": false}});
-        let changed = with_bytes(&fetched, b"no");
-        assert_eq!((bytes_of(&changed).unwrap(), &changed["ok"]["status"]), (b"no".to_vec(), &json!(200)));
+        let cases = with_bytes(&fetched, b"no");
+        assert_eq!((bytes_of(&cases).unwrap(), &cases["ok"]["status"]), (b"no".to_vec(), &json!(200)));
         assert_eq!(bytes_of(&json!({"error": "refused"})), None);
     }
 }

@@ -1,21 +1,21 @@
 //! `muster plugin inspect` and `list`: describe plugins without running them.
 
-use super::{Failure, Found, failed, host, load_component, locate, pretty};
+use super::{Failure, PluginLocation, failed, host, load_component, locate, pretty};
 use crate::{eprint_line, exit, print_line, runtime};
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
-use muster_registry::plugins::{self, Component};
-use muster_registry::rollout::Selection;
+use muster_registry::plugins::{self, PluginComponent};
+use muster_registry::rollout::PluginSelection;
 use muster_settings::Settings;
-use muster_trust::{Package, PublicKey, Signatures, Trust};
-use muster_wasm::{Manifest, PluginInfo};
+use muster_trust::{Package, PublicKey, Signatures, TrustPolicy};
+use muster_wasm::{PluginInfo, PluginManifest};
 use serde_json::{Value, json};
 use std::fmt::Write;
 use std::path::PathBuf;
 
 pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
-    let trust = Trust::from_settings(&settings(config)?);
+    let trust = TrustPolicy::from_settings(&settings(config)?);
     let (_, component, info) = runtime()?.block_on(load_component(plugin))?;
-    let signed = Signed::of(plugin, &trust)?;
+    let signed = SignatureSummary::read(plugin, &trust)?;
     print_line(&if json {
         let mut described = describe_json(&component, &info);
         described["package"] = signed.package.clone().into();
@@ -29,9 +29,9 @@ pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, json: bool) -> Resu
 
 pub(super) fn list(config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
     let components = if config.is_some() {
-        let selection = Selection::of(&settings(config)?).map_err(failed)?;
-        for unused in &selection.passed_over {
-            eprint_line(&format!("warning: the node will skip this file: {}", unused.error));
+        let selection = PluginSelection::from_settings(&settings(config)?).map_err(failed)?;
+        for skipped in &selection.skipped {
+            eprint_line(&format!("warning: the node will skip this file: {}", skipped.error));
         }
         selection.components
     } else {
@@ -54,24 +54,25 @@ fn settings(config: Option<PathBuf>) -> Result<Settings, Failure> {
 }
 
 /// The signatures of a plugin, for display.
-struct Signed {
+struct SignatureSummary {
     /// Digest of the component and manifest. `None` without a manifest.
     package: Option<String>,
     /// Each key, whether its signature is valid, and its name if it is trusted.
-    by: Vec<(PublicKey, bool, Option<String>)>,
+    signers: Vec<(PublicKey, bool, Option<String>)>,
     /// Text to show when there are no signatures.
-    instead: String,
+    fallback: String,
 }
 
-impl Signed {
-    fn of(plugin: &str, trust: &Trust) -> Result<Self, Failure> {
-        let none = |package, instead: &str| Self { package, by: Vec::new(), instead: instead.to_owned() };
+impl SignatureSummary {
+    fn read(plugin: &str, trust: &TrustPolicy) -> Result<Self, Failure> {
+        let none =
+            |package, fallback: &str| Self { package, signers: Vec::new(), fallback: fallback.to_owned() };
         let path = match locate(plugin)? {
-            Found::Bundled(_) => return Ok(none(None, "not required for a bundled plugin")),
-            Found::File(path) if !path.with_extension("toml").is_file() => {
+            PluginLocation::Bundled(_) => return Ok(none(None, "not required for a bundled plugin")),
+            PluginLocation::File(path) if !path.with_extension("toml").is_file() => {
                 return Ok(none(None, "none: a plugin without a manifest cannot be signed"));
             }
-            Found::File(path) => path,
+            PluginLocation::File(path) => path,
         };
         let package = Package::read(&path).map_err(failed)?;
         let statement = package.statement();
@@ -82,46 +83,46 @@ impl Signed {
             Err(error) => return Ok(none(digest, &format!("invalid signature file: {error}"))),
         };
         let by = signatures.iter();
-        let by = by.map(|one| (one.key, one.is_of(&statement), trust.name(&one.key).map(str::to_owned)));
-        Ok(Self { package: digest, by: by.collect(), instead: String::new() })
+        let by = by.map(|one| (one.key, one.verifies(&statement), trust.name(&one.key).map(str::to_owned)));
+        Ok(Self { package: digest, signers: by.collect(), fallback: String::new() })
     }
 
     fn lines(&self) -> String {
-        let line = |(key, good, name): &(PublicKey, bool, Option<String>)| match (good, name) {
+        let line = |(key, is_valid, name): &(PublicKey, bool, Option<String>)| match (is_valid, name) {
             (false, _) => format!("INVALID, does not match these files: {key}"),
             (true, Some(name)) => format!("{key}  trusted, {name}"),
             (true, None) => format!("{key}"),
         };
-        if self.by.is_empty() {
-            return self.instead.clone();
+        if self.signers.is_empty() {
+            return self.fallback.clone();
         }
-        self.by.iter().map(line).collect::<Vec<_>>().join("\n          ")
+        self.signers.iter().map(line).collect::<Vec<_>>().join("\n          ")
     }
 
     fn json(&self) -> Value {
-        let one = |(key, good, name): &(PublicKey, bool, Option<String>)| json!({ "key": key.to_string(), "good": good, "trusted": name.is_some(), "name": name });
-        self.by.iter().map(one).collect()
+        let one = |(key, is_valid, name): &(PublicKey, bool, Option<String>)| json!({ "key": key.to_string(), "good": is_valid, "trusted": name.is_some(), "name": name });
+        self.signers.iter().map(one).collect()
     }
 }
 
-fn describe(component: &Component, info: &PluginInfo, signed: &Signed) -> String {
-    let seen = &info.inspection;
+fn describe(component: &PluginComponent, info: &PluginInfo, signed: &SignatureSummary) -> String {
+    let inspection = &info.inspection;
     let Descriptor { name, version, summary, settings } = &*info.descriptor;
     let mut text = format!("{name} {version}: {summary}\n\n");
     let mut line = |key: &str, value: &str| {
         // Writing to a string cannot fail.
         let _ = writeln!(text, "{key:<9} {value}");
     };
-    line("world", &seen.world);
-    line("api", &seen.api);
-    line("size", &format!("{} bytes", seen.size));
-    line("sha256", &seen.sha256);
+    line("world", &inspection.world);
+    line("api", &inspection.api);
+    line("size", &format!("{} bytes", inspection.size));
+    line("sha256", &inspection.sha256);
     if let Some(package) = &signed.package {
         line("package", package);
     }
     line("signed by", &signed.lines());
-    line("imports", &seen.imports.join("\n          "));
-    line("exports", &seen.exports.join("\n          "));
+    line("imports", &inspection.imports.join("\n          "));
+    line("exports", &inspection.exports.join("\n          "));
     line("grants", &grants(&component.manifest).join("\n          "));
     line("limits", &limits(&component.manifest).join("\n          "));
     if settings.is_empty() {
@@ -153,7 +154,7 @@ fn kind(kind: &SettingKind) -> String {
 }
 
 /// Returns the requested grants in manifest syntax.
-fn grants(manifest: &Manifest) -> Vec<String> {
+fn grants(manifest: &PluginManifest) -> Vec<String> {
     let list = |names: &[String]| format!("{names:?}");
     let grants = &manifest.grants;
     let mut lines = Vec::new();
@@ -185,7 +186,7 @@ fn grants(manifest: &Manifest) -> Vec<String> {
     lines
 }
 
-fn grants_json(manifest: &Manifest) -> Value {
+fn grants_json(manifest: &PluginManifest) -> Value {
     let grants = &manifest.grants;
     json!({
         "dial": grants.dial, "fetch": grants.fetch, "hosts": grants.hosts, "files": grants.files, "names": grants.names,
@@ -194,13 +195,13 @@ fn grants_json(manifest: &Manifest) -> Value {
 }
 
 /// Returns the limits, including defaults.
-fn limits(manifest: &Manifest) -> Vec<String> {
+fn limits(manifest: &PluginManifest) -> Vec<String> {
     let limits = limits_json(manifest);
     let set = limits.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     set.map(|(key, value)| format!("{key} = {value}")).collect()
 }
 
-fn limits_json(manifest: &Manifest) -> Value {
+fn limits_json(manifest: &PluginManifest) -> Value {
     let limits = &manifest.limits;
     let millis = |time: Option<std::time::Duration>| time.map(|time| time.as_millis().to_string() + "ms");
     json!({
@@ -209,7 +210,7 @@ fn limits_json(manifest: &Manifest) -> Value {
     })
 }
 
-fn describe_json(component: &Component, info: &PluginInfo) -> Value {
+fn describe_json(component: &PluginComponent, info: &PluginInfo) -> Value {
     let settings: Vec<Value> = info
         .descriptor
         .settings

@@ -1,14 +1,14 @@
 //! `muster plugin label|unlabel|labels`: manages the subscriber labels that push filters receive.
 
 use super::super::Failure;
-use super::super::node_api::Server;
-use super::filters::{Shown, ask};
+use super::super::node_api::NodeClient;
+use super::filters::{ListFormat, request_and_print};
 use super::versions::encode;
 use http::Method;
 use serde_json::{Map, Value};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Label {
+pub(crate) struct LabelArgs {
     /// Subscriber network, such as 10.1.0.0/16; replaces the labels of exactly this network
     #[arg(value_name = "NETWORK")]
     network: String,
@@ -16,25 +16,25 @@ pub(crate) struct Label {
     #[arg(value_name = "NAME=VALUE", required = true, value_parser = pair)]
     labels: Vec<(String, String)>,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Unlabel {
+pub(crate) struct UnlabelArgs {
     /// Network, as passed to `label`
     #[arg(value_name = "NETWORK")]
     network: String,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Show {
+pub(crate) struct LabelListArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {
@@ -42,23 +42,29 @@ fn pair(text: &str) -> Result<(String, String), String> {
     if name.is_empty() { Err("must be NAME=VALUE".into()) } else { Ok((name.to_owned(), value.to_owned())) }
 }
 
-pub(super) fn label(label: &Label) -> Result<u8, Failure> {
+pub(super) fn label(label: &LabelArgs) -> Result<u8, Failure> {
     let labels: Map<String, Value> =
         label.labels.iter().map(|(name, value)| (name.clone(), value.clone().into())).collect();
     let (network, labels) = (encode(&label.network), encode(&Value::Object(labels).to_string()));
-    ask(&label.server, Method::POST, &format!("label?network={network}&labels={labels}"), false, SHOWN)
+    request_and_print(
+        &label.server,
+        Method::POST,
+        &format!("label?network={network}&labels={labels}"),
+        false,
+        FORMAT,
+    )
 }
 
-pub(super) fn unlabel(unlabel: &Unlabel) -> Result<u8, Failure> {
+pub(super) fn unlabel(unlabel: &UnlabelArgs) -> Result<u8, Failure> {
     let path = format!("unlabel?network={}", encode(&unlabel.network));
-    ask(&unlabel.server, Method::POST, &path, false, SHOWN)
+    request_and_print(&unlabel.server, Method::POST, &path, false, FORMAT)
 }
 
-pub(super) fn show(show: &Show) -> Result<u8, Failure> {
-    ask(&show.server, Method::GET, "labels", show.json, SHOWN)
+pub(super) fn show(show: &LabelListArgs) -> Result<u8, Failure> {
+    request_and_print(&show.server, Method::GET, "labels", show.json, FORMAT)
 }
 
-const SHOWN: Shown = (as_text, "no subscriber labels are set");
+const FORMAT: ListFormat = (as_text, "no subscriber labels are set");
 
 fn as_text(one: &Value) -> String {
     let pairs = one["labels"].as_object().into_iter().flatten();
@@ -74,13 +80,13 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_line_says_who_is_what_and_by_whom() {
+    fn line_shows_network_labels_and_source() {
         let one = json!({"network": "10.1.0.0/16", "labels": {"zone": "a", "tier": "x=y"}, "by": "cluster"});
         assert_eq!(as_text(&one), "10.1.0.0/16          tier=x=y zone=a; on all members");
     }
 
     #[test]
-    fn a_label_has_a_name() {
+    fn label_requires_a_name() {
         assert_eq!(pair("zone=a=b"), Ok(("zone".into(), "a=b".into())));
         assert!(pair("zone").is_err() && pair("=a").is_err());
     }

@@ -4,30 +4,30 @@
 //! what the tests build. Lookups and filters share those build files; their sources and traces are in
 //! `sdk/templates/script`.
 
-use super::embedded::{self, File, files};
+use super::embedded::{self, EmbeddedFile, files};
 use muster_core::plugin::PluginKind;
 
 /// Template files for one language.
 #[derive(Debug)]
-pub(super) struct Template {
+pub(super) struct LanguageTemplate {
     /// Display name.
     pub(super) title: &'static str,
     /// Identifier used in the names of the examples.
-    word: &'static str,
+    id: &'static str,
     /// Tools that must be installed.
-    pub(super) needs: &'static str,
+    pub(super) prerequisites: &'static str,
     /// Build files of the example.
-    build: &'static [File],
+    build: &'static [EmbeddedFile],
     /// README of the example.
     readme: &'static str,
     /// Whether the build needs `tool/`.
-    tool: bool,
+    uses_tool: bool,
     /// Health check source and manifest.
-    probe: &'static [File],
-    lookup: &'static [File],
-    filter: &'static [File],
+    probe: &'static [EmbeddedFile],
+    lookup: &'static [EmbeddedFile],
+    filter: &'static [EmbeddedFile],
     /// Why push filters are not supported, if they are not.
-    no_filter: Option<&'static str>,
+    filter_unsupported: Option<&'static str>,
     /// `[limits]` section for lookup and filter manifests.
     limits: &'static str,
     /// Whether components import their whole world, used or not.
@@ -35,9 +35,9 @@ pub(super) struct Template {
 }
 
 /// Language-independent template data for one plugin kind.
-struct Kind {
+struct KindTemplate {
     /// Noun used in file names and prose.
-    word: &'static str,
+    noun: &'static str,
     world: &'static str,
     /// Name of the world in generated bindings.
     snake: &'static str,
@@ -46,22 +46,22 @@ struct Kind {
     /// The only function of that interface.
     function: &'static str,
     /// Description for the README.
-    does: &'static str,
+    description: &'static str,
     /// Traces that serve as the project's tests.
-    traces: &'static [File],
+    traces: &'static [EmbeddedFile],
     /// The Rust template of the same kind.
-    rust: &'static embedded::Template,
+    rust: &'static embedded::RustTemplate,
     fuzz: &'static str,
 }
 
-const COMMON: File = ("common", include_str!("../../../../examples/probes/common"));
-const TOOL: &[File] = files!("examples/probes":
+const COMMON: EmbeddedFile = ("common", include_str!("../../../../examples/probes/common"));
+const TOOL: &[EmbeddedFile] = files!("examples/probes":
     "tool/Cargo.lock",
     "tool/Cargo.toml",
     "tool/src/main.rs",
 );
 /// The WIT version that the examples target. Every later host supports it.
-const WIT: &[File] = files!("wit/since_v0.1.0":
+const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.0":
     "about.wit",
     "candidates.wit",
     "checker.wit",
@@ -75,19 +75,19 @@ const WIT: &[File] = files!("wit/since_v0.1.0":
     "worlds.wit",
 );
 /// The lookup world without the `files` import, which these manifests do not grant.
-const URL_LOOKUP: File =
+const URL_LOOKUP: EmbeddedFile =
     ("wit/url-lookup.wit", include_str!("../../../../sdk/templates/script/url-lookup.wit"));
 const EXAMPLES: &str = include_str!("../../../../examples/probes/README.md");
 const README: &str = include_str!("../../../../sdk/templates/script/README.md");
 const IGNORE: &str = include_str!("../../../../sdk/templates/script/gitignore");
 
-const PROBE: Kind = Kind {
-    word: "probe",
+const PROBE: KindTemplate = KindTemplate {
+    noun: "probe",
     world: "health-check",
     snake: "health_check",
     interface: "checker",
     function: "check",
-    does: EXAMPLES,
+    description: EXAMPLES,
     traces: files!("examples/probes":
         "traces/good-answer-in-pieces.trace",
         "traces/no-answer.trace",
@@ -98,13 +98,13 @@ const PROBE: Kind = Kind {
     rust: &embedded::HEALTH_CHECK,
     fuzz: "`muster plugin fuzz . traces/good-answer-in-pieces.trace` runs a thousand mutations of the responses.\n",
 };
-const LOOKUP: Kind = Kind {
-    word: "lookup",
+const LOOKUP: KindTemplate = KindTemplate {
+    noun: "lookup",
     world: "member-lookup",
     snake: "member_lookup",
     interface: "lookup",
     function: "find",
-    does: include_str!("../../../../sdk/templates/script/member-lookup.md"),
+    description: include_str!("../../../../sdk/templates/script/member-lookup.md"),
     traces: files!("sdk/templates/script/member-lookup":
         "traces/a-list.trace",
         "traces/an-empty-list.trace",
@@ -114,13 +114,13 @@ const LOOKUP: Kind = Kind {
     rust: &embedded::MEMBER_LOOKUP,
     fuzz: "",
 };
-const FILTER: Kind = Kind {
-    word: "filter",
+const FILTER: KindTemplate = KindTemplate {
+    noun: "filter",
     world: "push-filter",
     snake: "push_filter",
     interface: "filter",
     function: "select",
-    does: include_str!("../../../../sdk/templates/script/push-filter.md"),
+    description: include_str!("../../../../sdk/templates/script/push-filter.md"),
     traces: files!("sdk/templates/script/push-filter":
         "traces/a-zone-without-instances.trace",
         "traces/its-own-zone.trace",
@@ -131,27 +131,27 @@ const FILTER: Kind = Kind {
     fuzz: "",
 };
 
-pub(super) const C: Template = Template {
+pub(super) const C: LanguageTemplate = LanguageTemplate {
     title: "C",
-    word: "c",
-    needs: "clang and lld 14 or later, and cargo",
+    id: "c",
+    prerequisites: "clang and lld 14 or later, and cargo",
     build: files!("examples/probes/c": "build", "libc.c", "libc/stdlib.h", "libc/string.h"),
     readme: include_str!("../../../../examples/probes/c/README.md"),
-    tool: true,
+    uses_tool: true,
     probe: files!("examples/probes/c": "plugin.toml", "probe.c"),
     lookup: files!("sdk/templates/script/c": "lookup.c"),
     filter: files!("sdk/templates/script/c": "filter.c"),
-    no_filter: None,
+    filter_unsupported: None,
     limits: "",
     imports_all: false,
 };
-pub(super) const GO: Template = Template {
+pub(super) const GO: LanguageTemplate = LanguageTemplate {
     title: "Go",
-    word: "go",
-    needs: "Go (it downloads the required version) and cargo",
+    id: "go",
+    prerequisites: "Go (it downloads the required version) and cargo",
     build: files!("examples/probes/go": "build", "go.mod"),
     readme: include_str!("../../../../examples/probes/go/README.md"),
-    tool: true,
+    uses_tool: true,
     probe: files!("examples/probes/go":
         "export_muster_plugin_about/about.go",
         "export_muster_plugin_checker/checker.go",
@@ -165,43 +165,43 @@ pub(super) const GO: Template = Template {
         "export_muster_plugin_about/about.go",
         "export_muster_plugin_filter/filter.go",
     ),
-    no_filter: None,
+    filter_unsupported: None,
     limits: "\n[limits]\nmemory = \"64MiB\" # every instance has its own runtime and garbage collector\n",
     imports_all: false,
 };
-pub(super) const JAVASCRIPT: Template = Template {
+pub(super) const JAVASCRIPT: LanguageTemplate = LanguageTemplate {
     title: "JavaScript",
-    word: "javascript",
-    needs: "Node.js 18 or later with npm",
+    id: "javascript",
+    prerequisites: "Node.js 18 or later with npm",
     build: files!("examples/probes/javascript": "build", "last_words.js", "package-lock.json", "package.json"),
     readme: include_str!("../../../../examples/probes/javascript/README.md"),
-    tool: false,
+    uses_tool: false,
     probe: files!("examples/probes/javascript": "plugin.toml", "probe.js"),
     lookup: files!("sdk/templates/script/javascript": "lookup.js"),
     filter: &[],
-    no_filter: Some(
+    filter_unsupported: Some(
         "componentize-qjs does not release borrowed resources (seen with 0.4.5 and 0.5.0), so every call traps",
     ),
     limits: "",
     imports_all: true,
 };
-pub(super) const PYTHON: Template = Template {
+pub(super) const PYTHON: LanguageTemplate = LanguageTemplate {
     title: "Python",
-    word: "python",
-    needs: "Python 3.10 or later with venv",
+    id: "python",
+    prerequisites: "Python 3.10 or later with venv",
     build: files!("examples/probes/python": "build", "last_words.py", "requirements.txt"),
     readme: include_str!("../../../../examples/probes/python/README.md"),
-    tool: false,
+    uses_tool: false,
     probe: files!("examples/probes/python": "plugin.toml", "probe.py"),
     lookup: files!("sdk/templates/script/python": "lookup.py"),
     filter: files!("sdk/templates/script/python": "filter.py"),
-    no_filter: None,
+    filter_unsupported: None,
     limits: "\n[limits]\nmemory = \"96MiB\" # every instance has its own interpreter\n",
     imports_all: true,
 };
 
-impl Kind {
-    const fn of(kind: PluginKind) -> &'static Self {
+impl KindTemplate {
+    const fn for_kind(kind: PluginKind) -> &'static Self {
         match kind {
             PluginKind::HealthCheck => &PROBE,
             PluginKind::MemberLookup => &LOOKUP,
@@ -210,42 +210,44 @@ impl Kind {
     }
 }
 
-impl Template {
+impl LanguageTemplate {
     /// Returns why this language does not support `kind`, if it does not.
-    pub(super) fn lacks(&self, kind: PluginKind) -> Option<String> {
-        let why = self.no_filter.filter(|_| kind == PluginKind::PushFilter)?;
-        Some(format!("push filters are not supported in {} yet: {why}; choose another --lang", self.title))
+    pub(super) fn unsupported_reason(&self, kind: PluginKind) -> Option<String> {
+        let reason = self.filter_unsupported.filter(|_| kind == PluginKind::PushFilter)?;
+        Some(format!("push filters are not supported in {} yet: {reason}; choose another --lang", self.title))
     }
 
     /// Returns the relative path and content of every file of the project `name`.
     pub(super) fn project(&self, name: &str, kind: PluginKind) -> Vec<(String, String)> {
-        let of = Kind::of(kind);
-        let kept = |(path, text): &File| ((*path).to_owned(), (*text).to_owned());
-        let filled = |(path, text): &File| ((*path).to_owned(), self.filled(text, name));
-        let mut all: Vec<_> = self.source(kind).iter().chain(of.traces).map(filled).collect();
-        let built = |(path, text): &File| ((*path).to_owned(), self.filled(&self.told(text, of), name));
+        let kind_template = KindTemplate::for_kind(kind);
+        let verbatim = |(path, text): &EmbeddedFile| ((*path).to_owned(), (*text).to_owned());
+        let filled = |(path, text): &EmbeddedFile| ((*path).to_owned(), self.substitute(text, name));
+        let mut all: Vec<_> = self.source(kind).iter().chain(kind_template.traces).map(filled).collect();
+        let built = |(path, text): &EmbeddedFile| {
+            ((*path).to_owned(), self.substitute(&self.adapt_to_kind(text, kind_template), name))
+        };
         all.extend(self.build.iter().map(built));
         if kind != PluginKind::HealthCheck {
-            let manifest = of.rust.manifest.to_owned() + self.limits;
-            all.push(("plugin.toml".into(), self.filled(&manifest, name)));
+            let manifest = kind_template.rust.manifest.to_owned() + self.limits;
+            all.push(("plugin.toml".into(), self.substitute(&manifest, name)));
         }
-        all.push(kept(&COMMON));
-        all.push(("README.md".into(), self.readme(name, of)));
+        all.push(verbatim(&COMMON));
+        all.push(("README.md".into(), self.readme(name, kind_template)));
         all.push((".gitignore".into(), IGNORE.to_owned()));
         all.extend(WIT.iter().map(|(path, text)| (format!("wit/{path}"), (*text).to_owned())));
         if kind == PluginKind::PushFilter {
-            all.push(kept(&embedded::INSTANCES));
+            all.push(verbatim(&embedded::INSTANCES));
         }
-        if self.has_own_world(of) {
-            all.push(kept(&URL_LOOKUP));
+        if self.has_own_world(kind_template) {
+            all.push(verbatim(&URL_LOOKUP));
         }
-        if self.tool {
-            all.extend(TOOL.iter().map(kept));
+        if self.uses_tool {
+            all.extend(TOOL.iter().map(verbatim));
         }
         all
     }
 
-    const fn source(&self, kind: PluginKind) -> &'static [File] {
+    const fn source(&self, kind: PluginKind) -> &'static [EmbeddedFile] {
         match kind {
             PluginKind::HealthCheck => self.probe,
             PluginKind::MemberLookup => self.lookup,
@@ -254,10 +256,10 @@ impl Template {
     }
 
     /// Substitutes the project's name into an example file and makes its paths self-contained.
-    fn filled(&self, text: &str, name: &str) -> String {
+    fn substitute(&self, text: &str, name: &str) -> String {
         text.replace("{{name}}", name)
-            .replace(&format!("LINE-{}", self.word.to_ascii_uppercase()), name)
-            .replace(&format!("line-{}.", self.word), &format!("{name}."))
+            .replace(&format!("LINE-{}", self.id.to_ascii_uppercase()), name)
+            .replace(&format!("line-{}.", self.id), &format!("{name}."))
             .replace("\"LINE\"", &format!("\"{name}\""))
             // Verdict codes.
             .replace("\"line.", &format!("\"{name}."))
@@ -267,36 +269,39 @@ impl Template {
             .replace("wit/since_v0.1.0", "wit")
     }
 
-    fn has_own_world(&self, of: &Kind) -> bool {
-        self.imports_all && of.world == LOOKUP.world
+    fn has_own_world(&self, kind_template: &KindTemplate) -> bool {
+        self.imports_all && kind_template.world == LOOKUP.world
     }
 
     /// Rewrites text about the health check example for another plugin kind.
-    fn told(&self, text: &str, of: &Kind) -> String {
-        let world = if self.has_own_world(of) { "url-lookup" } else { of.world };
+    fn adapt_to_kind(&self, text: &str, kind_template: &KindTemplate) -> String {
+        let world = if self.has_own_world(kind_template) { "url-lookup" } else { kind_template.world };
         text.replace(PROBE.world, world)
-            .replace(PROBE.snake, of.snake)
-            .replace(PROBE.interface, of.interface)
-            .replace(&format!("\"{}\"", PROBE.function), &format!("\"{}\"", of.function))
-            .replace(PROBE.word, of.word)
+            .replace(PROBE.snake, kind_template.snake)
+            .replace(PROBE.interface, kind_template.interface)
+            .replace(&format!("\"{}\"", PROBE.function), &format!("\"{}\"", kind_template.function))
+            .replace(PROBE.noun, kind_template.noun)
     }
 
-    fn readme(&self, name: &str, of: &Kind) -> String {
-        let tool = if self.tool {
+    fn readme(&self, name: &str, kind_template: &KindTemplate) -> String {
+        let tool = if self.uses_tool {
             "`tool/` wraps the required parts of `wit-bindgen` and `wasm-tools`; it is compiled once, in about a minute.\n"
         } else {
             ""
         };
         let readme = README
             .replace("{{title}}", self.title)
-            .replace("{{kind}}", of.world)
-            .replace("{{needs}}", self.needs)
-            .replace("{{run}}", &of.rust.run.replace("dist/{{name}}.wasm", "."))
-            .replace("{{does}}\n", between(of.does, "## What the probe does\n", "\n## "))
-            .replace("{{how}}\n", &self.told(between(self.readme, "What `build` runs", "\n## "), of))
-            .replace("{{fuzz}}\n", of.fuzz)
+            .replace("{{kind}}", kind_template.world)
+            .replace("{{needs}}", self.prerequisites)
+            .replace("{{run}}", &kind_template.rust.run.replace("dist/{{name}}.wasm", "."))
+            .replace("{{does}}\n", between(kind_template.description, "## What the probe does\n", "\n## "))
+            .replace(
+                "{{how}}\n",
+                &self.adapt_to_kind(between(self.readme, "What `build` runs", "\n## "), kind_template),
+            )
+            .replace("{{fuzz}}\n", kind_template.fuzz)
             .replace("{{tool}}\n", tool);
-        self.filled(&readme, name)
+        self.substitute(&readme, name)
     }
 }
 
@@ -311,13 +316,13 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 
 #[cfg(test)]
 mod tests {
-    use super::super::embedded::tests::on_disk;
+    use super::super::embedded::tests::collect_files;
     use super::*;
-    use muster_wasm::{Manifest, Trace};
+    use muster_wasm::{CallTrace, PluginManifest};
     use std::collections::BTreeSet;
     use std::path::Path;
 
-    const LANGUAGES: [&Template; 4] = [&C, &GO, &JAVASCRIPT, &PYTHON];
+    const LANGUAGES: [&LanguageTemplate; 4] = [&C, &GO, &JAVASCRIPT, &PYTHON];
     const KINDS: [PluginKind; 3] =
         [PluginKind::HealthCheck, PluginKind::MemberLookup, PluginKind::PushFilter];
 
@@ -326,30 +331,33 @@ mod tests {
     }
 
     /// Returns a project for every supported language and kind.
-    fn projects() -> impl Iterator<Item = (&'static Template, PluginKind, Vec<(String, String)>)> {
-        let of = |kind| LANGUAGES.map(|language| (language, kind));
-        let all = KINDS.into_iter().flat_map(of).filter(|(language, kind)| language.lacks(*kind).is_none());
+    fn projects() -> impl Iterator<Item = (&'static LanguageTemplate, PluginKind, Vec<(String, String)>)> {
+        let kind_template = |kind| LANGUAGES.map(|language| (language, kind));
+        let all = KINDS
+            .into_iter()
+            .flat_map(kind_template)
+            .filter(|(language, kind)| language.unsupported_reason(*kind).is_none());
         all.map(|(language, kind)| (language, kind, language.project("redis-role", kind)))
     }
 
     #[test]
-    fn no_file_of_the_examples_the_templates_and_the_interfaces_is_missing() {
+    fn all_example_template_and_wit_files_are_embedded() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let compare = |folder: &str, embedded: &[&[File]], besides: &[&str]| {
-            let folder = root.join(folder);
+        let compare = |directory: &str, embedded: &[&[EmbeddedFile]], besides: &[&str]| {
+            let directory = root.join(directory);
             let mut found = BTreeSet::new();
-            on_disk(&folder, &folder, &mut found);
+            collect_files(&directory, &directory, &mut found);
             // Ignore build artifacts.
             found.retain(|path| !path.contains("__pycache__") && !path.starts_with("target/"));
             let embedded = embedded.iter().flat_map(|files| files.iter().map(|(path, _)| *path));
             let embedded: BTreeSet<_> = embedded.chain(besides.iter().copied()).map(str::to_owned).collect();
-            assert_eq!(embedded, found, "{}", folder.display());
+            assert_eq!(embedded, found, "{}", directory.display());
         };
         for language in LANGUAGES {
-            let probe = format!("examples/probes/{}", language.word);
+            let probe = format!("examples/probes/{}", language.id);
             compare(&probe, &[language.build, language.probe], &["README.md"]);
-            if language.word != GO.word {
-                let others = format!("sdk/templates/script/{}", language.word);
+            if language.id != GO.id {
+                let others = format!("sdk/templates/script/{}", language.id);
                 compare(&others, &[language.lookup, language.filter], &[]);
             }
         }
@@ -357,8 +365,8 @@ mod tests {
         compare("sdk/templates/script/go/push-filter", &[GO.filter], &[]);
         compare("sdk/templates/script/member-lookup", &[LOOKUP.traces], &[]);
         compare("sdk/templates/script/push-filter", &[FILTER.traces], &[]);
-        let below = |folder: &str, files: &'static [File]| -> Vec<File> {
-            files.iter().map(|(path, text)| (path.strip_prefix(folder).unwrap(), *text)).collect()
+        let below = |directory: &str, files: &'static [EmbeddedFile]| -> Vec<EmbeddedFile> {
+            files.iter().map(|(path, text)| (path.strip_prefix(directory).unwrap(), *text)).collect()
         };
         compare("examples/probes/tool", &[&below("tool/", TOOL)], &[]);
         compare("examples/probes/traces", &[&below("traces/", PROBE.traces)], &[]);
@@ -366,9 +374,9 @@ mod tests {
     }
 
     #[test]
-    fn a_project_has_its_own_name_and_kind_everywhere_and_needs_nothing_above_it() {
+    fn project_is_renamed_and_self_contained() {
         for (language, kind, project) in projects() {
-            let own = format!("line-{}", language.word);
+            let own = format!("line-{}", language.id);
             let mut others =
                 vec!["LINE-", "\"LINE\"", "\"line.", "`line.", &own, "../../", "/../", "since_v", "{{name}}"];
             if kind != PluginKind::HealthCheck {
@@ -381,7 +389,7 @@ mod tests {
                     assert!(!text.contains(left), "{} {kind:?}: {path} has {left}", language.title);
                 }
             }
-            let manifest = Manifest::parse(text(&project, "plugin.toml")).unwrap();
+            let manifest = PluginManifest::parse(text(&project, "plugin.toml")).unwrap();
             assert_eq!((manifest.plugin.name.as_str(), manifest.plugin.kind), ("redis-role", kind));
             let named = |(path, text): &&(String, String)| {
                 !path.ends_with(".trace") && text.contains("\"redis-role\"")
@@ -391,14 +399,14 @@ mod tests {
     }
 
     #[test]
-    fn all_but_one_can_be_made() {
+    fn only_javascript_push_filters_are_unsupported() {
         assert_eq!(projects().count(), 11);
-        let why = JAVASCRIPT.lacks(PluginKind::PushFilter).unwrap();
-        assert!(why.starts_with("push filters are not supported in JavaScript yet"), "{why}");
+        let reason = JAVASCRIPT.unsupported_reason(PluginKind::PushFilter).unwrap();
+        assert!(reason.starts_with("push filters are not supported in JavaScript yet"), "{reason}");
     }
 
     #[test]
-    fn a_project_says_what_it_does_and_how_it_is_built() {
+    fn readme_describes_behavior_and_build() {
         for (language, kind, project) in projects() {
             let readme = text(&project, "README.md");
             let does = match kind {
@@ -411,18 +419,18 @@ mod tests {
                 assert!(readme.contains(part), "{}: {part} is missing in {readme}", language.title);
             }
             assert!(!readme.contains("{{") && !readme.contains("](../"), "{readme}");
-            assert_eq!(readme.contains("`tool/`"), language.tool, "{}", language.title);
-            assert_eq!(project.iter().any(|(path, _)| path == "tool/Cargo.toml"), language.tool);
+            assert_eq!(readme.contains("`tool/`"), language.uses_tool, "{}", language.title);
+            assert_eq!(project.iter().any(|(path, _)| path == "tool/Cargo.toml"), language.uses_tool);
         }
     }
 
     #[test]
-    fn the_traces_are_scripts_of_this_kind_of_plugin() {
+    fn traces_are_scripted_and_match_the_plugin_kind() {
         for (_, kind, project) in projects() {
             for (path, text) in project.iter().filter(|(path, _)| path.ends_with(".trace")) {
-                let trace = Trace::parse(text).unwrap();
-                assert!(trace.head.scripted, "{path}");
-                assert_eq!((trace.head.plugin.as_str(), trace.head.question.kind()), ("redis-role", kind));
+                let trace = CallTrace::parse(text).unwrap();
+                assert!(trace.header.scripted, "{path}");
+                assert_eq!((trace.header.plugin.as_str(), trace.header.input.kind()), ("redis-role", kind));
             }
         }
     }

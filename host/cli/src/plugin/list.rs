@@ -1,32 +1,32 @@
 //! Instance lists for running push filters from the command line.
 
-use muster_wasm::{Candidate, Candidates, Column};
+use muster_wasm::{Candidate, CandidateColumn, Candidates};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum number of instances in a list.
-const MOST: usize = 100_000;
+const MAX_INSTANCES: usize = 100_000;
 
 /// Instances passed to a push filter.
 #[derive(Clone, Debug, Default)]
-pub(super) struct List(Vec<Row>);
+pub(super) struct CandidateList(Vec<CandidateRow>);
 
 /// One instance. The defaults describe a healthy instance in the default service cluster.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Row {
+pub(super) struct CandidateRow {
     pub(super) address: String,
     pub(super) port: u16,
     #[serde(default = "default_cluster")]
     pub(super) cluster: String,
-    #[serde(default = "one")]
+    #[serde(default = "default_weight")]
     pub(super) weight: f64,
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     pub(super) healthy: bool,
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     pub(super) enabled: bool,
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     pub(super) ephemeral: bool,
     #[serde(default)]
     pub(super) metadata: BTreeMap<String, String>,
@@ -36,27 +36,27 @@ fn default_cluster() -> String {
     muster_core::ids::DEFAULT_CLUSTER.into()
 }
 
-const fn one() -> f64 {
+const fn default_weight() -> f64 {
     1.0
 }
 
-const fn yes() -> bool {
+const fn default_true() -> bool {
     true
 }
 
 /// Parses a JSON list of instances.
-pub(super) fn read(text: &str) -> Result<List, String> {
-    let rows: Vec<Row> = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    if rows.len() > MOST {
-        return Err(format!("{} instances exceed the limit of {MOST}", rows.len()));
+pub(super) fn read(text: &str) -> Result<CandidateList, String> {
+    let rows: Vec<CandidateRow> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    if rows.len() > MAX_INSTANCES {
+        return Err(format!("{} instances exceed the limit of {MAX_INSTANCES}", rows.len()));
     }
-    Ok(List(rows))
+    Ok(CandidateList(rows))
 }
 
-impl List {
+impl CandidateList {
     /// Generates `count` instances in three zones and two service clusters.
-    pub(super) fn made(count: u32, healthy: bool) -> Self {
-        let row = |at: u32| Row {
+    pub(super) fn generate(count: u32, healthy: bool) -> Self {
+        let row = |at: u32| CandidateRow {
             address: format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255),
             port: 8080,
             cluster: ["a", "b"][at as usize % 2].to_owned(),
@@ -69,23 +69,23 @@ impl List {
         Self((0..count).map(row).collect())
     }
 
-    fn each<T>(&self, read: impl Fn(&Row) -> T) -> Arc<[T]> {
+    fn each<T>(&self, read: impl Fn(&CandidateRow) -> T) -> Arc<[T]> {
         self.0.iter().map(read).collect()
     }
 }
 
-impl Row {
+impl CandidateRow {
     fn state(&self) -> u8 {
         u8::from(self.healthy) | u8::from(self.enabled) << 1 | u8::from(self.ephemeral) << 2
     }
 }
 
-fn column<'a>(values: impl Iterator<Item = Option<&'a str>>) -> Arc<Column> {
-    let mut column = Column::default();
-    let mut known = BTreeMap::new();
+fn column<'a>(values: impl Iterator<Item = Option<&'a str>>) -> Arc<CandidateColumn> {
+    let mut column = CandidateColumn::default();
+    let mut codes = BTreeMap::new();
     for value in values {
         let code = value.map_or(0, |value| {
-            *known.entry(value).or_insert_with(|| {
+            *codes.entry(value).or_insert_with(|| {
                 column.values.push(value.to_owned());
                 u32::try_from(column.values.len()).unwrap_or(u32::MAX)
             })
@@ -95,16 +95,16 @@ fn column<'a>(values: impl Iterator<Item = Option<&'a str>>) -> Arc<Column> {
     Arc::new(column)
 }
 
-impl Candidates for List {
+impl Candidates for CandidateList {
     fn count(&self) -> u32 {
         u32::try_from(self.0.len()).unwrap_or(u32::MAX)
     }
 
-    fn metadata(&self, key: &str) -> Arc<Column> {
+    fn metadata(&self, key: &str) -> Arc<CandidateColumn> {
         column(self.0.iter().map(|row| row.metadata.get(key).map(String::as_str)))
     }
 
-    fn clusters(&self) -> Arc<Column> {
+    fn clusters(&self) -> Arc<CandidateColumn> {
         column(self.0.iter().map(|row| Some(row.cluster.as_str())))
     }
 
@@ -121,7 +121,7 @@ impl Candidates for List {
     }
 
     fn states(&self) -> Arc<[u8]> {
-        self.each(Row::state)
+        self.each(CandidateRow::state)
     }
 
     fn instance(&self, index: u32) -> Option<Candidate> {
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_read_with_defaults_and_without_surprises() {
+    fn list_applies_defaults_and_rejects_unknown_fields() {
         let list = read(r#"[{"address":"10.0.0.1","port":80},{"address":"10.0.0.2","port":81,"healthy":false,"metadata":{"zone":"b"}}]"#).unwrap();
         assert_eq!((list.count(), list.states().to_vec()), (2, vec![7, 6]));
         assert_eq!(list.metadata("zone").codes, [0, 1]);

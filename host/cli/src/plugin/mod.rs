@@ -1,8 +1,8 @@
 //! `muster plugin`: plugin development tools, and management of plugins on a running node.
 
-mod ask;
 mod bench;
 mod build;
+mod call;
 mod check;
 mod diff;
 mod embedded;
@@ -22,9 +22,9 @@ mod versions;
 
 use super::{Failure, exit};
 use muster_core::plugin::PluginKind;
-use muster_registry::plugins::{self, Component};
+use muster_registry::plugins::{self, PluginComponent};
 use muster_settings::Settings;
-use muster_wasm::{HostOptions, Manifest, PluginHost, PluginInfo};
+use muster_wasm::{PluginHost, PluginHostOptions, PluginInfo, PluginManifest};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 
@@ -34,13 +34,13 @@ pub(super) enum Command {
     ///
     /// A Rust project needs only cargo: the SDK is included and has no dependencies. For other languages, the
     /// project's README lists the prerequisites. JavaScript does not support push filters.
-    New(new::New),
+    New(new::NewProjectArgs),
     /// Build a project into dist/NAME.wasm and its manifest dist/NAME.toml
     ///
     /// Uses cargo if there is a Cargo.toml, and otherwise the project's `build` script, which must write
     /// target/component.wasm. Generated projects with the same MUSTER_TOOLCHAINS=DIR share the tools that
     /// their scripts install.
-    Build(build::Build),
+    Build(build::BuildArgs),
     /// Show a plugin's world, interface version, imports, grants, size, digest, signatures and settings
     Inspect {
         /// Bundled plugin name, project directory, or component file next to its manifest (same name, .toml)
@@ -56,33 +56,33 @@ pub(super) enum Command {
     /// Generate a signing key
     ///
     /// Prints the public key in the form needed for the settings of the nodes that should trust it.
-    Keygen(sign::Keygen),
+    Keygen(sign::KeygenArgs),
     /// Sign a plugin's component and manifest, writing NAME.sig
     ///
     /// Signatures by other keys are kept if they match the same files.
-    Sign(sign::Sign),
+    Sign(sign::SignArgs),
     /// Verify a plugin's signatures; accepts any signer if no key is given
     ///
     /// Exits with 1 if the plugin is unsigned, is signed by none of the keys, or was modified after signing.
-    Verify(sign::Verify),
+    Verify(sign::VerifyArgs),
     /// Compare the grants, imports, limits and settings of two versions
     ///
     /// `+` marks an added capability, `-` a removed one and `~` any other change. Exits with 1 if the new
     /// version requests additional capabilities.
-    Diff(diff::Diff),
+    Diff(diff::PluginDiffArgs),
     /// Pack plugins with their manifests and signatures into a bundle for offline transfer
     ///
     /// The bundle is an OCI image layout, which registry tools can read. The output is reproducible.
-    Pack(ship::Pack),
+    Pack(ship::PackArgs),
     /// Extract plugins from a bundle
     ///
     /// Rejects plugins that were modified after signing. With --key or --config, also rejects plugins without
     /// a trusted signature.
-    Unpack(ship::Unpack),
+    Unpack(ship::UnpackArgs),
     /// Push a plugin to an OCI registry and print the reference to pull
-    Push(ship::Push),
+    Push(ship::PushArgs),
     /// Pull a plugin from an OCI registry by digest and verify it like unpack
-    Pull(ship::Pull),
+    Pull(ship::PullArgs),
     /// List the bundled plugins and, with --config, those in the plugin directory
     List {
         /// Settings file whose plugins.directory is also listed
@@ -93,53 +93,53 @@ pub(super) enum Command {
         json: bool,
     },
     /// Call a plugin once and show its host calls, duration and resource use
-    Run(run::Run),
+    Run(run::PluginRunArgs),
     /// Call a plugin once and save the call as a trace
-    Record(run::Record),
+    Record(run::RecordArgs),
     /// Run the conformance checks: deadlines, memory, settings and secrets
     ///
     /// Suitable for CI. Exits with 0 if all checks pass, and 1 otherwise.
-    Check(check::Check),
+    Check(check::PluginCheckArgs),
     /// Fuzz a health check with mutations of a trace, looking for faults and wrong verdicts
-    Fuzz(fuzz::Fuzz),
+    Fuzz(fuzz::FuzzArgs),
     /// Measure load time and call latency
-    Bench(bench::Bench),
+    Bench(bench::BenchArgs),
     /// Install a new version on a running node and start its rollout
-    Install(versions::Install),
+    Install(versions::InstallArgs),
     /// Promote the candidate to its next stage, or directly to active
-    Rollout(versions::Promote),
+    Rollout(versions::PromoteArgs),
     /// Abort the rollout, or revert to the previous version
-    Rollback(versions::Named),
+    Rollback(versions::PluginNameArgs),
     /// Stop calling a plugin until --release; its instances keep their current health
-    Quarantine(versions::Quarantine),
+    Quarantine(versions::QuarantineArgs),
     /// Grant a health check access to hosts and secrets, on all members
     ///
     /// A grant takes effect immediately, but only as far as the plugin's manifest requests it. Prints the
     /// requested, granted and effective access.
-    Grant(grants::Grant),
+    Grant(grants::GrantArgs),
     /// Revoke cluster-wide grants; [plugins.grants.NAME] in a node's settings is unaffected
-    Revoke(grants::Revoke),
+    Revoke(grants::RevokeArgs),
     /// Show the requested, granted and effective access of health checks
-    Grants(grants::Show),
+    Grants(grants::GrantListArgs),
     /// Bind a push filter to services, on all members
     ///
     /// Takes effect immediately. Only the most specific binding that matches a service applies. Prints the
     /// effective bindings.
-    Bind(filters::Bind),
+    Bind(filters::FilterBindArgs),
     /// Remove the binding with exactly this scope; [[filter]] in a node's settings is unaffected
-    Unbind(filters::Unbind),
+    Unbind(filters::FilterUnbindArgs),
     /// List push filter bindings
-    Filters(filters::Show),
+    Filters(filters::FilterListArgs),
     /// Set the labels that push filters see for subscribers in a network, on all members
-    Label(labels::Label),
+    Label(labels::LabelArgs),
     /// Remove the subscriber labels of a network
-    Unlabel(labels::Unlabel),
+    Unlabel(labels::UnlabelArgs),
     /// List subscriber labels
-    Labels(labels::Show),
+    Labels(labels::LabelListArgs),
     /// Show plugin versions, rollouts and call statistics of a running node
-    Status(versions::Status),
+    Status(versions::PluginStatusArgs),
     /// Replay traces; fails at the first step where the plugin diverges
-    Replay(run::Replay),
+    Replay(run::ReplayArgs),
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
@@ -186,17 +186,17 @@ pub(super) async fn load(plugin: &str) -> Result<(PluginHost, PluginInfo), Failu
 }
 
 /// Like [`load`], but also returns the component.
-async fn load_component(plugin: &str) -> Result<(PluginHost, Component, PluginInfo), Failure> {
-    load_granted(plugin, &Settings::default()).await
+async fn load_component(plugin: &str) -> Result<(PluginHost, PluginComponent, PluginInfo), Failure> {
+    load_with_grants(plugin, &Settings::default()).await
 }
 
 /// Loads a plugin into a host with the grants, limits and name server from `settings`.
-async fn load_granted(
+async fn load_with_grants(
     plugin: &str,
     settings: &Settings,
-) -> Result<(PluginHost, Component, PluginInfo), Failure> {
+) -> Result<(PluginHost, PluginComponent, PluginInfo), Failure> {
     let mut component = find(plugin)?;
-    let host = host_with(settings, project::compiled(&component.origin))?;
+    let host = host_with(settings, project::compile_cache_dir(&component.origin))?;
     let mut info = load_one(&host, component.clone()).await?;
     if component.manifest.plugin.name.is_empty() {
         // Without a manifest only the component itself knows its name.
@@ -206,7 +206,7 @@ async fn load_granted(
     Ok((host, component, info))
 }
 
-async fn load_one(host: &PluginHost, component: Component) -> Result<PluginInfo, Failure> {
+async fn load_one(host: &PluginHost, component: PluginComponent) -> Result<PluginInfo, Failure> {
     let mut infos = plugins::load(host, vec![component]).await.map_err(failed)?;
     infos.pop().ok_or_else(|| Failure::new(exit::FAILED, "no plugin was loaded"))
 }
@@ -218,8 +218,9 @@ fn host() -> Result<PluginHost, Failure> {
 fn host_with(settings: &Settings, cache_dir: Option<PathBuf>) -> Result<PluginHost, Failure> {
     let (hosts, bounds) = (settings.plugins.granted_hosts(), settings.plugins.bounds());
     let name_server = settings.lookup.name_server;
-    let bounded = HostOptions { pool: 64, max_in_flight: 32, name_server, ..HostOptions::default() };
-    PluginHost::new(HostOptions { hosts, bounds, cache_dir, ..bounded })
+    let defaults =
+        PluginHostOptions { pool: 64, max_in_flight: 32, name_server, ..PluginHostOptions::default() };
+    PluginHost::new(PluginHostOptions { hosts, bounds, cache_dir, ..defaults })
         .map_err(|error| Failure::new(exit::FAILED, error))
 }
 
@@ -232,52 +233,56 @@ fn usage(error: impl std::fmt::Display) -> Failure {
 }
 
 /// Where a plugin argument resolves to.
-enum Found {
+enum PluginLocation {
     /// Bundled with this binary.
-    Bundled(Box<Component>),
+    Bundled(Box<PluginComponent>),
     /// A component file.
     File(PathBuf),
 }
 
 /// Resolves a plugin argument: first as a bundled name, then as a project, then as a file.
-fn locate(plugin: &str) -> Result<Found, Failure> {
+fn locate(plugin: &str) -> Result<PluginLocation, Failure> {
     let mut bundled = plugins::bundled().map_err(failed)?;
     if let Some(at) = bundled.iter().position(|one| one.manifest.plugin.name == plugin) {
-        return Ok(Found::Bundled(Box::new(bundled.swap_remove(at))));
+        return Ok(PluginLocation::Bundled(Box::new(bundled.swap_remove(at))));
     }
     let mut path = PathBuf::from(plugin);
     if path.join(project::MANIFEST).is_file() {
-        path = project::component_of(&path)?;
+        path = project::component_path(&path)?;
     }
     if !path.is_file() {
         let names: Vec<_> = bundled.iter().map(|one| one.manifest.plugin.name.as_str()).collect();
-        let text =
-            format!("{plugin:?} is neither a file nor a bundled plugin; the bundled plugins are: {}", names.join(", "));
+        let text = format!(
+            "{plugin:?} is neither a file nor a bundled plugin; the bundled plugins are: {}",
+            names.join(", ")
+        );
         return Err(usage(text));
     }
-    Ok(Found::File(path))
+    Ok(PluginLocation::File(path))
 }
 
-fn find(plugin: &str) -> Result<Component, Failure> {
+fn find(plugin: &str) -> Result<PluginComponent, Failure> {
     match locate(plugin)? {
-        Found::Bundled(component) => Ok(*component),
-        Found::File(path) if path.with_extension("toml").is_file() => plugins::of_file(&path).map_err(failed),
-        Found::File(path) => without_manifest(&path),
+        PluginLocation::Bundled(component) => Ok(*component),
+        PluginLocation::File(path) if path.with_extension("toml").is_file() => {
+            plugins::read_plugin(&path).map_err(failed)
+        }
+        PluginLocation::File(path) => without_manifest(&path),
     }
 }
 
 /// Reads a component without a manifest, giving it the default grants of its kind.
-fn without_manifest(path: &Path) -> Result<Component, Failure> {
+fn without_manifest(path: &Path) -> Result<PluginComponent, Failure> {
     let wasm = plugins::read_component(path).map_err(failed)?;
-    let refused = |error| failed(format!("{}: {error}", path.display()));
-    let inspection = muster_wasm::inspect(&wasm).map_err(refused)?;
-    let mut manifest = Manifest::bundled("", inspection.kind);
+    let load_error = |error| failed(format!("{}: {error}", path.display()));
+    let inspection = muster_wasm::inspect(&wasm).map_err(load_error)?;
+    let mut manifest = PluginManifest::bundled("", inspection.kind);
     if inspection.kind == PluginKind::MemberLookup {
         manifest.grants.fetch = vec!["url".into()];
         manifest.grants.files = vec!["cluster.conf".into()];
         manifest.grants.names = vec!["name".into()];
     }
-    Ok(Component { origin: path.to_owned(), wasm, manifest })
+    Ok(PluginComponent { origin: path.to_owned(), wasm, manifest })
 }
 
 pub(super) fn pretty(value: &Value) -> String {

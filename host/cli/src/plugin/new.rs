@@ -1,6 +1,6 @@
 //! `muster plugin new`: creates a plugin project.
 
-use super::embedded::{self, File, Template};
+use super::embedded::{self, EmbeddedFile, RustTemplate};
 use super::{Failure, failed, languages, usage};
 use crate::{exit, print_line};
 use muster_core::plugin::PluginKind;
@@ -10,29 +10,29 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct New {
+pub(crate) struct NewProjectArgs {
     /// Name of the plugin and its directory: letters, digits and dashes
     #[arg(value_parser = name)]
     name: String,
     /// Kind of plugin
     #[arg(long, value_enum)]
-    kind: Kind,
+    kind: ProjectKind,
     /// Programming language
     #[arg(long, value_enum, default_value = "rust")]
-    lang: Language,
+    lang: ProjectLanguage,
     /// Rust: use the SDK in this directory instead of a copy of the bundled one
     #[arg(long, value_name = "DIR")]
     sdk: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Kind {
+enum ProjectKind {
     HealthCheck,
     MemberLookup,
     PushFilter,
 }
 
-impl Kind {
+impl ProjectKind {
     const fn kind(self) -> PluginKind {
         match self {
             Self::HealthCheck => PluginKind::HealthCheck,
@@ -41,7 +41,7 @@ impl Kind {
         }
     }
 
-    const fn template(self) -> &'static Template {
+    const fn template(self) -> &'static RustTemplate {
         match self {
             Self::HealthCheck => &embedded::HEALTH_CHECK,
             Self::MemberLookup => &embedded::MEMBER_LOOKUP,
@@ -51,7 +51,7 @@ impl Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Language {
+enum ProjectLanguage {
     Rust,
     C,
     Go,
@@ -60,8 +60,8 @@ enum Language {
     Python,
 }
 
-impl Language {
-    const fn template(self) -> Option<&'static languages::Template> {
+impl ProjectLanguage {
+    const fn template(self) -> Option<&'static languages::LanguageTemplate> {
         match self {
             Self::Rust => None,
             Self::C => Some(&languages::C),
@@ -81,30 +81,30 @@ fn name(text: &str) -> Result<String, String> {
     Err("a name must begin with a letter and have at most 64 letters, digits and dashes".into())
 }
 
-pub(super) fn run(new: &New) -> Result<u8, Failure> {
+pub(super) fn run(new: &NewProjectArgs) -> Result<u8, Failure> {
     let other = new.lang.template();
     if let Some(template) = other.filter(|_| new.sdk.is_some()) {
         return Err(usage(format!("--sdk applies only to Rust; there is no SDK for {}", template.title)));
     }
-    if let Some(why) = other.and_then(|template| template.lacks(new.kind.kind())) {
-        return Err(usage(why));
+    if let Some(reason) = other.and_then(|template| template.unsupported_reason(new.kind.kind())) {
+        return Err(usage(reason));
     }
     let root = PathBuf::from(&new.name);
     if root.exists() {
         return Err(usage(format!("{} already exists; choose another name", root.display())));
     }
-    let sdk = new.sdk.as_deref().map(sdk_of).transpose()?;
+    let sdk = new.sdk.as_deref().map(resolve_sdk).transpose()?;
     let written = match other {
         None => write(new, &root, sdk.as_deref()),
-        Some(template) => write_other(&template.project(&new.name, new.kind.kind()), &root),
+        Some(template) => write_script_project(&template.project(&new.name, new.kind.kind()), &root),
     };
     written.map_err(|(path, error)| failed(format!("cannot write {}: {error}", path.display())))?;
-    print_line(&next(new));
+    print_line(&next_steps(new));
     Ok(exit::OK)
 }
 
 /// Returns the instructions printed after a project is created.
-fn next(new: &New) -> String {
+fn next_steps(new: &NewProjectArgs) -> String {
     let (name, kind) = (&new.name, new.kind.kind().world());
     match new.lang.template() {
         None => format!(
@@ -113,22 +113,22 @@ fn next(new: &New) -> String {
         Some(template) => format!(
             "{name}/ is a {kind} plugin in {}. Building it requires {}. Next:\n\
              \n  cd {name}\n  muster plugin build\n  muster plugin replay . traces/*.trace\n  muster plugin check .",
-            template.title, template.needs
+            template.title, template.prerequisites
         ),
     }
 }
 
 /// Returns the absolute path of the SDK directory.
-fn sdk_of(folder: &Path) -> Result<PathBuf, Failure> {
-    let whole = folder.canonicalize().ok().filter(|folder| folder.join("Cargo.toml").is_file());
-    whole.ok_or_else(|| usage(format!("--sdk {}: no Cargo.toml found", folder.display())))
+fn resolve_sdk(directory: &Path) -> Result<PathBuf, Failure> {
+    let absolute = directory.canonicalize().ok().filter(|directory| directory.join("Cargo.toml").is_file());
+    absolute.ok_or_else(|| usage(format!("--sdk {}: no Cargo.toml found", directory.display())))
 }
 
-type Unwritten = (PathBuf, io::Error);
+type FileWriteError = (PathBuf, io::Error);
 
-fn write(new: &New, root: &Path, sdk: Option<&Path>) -> Result<(), Unwritten> {
-    let Template { manifest, source, run } = new.kind.template();
-    let fill = |text: &str| filled(text, new, sdk);
+fn write(new: &NewProjectArgs, root: &Path, sdk: Option<&Path>) -> Result<(), FileWriteError> {
+    let RustTemplate { manifest, source, run } = new.kind.template();
+    let fill = |text: &str| substitute(text, new, sdk);
     let readme = fill(&embedded::README.replace("{{run}}", run));
     for (path, text) in [
         ("Cargo.toml", fill(embedded::CARGO)),
@@ -137,29 +137,29 @@ fn write(new: &New, root: &Path, sdk: Option<&Path>) -> Result<(), Unwritten> {
         ("README.md", readme),
         (".gitignore", fill(embedded::IGNORE)),
     ] {
-        put(&root.join(path), &text)?;
+        write_file(&root.join(path), &text)?;
     }
-    if new.kind == Kind::PushFilter {
+    if new.kind == ProjectKind::PushFilter {
         let (path, text) = embedded::INSTANCES;
-        put(&root.join(path), text)?;
+        write_file(&root.join(path), text)?;
     }
     if sdk.is_some() {
         return Ok(());
     }
     let copy = root.join("muster-sdk");
-    put(&copy.join("Cargo.toml"), &fill(embedded::SDK_CARGO))?;
-    let all = |files: &[File], folder: &Path| {
-        files.iter().try_for_each(|(path, text)| put(&folder.join(path), text))
+    write_file(&copy.join("Cargo.toml"), &fill(embedded::SDK_CARGO))?;
+    let all = |files: &[EmbeddedFile], directory: &Path| {
+        files.iter().try_for_each(|(path, text)| write_file(&directory.join(path), text))
     };
     all(embedded::SDK, &copy)?;
     all(embedded::WIT, &copy.join("wit"))
 }
 
 /// Writes a non-Rust project and makes its scripts executable.
-fn write_other(files: &[(String, String)], root: &Path) -> Result<(), Unwritten> {
+fn write_script_project(files: &[(String, String)], root: &Path) -> Result<(), FileWriteError> {
     for (path, text) in files {
         let path = root.join(path);
-        put(&path, text)?;
+        write_file(&path, text)?;
         if text.starts_with("#!") {
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).map_err(|error| (path, error))?;
         }
@@ -167,14 +167,14 @@ fn write_other(files: &[(String, String)], root: &Path) -> Result<(), Unwritten>
     Ok(())
 }
 
-fn put(path: &Path, text: &str) -> Result<(), Unwritten> {
+fn write_file(path: &Path, text: &str) -> Result<(), FileWriteError> {
     let at = |error| (path.to_owned(), error);
     path.parent().map_or(Ok(()), fs::create_dir_all).map_err(at)?;
     fs::write(path, text).map_err(at)
 }
 
-fn filled(text: &str, new: &New, sdk: Option<&Path>) -> String {
-    let sdk = sdk.map_or_else(|| "muster-sdk".to_owned(), |folder| folder.display().to_string());
+fn substitute(text: &str, new: &NewProjectArgs, sdk: Option<&Path>) -> String {
+    let sdk = sdk.map_or_else(|| "muster-sdk".to_owned(), |directory| directory.display().to_string());
     text.replace("{{name}}", &new.name)
         .replace("{{crate}}", &new.name.to_ascii_lowercase())
         .replace("{{type}}", &type_name(&new.name))
@@ -196,7 +196,7 @@ fn type_name(name: &str) -> String {
     };
     let name: String = name.split('-').map(capital).collect();
     // Names in the SDK and standard preludes.
-    let taken = [
+    let reserved = [
         "Answer",
         "Box",
         "Column",
@@ -236,7 +236,7 @@ fn type_name(name: &str) -> String {
         "View",
         "Write",
     ];
-    if taken.contains(&name.as_str()) { name + "Plugin" } else { name }
+    if reserved.contains(&name.as_str()) { name + "Plugin" } else { name }
 }
 
 #[cfg(test)]
@@ -244,26 +244,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_become_types_that_clash_with_nothing() {
+    fn type_names_avoid_prelude_names() {
         assert_eq!(type_name("redis-role"), "RedisRole");
         assert_eq!(type_name("MYSQL2"), "Mysql2");
         assert_eq!(type_name("target"), "TargetPlugin");
     }
 
-    fn asked(words: &str) -> New {
+    fn parse_args(words: &str) -> NewProjectArgs {
         #[derive(clap::Parser)]
-        struct Line {
+        struct TestCli {
             #[command(flatten)]
-            new: New,
+            new: NewProjectArgs,
         }
-        <Line as clap::Parser>::try_parse_from(words.split(' ')).unwrap().new
+        <TestCli as clap::Parser>::try_parse_from(words.split(' ')).unwrap().new
     }
 
     #[test]
-    fn what_comes_next_fits_the_language() {
-        let rust = next(&asked("new redis --kind push-filter"));
+    fn next_steps_match_the_language() {
+        let rust = next_steps(&parse_args("new redis --kind push-filter"));
         assert!(rust.contains("redis/ is a push-filter plugin") && rust.contains("cargo test"), "{rust}");
-        let c = next(&asked("new redis --kind health-check --lang c"));
+        let c = next_steps(&parse_args("new redis --kind health-check --lang c"));
         for part in ["plugin in C. Building it requires clang", "muster plugin replay . traces/*.trace"] {
             assert!(c.contains(part), "{c}");
         }
@@ -271,13 +271,13 @@ mod tests {
     }
 
     #[test]
-    fn only_rust_has_an_sdk() {
-        let refused = run(&asked("new mine --kind health-check --lang go --sdk x")).unwrap_err();
+    fn sdk_option_requires_rust() {
+        let refused = run(&parse_args("new mine --kind health-check --lang go --sdk x")).unwrap_err();
         assert!(refused.message().contains("--sdk applies only to Rust; there is no SDK for Go"));
     }
 
     #[test]
-    fn names_that_cargo_would_refuse_are_refused() {
+    fn invalid_crate_names_are_rejected() {
         for good in ["a", "redis-role", "MYSQL2"] {
             assert!(name(good).is_ok(), "{good}");
         }

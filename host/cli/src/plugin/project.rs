@@ -1,8 +1,8 @@
 //! Layout of a plugin project.
 
 use super::{Failure, failed, usage};
-use muster_base::secret::variable;
-use muster_wasm::Manifest;
+use muster_base::secret::env_var;
+use muster_wasm::PluginManifest;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,13 +12,13 @@ pub(super) const MANIFEST: &str = "plugin.toml";
 /// Build script of a non-Rust project.
 const SCRIPT: &str = "build";
 /// Where the build script writes the component.
-const LEFT: &str = "target/component.wasm";
+const SCRIPT_OUTPUT: &str = "target/component.wasm";
 
 /// How a project is built.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Toolchain {
     Cargo,
-    Script { script: PathBuf, left: PathBuf },
+    Script { script: PathBuf, output: PathBuf },
 }
 
 /// Detects the toolchain from the project's files.
@@ -26,57 +26,57 @@ pub(super) fn toolchain(root: &Path) -> Result<Toolchain, Failure> {
     if root.join("Cargo.toml").is_file() {
         return Ok(Toolchain::Cargo);
     }
-    let whole = root.canonicalize().map_err(|error| usage(format!("{}: {error}", root.display())))?;
-    let script = whole.join(SCRIPT);
+    let absolute = root.canonicalize().map_err(|error| usage(format!("{}: {error}", root.display())))?;
+    let script = absolute.join(SCRIPT);
     if script.is_file() {
-        return Ok(Toolchain::Script { script, left: whole.join(LEFT) });
+        return Ok(Toolchain::Script { script, output: absolute.join(SCRIPT_OUTPUT) });
     }
     Err(usage(format!(
-        "{}: a project needs either Cargo.toml or a script `{SCRIPT}` that writes {LEFT}; create one \
+        "{}: a project needs either Cargo.toml or a script `{SCRIPT}` that writes {SCRIPT_OUTPUT}; create one \
          with `muster plugin new NAME --kind … --lang …`",
         root.display()
     )))
 }
 
 /// Reads the project's manifest.
-pub(super) fn manifest(root: &Path) -> Result<Manifest, Failure> {
+pub(super) fn manifest(root: &Path) -> Result<PluginManifest, Failure> {
     let path = root.join(MANIFEST);
     let text = fs::read_to_string(&path).map_err(|error| {
         usage(format!("{}: {error}; create a project with `muster plugin new NAME --kind …`", path.display()))
     })?;
-    Manifest::parse(&text).map_err(|error| usage(format!("{}: {error}", path.display())))
+    PluginManifest::parse(&text).map_err(|error| usage(format!("{}: {error}", path.display())))
 }
 
 /// Returns the path of the project's built component.
-pub(super) fn component_of(root: &Path) -> Result<PathBuf, Failure> {
+pub(super) fn component_path(root: &Path) -> Result<PathBuf, Failure> {
     Ok(root.join("dist").join(format!("{}.wasm", manifest(root)?.plugin.name)))
 }
 
 /// Runs the build script and returns the path of the component.
-pub(super) fn run_script(script: &Path, left: PathBuf) -> Result<PathBuf, Failure> {
+pub(super) fn run_script(script: &Path, output: PathBuf) -> Result<PathBuf, Failure> {
     // Remove stale output from an earlier run.
-    match fs::remove_file(&left) {
+    match fs::remove_file(&output) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(failed(format!("{}: {error}", left.display())));
+            return Err(failed(format!("{}: {error}", output.display())));
         }
         _ => {}
     }
-    let folder = script.parent().unwrap_or(Path::new("."));
+    let directory = script.parent().unwrap_or(Path::new("."));
     let status = std::process::Command::new(script)
-        .current_dir(folder)
+        .current_dir(directory)
         .stdin(std::process::Stdio::null())
         .status()
-        .map_err(|error| not_run(script, &error))?;
+        .map_err(|error| spawn_error(script, &error))?;
     if !status.success() {
         return Err(failed(format!("the project does not build: {}: {status}", script.display())));
     }
-    if !left.is_file() {
-        return Err(failed(format!("{} did not produce {LEFT}", script.display())));
+    if !output.is_file() {
+        return Err(failed(format!("{} did not produce {SCRIPT_OUTPUT}", script.display())));
     }
-    Ok(left)
+    Ok(output)
 }
 
-fn not_run(script: &Path, error: &io::Error) -> Failure {
+fn spawn_error(script: &Path, error: &io::Error) -> Failure {
     let shown = script.display();
     failed(match error.kind() {
         io::ErrorKind::PermissionDenied => format!("cannot run {shown}: {error}; run: chmod +x {shown}"),
@@ -90,14 +90,14 @@ fn not_run(script: &Path, error: &io::Error) -> Failure {
 
 /// Returns the compilation cache directory if the component belongs to a project, whose author loads it
 /// repeatedly. The cache is never inside the project, which may be untrusted.
-pub(super) fn compiled(component: &Path) -> Option<PathBuf> {
+pub(super) fn compile_cache_dir(component: &Path) -> Option<PathBuf> {
     let dist = component.canonicalize().ok()?.parent()?.to_owned();
     let built = dist.ends_with("dist") && dist.parent()?.join(MANIFEST).is_file();
-    built.then(|| cache_of_user(variable("XDG_CACHE_HOME"), variable("HOME"))).flatten()
+    built.then(|| user_cache_dir(env_var("XDG_CACHE_HOME"), env_var("HOME"))).flatten()
 }
 
 /// Follows the XDG base directory specification, which ignores relative paths.
-fn cache_of_user(xdg: Option<String>, home: Option<String>) -> Option<PathBuf> {
+fn user_cache_dir(xdg: Option<String>, home: Option<String>) -> Option<PathBuf> {
     let absolute = |path: Option<String>| path.map(PathBuf::from).filter(|path| path.is_absolute());
     let caches = absolute(xdg).or_else(|| absolute(home).map(|home| home.join(".cache")))?;
     Some(caches.join("muster/compiled"))
@@ -110,28 +110,28 @@ mod tests {
     use tempfile::TempDir;
 
     fn folder(files: &[(&str, &str)]) -> TempDir {
-        let folder = TempDir::new().unwrap();
+        let directory = TempDir::new().unwrap();
         for (path, text) in files {
-            let path = folder.path().join(path);
+            let path = directory.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, text).unwrap();
             fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
         }
-        folder
+        directory
     }
 
     fn built(text: &str) -> Result<Vec<u8>, String> {
-        let project = folder(&[("build", text), (LEFT, "of yesterday")]);
-        let Toolchain::Script { script, left } = toolchain(project.path()).unwrap() else {
+        let project = folder(&[("build", text), (SCRIPT_OUTPUT, "of yesterday")]);
+        let Toolchain::Script { script, output } = toolchain(project.path()).unwrap() else {
             panic!("no script")
         };
-        run_script(&script, left)
-            .map(|left| fs::read(left).unwrap())
+        run_script(&script, output)
+            .map(|output| fs::read(output).unwrap())
             .map_err(|failure| failure.message().to_owned())
     }
 
     #[test]
-    fn a_project_is_known_by_its_files() {
+    fn toolchain_is_detected_from_files() {
         let rust = folder(&[("Cargo.toml", ""), ("build", "")]);
         assert_eq!(toolchain(rust.path()).unwrap(), Toolchain::Cargo);
         let nothing = toolchain(folder(&[]).path()).unwrap_err();
@@ -139,30 +139,30 @@ mod tests {
     }
 
     #[test]
-    fn only_what_this_run_of_the_script_left_counts() {
+    fn stale_script_output_is_ignored() {
         assert_eq!(built("#!/bin/sh\nprintf new > target/component.wasm\n").unwrap(), b"new");
         assert!(built("#!/bin/sh\n").unwrap_err().contains("did not produce target/component.wasm"));
         assert!(built("#!/bin/sh\nexit 3\n").unwrap_err().contains("exit status: 3"));
     }
 
     #[test]
-    fn a_script_that_cannot_be_run_says_why() {
+    fn script_spawn_errors_include_a_hint() {
         assert!(built("#!/nowhere/bash\n").unwrap_err().contains("install bash"));
         let project = folder(&[("build", "#!/bin/sh\n")]);
         let script = project.path().join("build");
         fs::set_permissions(&script, fs::Permissions::from_mode(0o644)).unwrap();
-        let refused = run_script(&script, project.path().join(LEFT)).unwrap_err();
+        let refused = run_script(&script, project.path().join(SCRIPT_OUTPUT)).unwrap_err();
         assert!(refused.message().contains("chmod +x"), "{}", refused.message());
     }
 
     #[test]
-    fn compiled_code_is_kept_for_the_user_and_of_projects_only() {
+    fn compile_cache_is_per_user_and_only_for_projects() {
         let text = |text: &str| Some(text.to_owned());
-        let of = |xdg, home| cache_of_user(xdg, home).map(|path| path.to_string_lossy().into_owned());
+        let of = |xdg, home| user_cache_dir(xdg, home).map(|path| path.to_string_lossy().into_owned());
         assert_eq!(of(text("/c"), text("/home/a")).unwrap(), "/c/muster/compiled");
         assert_eq!(of(text("c"), text("/home/a")).unwrap(), "/home/a/.cache/muster/compiled");
         assert_eq!(of(None, None), None);
         let project = folder(&[("dist/x.wasm", "")]);
-        assert_eq!(compiled(&project.path().join("dist/x.wasm")), None, "no manifest beside dist");
+        assert_eq!(compile_cache_dir(&project.path().join("dist/x.wasm")), None, "no manifest beside dist");
     }
 }

@@ -1,15 +1,15 @@
 //! `muster plugin run`, `record` and `replay`: one call, live or from a trace.
 
-use super::ask::{Ask, Loaded, as_json, as_text, code};
+use super::call::{LoadedPlugin, PluginCallArgs, as_json, as_text, code};
 use super::{Failure, failed, pretty, usage};
 use crate::{exit, print_line, runtime};
-use muster_wasm::{End, MAX_TRACE, Trace, Trial};
+use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallReport, TraceEnd};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Run {
+pub(crate) struct PluginRunArgs {
     #[command(flatten)]
-    ask: Ask,
+    ask: PluginCallArgs,
     /// Replay this trace instead of calling a live target
     #[arg(long, value_name = "FILE", conflicts_with = "target")]
     trace: Option<PathBuf>,
@@ -19,16 +19,16 @@ pub(crate) struct Run {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Record {
+pub(crate) struct RecordArgs {
     #[command(flatten)]
-    ask: Ask,
+    ask: PluginCallArgs,
     /// Trace file to write; overwritten if it exists
     #[arg(long, short, value_name = "FILE")]
     out: PathBuf,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Replay {
+pub(crate) struct ReplayArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Recorded or handwritten traces; with several, prints one line each
@@ -39,24 +39,24 @@ pub(crate) struct Replay {
     json: bool,
 }
 
-pub(super) fn run(run: &Run) -> Result<u8, Failure> {
+pub(super) fn run(run: &PluginRunArgs) -> Result<u8, Failure> {
     if let Some(trace) = &run.trace {
-        return again(&run.ask.plugin, std::slice::from_ref(trace), run.json);
+        return replay_files(&run.ask.plugin, std::slice::from_ref(trace), run.json);
     }
     let (_, trial) = runtime()?.block_on(run.ask.record())?;
     print_line(&if run.json { pretty(&as_json(&trial)) } else { as_text(&trial) });
     Ok(code(&trial.trace.end))
 }
 
-pub(super) fn record(record: &Record) -> Result<u8, Failure> {
+pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
     let (_, trial) = runtime()?.block_on(record.ask.record())?;
     let out = &record.out;
     std::fs::write(out, trial.trace.to_text())
         .map_err(|error| failed(format!("{}: {error}", out.display())))?;
     print_line(&as_text(&trial));
     print_line(&format!("{:<9} {}", "trace", out.display()));
-    if !trial.trace.head.withheld.is_empty() {
-        let keys = trial.trace.head.withheld.join(", ");
+    if !trial.trace.header.withheld.is_empty() {
+        let keys = trial.trace.header.withheld.join(", ");
         print_line(&format!(
             "{:<9} {keys}: the trace contains neither the secret nor the data sent",
             "withheld"
@@ -65,25 +65,25 @@ pub(super) fn record(record: &Record) -> Result<u8, Failure> {
     Ok(code(&trial.trace.end))
 }
 
-pub(super) fn replay(replay: &Replay) -> Result<u8, Failure> {
-    again(&replay.plugin, &replay.trace, replay.json)
+pub(super) fn replay(replay: &ReplayArgs) -> Result<u8, Failure> {
+    replay_files(&replay.plugin, &replay.trace, replay.json)
 }
 
 /// Result of replaying one trace.
-struct Replayed<'a> {
+struct ReplayResult<'a> {
     file: &'a Path,
-    trace: Trace,
-    trial: Trial,
+    trace: CallTrace,
+    trial: TestCallReport,
 }
 
-fn again(plugin: &str, files: &[PathBuf], json: bool) -> Result<u8, Failure> {
+fn replay_files(plugin: &str, files: &[PathBuf], json: bool) -> Result<u8, Failure> {
     let traces = files.iter().map(|file| Ok((file, read(file)?))).collect::<Result<Vec<_>, Failure>>()?;
     let (loaded, all) = runtime()?.block_on(async {
-        let loaded = Loaded::new(plugin).await?;
+        let loaded = LoadedPlugin::new(plugin).await?;
         let mut all = Vec::new();
         for (file, trace) in traces {
             let trial = loaded.host.replay(loaded.name(), &trace).await.map_err(failed)?;
-            all.push(Replayed { file, trace, trial });
+            all.push(ReplayResult { file, trace, trial });
         }
         Ok::<_, Failure>((loaded, all))
     })?;
@@ -94,11 +94,11 @@ fn again(plugin: &str, files: &[PathBuf], json: bool) -> Result<u8, Failure> {
         }
         several => several.iter().for_each(|one| print_line(&one.line())),
     }
-    let diverged: Vec<_> = all.iter().filter_map(Replayed::diverged).collect();
+    let diverged: Vec<_> = all.iter().filter_map(ReplayResult::diverged).collect();
     if diverged.is_empty() { Ok(exit::OK) } else { Err(failed(diverged.join("\n"))) }
 }
 
-fn show(one: &Replayed<'_>, name: &str, json: bool) {
+fn show(one: &ReplayResult<'_>, name: &str, json: bool) {
     if json {
         print_line(&pretty(&as_json(&one.trial)));
         return;
@@ -107,8 +107,9 @@ fn show(one: &Replayed<'_>, name: &str, json: bool) {
     if one.trial.diverged.is_some() {
         return;
     }
-    let head = &one.trace.head;
-    let build = if one.trial.trace.head.sha256 == head.sha256 { "the same build" } else { "a different build" };
+    let head = &one.trace.header;
+    let build =
+        if one.trial.trace.header.sha256 == head.sha256 { "the same build" } else { "a different build" };
     let withheld =
         if head.withheld.is_empty() { "" } else { " (the data sent was withheld and not compared)" };
     print_line(&if head.scripted {
@@ -118,14 +119,14 @@ fn show(one: &Replayed<'_>, name: &str, json: bool) {
     });
 }
 
-impl Replayed<'_> {
+impl ReplayResult<'_> {
     /// Formats a summary line: `ok` or `OTHER`, the file, and the outcome.
     fn line(&self) -> String {
         let word = if self.trial.diverged.is_some() { "OTHER" } else { "ok" };
         let end = match &self.trial.trace.end {
-            End::Answer(said) => said["outcome"].as_str().unwrap_or("answered").to_owned(),
-            End::TimedOut => "timed-out".to_owned(),
-            End::Error { code, .. } => code.clone(),
+            TraceEnd::Answer(output) => output["outcome"].as_str().unwrap_or("answered").to_owned(),
+            TraceEnd::TimedOut => "timed-out".to_owned(),
+            TraceEnd::Error { code, .. } => code.clone(),
         };
         format!("{word:<7} {}  {end}", self.file.display())
     }
@@ -136,12 +137,12 @@ impl Replayed<'_> {
 }
 
 /// Reads and parses a trace file.
-pub(super) fn read(file: &Path) -> Result<Trace, Failure> {
-    let refused = |error: &dyn std::fmt::Display| usage(format!("{}: {error}", file.display()));
-    let size = std::fs::metadata(file).map_err(|error| refused(&error))?.len();
-    if size > MAX_TRACE as u64 {
-        return Err(refused(&format!("the trace exceeds the limit of {MAX_TRACE} bytes")));
+pub(super) fn read(file: &Path) -> Result<CallTrace, Failure> {
+    let invalid = |error: &dyn std::fmt::Display| usage(format!("{}: {error}", file.display()));
+    let size = std::fs::metadata(file).map_err(|error| invalid(&error))?.len();
+    if size > MAX_TRACE_BYTES as u64 {
+        return Err(invalid(&format!("the trace exceeds the limit of {MAX_TRACE_BYTES} bytes")));
     }
-    let text = std::fs::read_to_string(file).map_err(|error| refused(&error))?;
-    Trace::parse(&text).map_err(|error| refused(&error))
+    let text = std::fs::read_to_string(file).map_err(|error| invalid(&error))?;
+    CallTrace::parse(&text).map_err(|error| invalid(&error))
 }

@@ -1,14 +1,14 @@
 //! `muster plugin keygen`, `sign` and `verify`.
 
-use super::{Failure, Found, failed, load_component, locate, usage};
+use super::{Failure, PluginLocation, failed, load_component, locate, usage};
 use crate::{exit, print_line, runtime};
 use muster_base::atomic_file::{self, Fsync};
 use muster_settings::Settings;
-use muster_trust::{Package, PublicKey, Signatures, SigningKey, Statement, Trust, TrustKey};
+use muster_trust::{Package, PackageStatement, PublicKey, Signatures, SigningKey, TrustKey, TrustPolicy};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Keygen {
+pub(crate) struct KeygenArgs {
     /// File for the private key; the public key is written next to it, with .pub appended
     file: PathBuf,
     /// Descriptive name, written after the public key [default: the file name]
@@ -17,7 +17,7 @@ pub(crate) struct Keygen {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Sign {
+pub(crate) struct SignArgs {
     /// Project directory, or component file next to its manifest
     #[arg(value_name = "FILE")]
     plugin: String,
@@ -27,17 +27,17 @@ pub(crate) struct Sign {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Verify {
+pub(crate) struct VerifyArgs {
     /// Project directory, or component file next to its manifest and signatures
     #[arg(value_name = "FILE")]
     plugin: String,
     #[command(flatten)]
-    trusting: Trusting,
+    trusting: TrustArgs,
 }
 
 /// Selects the trusted keys.
 #[derive(Debug, clap::Args)]
-pub(super) struct Trusting {
+pub(super) struct TrustArgs {
     /// Trusted key (`ed25519:…`) or a file that contains one; may be repeated
     #[arg(long, value_name = "KEY|FILE")]
     key: Vec<String>,
@@ -46,23 +46,23 @@ pub(super) struct Trusting {
     config: Option<PathBuf>,
 }
 
-impl Trusting {
+impl TrustArgs {
     fn keys(&self) -> Result<Vec<TrustKey>, Failure> {
         self.key.iter().map(|text| trust_key(text)).collect()
     }
 
     /// Returns the policy from the settings plus the given keys. Without settings, requires a signature by
     /// one of the keys, if any.
-    pub(super) fn trust(&self) -> Result<Trust, Failure> {
+    pub(super) fn trust(&self) -> Result<TrustPolicy, Failure> {
         let keys = self.keys()?;
-        let Some(config) = &self.config else { return Ok(Trust::requiring(keys)) };
+        let Some(config) = &self.config else { return Ok(TrustPolicy::requiring(keys)) };
         let mut settings = Settings::load(config).map_err(usage)?;
         settings.plugins.trust_keys.extend(keys);
-        Ok(Trust::from_settings(&settings))
+        Ok(TrustPolicy::from_settings(&settings))
     }
 }
 
-pub(super) fn keygen(keygen: &Keygen) -> Result<u8, Failure> {
+pub(super) fn keygen(keygen: &KeygenArgs) -> Result<u8, Failure> {
     let path = &keygen.file;
     let stem = path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default();
     let name = keygen.name.clone().unwrap_or(stem);
@@ -73,8 +73,9 @@ pub(super) fn keygen(keygen: &Keygen) -> Result<u8, Failure> {
     let key = SigningKey::create(path).map_err(failed)?;
     let public = TrustKey { key: key.public(), name };
     // Validate the name by parsing the printed form.
-    let public: TrustKey = public.to_string().parse().map_err(|_| usage("--name must have at most 64 characters"))?;
-    put(&public_path, format!("{public}\n").as_bytes())?;
+    let public: TrustKey =
+        public.to_string().parse().map_err(|_| usage("--name must have at most 64 characters"))?;
+    write_atomic(&public_path, format!("{public}\n").as_bytes())?;
     print_line(&format!(
         "private key  {}  (readable only by its owner; anyone who has it can sign)\n\
          public key   {}\n\
@@ -88,8 +89,8 @@ pub(super) fn keygen(keygen: &Keygen) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-pub(super) fn sign(sign: &Sign) -> Result<u8, Failure> {
-    let path = file_of(&sign.plugin)?;
+pub(super) fn sign(sign: &SignArgs) -> Result<u8, Failure> {
+    let path = component_file(&sign.plugin)?;
     let key = SigningKey::load(&sign.key).map_err(usage)?;
     // Only sign what a node would load.
     runtime()?.block_on(load_component(&path.to_string_lossy()))?;
@@ -99,48 +100,52 @@ pub(super) fn sign(sign: &Sign) -> Result<u8, Failure> {
     let others = package.signature.as_ref().and_then(|text| Signatures::parse(text).ok());
     let signatures = Signatures::sign(&key, &statement, others);
     let file = path.with_extension("sig");
-    put(&file, signatures.to_string().as_bytes())?;
-    print_line(&format!("{}\n{}", file.display(), signed(&signatures, &statement, |_| None)));
+    write_atomic(&file, signatures.to_string().as_bytes())?;
+    print_line(&format!("{}\n{}", file.display(), format_signers(&signatures, &statement, |_| None)));
     Ok(exit::OK)
 }
 
-pub(super) fn verify(verify: &Verify) -> Result<u8, Failure> {
-    let path = file_of(&verify.plugin)?;
+pub(super) fn verify(verify: &VerifyArgs) -> Result<u8, Failure> {
+    let path = component_file(&verify.plugin)?;
     let mut keys = verify.trusting.keys()?;
     if let Some(config) = &verify.trusting.config {
         keys.extend(Settings::load(config).map_err(usage)?.plugins.trust_keys);
     }
     let package = Package::read(&path).map_err(failed)?;
     let name = |key: &PublicKey| keys.iter().find(|one| one.key == *key).map(|one| one.name.clone());
-    let trust = Trust::requiring(keys.clone());
+    let trust = TrustPolicy::requiring(keys.clone());
     let refused = |error| failed(format!("{}: {error}", path.display()));
-    trust.admit(&package, muster_trust::Source::Folder).map_err(refused)?;
+    trust.admit(&package, muster_trust::PluginOrigin::Directory).map_err(refused)?;
     let Some(Ok(signatures)) = package.signature.as_ref().map(|text| Signatures::parse(text)) else {
         return Err(failed(format!("{}: it is not signed", path.display())));
     };
-    print_line(&format!("{}: valid\n{}", path.display(), signed(&signatures, &package.statement(), name)));
+    print_line(&format!(
+        "{}: valid\n{}",
+        path.display(),
+        format_signers(&signatures, &package.statement(), name)
+    ));
     Ok(exit::OK)
 }
 
 /// Formats the package digest and one line per signer.
-fn signed(
+fn format_signers(
     signatures: &Signatures,
-    statement: &Statement,
+    statement: &PackageStatement,
     name: impl Fn(&PublicKey) -> Option<String>,
 ) -> String {
     let mut lines = vec![format!("package    {}", statement.digest())];
     lines.extend(signatures.iter().map(|one| {
-        let known = name(&one.key).map(|name| format!("  trusted, {name}")).unwrap_or_default();
-        format!("signed by  {}{known}", one.key)
+        let trust_note = name(&one.key).map(|name| format!("  trusted, {name}")).unwrap_or_default();
+        format!("signed by  {}{trust_note}", one.key)
     }));
     lines.join("\n")
 }
 
 /// Resolves a plugin argument to its component file.
-pub(super) fn file_of(plugin: &str) -> Result<PathBuf, Failure> {
+pub(super) fn component_file(plugin: &str) -> Result<PathBuf, Failure> {
     match locate(plugin)? {
-        Found::File(path) => Ok(path),
-        Found::Bundled(_) => {
+        PluginLocation::File(path) => Ok(path),
+        PluginLocation::Bundled(_) => {
             Err(usage(format!("{plugin} is a bundled plugin; it has no files and needs no signature")))
         }
     }
@@ -153,7 +158,7 @@ fn trust_key(text: &str) -> Result<TrustKey, Failure> {
 }
 
 /// Writes a file atomically.
-pub(super) fn put(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub(super) fn write_atomic(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     atomic_file::write(path, bytes, 0o644, Fsync::Never)
         .map_err(|error| failed(format!("{}: {error}", path.display())))
 }

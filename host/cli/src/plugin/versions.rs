@@ -1,12 +1,12 @@
 //! `muster plugin install|rollout|rollback|quarantine|status`: manages plugin versions on a running node.
 
 use super::super::backup::date;
-use super::super::node_api::Server;
+use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
 use super::{failed, pretty};
 use http::Method;
 use hyper::body::Bytes;
-use muster_registry::rollout::Package;
+use muster_registry::rollout::PluginPackage;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
 use serde_json::Value;
 use std::fmt::Write;
@@ -15,12 +15,12 @@ use std::time::Duration;
 
 pub(super) const PATH: &str = "/v3/admin/muster/plugins";
 /// Maximum number of former versions to show.
-const FORMER: usize = 2;
+const MAX_FORMER_VERSIONS: usize = 2;
 /// Interval between polls of a rollout.
-const LOOK: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Install {
+pub(crate) struct InstallArgs {
     /// Component file, next to its manifest (same name, .toml) and signatures (.sig)
     #[arg(value_name = "FILE.wasm")]
     file: PathBuf,
@@ -31,11 +31,11 @@ pub(crate) struct Install {
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Named {
+pub(crate) struct PluginNameArgs {
     /// Name of the plugin
     #[arg(value_name = "NAME")]
     name: String,
@@ -43,29 +43,29 @@ pub(crate) struct Named {
     #[arg(long)]
     kind: Option<String>,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Promote {
+pub(crate) struct PromoteArgs {
     #[command(flatten)]
-    plugin: Named,
+    plugin: PluginNameArgs,
     /// "next" promotes shadow to canary and canary to active; "active" activates immediately
     #[arg(long, value_name = "STAGE", default_value = "next", value_parser = ["next", "active"])]
     to: String,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Quarantine {
+pub(crate) struct QuarantineArgs {
     #[command(flatten)]
-    plugin: Named,
+    plugin: PluginNameArgs,
     /// Release the plugin from quarantine
     #[arg(long)]
     release: bool,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Status {
+pub(crate) struct PluginStatusArgs {
     /// Name of the plugin [default: all]
     #[arg(value_name = "NAME")]
     name: Option<String>,
@@ -76,15 +76,15 @@ pub(crate) struct Status {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
 pub(super) fn encode(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
-pub(super) fn install(install: &Install) -> Result<u8, Failure> {
-    let package = Package::of_file(&install.file).map_err(|error| failed(error.to_string()))?;
+pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
+    let package = PluginPackage::read(&install.file).map_err(|error| failed(error.to_string()))?;
     let encode = |bytes: &[u8]| percent_encode(bytes, NON_ALPHANUMERIC).to_string();
     let signature = package.files.signature.as_deref();
     let signature = signature.map(|bytes| format!("&signature={}", encode(bytes))).unwrap_or_default();
@@ -94,11 +94,11 @@ pub(super) fn install(install: &Install) -> Result<u8, Failure> {
     let (_, name) = package.component.identity();
     let (server, wasm) = (&install.server, package.component.wasm);
     runtime()?.block_on(async {
-        let data = server.ask(Method::POST, &path, wasm).await.map_err(failed)?;
-        let sha256 = shown(&data["sha256"]);
+        let data = server.request(Method::POST, &path, wasm).await.map_err(failed)?;
+        let sha256 = display_value(&data["sha256"]);
         server.print(&format!("{name}: stored, sha256 {sha256}"));
         if install.wait {
-            return follow(server, &name, &data).await;
+            return wait_for_rollout(server, &name, &data).await;
         }
         print_line(&format!("follow the rollout with `muster plugin status {name} --server {}`", server.url));
         Ok(exit::OK)
@@ -106,72 +106,75 @@ pub(super) fn install(install: &Install) -> Result<u8, Failure> {
 }
 
 /// Prints the rollout's progress until the version is active or rolled back.
-async fn follow(server: &Server, name: &str, stored: &Value) -> Result<u8, Failure> {
+async fn wait_for_rollout(server: &NodeClient, name: &str, stored: &Value) -> Result<u8, Failure> {
     // The same component with a different manifest is a different version.
-    let is_it = |one: &Value| ["sha256", "manifestSha256"].iter().all(|key| one[*key] == stored[*key]);
-    let (mut last, mut told) = (String::new(), 0);
+    let is_installed_version =
+        |one: &Value| ["sha256", "manifestSha256"].iter().all(|key| one[*key] == stored[*key]);
+    let (mut last, mut printed) = (String::new(), 0);
     loop {
         let one = one(server, name).await?;
-        let its = one["versions"].as_array().into_iter().flatten().find(|version| is_it(version));
-        let story: Vec<String> = its.map(story).unwrap_or_default();
-        story.iter().skip(told).for_each(|line| print_line(line));
-        told = story.len().max(told);
-        let now = if story.is_empty() { step(&one) } else { waits(&one["rollout"]) };
+        let installed =
+            one["versions"].as_array().into_iter().flatten().find(|version| is_installed_version(version));
+        let story: Vec<String> = installed.map(history_lines).unwrap_or_default();
+        story.iter().skip(printed).for_each(|line| print_line(line));
+        printed = story.len().max(printed);
+        let now = if story.is_empty() { step(&one) } else { waiting_for(&one["rollout"]) };
         if now != last && !now.is_empty() {
             print_line(&now);
         }
         last = now;
-        if is_it(&one["failed"]) && one["rollout"].is_null() {
+        if is_installed_version(&one["failed"]) && one["rollout"].is_null() {
             return Ok(exit::FAILED);
         }
-        let is_active = one["versions"][0]["state"] == "active" && is_it(&one["versions"][0]);
+        let is_active = one["versions"][0]["state"] == "active" && is_installed_version(&one["versions"][0]);
         if is_active {
             return Ok(exit::OK);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn one(server: &Server, name: &str) -> Result<Value, Failure> {
+async fn one(server: &NodeClient, name: &str) -> Result<Value, Failure> {
     let path = format!("{PATH}/versions?name={}", encode(name));
-    let data = server.ask(Method::GET, &path, Bytes::new()).await.map_err(failed)?;
-    let nothing = || failed(format!("the node has no plugin {name:?}"));
-    data.get(0).cloned().ok_or_else(nothing)
+    let data = server.request(Method::GET, &path, Bytes::new()).await.map_err(failed)?;
+    let not_found = || failed(format!("the node has no plugin {name:?}"));
+    data.get(0).cloned().ok_or_else(not_found)
 }
 
-pub(super) fn promote(promote: &Promote) -> Result<u8, Failure> {
+pub(super) fn promote(promote: &PromoteArgs) -> Result<u8, Failure> {
     command(&promote.plugin, "rollout", &format!("&to={}", promote.to))
 }
 
-pub(super) fn rollback(plugin: &Named) -> Result<u8, Failure> {
+pub(super) fn rollback(plugin: &PluginNameArgs) -> Result<u8, Failure> {
     command(plugin, "rollback", "")
 }
 
-pub(super) fn quarantine(quarantine: &Quarantine) -> Result<u8, Failure> {
+pub(super) fn quarantine(quarantine: &QuarantineArgs) -> Result<u8, Failure> {
     command(&quarantine.plugin, "quarantine", &format!("&on={}", !quarantine.release))
 }
 
 /// Sends a command and prints the plugin's resulting status.
-fn command(plugin: &Named, what: &str, more: &str) -> Result<u8, Failure> {
+fn command(plugin: &PluginNameArgs, what: &str, extra_query: &str) -> Result<u8, Failure> {
     let kind = plugin.kind.as_deref().map(|kind| format!("&kind={}", encode(kind))).unwrap_or_default();
-    let path = format!("{PATH}/{what}?name={}{kind}{more}", encode(&plugin.name));
+    let path = format!("{PATH}/{what}?name={}{kind}{extra_query}", encode(&plugin.name));
     runtime()?.block_on(async {
-        plugin.server.ask(Method::POST, &path, Bytes::new()).await.map_err(failed)?;
+        plugin.server.request(Method::POST, &path, Bytes::new()).await.map_err(failed)?;
         plugin.server.print(&as_text(&one(&plugin.server, &plugin.name).await?));
         Ok(exit::OK)
     })
 }
 
-pub(super) fn status(status: &Status) -> Result<u8, Failure> {
+pub(super) fn status(status: &PluginStatusArgs) -> Result<u8, Failure> {
     let name = status.name.as_deref().map(|name| format!("&name={}", encode(name))).unwrap_or_default();
     let scope = if status.cluster { "cluster" } else { "node" };
     let path = format!("{PATH}/versions?scope={scope}{name}");
-    let data = runtime()?.block_on(status.server.ask(Method::GET, &path, Bytes::new())).map_err(failed)?;
+    let data =
+        runtime()?.block_on(status.server.request(Method::GET, &path, Bytes::new())).map_err(failed)?;
     if status.json {
         print_line(&pretty(&data));
         return Ok(exit::OK);
     }
-    let text = if status.cluster { of_members(&data) } else { all_as_text(&data) };
+    let text = if status.cluster { members_as_text(&data) } else { all_as_text(&data) };
     if text.is_empty() {
         let name = status.name.as_deref().unwrap_or_default();
         return Err(failed(format!("the node has no plugin {name:?}")));
@@ -185,9 +188,9 @@ fn all_as_text(plugins: &Value) -> String {
 }
 
 /// Formats each member with its plugins or its error.
-fn of_members(members: &Value) -> String {
+fn members_as_text(members: &Value) -> String {
     let member = |one: &Value| {
-        let head = format!("member {} ({})", shown(&one["member"]), shown(&one["state"]));
+        let head = format!("member {} ({})", display_value(&one["member"]), display_value(&one["state"]));
         let plugins = match one["error"].as_str() {
             Some(error) => format!("{error}\n"),
             None => all_as_text(&one["plugins"]) + "\n",
@@ -198,90 +201,98 @@ fn of_members(members: &Value) -> String {
 }
 
 /// Formats a version's rollout history, one line per event. Older nodes report none.
-fn story(version: &Value) -> Vec<String> {
+fn history_lines(version: &Value) -> Vec<String> {
     let line = |step: &Value| {
-        format!("{}  {}", date(step["time"].as_u64().unwrap_or_default()), shown(&step["text"]))
+        format!("{}  {}", date(step["time"].as_u64().unwrap_or_default()), display_value(&step["text"]))
     };
     version["story"].as_array().into_iter().flatten().map(line).collect()
 }
 
 /// Describes what a rollout is waiting for, without the progress count.
-fn waits(rollout: &Value) -> String {
-    let waits = rollout["waitsFor"].as_str().map(|text| {
+fn waiting_for(rollout: &Value) -> String {
+    let waiting_for = rollout["waitsFor"].as_str().map(|text| {
         let counted = text.split_once(" of ").filter(|(count, _)| count.bytes().all(|c| c.is_ascii_digit()));
         format!("    waiting for {}", counted.map_or(text, |(_, rest)| rest))
     });
-    waits.unwrap_or_default()
+    waiting_for.unwrap_or_default()
 }
 
 /// Describes the rollout stage for an older node, which reports no history.
 fn step(one: &Value) -> String {
     let rollout = &one["rollout"];
     let Some(stage) = rollout["stage"].as_str() else { return progress(one) };
-    let of = if stage == "shadow" { "probes" } else { "targets" };
-    let share = rollout["share"].as_f64().map(|share| format!(" on {:.1} % of the {of}", share * 100.0));
-    let waits = waits(rollout);
+    let unit = if stage == "shadow" { "probes" } else { "targets" };
+    let share = rollout["share"].as_f64().map(|share| format!(" on {:.1} % of the {unit}", share * 100.0));
+    let waits = waiting_for(rollout);
     let waits = if waits.is_empty() { waits } else { format!(", {}", waits.trim_start()) };
-    format!("{}: {stage}{}{waits}", shown(&one["name"]), share.unwrap_or_default())
+    format!("{}: {stage}{}{waits}", display_value(&one["name"]), share.unwrap_or_default())
 }
 
 fn progress(one: &Value) -> String {
     let (rollout, failed) = (&one["rollout"], &one["failed"]);
-    let name = shown(&one["name"]);
+    let name = display_value(&one["name"]);
     match (rollout["stage"].as_str(), failed.is_null()) {
         (Some(stage), _) => {
-            let waits = rollout["waitsFor"].as_str().map(|text| format!(": {text}")).unwrap_or_default();
-            format!("{name}: {stage}{waits}")
+            let waiting_for =
+                rollout["waitsFor"].as_str().map(|text| format!(": {text}")).unwrap_or_default();
+            format!("{name}: {stage}{waiting_for}")
         }
-        (None, false) => format!("{name}: {}", why(failed)),
+        (None, false) => format!("{name}: {}", rollback_reason(failed)),
         (None, true) => format!("{name}: active"),
     }
 }
 
-fn why(failed: &Value) -> String {
+fn rollback_reason(failed: &Value) -> String {
     let example = failed["example"].as_str().map(|text| format!(" ({text})")).unwrap_or_default();
-    format!("rolled back in {}: {}{example}", shown(&failed["stage"]), shown(&failed["message"]))
+    format!(
+        "rolled back in {}: {}{example}",
+        display_value(&failed["stage"]),
+        display_value(&failed["message"])
+    )
 }
 
 /// Formats the versions and rollout of one plugin.
 fn as_text(one: &Value) -> String {
-    let mut text = format!("{} {}", shown(&one["kind"]), shown(&one["name"]));
+    let mut text = format!("{} {}", display_value(&one["kind"]), display_value(&one["name"]));
     for version in one["versions"].as_array().into_iter().flatten() {
-        let (state, sha256) = (shown(&version["state"]), short(&version["sha256"]));
-        let story = story(version);
+        let (state, sha256) = (display_value(&version["state"]), short_digest(&version["sha256"]));
+        let story = history_lines(version);
         let _ = match state.as_str() {
             "failed" if !story.is_empty() => {
-                write!(text, "\n  {state:<12} {sha256}  {}", shown(&version["version"]))
+                write!(text, "\n  {state:<12} {sha256}  {}", display_value(&version["version"]))
             }
             // Older nodes report only the latest failure.
             "failed" => {
                 let story = if version["failed"].is_null() { &one["failed"] } else { &version["failed"] };
-                write!(text, "\n  {state:<12} {sha256}  {}", why(story))
+                write!(text, "\n  {state:<12} {sha256}  {}", rollback_reason(story))
             }
-            _ => write!(text, "\n  {state:<12} {sha256}  {}", health(version)),
+            _ => write!(text, "\n  {state:<12} {sha256}  {}", call_statistics(version)),
         };
         story.iter().for_each(|line| text.extend(["\n      ", line]));
     }
     if !one["rollout"].is_null() {
         let rollout = &one["rollout"];
-        let (agreed, disagreed) = (shown(&rollout["agreed"]), shown(&rollout["disagreed"]));
+        let (agreed, disagreed) = (display_value(&rollout["agreed"]), display_value(&rollout["disagreed"]));
         let stage = progress(one);
         let _ = write!(text, "\n  rollout      {stage}; {agreed} verdicts agree, {disagreed} disagree");
     }
-    for version in one["former"].as_array().into_iter().flatten().take(FORMER) {
-        let (number, sha256) = (shown(&version["version"]), short(&version["sha256"]));
+    for version in one["former"].as_array().into_iter().flatten().take(MAX_FORMER_VERSIONS) {
+        let (number, sha256) = (display_value(&version["version"]), short_digest(&version["sha256"]));
         let _ = write!(text, "\n  {:<12} {sha256}  {number}", "former");
-        story(version).iter().for_each(|line| text.extend(["\n      ", line]));
+        history_lines(version).iter().for_each(|line| text.extend(["\n      ", line]));
     }
     if one["hasPrevious"] == true {
-        let previous =
-            if one["previous"].is_null() { "the bundled version".into() } else { short(&one["previous"]) };
+        let previous = if one["previous"].is_null() {
+            "the bundled version".into()
+        } else {
+            short_digest(&one["previous"])
+        };
         let _ = write!(text, "\n  previous     {previous}");
     }
     text
 }
 
-fn health(version: &Value) -> String {
+fn call_statistics(version: &Value) -> String {
     if version["calls"].is_null() {
         return "not compiled yet".into();
     }
@@ -289,7 +300,7 @@ fn health(version: &Value) -> String {
         version["faults"].as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64()).sum();
     format!(
         "{}, {} calls, {faults} faults, p50 {} us, p99 {} us, CPU {} ms, memory {} KiB",
-        shown(&version["version"]),
+        display_value(&version["version"]),
         version["calls"],
         version["p50Micros"],
         version["p99Micros"],
@@ -298,11 +309,11 @@ fn health(version: &Value) -> String {
     )
 }
 
-fn short(sha256: &Value) -> String {
+fn short_digest(sha256: &Value) -> String {
     sha256.as_str().map_or_else(|| "bundled     ".into(), |text| text.chars().take(12).collect())
 }
 
-fn shown(value: &Value) -> String {
+fn display_value(value: &Value) -> String {
     match value {
         Value::Null => "-".into(),
         Value::String(text) => text.clone(),
@@ -316,18 +327,18 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_member_that_does_not_answer_is_shown_with_those_that_do() {
+    fn unreachable_member_is_listed_with_its_error() {
         let plugin = json!({"kind": "health-check", "name": "PING", "versions": []});
         let members = json!([
             {"member": "10.0.0.1:8848", "state": "UP", "plugins": [plugin], "error": null},
             {"member": "10.0.0.2:8848", "state": "DOWN", "plugins": null, "error": "it is not reached"},
         ]);
         let text = "member 10.0.0.1:8848 (UP)\n  health-check PING\nmember 10.0.0.2:8848 (DOWN)\n  it is not reached";
-        assert_eq!(of_members(&members), text);
+        assert_eq!(members_as_text(&members), text);
     }
 
     #[test]
-    fn the_way_of_a_version_is_seen_at_a_glance() {
+    fn output_shows_versions_and_rollout_progress() {
         let version = |state: &str, sha: &str| {
             json!({"state": state, "sha256": sha.repeat(16), "version": "1.2.0", "calls": 7,
                 "faults": {"plugin.trap": 2}, "p50Micros": 90, "p99Micros": 900, "cpuMillis": 3, "memoryBytes": 2048})
@@ -338,33 +349,33 @@ mod tests {
             "rollout": {"stage": "shadow", "waitsFor": "3 of 50 comparisons", "agreed": 3, "disagreed": 0},
             "failed": {"stage": "canary", "message": "trapped in 1 of 3 calls", "example": "PING: trapped: oh"},
         });
-        let wanted = "health-check PING\n  \
+        let expected = "health-check PING\n  \
             active       abcdabcdabcd  1.2.0, 7 calls, 2 faults, p50 90 us, p99 900 us, CPU 3 ms, memory 2 KiB\n  \
             shadow       012301230123  1.2.0, 7 calls, 2 faults, p50 90 us, p99 900 us, CPU 3 ms, memory 2 KiB\n  \
             failed       987698769876  rolled back in canary: trapped in 1 of 3 calls (PING: trapped: oh)\n  \
             rollout      PING: shadow: 3 of 50 comparisons; 3 verdicts agree, 0 disagree\n  \
             previous     the bundled version";
-        assert_eq!(as_text(&data), wanted);
+        assert_eq!(as_text(&data), expected);
     }
 
     #[test]
-    fn each_version_that_was_given_up_has_its_own_story() {
+    fn each_rolled_back_version_shows_its_own_reason() {
         let failed = |sha: &str, message: &str| {
-            let story = json!({"stage": "active", "message": message, "example": null});
-            json!({"state": "failed", "sha256": sha.repeat(16), "failed": story})
+            let history_lines = json!({"stage": "active", "message": message, "example": null});
+            json!({"state": "failed", "sha256": sha.repeat(16), "failed": history_lines})
         };
         let data = json!({
             "kind": "health-check", "name": "PING",
             "versions": [failed("0123", "an operator rolled it back"), failed("4567", "trapped in 1 of 3 calls")],
         });
-        let wanted = "health-check PING\n  \
+        let expected = "health-check PING\n  \
             failed       012301230123  rolled back in active: an operator rolled it back\n  \
             failed       456745674567  rolled back in active: trapped in 1 of 3 calls";
-        assert_eq!(as_text(&data), wanted);
+        assert_eq!(as_text(&data), expected);
     }
 
     #[test]
-    fn the_story_of_a_version_stands_below_it() {
+    fn rollout_history_is_printed_below_its_version() {
         let step = |seconds: u64, text: &str| json!({"time": seconds * 1_000, "text": text});
         let failed = json!({"stage": "shadow", "message": "trapped", "example": null});
         let bad = json!({"state": "failed", "sha256": "9876".repeat(16), "version": "1.1.0", "failed": failed,
@@ -372,20 +383,22 @@ mod tests {
         let former =
             json!({"version": "1.0.0", "sha256": "0123".repeat(16), "story": [step(4, "replaced by 1.2.0")]});
         let data = json!({"kind": "health-check", "name": "PING", "versions": [bad], "former": [former]});
-        let wanted = "health-check PING\n  \
+        let expected = "health-check PING\n  \
             failed       987698769876  1.1.0\n      \
             1970-01-01 00:00:01 UTC  installed by dana at 10.0.0.9\n      \
             1970-01-01 00:00:03 UTC  rolled back in shadow: trapped\n  \
             former       012301230123  1.0.0\n      \
             1970-01-01 00:00:04 UTC  replaced by 1.2.0";
-        assert_eq!(as_text(&data), wanted);
+        assert_eq!(as_text(&data), expected);
     }
 
     #[test]
-    fn a_step_is_the_same_line_however_far_it_is() {
+    fn stage_line_does_not_change_with_progress() {
         let at = |count: u64, share: f64| {
-            let waits = format!("{count} of 50 answers, at least 60 s");
-            step(&json!({"name": "PING", "rollout": {"stage": "canary", "share": share, "waitsFor": waits}}))
+            let waiting_for = format!("{count} of 50 answers, at least 60 s");
+            step(
+                &json!({"name": "PING", "rollout": {"stage": "canary", "share": share, "waitsFor": waiting_for}}),
+            )
         };
         let line = "PING: canary on 10.0 % of the targets, waiting for 50 answers, at least 60 s";
         assert_eq!((at(0, 0.1).as_str(), at(49, 0.1).as_str()), (line, line));

@@ -1,30 +1,30 @@
 //! `muster raft export`.
 
 use super::super::{Failure, eprint_line, exit};
-use super::Place;
-use muster_raft::offline::{self, ExportError, Exported};
+use super::DataDirArgs;
+use muster_raft::offline::{self, ExportError, ExportSummary};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Export {
+pub(crate) struct RaftExportArgs {
     #[command(flatten)]
-    place: Place,
+    place: DataDirArgs,
     /// Output file, which must not exist [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
-pub(super) fn run(export: &Export) -> Result<u8, Failure> {
-    let held = export.place.look()?;
+pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
+    let locked = export.place.lock_for_read()?;
     let written = match &export.out {
-        None => offline::export(&held.file, &mut BufWriter::new(io::stdout().lock())),
+        None => offline::export(&locked.file, &mut BufWriter::new(io::stdout().lock())),
         Some(path) => {
-            let refused =
+            let create_error =
                 |error: io::Error| Failure::new(exit::USAGE, format!("{}: {error}", path.display()));
-            let mut out = BufWriter::new(File::create_new(path).map_err(refused)?);
-            let written = offline::export(&held.file, &mut out);
+            let mut out = BufWriter::new(File::create_new(path).map_err(create_error)?);
+            let written = offline::export(&locked.file, &mut out);
             written.and_then(|written| {
                 out.flush()?;
                 out.get_ref().sync_all()?;
@@ -33,8 +33,8 @@ pub(super) fn run(export: &Export) -> Result<u8, Failure> {
         }
     };
     match written {
-        Ok(Exported { rows, last, unconfirmed }) => {
-            eprint_line(&format!("{rows} rows, with log entries up to {}", super::shown(last)));
+        Ok(ExportSummary { rows, last, unconfirmed }) => {
+            eprint_line(&format!("{rows} rows, with log entries up to {}", super::format_index(last)));
             if unconfirmed > 0 {
                 eprint_line(&format!(
                     "{unconfirmed} entries at the end of the log were not exported: this node does \

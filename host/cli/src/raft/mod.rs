@@ -8,7 +8,7 @@ mod remove;
 mod status;
 
 use super::{Failure, exit};
-use muster_server::node::{DATA, DataDir, DataDirError, ReadDir};
+use muster_server::node::{DATA_FILE, DataDir, DataDirError, ReadOnlyDataDir};
 use muster_settings::Settings;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
@@ -16,20 +16,20 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
     /// Show a running node's Raft status: role, leader, log, members and quarantine
-    Status(status::Status),
+    Status(status::RaftStatusArgs),
     /// Remove a permanently lost member from the Raft group
     ///
     /// You can run this against any node. Members are never removed automatically, and a lost member still
     /// counts towards the quorum. A member that comes back, even with a new disk, rejoins in its old place
     /// and need not be removed.
-    Remove(remove::Remove),
+    Remove(remove::RemoveMemberArgs),
     /// Check the data of a stopped node without modifying it
     ///
     /// Verifies all checksums, the log (readable, without gaps), the consistency of snapshot, rows and log,
     /// every row, the membership and the quarantine, and suggests a fix for each finding. An unclean shutdown
     /// is not a finding: the next start repairs the file. Exits with 0 if there are no findings, 1 if there
     /// are, and 2 if the check could not run.
-    Doctor(doctor::Doctor),
+    Doctor(doctor::DoctorArgs),
     /// Export the durable rows of a stopped node as JSON lines, without modifying its data
     ///
     /// Each line is {"kind":…,"namespace":…,"group":…,"service":…,"id":…,"value":{…}}, sorted. kind is
@@ -37,14 +37,14 @@ pub(super) enum Command {
     /// operator's overrides of an instance; id is IP:PORT:CLUSTER), or a plugin kind (its desired state on
     /// all members; id is its name). value is the stored form. `muster restore` reads this format. For a
     /// running node, `muster backup` writes the same rows with a digest that proves completeness.
-    Export(export::Export),
+    Export(export::RaftExportArgs),
     /// Rebuild a stopped member with damaged data from the other members
     ///
     /// Asks another member (--server) whether a quorum is running without this one, and changes nothing
     /// otherwise. Then moves the data file and its snapshots to DATA-DIR/before-rebuild-N; nothing is
     /// deleted. Start the node afterwards: it rejoins in its old place and replicates all data from the
     /// others. For a single node, use `muster restore`.
-    Rebuild(rebuild::Rebuild),
+    Rebuild(rebuild::RebuildArgs),
     /// Recover from one node's data after the quorum is permanently lost
     ///
     /// Copies the data file, then makes the stopped node the only member of a new Raft group with all of its
@@ -53,7 +53,7 @@ pub(super) enum Command {
     /// term and, among those, the highest index (`muster raft doctor` shows both). Then start that node, and
     /// start all others with empty data directories: they join and replicate all data. Never use this while a
     /// quorum can still be started.
-    Recover(recover::Recover),
+    Recover(recover::RecoverArgs),
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
@@ -70,7 +70,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
 /// Selects a data directory.
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
-pub(crate) struct Place {
+pub(crate) struct DataDirArgs {
     /// Settings file of the node; its node.data-dir is used
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -80,31 +80,31 @@ pub(crate) struct Place {
 }
 
 /// The data of a stopped node, locked so that the node cannot start.
-struct Held<D> {
+struct LockedData<D> {
     file: PathBuf,
     /// Releases the lock when dropped.
     _directory: D,
 }
 
-impl Place {
+impl DataDirArgs {
     /// Locks the data for modification.
-    fn hold(&self) -> Result<Held<DataDir>, Failure> {
-        self.held(DataDir::open)
+    fn lock_for_write(&self) -> Result<LockedData<DataDir>, Failure> {
+        self.lock_with(DataDir::open)
     }
 
     /// Locks the data for reading. Works on a read-only file system.
-    fn look(&self) -> Result<Held<ReadDir>, Failure> {
-        self.held(ReadDir::open)
+    fn lock_for_read(&self) -> Result<LockedData<ReadOnlyDataDir>, Failure> {
+        self.lock_with(ReadOnlyDataDir::open)
     }
 
-    fn held<D>(&self, open: fn(&Path) -> Result<D, DataDirError>) -> Result<Held<D>, Failure> {
+    fn lock_with<D>(&self, open: fn(&Path) -> Result<D, DataDirError>) -> Result<LockedData<D>, Failure> {
         let path = self.settings()?.0;
-        let file = path.join(DATA);
+        let file = path.join(DATA_FILE);
         if !file.is_file() {
-            let text = format!("{}: not a node's data directory: {DATA} is missing", path.display());
+            let text = format!("{}: not a node's data directory: {DATA_FILE} is missing", path.display());
             return Err(Failure::new(exit::USAGE, text));
         }
-        Ok(Held { file, _directory: open(&path).map_err(in_use)? })
+        Ok(LockedData { file, _directory: open(&path).map_err(in_use)? })
     }
 
     /// Returns the data directory and, for a standalone node, its configured id.
@@ -125,7 +125,7 @@ impl Place {
 /// Converts a failure to lock the data directory into a usage error.
 pub(crate) fn in_use(error: DataDirError) -> Failure {
     let text = match error {
-        DataDirError::Taken { path, pid } => {
+        DataDirError::Locked { path, pid } => {
             let pid = pid.map(|pid| format!(" as process {pid}")).unwrap_or_default();
             let path = path.display();
             format!(
@@ -139,6 +139,6 @@ pub(crate) fn in_use(error: DataDirError) -> Failure {
 }
 
 /// Formats an optional log index.
-fn shown(index: Option<u64>) -> String {
+fn format_index(index: Option<u64>) -> String {
     index.map_or_else(|| "none".into(), |index| index.to_string())
 }

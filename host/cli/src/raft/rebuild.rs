@@ -1,8 +1,8 @@
 //! `muster raft rebuild`.
 
-use super::super::node_api::Server;
+use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
-use super::Place;
+use super::DataDirArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_raft::offline;
@@ -13,29 +13,29 @@ const STATUS: &str = "/v3/admin/muster/status";
 const MIN_VOTERS: usize = 3;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Rebuild {
+pub(crate) struct RebuildArgs {
     #[command(flatten)]
-    place: Place,
+    place: DataDirArgs,
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
 }
 
-pub(super) fn run(rebuild: &Rebuild) -> Result<u8, Failure> {
-    let held = rebuild.place.hold()?;
-    let refused = |why: String| Failure::new(exit::FAILED, format!("nothing was changed: {why}"));
+pub(super) fn run(rebuild: &RebuildArgs) -> Result<u8, Failure> {
+    let locked = rebuild.place.lock_for_write()?;
+    let refused = |reason: String| Failure::new(exit::FAILED, format!("nothing was changed: {reason}"));
     // The group id may be unreadable in a damaged file.
-    let group = offline::examine(&held.file).ok().and_then(|seen| seen.facts.group);
-    let status = runtime()?.block_on(rebuild.server.ask(Method::GET, STATUS, Bytes::new())).map_err(|why| {
-        refused(format!("cannot ask another member whether the cluster has the data; pass its URL with --server. {why}"))
+    let group = offline::examine(&locked.file).ok().and_then(|examination| examination.facts.group);
+    let status = runtime()?.block_on(rebuild.server.request(Method::GET, STATUS, Bytes::new())).map_err(|reason| {
+        refused(format!("cannot ask another member whether the cluster has the data; pass its URL with --server. {reason}"))
     })?;
     check_others(&status, group.as_deref()).map_err(refused)?;
-    let kept = offline::set_aside(&held.file).map_err(|error| {
-        Failure::new(exit::FAILED, format!("cannot move {} aside: {error}", held.file.display()))
+    let moved_to = offline::set_aside(&locked.file).map_err(|error| {
+        Failure::new(exit::FAILED, format!("cannot move {} aside: {error}", locked.file.display()))
     })?;
     print_line(&format!(
         "Moved the durable data to {}.\n\
          Start the node: it rejoins in its old place and replicates all data from the other members. Delete that directory once `muster status` reports no problems.",
-        kept.display()
+        moved_to.display()
     ));
     Ok(exit::OK)
 }

@@ -1,13 +1,13 @@
 //! `muster raft recover`.
 
 use super::super::{Failure, exit, print_line};
-use super::Place;
-use muster_raft::offline::{self, Recovered};
+use super::DataDirArgs;
+use muster_raft::offline::{self, RecoverySummary};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Recover {
+pub(crate) struct RecoverArgs {
     #[command(flatten)]
-    place: Place,
+    place: DataDirArgs,
     /// Perform the recovery; without this flag, only describe it
     #[arg(long)]
     yes: bool,
@@ -20,32 +20,32 @@ const WARNING: &str = "This makes the node the only member of a new Raft group, 
  \n\
  The data file is copied first. To proceed, repeat the command with --yes.";
 
-pub(super) fn run(recover: &Recover) -> Result<u8, Failure> {
-    let held = recover.place.hold()?;
+pub(super) fn run(recover: &RecoverArgs) -> Result<u8, Failure> {
+    let locked = recover.place.lock_for_write()?;
     if !recover.yes {
         return Err(Failure::new(exit::USAGE, format!("nothing was changed\n\n{WARNING}")));
     }
-    let done = offline::recover(&held.file).map_err(|error| Failure::new(exit::FAILED, error))?;
-    print_line(&as_text(&done));
+    let recovered = offline::recover(&locked.file).map_err(|error| Failure::new(exit::FAILED, error))?;
+    print_line(&as_text(&recovered));
     Ok(exit::OK)
 }
 
-fn as_text(done: &Recovered) -> String {
-    let Recovered { backup, node, members, group, last, unconfirmed } = done;
+fn as_text(recovered: &RecoverySummary) -> String {
+    let RecoverySummary { backup, node, members, group, last, unconfirmed } = recovered;
     let others: Vec<String> = members
         .iter()
         .filter(|member| member.id != *node)
         .map(|member| format!("{} ({})", member.address, member.id))
         .collect();
-    let kept = match unconfirmed {
+    let uncommitted_note = match unconfirmed {
         0 => String::new(),
-        some => format!(
-            "\n{some} of them were not known to be committed; they are now treated as committed"
-        ),
+        count => {
+            format!("\n{count} of them were not known to be committed; they are now treated as committed")
+        }
     };
     format!(
         "node {node} is the only member of the new group {group}\n\
-         it has all log entries up to {last}{kept}\n\
+         it has all log entries up to {last}{uncommitted_note}\n\
          removed members: {}\n\
          copy of the previous data: {}\n\
          Now start this node, then start all others with empty data directories.",

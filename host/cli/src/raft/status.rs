@@ -1,6 +1,6 @@
 //! `muster raft status`.
 
-use super::super::node_api::Server;
+use super::super::node_api::NodeClient;
 use super::super::plugin::pretty;
 use super::super::{Failure, exit, print_line, runtime};
 use http::Method;
@@ -9,17 +9,17 @@ use serde_json::Value;
 use std::fmt::Write;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Status {
+pub(crate) struct RaftStatusArgs {
     #[command(flatten)]
-    server: Server,
+    server: NodeClient,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
-pub(super) fn run(status: &Status) -> Result<u8, Failure> {
-    let asked = status.server.ask(Method::GET, "/v3/admin/core/ops/raft", Bytes::new());
-    let data = runtime()?.block_on(asked).map_err(|why| Failure::new(exit::FAILED, why))?;
+pub(super) fn run(status: &RaftStatusArgs) -> Result<u8, Failure> {
+    let request = status.server.request(Method::GET, "/v3/admin/core/ops/raft", Bytes::new());
+    let data = runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))?;
     if status.json {
         print_line(&pretty(&data));
     } else {
@@ -30,10 +30,10 @@ pub(super) fn run(status: &Status) -> Result<u8, Failure> {
 
 /// Formats the Raft status of a node.
 fn as_text(data: &Value) -> String {
-    let plain = |key: &str| shown(&data[key]);
+    let plain = |key: &str| display_value(&data[key]);
     let leader = match &data["leader"] {
         Value::Null => "none".into(),
-        leader => format!("{} ({})", shown(&leader["address"]), leader["id"]),
+        leader => format!("{} ({})", display_value(&leader["address"]), leader["id"]),
     };
     let log = format!(
         "last entry {}, applied {}, snapshot {}, purged up to {}",
@@ -55,20 +55,20 @@ fn as_text(data: &Value) -> String {
     }
     for member in data["members"].as_array().into_iter().flatten() {
         let role = if member["voter"] == true { "voter" } else { "learner" };
-        let leads = if member["id"] == data["leader"]["id"] { ", leader" } else { "" };
+        let leader_note = if member["id"] == data["leader"]["id"] { ", leader" } else { "" };
         let own = if member["id"] == data["id"] { ", this node" } else { "" };
-        let address = shown(&member["address"]);
-        let _ = writeln!(text, "{:<11} {} at {address}, {role}{leads}{own}", "member", member["id"]);
+        let address = display_value(&member["address"]);
+        let _ = writeln!(text, "{:<11} {} at {address}, {role}{leader_note}{own}", "member", member["id"]);
     }
     for one in data["quarantine"].as_array().into_iter().flatten() {
         let (index, number) = (&one["index"], &one["number"]);
-        let reason = shown(&one["reason"]);
+        let reason = display_value(&one["reason"]);
         let _ = writeln!(text, "{:<11} command {number} of log entry {index}: {reason}", "quarantined");
     }
     text.trim_end().to_owned()
 }
 
-fn shown(value: &Value) -> String {
+fn display_value(value: &Value) -> String {
     match value {
         Value::Null => "none".into(),
         Value::String(text) => text.clone(),
@@ -82,7 +82,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn who_leads_and_what_is_in_quarantine_is_seen_at_a_glance() {
+    fn output_shows_leader_members_and_quarantine() {
         let member =
             |id: u64, voter: bool| json!({"id": id, "address": format!("10.0.0.{id}:7848"), "voter": voter});
         let data = json!({

@@ -1,6 +1,6 @@
 //! Unpacks a zip archive and finds the directory that contains the groups.
 
-use super::{ArchiveError, METADATA, OLD_METADATA};
+use super::{ArchiveError, LEGACY_METADATA, METADATA};
 use crate::encoding::decode;
 use std::collections::HashSet;
 use std::io::{Cursor, Read};
@@ -9,25 +9,25 @@ use zip::unstable::read::ZipIterable;
 use zip::{CompressionMethod, ZipArchive};
 
 /// Files and directories that operating systems and tools leave next to configurations.
-pub(super) const CLUTTER: [&str; 8] =
+pub(super) const IGNORED_NAMES: [&str; 8] =
     ["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".ignore", ".git", ".gitkeep", ".keep"];
 /// The first bytes of the `._NAME` files in which macOS stores attributes.
 const APPLE_DOUBLE: &[u8] = b"\x00\x05\x16\x07";
 /// The first bytes of a zip archive.
 const ZIP: &[u8] = b"PK\x03\x04";
 /// Maximum number of enclosing directories to strip.
-const MAX_ENCLOSING_FOLDERS: usize = 8;
+const MAX_ENCLOSING_DIRECTORIES: usize = 8;
 
 /// A file of an archive.
-pub(super) struct Entry {
+pub(super) struct ArchiveEntry {
     /// The path, with `/` between its parts.
     pub(super) name: String,
     /// The content, or why it cannot be read.
-    pub(super) text: Result<String, String>,
+    pub(super) content: Result<String, String>,
 }
 
 /// Unpacks every file except clutter, up to `max_bytes` in total.
-pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<Entry>, ArchiveError> {
+pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<ArchiveEntry>, ArchiveError> {
     let invalid = |error: ZipError| ArchiveError::Empty(format!("not a zip archive ({error})"));
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(invalid)?;
     // `ZipArchive` shows only the last entry of each name, so duplicates need their own pass.
@@ -43,21 +43,19 @@ pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<Entry>, Archive
         }
     }
     let names: Vec<_> = archive.file_names_raw().map(file_name).collect();
-    let (mut entries, mut left) = (Vec::new(), max_bytes);
+    let (mut entries, mut remaining) = (Vec::new(), max_bytes);
     for (index, name) in names.into_iter().enumerate() {
         let Some(name) = name else { continue };
         let mut content = Vec::new();
-        let read = read_entry(&mut archive, index, left + 1, &mut content);
-        left = left.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge(max_bytes))?;
+        let read = read_entry(&mut archive, index, remaining + 1, &mut content);
+        remaining = remaining.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge(max_bytes))?;
         let text = match read {
             Ok(_) if content.starts_with(APPLE_DOUBLE) => continue,
-            Ok(_) if content.starts_with(ZIP) => {
-                Err("nested archive: unpack it and import that".to_owned())
-            }
+            Ok(_) if content.starts_with(ZIP) => Err("nested archive: unpack it and import that".to_owned()),
             Ok(_) => decode(content).map_err(|error| error.to_string()),
             Err(reason) => Err(reason),
         };
-        entries.push(Entry { name, text });
+        entries.push(ArchiveEntry { name, content: text });
     }
     Ok(entries)
 }
@@ -88,7 +86,7 @@ fn file_name(raw: &[u8]) -> Option<String> {
     let name = String::from_utf8_lossy(raw).replace('\\', "/");
     let name = name.trim_start_matches("./").trim_start_matches('/');
     let is_skipped =
-        name.is_empty() || name.ends_with('/') || name.split('/').any(|part| CLUTTER.contains(&part));
+        name.is_empty() || name.ends_with('/') || name.split('/').any(|part| IGNORED_NAMES.contains(&part));
     (!is_skipped).then(|| name.to_owned())
 }
 
@@ -104,32 +102,34 @@ fn is_document(name: &str) -> bool {
 
 /// Strips the directories that enclose all groups (E014), and returns the names of the documents found next
 /// to the groups.
-pub(super) fn strip_enclosing_folders(entries: &mut Vec<Entry>) -> Result<Vec<String>, ArchiveError> {
+pub(super) fn strip_enclosing_directories(
+    entries: &mut Vec<ArchiveEntry>,
+) -> Result<Vec<String>, ArchiveError> {
     let mut documents = Vec::new();
-    for _ in 0..=MAX_ENCLOSING_FOLDERS {
+    for _ in 0..=MAX_ENCLOSING_DIRECTORIES {
         documents.extend(entries.extract_if(.., |entry| is_document(&entry.name)).map(|entry| entry.name));
-        let Some(folder) = enclosing_folder(entries)? else { break };
-        entries.iter_mut().for_each(|entry| entry.name.replace_range(..=folder.len(), ""));
+        let Some(dir) = enclosing_directory(entries)? else { break };
+        entries.iter_mut().for_each(|entry| entry.name.replace_range(..=dir.len(), ""));
     }
     Ok(documents)
 }
 
 /// Returns the directory that contains all entries, unless it is a group.
-fn enclosing_folder(entries: &[Entry]) -> Result<Option<String>, ArchiveError> {
-    let Some((folder, _)) = entries.first().and_then(|entry| entry.name.split_once('/')) else {
+fn enclosing_directory(entries: &[ArchiveEntry]) -> Result<Option<String>, ArchiveError> {
+    let Some((dir, _)) = entries.first().and_then(|entry| entry.name.split_once('/')) else {
         return Ok(None);
     };
     let inner: Option<Vec<&str>> =
-        entries.iter().map(|entry| entry.name.strip_prefix(folder)?.strip_prefix('/')).collect();
+        entries.iter().map(|entry| entry.name.strip_prefix(dir)?.strip_prefix('/')).collect();
     let Some(inner) = inner else { return Ok(None) };
-    if inner.iter().any(|name| [METADATA, OLD_METADATA].contains(name)) {
-        return Ok(Some(folder.to_owned()));
+    if inner.iter().any(|name| [METADATA, LEGACY_METADATA].contains(name)) {
+        return Ok(Some(dir.to_owned()));
     }
     if !inner.iter().any(|name| name.contains('/')) {
         return Ok(None);
     }
     match inner.iter().find(|name| !name.contains('/') && !is_document(name)) {
-        Some(file) => Err(ArchiveError::Ambiguous { folder: folder.to_owned(), file: (*file).to_owned() }),
-        None => Ok(Some(folder.to_owned())),
+        Some(file) => Err(ArchiveError::Ambiguous { directory: dir.to_owned(), file: (*file).to_owned() }),
+        None => Ok(Some(dir.to_owned())),
     }
 }

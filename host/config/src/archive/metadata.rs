@@ -1,13 +1,13 @@
 //! Reads and writes the metadata entry of an archive.
 
-use super::Item;
-use muster_core::config::{Given, Kind, parse_tags};
+use super::ArchiveItem;
+use muster_core::config::{ConfigType, PublishMetadata, parse_tags};
 use saphyr_parser::{Event, Parser, ScalarStyle};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
 /// Metadata by group and data id.
-pub(super) type Metadata = BTreeMap<(String, String), Given>;
+pub(super) type ArchiveMetadata = BTreeMap<(String, String), PublishMetadata>;
 
 /// Maximum number of characters that the YAML parser may read between two events. In brackets it buffers every token, at about
 /// 100 bytes each, until it knows that they are not part of a key.
@@ -26,8 +26,8 @@ pub(super) enum Unreadable {
 }
 
 /// Reads the list under the first key, whatever that is called (E004, E005).
-pub(super) fn read(text: &str, max_items: usize) -> Result<Metadata, Unreadable> {
-    let (mut metadata, mut item, mut items) = (Metadata::new(), None::<BTreeMap<String, String>>, 0);
+pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, Unreadable> {
+    let (mut metadata, mut item, mut items) = (ArchiveMetadata::new(), None::<BTreeMap<String, String>>, 0);
     let (mut depth, mut key, mut root_keys, mut is_map) = (0_usize, None::<String>, 0, false);
     let lookahead = Cell::new(0);
     let characters = text.chars().take_while(|_| lookahead.replace(lookahead.get() + 1) < MAX_LOOKAHEAD);
@@ -55,7 +55,7 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<Metadata, Unreadable>
             Event::MappingEnd | Event::SequenceEnd => {
                 depth = depth.checked_sub(1).ok_or(Unreadable::Malformed)?;
                 if let Some(item) = item.take_if(|_| depth < 3) {
-                    metadata.extend([given(item).ok_or(Unreadable::Malformed)?]);
+                    metadata.extend([parse_item(item).ok_or(Unreadable::Malformed)?]);
                 }
                 key = None;
             }
@@ -80,25 +80,25 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<Metadata, Unreadable>
     if root_keys > 0 { Ok(metadata) } else { Err(Unreadable::Malformed) }
 }
 
-fn given(mut item: BTreeMap<String, String>) -> Option<((String, String), Given)> {
+fn parse_item(mut item: BTreeMap<String, String>) -> Option<((String, String), PublishMetadata)> {
     let mut take = |name: &str| item.remove(name).filter(|text| !text.trim().is_empty());
     let key = (take("group")?, take("dataId")?);
-    let given = Given {
-        kind: take("type").map(|word| Kind::of(&word).unwrap_or_default()),
+    let metadata = PublishMetadata {
+        kind: take("type").map(|name| ConfigType::from_name(&name).unwrap_or_default()),
         app: take("appName").map(Into::into),
         tags: take("configTags").map(|tags| parse_tags(&tags)),
         description: take("desc").map(Into::into),
         encrypted_key: take("encryptedDataKey").unwrap_or_default().into(),
-        ..Given::default()
+        ..PublishMetadata::default()
     };
-    Some((key, given))
+    Some((key, metadata))
 }
 
 /// Lines `<group>.<dataId with its last dot turned into ~>.app=<application>` (E002, E003).
-pub(super) fn read_old(text: &str, max_items: usize) -> Result<BTreeMap<String, String>, Unreadable> {
+pub(super) fn read_legacy(text: &str, max_items: usize) -> Result<BTreeMap<String, String>, Unreadable> {
     let lines = text.split(['\n', '\r', '|']).map(str::trim).filter(|line| !line.is_empty());
-    let pair = |(at, line): (usize, &str)| {
-        if at >= max_items {
+    let pair = |(index, line): (usize, &str)| {
+        if index >= max_items {
             return Err(Unreadable::TooManyItems);
         }
         let (name, app) =
@@ -111,36 +111,36 @@ pub(super) fn read_old(text: &str, max_items: usize) -> Result<BTreeMap<String, 
 }
 
 /// Returns a configuration's key in legacy metadata.
-pub(super) fn old_name(group: &str, data_id: &str) -> String {
+pub(super) fn legacy_key(group: &str, data_id: &str) -> String {
     let data_id =
         data_id.rsplit_once('.').map_or_else(|| data_id.to_owned(), |(name, end)| format!("{name}~{end}"));
     format!("{group}.{data_id}.app")
 }
 
 /// Renders metadata that both [`read`] and Nacos can parse.
-pub(super) fn written(items: &[Item]) -> String {
+pub(super) fn render(items: &[ArchiveItem]) -> String {
     let mut text = String::from("metadata:\n");
     if items.is_empty() {
         return "metadata: []\n".into();
     }
-    for Item { group, data_id, given, .. } in items {
-        let kind = given.kind.unwrap_or_default();
+    for ArchiveItem { group, data_id, metadata: parse_item, .. } in items {
+        let kind = parse_item.kind.unwrap_or_default();
         // Nacos cannot import an item without a type (E012).
-        let kind = if kind == Kind::Unset { Kind::Text } else { kind };
-        let tags = given.tags.as_ref().map(|tags| tags.join(","));
+        let kind = if kind == ConfigType::Unset { ConfigType::Text } else { kind };
+        let tags = parse_item.tags.as_ref().map(|tags| tags.join(","));
         let fields = [
-            ("appName", given.app.as_deref()),
+            ("appName", parse_item.app.as_deref()),
             ("configTags", tags.as_deref()),
             ("dataId", Some(data_id.as_str())),
-            ("desc", given.description.as_deref()),
+            ("desc", parse_item.description.as_deref()),
             ("group", Some(group.as_str())),
-            ("type", Some(kind.word())),
-            ("encryptedDataKey", Some(&*given.encrypted_key)),
+            ("type", Some(kind.as_str())),
+            ("encryptedDataKey", Some(&*parse_item.encrypted_key)),
         ];
         let fields =
             fields.into_iter().filter_map(|(name, text)| Some((name, text.filter(|text| !text.is_empty())?)));
-        for (at, (name, value)) in fields.enumerate() {
-            let start = if at == 0 { "- " } else { "  " };
+        for (index, (name, value)) in fields.enumerate() {
+            let start = if index == 0 { "- " } else { "  " };
             text.push_str(&format!("{start}{name}: {}\n", quoted(value)));
         }
     }
@@ -162,11 +162,11 @@ fn quoted(value: &str) -> String {
 }
 
 /// Renders metadata in the 1.x format. The result is empty if no item has an application.
-pub(super) fn written_old(items: &[Item]) -> String {
-    let line = |item: &Item| {
-        let app = item.given.app.as_deref().filter(|app| !app.is_empty())?;
+pub(super) fn render_legacy(items: &[ArchiveItem]) -> String {
+    let line = |item: &ArchiveItem| {
+        let app = item.metadata.app.as_deref().filter(|app| !app.is_empty())?;
         let app = OLD_ESCAPES.iter().fold(app.to_owned(), |app, (raw, escaped)| app.replace(raw, escaped));
-        Some(format!("{}={app}\r\n", old_name(&item.group, &item.data_id)))
+        Some(format!("{}={app}\r\n", legacy_key(&item.group, &item.data_id)))
     };
     items.iter().filter_map(line).collect()
 }

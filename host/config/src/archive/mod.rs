@@ -9,18 +9,18 @@ mod names;
 mod read;
 mod write;
 
-pub use read::{Contents, count, read, read_within};
-pub use write::{Style, write};
+pub use read::{ArchiveContents, count, read, read_within};
+pub use write::{MetadataFormat, write};
 
-use muster_core::config::Given;
+use muster_core::config::PublishMetadata;
 
 /// Name of the metadata entry.
 const METADATA: &str = ".metadata.yml";
 /// Name of the metadata entry in 1.x archives.
-const OLD_METADATA: &str = ".meta.yml";
+const LEGACY_METADATA: &str = ".meta.yml";
 
 /// Maximum total size of the unpacked contents. An archive can expand to a thousand times its size.
-pub const MOST: u64 = 256 << 20;
+pub const MAX_UNPACKED_BYTES: u64 = 256 << 20;
 
 /// Maximum ratio of unpacked to packed bytes, beyond [`BASE_UNPACKED_BYTES`]. Configurations compress by a factor of 3 to 15.
 pub const MAX_EXPANSION: u64 = 32;
@@ -44,12 +44,12 @@ pub enum ArchiveError {
     Duplicate(String),
     /// The only top-level directory contains both files and directories.
     #[error(
-        "{folder:?} contains both directories and the file {file:?}, so it could be a group or \
+        "{directory:?} contains both directories and the file {file:?}, so it could be a group or \
          enclose the groups: pack only GROUP/NAME entries"
     )]
     Ambiguous {
         /// The top-level directory.
-        folder: String,
+        directory: String,
         /// A file directly in it.
         file: String,
     },
@@ -57,15 +57,15 @@ pub enum ArchiveError {
 
 /// A configuration in an archive.
 #[derive(Clone, Debug, Default)]
-pub struct Item {
+pub struct ArchiveItem {
     /// The group.
     pub group: String,
     /// The data id.
     pub data_id: String,
     /// The content.
-    pub text: String,
+    pub content: String,
     /// The type, application and other metadata.
-    pub given: Given,
+    pub metadata: PublishMetadata,
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 //! A name that would lead out of its folder, or that an import would take for something else, has its first character
 //! percent-encoded. No group or data id contains `%`, so this is reversible.
 
-use super::entries::CLUTTER;
-use super::{METADATA, OLD_METADATA};
+use super::entries::IGNORED_NAMES;
+use super::{LEGACY_METADATA, METADATA};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode_byte, utf8_percent_encode};
 
 const SEPARATORS: &AsciiSet = &CONTROLS.add(b'/').add(b'\\').add(b'%');
@@ -16,7 +16,7 @@ pub(super) fn entry_name(group: &str, data_id: &str) -> String {
 }
 
 fn is_special(name: &str) -> bool {
-    [".", "..", METADATA, OLD_METADATA].contains(&name) || CLUTTER.contains(&name)
+    [".", "..", METADATA, LEGACY_METADATA].contains(&name) || IGNORED_NAMES.contains(&name)
 }
 
 /// A special name starts with an ASCII character.

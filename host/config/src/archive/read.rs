@@ -1,11 +1,14 @@
 //! Reads the configurations of an archive.
 
-use super::entries::{Entry, strip_enclosing_folders, unpack};
-use super::metadata::{self, Metadata, Unreadable};
-use super::{ArchiveError, BASE_UNPACKED_BYTES, Item, MAX_EXPANSION, METADATA, MOST, OLD_METADATA, names};
+use super::entries::{ArchiveEntry, strip_enclosing_directories, unpack};
+use super::metadata::{self, ArchiveMetadata, Unreadable};
+use super::{
+    ArchiveError, ArchiveItem, BASE_UNPACKED_BYTES, LEGACY_METADATA, MAX_EXPANSION, MAX_UNPACKED_BYTES,
+    METADATA, names,
+};
 use crate::syntax;
 use bytes::Bytes;
-use muster_core::config::{Given, Kind};
+use muster_core::config::{ConfigType, PublishMetadata};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek};
 use zip::ZipArchive;
@@ -15,9 +18,9 @@ const MAX_MISSING_FILES: usize = 20_000;
 
 /// The contents of an archive.
 #[derive(Clone, Debug, Default)]
-pub struct Contents {
+pub struct ArchiveContents {
     /// The configurations.
-    pub items: Vec<Item>,
+    pub items: Vec<ArchiveItem>,
     /// Entries that cannot be imported, each as `NAME (reason)`.
     pub unrecognised: Vec<String>,
     /// Documents outside every group, such as a README.
@@ -28,40 +31,43 @@ pub struct Contents {
 ///
 /// # Errors
 /// [`ArchiveError`].
-pub fn read(archive: Bytes) -> Result<Contents, ArchiveError> {
-    read_within(&archive, MOST.min(BASE_UNPACKED_BYTES + MAX_EXPANSION * archive.len() as u64))
+pub fn read(archive: Bytes) -> Result<ArchiveContents, ArchiveError> {
+    read_within(&archive, MAX_UNPACKED_BYTES.min(BASE_UNPACKED_BYTES + MAX_EXPANSION * archive.len() as u64))
 }
 
 /// Reads an archive that unpacks to at most `max_bytes`.
 ///
 /// # Errors
 /// [`ArchiveError`].
-pub fn read_within(archive: &[u8], max_bytes: u64) -> Result<Contents, ArchiveError> {
+pub fn read_within(archive: &[u8], max_bytes: u64) -> Result<ArchiveContents, ArchiveError> {
     let mut entries = unpack(archive, max_bytes)?;
     let max_items = entries.len() + MAX_MISSING_FILES;
-    let mut found = Contents { ignored: strip_enclosing_folders(&mut entries)?, ..Contents::default() };
-    let mut take =
-        |name: &str| entries.iter().position(|entry| entry.name == name).map(|at| entries.remove(at).text);
-    let (new, old) = (take(METADATA), take(OLD_METADATA));
+    let mut contents =
+        ArchiveContents { ignored: strip_enclosing_directories(&mut entries)?, ..ArchiveContents::default() };
+    let mut take = |name: &str| {
+        entries.iter().position(|entry| entry.name == name).map(|index| entries.remove(index).content)
+    };
+    let (new, old) = (take(METADATA), take(LEGACY_METADATA));
     let mut listed = parse(METADATA, new, |text| metadata::read(text, max_items))?;
-    let apps =
-        parse(OLD_METADATA, old.filter(|_| listed.is_none()), |text| metadata::read_old(text, max_items))?
-            .unwrap_or_default();
-    for Entry { name, text } in entries {
+    let apps = parse(LEGACY_METADATA, old.filter(|_| listed.is_none()), |text| {
+        metadata::read_legacy(text, max_items)
+    })?
+    .unwrap_or_default();
+    for ArchiveEntry { name, content: text } in entries {
         match item(&name, text, listed.as_mut(), &apps) {
-            Ok(item) => found.items.push(item),
-            Err(reason) => found.unrecognised.push(format!("{name} ({reason})")),
+            Ok(item) => contents.items.push(item),
+            Err(reason) => contents.unrecognised.push(format!("{name} ({reason})")),
         }
     }
     let missing = listed.unwrap_or_default().into_keys();
     let missing = missing
         .map(|(group, data_id)| format!("{group}/{data_id} ({METADATA} lists it, but the file is missing)"));
-    found.unrecognised.extend(missing);
-    if found.items.is_empty() {
-        let reason = found.unrecognised.into_iter().next();
+    contents.unrecognised.extend(missing);
+    if contents.items.is_empty() {
+        let reason = contents.unrecognised.into_iter().next();
         return Err(ArchiveError::Empty(reason.unwrap_or_else(|| "the archive is empty".into())));
     }
-    Ok(found)
+    Ok(contents)
 }
 
 /// Counts the configurations of an exported archive without unpacking them.
@@ -85,10 +91,11 @@ fn parse<T>(
             Unreadable::LongValue => {
                 "a value or bracketed list is too long: write one `- ` item per configuration".into()
             }
-            Unreadable::Malformed if name == METADATA => syntax::mistake(Kind::Yaml, text).map_or_else(
-                || "expected a list under `metadata:` whose items have a dataId and a group".into(),
-                |mistake| mistake.to_string(),
-            ),
+            Unreadable::Malformed if name == METADATA => syntax::find_error(ConfigType::Yaml, text)
+                .map_or_else(
+                    || "expected a list under `metadata:` whose items have a dataId and a group".into(),
+                    |syntax_error| syntax_error.to_string(),
+                ),
             Unreadable::Malformed => "expected lines such as GROUP.NAME~yaml.app=APPLICATION".into(),
         })
     };
@@ -99,33 +106,35 @@ fn parse<T>(
 fn item(
     name: &str,
     text: Result<String, String>,
-    listed: Option<&mut Metadata>,
+    listed: Option<&mut ArchiveMetadata>,
     apps: &BTreeMap<String, String>,
-) -> Result<Item, String> {
+) -> Result<ArchiveItem, String> {
     let parts = name.split_once('/').filter(|(group, data_id)| !group.is_empty() && !data_id.contains('/'));
     let Some((group, data_id)) = parts else {
         return Err(text.err().unwrap_or_else(|| "entries must be named GROUP/NAME".into()));
     };
     let (group, data_id) = (&names::decode(group), &names::decode(data_id));
     let is_export = listed.is_some();
-    let given = match listed {
+    let metadata = match listed {
         Some(listed) => listed.remove(&(group.to_owned(), data_id.to_owned())),
         None => {
-            let app = apps.get(&metadata::old_name(group, data_id)).map(|app| app.as_str().into());
-            Some(Given { app, ..Given::default() })
+            let app = apps.get(&metadata::legacy_key(group, data_id)).map(|app| app.as_str().into());
+            Some(PublishMetadata { app, ..PublishMetadata::default() })
         }
     };
     let mut text = text?;
     // E013
-    let mut given =
-        given.ok_or_else(|| format!("{METADATA} does not list it: add it there, or remove {METADATA}"))?;
+    let mut metadata =
+        metadata.ok_or_else(|| format!("{METADATA} does not list it: add it there, or remove {METADATA}"))?;
     // E012, E015
-    given.kind = given.kind.or_else(|| Kind::of_name(data_id)).or(Some(Kind::Text));
+    metadata.kind = metadata.kind.or_else(|| ConfigType::from_extension(data_id)).or(Some(ConfigType::Text));
     // Exports round-trip byte for byte. In other archives an editor added the byte order mark, which clients
     // misread in these two types.
-    if !is_export && matches!(given.kind, Some(Kind::Json | Kind::Properties)) && text.starts_with('\u{feff}')
+    if !is_export
+        && matches!(metadata.kind, Some(ConfigType::Json | ConfigType::Properties))
+        && text.starts_with('\u{feff}')
     {
         text.remove(0);
     }
-    Ok(Item { group: group.to_owned(), data_id: data_id.to_owned(), text, given })
+    Ok(ArchiveItem { group: group.to_owned(), data_id: data_id.to_owned(), content: text, metadata })
 }

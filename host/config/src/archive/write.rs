@@ -1,38 +1,38 @@
 //! Writes archives.
 
-use super::metadata::{written, written_old};
+use super::metadata::{render, render_legacy};
 use super::names::entry_name;
-use super::{Item, METADATA, OLD_METADATA};
+use super::{ArchiveItem, LEGACY_METADATA, METADATA};
 use std::io::{self, Write};
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
 /// Format of the metadata entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Style {
+pub enum MetadataFormat {
     /// `.metadata.yml`
-    New,
+    Current,
     /// `.meta.yml`, as Nacos 1.x reads it
-    Old,
+    Legacy,
 }
 
 /// Discards all writes after a failure. The zip library finishes an archive on drop, and a truncated one must
 /// not look complete.
-struct Guarded<W> {
+struct FusedWriter<W> {
     out: W,
-    broken: std::rc::Rc<std::cell::Cell<bool>>,
+    failed: std::rc::Rc<std::cell::Cell<bool>>,
 }
 
-impl<W: Write> Write for Guarded<W> {
+impl<W: Write> Write for FusedWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.broken.get() {
+        if self.failed.get() {
             return Ok(bytes.len());
         }
-        self.out.write(bytes).inspect_err(|_| self.broken.set(true))
+        self.out.write(bytes).inspect_err(|_| self.failed.set(true))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if self.broken.get() { Ok(()) } else { self.out.flush() }
+        if self.failed.get() { Ok(()) } else { self.out.flush() }
     }
 }
 
@@ -42,32 +42,32 @@ impl<W: Write> Write for Guarded<W> {
 /// Returns the errors of `next` and `out`. The partial output is not a valid archive.
 pub fn write(
     out: impl Write,
-    style: Style,
-    mut next: impl FnMut() -> io::Result<Option<Item>>,
+    format: MetadataFormat,
+    mut next: impl FnMut() -> io::Result<Option<ArchiveItem>>,
 ) -> io::Result<()> {
-    let broken = std::rc::Rc::default();
-    let mut archive = ZipWriter::new_stream(Guarded { out, broken: std::rc::Rc::clone(&broken) });
+    let failed = std::rc::Rc::default();
+    let mut archive = ZipWriter::new_stream(FusedWriter { out, failed: std::rc::Rc::clone(&failed) });
     let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated);
     let mut entry = |name: &str, text: &str| -> io::Result<()> {
         archive.start_file(name, options)?;
         archive.write_all(text.as_bytes())
     };
-    let mut all = || {
+    let mut write_entries = || {
         let mut items = Vec::new();
         while let Some(mut item) = next()? {
-            entry(&entry_name(&item.group, &item.data_id), &std::mem::take(&mut item.text))?;
+            entry(&entry_name(&item.group, &item.data_id), &std::mem::take(&mut item.content))?;
             items.push(item);
         }
-        match style {
-            Style::New => entry(METADATA, &written(&items)),
-            Style::Old if written_old(&items).is_empty() => Ok(()),
-            Style::Old => entry(OLD_METADATA, &written_old(&items)),
+        match format {
+            MetadataFormat::Current => entry(METADATA, &render(&items)),
+            MetadataFormat::Legacy if render_legacy(&items).is_empty() => Ok(()),
+            MetadataFormat::Legacy => entry(LEGACY_METADATA, &render_legacy(&items)),
         }
     };
-    let written = all();
-    if written.is_err() {
-        broken.set(true);
-        return written;
+    let result = write_entries();
+    if result.is_err() {
+        failed.set(true);
+        return result;
     }
     archive.finish()?.into_inner().out.flush()
 }

@@ -2,17 +2,18 @@
 //!
 //! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
 
-use super::{Listeners, Named, TRIES, invalid, reader};
-use crate::index::seen;
+use super::{ConfigGrpcService, ConfigName, MAX_NOTIFY_ATTEMPTS, invalid, reader};
+use crate::index::visible_md5;
 use crate::listener_limit::ListenerLease;
-use crate::{Heard, Index, Listener};
+use crate::{ConfigIndex, ConfigListener, ListenerInfo};
 use arcstr::ArcStr;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
-use muster_core::config::{Config, ConfigKey, GrayRule, Held, LONGEST_GRAY_TAG, Md5, Reader};
+use muster_core::config::{ClientVersion, Config, ConfigKey, ConfigReader, GrayRule, MAX_GRAY_TAG_LEN, Md5};
 use muster_protocols::grpc::{
-    Ask, Connection, Failure, Module, Outcome, Question, Refusal, asked, codes, lenient,
+    Connection, ConnectionObserver, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
+    encode_server_request, lenient,
 };
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -20,37 +21,37 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// Maximum number of configurations per connection. Source: SDKs open another connection for every 3,000.
-const MOST: usize = 20_000;
+const MAX_LISTENED_CONFIGS: usize = 20_000;
 /// Maximum number of namespace spellings (blank, `public`, padded with spaces) per configuration. Each is
 /// stored and notified separately.
-const MOST_SPELLINGS: usize = 4;
-const LONGEST_SPELLING: usize = 128;
+const MAX_TENANT_SPELLINGS: usize = 4;
+const MAX_TENANT_BYTES: usize = 128;
 
 /// `ConfigBatchListenRequest`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Listen {
+pub(super) struct BatchListenRequest {
     #[serde(deserialize_with = "lenient::yes")]
     listen: bool,
     #[serde(deserialize_with = "bounded_contexts")]
-    config_listen_contexts: Vec<Context>,
+    config_listen_contexts: Vec<ListenContext>,
 }
 
 /// Refuses an overlong list before it is in memory, where an item takes 40 times its shortest JSON.
-fn bounded_contexts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Context>, D::Error> {
+fn bounded_contexts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ListenContext>, D::Error> {
     struct Bounded;
 
     impl<'de> Visitor<'de> for Bounded {
-        type Value = Vec<Context>;
+        type Value = Vec<ListenContext>;
 
         fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            write!(f, "a list of at most {} configurations", MOST * MOST_SPELLINGS)
+            write!(f, "a list of at most {} configurations", MAX_LISTENED_CONFIGS * MAX_TENANT_SPELLINGS)
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
             let mut contexts = Vec::new();
             while let Some(context) = list.next_element()? {
-                if contexts.len() == MOST * MOST_SPELLINGS {
+                if contexts.len() == MAX_LISTENED_CONFIGS * MAX_TENANT_SPELLINGS {
                     return Err(de::Error::invalid_length(contexts.len() + 1, &self));
                 }
                 contexts.push(context);
@@ -62,7 +63,7 @@ fn bounded_contexts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Co
     deserializer.deserialize_seq(Bounded)
 }
 
-impl Default for Listen {
+impl Default for BatchListenRequest {
     fn default() -> Self {
         Self { listen: true, config_listen_contexts: Vec::new() }
     }
@@ -71,23 +72,23 @@ impl Default for Listen {
 /// A configuration and the MD5 that the client has.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Context {
+struct ListenContext {
     #[serde(flatten)]
-    named: Named,
+    name: ConfigName,
     #[serde(deserialize_with = "lenient::text")]
     md5: String,
 }
 
-impl Context {
+impl ListenContext {
     /// Returns the tenant unless it is blank.
     fn tenant(&self) -> Option<&str> {
-        Some(self.named.tenant.as_str()).filter(|tenant| !tenant.trim().is_empty())
+        Some(self.name.tenant.as_str()).filter(|tenant| !tenant.trim().is_empty())
     }
 
-    fn key(&self) -> Result<ConfigKey, Refusal> {
-        let key = self.named.named()?;
-        if self.tenant().is_some_and(|tenant| tenant.len() > LONGEST_SPELLING) {
-            return Err(Refusal::Own(invalid("the tenant has too much surrounding whitespace")));
+    fn key(&self) -> Result<ConfigKey, HandlerError> {
+        let key = self.name.validate()?;
+        if self.tenant().is_some_and(|tenant| tenant.len() > MAX_TENANT_BYTES) {
+            return Err(HandlerError::Typed(invalid("the tenant has too much surrounding whitespace")));
         }
         Ok(key)
     }
@@ -95,111 +96,116 @@ impl Context {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Changed<'a> {
-    changed_configs: Vec<Place<'a>>,
+struct BatchListenResponse<'a> {
+    changed_configs: Vec<ChangedConfig<'a>>,
 }
 
 /// A configuration name, spelled as the client sent it (C-083).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Place<'a> {
+struct ChangedConfig<'a> {
     group: &'a str,
     data_id: &'a str,
     tenant: &'a str,
 }
 
 /// Handles `ConfigBatchListenRequest`. Registers before comparing, so that no change is missed.
-pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome {
-    let Listen { listen, config_listen_contexts: contexts } = request;
+pub(super) async fn listen(
+    ctx: &GrpcContext<'_, ConfigGrpcService>,
+    request: BatchListenRequest,
+) -> GrpcResult {
+    let BatchListenRequest { listen, config_listen_contexts: contexts } = request;
     let keys = contexts.iter().map(|context| Ok((context, context.key()?)));
-    let keys: Vec<(&Context, ConfigKey)> = keys.collect::<Result<_, Refusal>>()?;
+    let keys: Vec<(&ListenContext, ConfigKey)> = keys.collect::<Result<_, HandlerError>>()?;
     // Configurations that the client may not read are never reported as changed (A-042).
-    let (allowed, others): (Vec<_>, Vec<_>) =
-        keys.into_iter().partition(|(_, key)| !listen || ask.allow(key).is_ok());
-    if let (true, Some((_, first))) = (allowed.is_empty(), others.first()) {
-        ask.allow(first)?;
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        keys.into_iter().partition(|(_, key)| !listen || ctx.authorize(key).is_ok());
+    if let (true, Some((_, first))) = (allowed.is_empty(), denied.first()) {
+        ctx.authorize(first)?;
     }
-    let (connection, index) = (ask.connection, ask.app.configs.index());
-    let new = || Subscriber::new(index, connection, ask.app.clock.clone());
-    let listener = ask.app.subscribers.entry(connection.id.clone()).or_insert_with(new).clone();
+    let (connection, index) = (ctx.connection, ctx.app.configs.index());
+    let new = || ConnectionListener::new(index, connection, ctx.app.clock.clone());
+    let listener = ctx.app.subscribers.entry(connection.id.clone()).or_insert_with(new).clone();
     // A longer tag cannot match any version.
-    let tag = ask.request.header("Vipserver-Tag").filter(|tag| tag.chars().nth(LONGEST_GRAY_TAG).is_none());
-    let (reader, kept_tag) = (Reader { tag, ..reader(connection) }, tag.map(ArcStr::from));
+    let tag = ctx.request.header("Vipserver-Tag").filter(|tag| tag.chars().nth(MAX_GRAY_TAG_LEN).is_none());
+    let (reader, owned_tag) = (ConfigReader { tag, ..reader(connection) }, tag.map(ArcStr::from));
     let (mut changed, mut refusal) = (Vec::new(), None);
     for (context, key) in allowed {
         if !listen {
             listener.leave(index, &key);
             continue;
         }
-        let held = Held::said(&context.md5, index.get(&key).as_deref(), reader, ask.app.clock.date());
-        let (tenant, said) = (context.tenant().map(Into::into), held.md5().clone());
+        let version =
+            ClientVersion::reported(&context.md5, index.get(&key).as_deref(), reader, ctx.app.clock.date());
+        let (tenant, reported_md5) = (context.tenant().map(Into::into), version.md5().clone());
         let lease =
-            || ask.app.configs.listener_limit.lease(&connection.ip, 1).map_err(|error| error.to_string());
-        let registered = Registered { tenant, tag: kept_tag.clone(), said, held };
-        if let Err(text) = listener.join(index, &key, registered, lease) {
-            refusal = Some(Refusal::Own(Failure { error_code: codes::OVER_THRESHOLD, ..invalid(text) }));
+            || ctx.app.configs.listener_limit.lease(&connection.ip, 1).map_err(|error| error.to_string());
+        let registrations = Registration { tenant, tag: owned_tag.clone(), reported_md5, version };
+        if let Err(text) = listener.join(index, &key, registrations, lease) {
+            refusal =
+                Some(HandlerError::Typed(GrpcFailure { error_code: codes::OVER_THRESHOLD, ..invalid(text) }));
             break;
         }
         if index.md5(&key, reader) != context.md5 {
-            let Named { group, data_id, tenant, .. } = &context.named;
-            changed.push(Place { group, data_id, tenant });
+            let ConfigName { group, data_id, tenant, .. } = &context.name;
+            changed.push(ChangedConfig { group, data_id, tenant });
         }
     }
-    if connection.is_over() {
+    if connection.is_closed() {
         // The connection closed meanwhile, possibly before this registration, so clean up again.
-        ask.app.goes(connection, false).await;
+        ctx.app.on_disconnect(connection, false).await;
     }
-    refusal.map_or_else(|| Ok(ask.reply(Changed { changed_configs: changed })), Err)
+    refusal.map_or_else(|| Ok(ctx.reply(BatchListenResponse { changed_configs: changed })), Err)
 }
 
 /// The listener registrations of one connection.
-pub(super) struct Subscriber {
-    number: u64,
+pub(super) struct ConnectionListener {
+    id: u64,
     connection: Weak<Connection>,
     clock: Clock,
-    registered: Mutex<HashMap<ConfigKey, Vec<Registered>>>,
+    registrations: Mutex<HashMap<ConfigKey, Vec<Registration>>>,
     /// One for each key of `registered`, and changed under its lock.
     leases: Mutex<Vec<ListenerLease>>,
 }
 
-impl std::fmt::Debug for Subscriber {
+impl std::fmt::Debug for ConnectionListener {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ConnectionListener").field("id", &self.number).finish_non_exhaustive()
+        f.debug_struct("ConnectionListener").field("id", &self.id).finish_non_exhaustive()
     }
 }
 
 /// A registration under one spelling of the tenant.
-struct Registered {
+struct Registration {
     /// `None` if blank. Clients match notifications by their own spelling (C-085, C-086).
     tenant: Option<ArcStr>,
     /// The tag from the request header.
     tag: Option<ArcStr>,
     /// The MD5 sent at registration, which the Nacos API reports.
-    said: ArcStr,
+    reported_md5: ArcStr,
     /// The version registered or sent since. Some clients never register again (C-091).
-    held: Held,
+    version: ClientVersion,
 }
 
-impl Registered {
-    fn reader<'a>(&'a self, connection: &'a Connection) -> Reader<'a> {
-        Reader { tag: self.tag.as_deref(), ..reader(connection) }
+impl Registration {
+    fn reader<'a>(&'a self, connection: &'a Connection) -> ConfigReader<'a> {
+        ConfigReader { tag: self.tag.as_deref(), ..reader(connection) }
     }
 }
 
-impl Subscriber {
-    fn new(index: &Index, connection: &Arc<Connection>, clock: Clock) -> Arc<Self> {
+impl ConnectionListener {
+    fn new(index: &ConfigIndex, connection: &Arc<Connection>, clock: Clock) -> Arc<Self> {
         let connection = Arc::downgrade(connection);
         Arc::new(Self {
-            number: index.draw(),
+            id: index.new_listener_id(),
             connection,
             clock,
-            registered: Mutex::default(),
+            registrations: Mutex::default(),
             leases: Mutex::default(),
         })
     }
 
-    fn registered(&self) -> MutexGuard<'_, HashMap<ConfigKey, Vec<Registered>>> {
-        self.registered.lock().unwrap_or_else(PoisonError::into_inner)
+    fn registrations(&self) -> MutexGuard<'_, HashMap<ConfigKey, Vec<Registration>>> {
+        self.registrations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn leases(&self) -> MutexGuard<'_, Vec<ListenerLease>> {
@@ -209,73 +215,73 @@ impl Subscriber {
     /// Listens to `key`, or returns which limit prevents that.
     fn join(
         self: &Arc<Self>,
-        index: &Index,
+        index: &ConfigIndex,
         key: &ConfigKey,
-        mut new: Registered,
+        mut new: Registration,
         lease: impl FnOnce() -> Result<ListenerLease, String>,
     ) -> Result<(), String> {
         let too_many = || {
             format!(
-                "a connection can listen to at most {MOST} configurations, each with at most \
-                 {MOST_SPELLINGS} tenant spellings"
+                "a connection can listen to at most {MAX_LISTENED_CONFIGS} configurations, each with at most \
+                 {MAX_TENANT_SPELLINGS} tenant spellings"
             )
         };
-        let mut registered = self.registered();
-        if !registered.contains_key(key) {
-            if registered.len() >= MOST {
+        let mut registrations = self.registrations();
+        if !registrations.contains_key(key) {
+            if registrations.len() >= MAX_LISTENED_CONFIGS {
                 return Err(too_many());
             }
             self.leases().push(lease()?);
         }
-        let names = registered.entry(key.clone()).or_default();
-        let before = names.extract_if(.., |name| name.tenant == new.tenant).next();
-        if let Some(before) = before.filter(|before| before.held.md5() == new.held.md5()) {
+        let spellings = registrations.entry(key.clone()).or_default();
+        let before = spellings.extract_if(.., |name| name.tenant == new.tenant).next();
+        if let Some(before) = before.filter(|before| before.version.md5() == new.version.md5()) {
             // Preserve the earlier timestamp.
-            new.held = before.held;
+            new.version = before.version;
         }
-        if names.len() == MOST_SPELLINGS {
+        if spellings.len() == MAX_TENANT_SPELLINGS {
             return Err(too_many());
         }
-        names.reserve_exact(1); // There is rarely a second spelling.
-        names.push(new);
-        drop(registered);
-        index.listen(key, self.number, self.clone());
+        spellings.reserve_exact(1); // There is rarely a second spelling.
+        spellings.push(new);
+        drop(registrations);
+        index.listen(key, self.id, self.clone());
         Ok(())
     }
 
     /// Records that the client was sent this version of `key`, or that it does not exist.
-    pub(super) fn is_sent(&self, key: &ConfigKey, md5: Option<Md5>) {
-        for name in self.registered().get_mut(key).into_iter().flatten() {
-            name.held = Held::sent(md5, self.clock.date());
+    pub(super) fn record_sent(&self, key: &ConfigKey, md5: Option<Md5>) {
+        for name in self.registrations().get_mut(key).into_iter().flatten() {
+            name.version = ClientVersion::sent(md5, self.clock.date());
         }
     }
 
-    fn leave(&self, index: &Index, key: &ConfigKey) {
-        let mut registered = self.registered();
-        registered.remove(key);
-        self.leases().truncate(registered.len());
-        drop(registered);
-        index.leave(key, self.number);
+    fn leave(&self, index: &ConfigIndex, key: &ConfigKey) {
+        let mut registrations = self.registrations();
+        registrations.remove(key);
+        self.leases().truncate(registrations.len());
+        drop(registrations);
+        index.unlisten(key, self.id);
     }
 
     /// Removes all registrations after the connection has closed.
-    pub(super) fn leave_all(&self, index: &Index) {
-        let mut locked = self.registered();
-        let registered = std::mem::take(&mut *locked);
+    pub(super) fn leave_all(&self, index: &ConfigIndex) {
+        let mut locked = self.registrations();
+        let registrations = std::mem::take(&mut *locked);
         self.leases().clear();
         drop(locked);
-        registered.keys().for_each(|key| index.leave(key, self.number));
+        registrations.keys().for_each(|key| index.unlisten(key, self.id));
     }
 }
 
-impl Listener for Subscriber {
+impl ConfigListener for ConnectionListener {
     /// Ignores the registered MD5, because the client may not register again after each change (C-091).
     fn changed(&self, key: &ConfigKey, before: Option<&Config>, after: Option<&Config>) {
         let Some(connection) = self.connection.upgrade() else { return };
         // Tags arrive per request, so notify about changes for any tag.
         let is_same = |tag: Option<&str>| {
-            let reader = Reader { tag, ..reader(&connection) };
-            seen(before, reader) == seen(after, reader)
+            let reader = ConfigReader { tag, ..reader(&connection) };
+            visible_md5(before, reader) == visible_md5(after, reader)
         };
         let tags = [before, after].into_iter().flatten().flat_map(|config| config.gray.values());
         let tags = tags.filter_map(|gray| match &gray.rule {
@@ -285,65 +291,75 @@ impl Listener for Subscriber {
         if is_same(None) && tags.map(Some).all(is_same) {
             return;
         }
-        let may_hear = connection.may_hear_of(key);
-        for name in self.registered().get_mut(key).into_iter().flatten() {
-            name.held.outlives(seen(before, name.reader(&connection)), self.clock.date());
-            if may_hear {
+        let may_read = connection.may_read(key);
+        for name in self.registrations().get_mut(key).into_iter().flatten() {
+            name.version.record_change(visible_md5(before, name.reader(&connection)), self.clock.date());
+            if may_read {
                 let (tenant, clock) = (name.tenant.clone(), self.clock.clone());
-                connection
-                    .ask(self.clock.now(), Arc::new(Notice { key: key.clone(), tenant, tries: 1, clock }));
+                connection.send_request(
+                    self.clock.now(),
+                    Arc::new(ChangeNotification { key: key.clone(), tenant, attempts: 1, clock }),
+                );
             }
         }
     }
 
-    fn is_at(&self, ip: &str) -> bool {
+    fn has_ip(&self, ip: &str) -> bool {
         self.connection.upgrade().is_some_and(|connection| connection.ip == ip)
     }
 
-    fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard> {
-        let (connection, registered) = (self.connection.upgrade()?, self.registered());
-        let name = registered.get(key)?.first()?;
-        let holding = Some(name.held.judged(config, name.reader(&connection)));
-        Some(Heard { key: key.clone(), ip: connection.ip.to_string(), md5: name.said.to_string(), holding })
+    fn describe(&self, key: &ConfigKey, config: Option<&Config>) -> Option<ListenerInfo> {
+        let (connection, registrations) = (self.connection.upgrade()?, self.registrations());
+        let name = registrations.get(key)?.first()?;
+        let status = Some(name.version.status(config, name.reader(&connection)));
+        Some(ListenerInfo {
+            key: key.clone(),
+            ip: connection.ip.to_string(),
+            md5: name.reported_md5.to_string(),
+            status,
+        })
     }
 }
 
 /// `ConfigChangeNotifyRequest`, which prompts the client to fetch the configuration.
 #[derive(Clone)]
-struct Notice {
+struct ChangeNotification {
     key: ConfigKey,
     /// As spelled by the client.
     tenant: Option<ArcStr>,
-    tries: u8,
+    attempts: u8,
     clock: Clock,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Noticed<'a> {
+struct ChangeNotificationBody<'a> {
     data_id: &'a str,
     group: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     tenant: Option<&'a str>,
 }
 
-impl std::fmt::Debug for Notice {
+impl std::fmt::Debug for ChangeNotification {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ChangeNotification").field("key", &self.key).finish_non_exhaustive()
     }
 }
 
-impl Question for Notice {
-    fn framed(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
+impl ServerRequest for ChangeNotification {
+    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
         let (data_id, group) = (self.key.data_id(), self.key.group());
-        let noticed = Noticed { data_id, group, tenant: self.tenant.as_deref() };
-        (asked("ConfigChangeNotifyRequest", "config", id, &noticed), Bytes::new())
+        let body = ChangeNotificationBody { data_id, group, tenant: self.tenant.as_deref() };
+        (encode_server_request("ConfigChangeNotifyRequest", "config", id, &body), Bytes::new())
     }
 
     /// Retries until the attempt limit is reached.
-    fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
-        if self.tries < TRIES {
-            by.ask(self.clock.now(), Arc::new(Self { tries: self.tries + 1, ..Self::clone(&self) }));
+    fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
+        if self.attempts < MAX_NOTIFY_ATTEMPTS {
+            connection.send_request(
+                self.clock.now(),
+                Arc::new(Self { attempts: self.attempts + 1, ..Self::clone(&self) }),
+            );
         }
         Box::pin(std::future::ready(()))
     }

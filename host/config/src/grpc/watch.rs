@@ -3,18 +3,19 @@
 //!
 //! Source: Nacos `ConfigFuzzyWatchContextService`, `ConfigFuzzyWatchSyncNotifier`.
 
-use super::{Listeners, TRIES, invalid};
-use crate::Index;
+use super::{ConfigGrpcService, MAX_NOTIFY_ATTEMPTS, invalid};
+use crate::ConfigIndex;
 use arcstr::ArcStr;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
 use muster_core::Millis;
-use muster_core::access::Thing;
+use muster_core::access::ResourceKind;
 use muster_core::config::ConfigKey;
-use muster_core::fuzzy::Pattern;
+use muster_core::fuzzy::FuzzyPattern;
 use muster_protocols::grpc::{
-    Ask, Connection, Empty, Failure, Outcome, Question, Refusal, asked, codes, lenient,
+    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
+    encode_server_request, lenient,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
@@ -24,14 +25,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 /// Distinct patterns on one node.
 const MAX_NODE_PATTERNS: usize = 2_000;
 /// Patterns that one caller may add to them. Source: Nacos `nacos.config.fuzzy.watch.max.pattern.count`.
-const MOST_PATTERNS: usize = 20;
+const MAX_PATTERNS: usize = 20;
 /// Maximum number of matches per pattern. Source: Nacos
 /// `nacos.config.fuzzy.watch.max.pattern.match.config.count`.
-const MOST_MATCHES: usize = 500;
+const MAX_MATCHES: usize = 500;
 /// Configurations in one message. Source: Nacos `nacos.config.push.batchSize`.
-const BATCH: usize = 20;
+const SYNC_BATCH_SIZE: usize = 20;
 /// Maximum length of an invalid pattern quoted in an error.
-const SHOWN: usize = 256;
+const MAX_ECHOED_PATTERN_CHARS: usize = 256;
 
 const ADDED: &str = "ADD_CONFIG";
 const CHANGED: &str = "CONFIG_CHANGED";
@@ -55,83 +56,94 @@ pub(super) struct WatchRequest {
 }
 
 /// Watched patterns and their connections.
-pub(super) struct Watches {
-    patterns: Mutex<HashMap<ArcStr, Watched>>,
+pub(super) struct FuzzyWatches {
+    patterns: Mutex<HashMap<ArcStr, WatchedPattern>>,
     clock: Clock,
 }
 
-struct Watched {
-    pattern: Pattern,
+struct WatchedPattern {
+    pattern: FuzzyPattern,
     /// The user or key that added it, or the address if there was no login.
     caller: Box<str>,
-    by: HashMap<ArcStr, Weak<Connection>>,
+    connections: HashMap<ArcStr, Weak<Connection>>,
 }
 
-impl Watches {
+impl FuzzyWatches {
     /// Creates the registry and subscribes it to creations and deletions in `index`.
-    pub(super) fn of(index: &Index, clock: &Clock) -> Arc<Self> {
+    pub(super) fn new(index: &ConfigIndex, clock: &Clock) -> Arc<Self> {
         let watches = Arc::new(Self { patterns: Mutex::default(), clock: clock.clone() });
-        let told = Arc::clone(&watches);
-        index.on_appearance(move |key, is_there| told.appeared(key, is_there));
+        let observer = Arc::clone(&watches);
+        index.on_existence_change(move |key, exists| observer.existence_changed(key, exists));
         watches
     }
 
-    fn patterns(&self) -> MutexGuard<'_, HashMap<ArcStr, Watched>> {
+    fn patterns(&self) -> MutexGuard<'_, HashMap<ArcStr, WatchedPattern>> {
         self.patterns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a watch. Returns `false` if there are too many patterns.
-    fn add(&self, pattern: &Pattern, caller: &str, connection: &Arc<Connection>) -> bool {
+    fn add(&self, pattern: &FuzzyPattern, caller: &str, connection: &Arc<Connection>) -> bool {
         let mut patterns = self.patterns();
         let own = || patterns.values().filter(|watched| *watched.caller == *caller).count();
         if !patterns.contains_key(pattern.text())
-            && (patterns.len() >= MAX_NODE_PATTERNS || own() >= MOST_PATTERNS)
+            && (patterns.len() >= MAX_NODE_PATTERNS || own() >= MAX_PATTERNS)
         {
             return false;
         }
-        let new = || Watched { pattern: pattern.clone(), caller: caller.into(), by: HashMap::new() };
+        let new = || WatchedPattern {
+            pattern: pattern.clone(),
+            caller: caller.into(),
+            connections: HashMap::new(),
+        };
         let watched = patterns.entry(pattern.text().clone()).or_insert_with(new);
-        watched.by.insert(connection.id.clone(), Arc::downgrade(connection));
+        watched.connections.insert(connection.id.clone(), Arc::downgrade(connection));
         true
     }
 
     fn cancel(&self, pattern: &str, id: &ArcStr) {
         self.patterns().retain(|text, watched| {
             if &**text == pattern {
-                watched.by.remove(id);
+                watched.connections.remove(id);
             }
-            !watched.by.is_empty()
+            !watched.connections.is_empty()
         });
     }
 
     /// Removes all watches of a closed connection.
-    pub(super) fn forget(&self, id: &ArcStr) {
+    pub(super) fn remove_connection(&self, id: &ArcStr) {
         self.patterns().retain(|_, watched| {
-            watched.by.remove(id);
-            !watched.by.is_empty()
+            watched.connections.remove(id);
+            !watched.connections.is_empty()
         });
     }
 
     /// Notifies each connection once, however many of its patterns match.
-    fn appeared(&self, key: &ConfigKey, is_there: bool) {
+    fn existence_changed(&self, key: &ConfigKey, exists: bool) {
         let patterns = self.patterns();
-        let matching = patterns.values().filter(|watched| fits(&watched.pattern, key));
-        let told: HashMap<&ArcStr, &Weak<Connection>> = matching.flat_map(|watched| &watched.by).collect();
-        if told.is_empty() {
+        let matching = patterns.values().filter(|watched| matches_key(&watched.pattern, key));
+        let recipients: HashMap<&ArcStr, &Weak<Connection>> =
+            matching.flat_map(|watched| &watched.connections).collect();
+        if recipients.is_empty() {
             return;
         }
-        let change_type = if is_there { CHANGED } else { DELETED };
-        let message = Arc::new(Message::Change { group_key: key.group_key(key.namespace()), change_type });
+        let change_type = if exists { CHANGED } else { DELETED };
+        let message =
+            Arc::new(ConfigWatchMessage::Change { group_key: key.group_key(key.namespace()), change_type });
         for connection in
-            told.values().filter_map(|connection| connection.upgrade()).filter(|to| to.may_hear_of(key))
+            recipients.values().filter_map(|connection| connection.upgrade()).filter(|to| to.may_read(key))
         {
-            self.tell(&connection, message.clone(), None);
+            self.notify(&connection, message.clone(), None);
         }
     }
 
-    fn tell(&self, connection: &Arc<Connection>, message: Arc<Message>, open: Option<Arc<Open>>) {
-        let telling = Telling { message, open, tries: 1, clock: self.clock.clone() };
-        connection.ask(self.clock.now(), Arc::new(telling));
+    fn notify(
+        &self,
+        connection: &Arc<Connection>,
+        message: Arc<ConfigWatchMessage>,
+        progress: Option<Arc<SyncProgress>>,
+    ) {
+        let notification = WatchNotification { message, progress, attempts: 1, clock: self.clock.clone() };
+        connection.send_request(self.clock.now(), Arc::new(notification));
     }
 
     /// Sends the difference to the client's known keys. Holds the lock, so that concurrent changes are sent
@@ -139,52 +151,54 @@ impl Watches {
     fn sync(
         &self,
         connection: &Arc<Connection>,
-        pattern: &Pattern,
+        pattern: &FuzzyPattern,
         initializing: bool,
-        (index, added, gone): (&Index, Vec<ConfigKey>, Vec<ConfigKey>),
+        (index, added, removed): (&ConfigIndex, Vec<ConfigKey>, Vec<ConfigKey>),
     ) {
         let _patterns = self.patterns();
-        let context = |key: &ConfigKey, changed_type| Context {
+        let context = |key: &ConfigKey, changed_type| SyncContext {
             group_key: key.group_key(key.namespace()),
             changed_type,
         };
-        let added = added.iter().filter(|key| index.has(key)).map(|key| context(key, ADDED));
-        let gone = gone.iter().filter(|key| !index.has(key)).map(|key| context(key, DELETED));
-        let contexts: Vec<Context> = added.chain(gone).collect();
-        let total_batch = contexts.len().div_ceil(BATCH);
-        let finish = initializing.then(|| Arc::new(Message::sync(pattern, FINISH, Vec::new(), (0, 0))));
-        let open = Arc::new(Open { batches: AtomicUsize::new(total_batch), finish });
+        let added = added.iter().filter(|key| index.has_formal(key)).map(|key| context(key, ADDED));
+        let removed = removed.iter().filter(|key| !index.has_formal(key)).map(|key| context(key, DELETED));
+        let contexts: Vec<SyncContext> = added.chain(removed).collect();
+        let total_batch = contexts.len().div_ceil(SYNC_BATCH_SIZE);
+        let finish =
+            initializing.then(|| Arc::new(ConfigWatchMessage::sync(pattern, FINISH, Vec::new(), (0, 0))));
+        let progress = Arc::new(SyncProgress { batches: AtomicUsize::new(total_batch), finish });
         let sync_type = if initializing { INIT } else { DIFF };
-        for (at, batch) in contexts.chunks(BATCH).enumerate() {
-            let message = Message::sync(pattern, sync_type, batch.to_vec(), (total_batch, at + 1));
-            self.tell(connection, Arc::new(message), Some(open.clone()));
+        for (index, batch) in contexts.chunks(SYNC_BATCH_SIZE).enumerate() {
+            let message =
+                ConfigWatchMessage::sync(pattern, sync_type, batch.to_vec(), (total_batch, index + 1));
+            self.notify(connection, Arc::new(message), Some(progress.clone()));
         }
-        if let (0, Some(finish)) = (total_batch, &open.finish) {
-            self.tell(connection, finish.clone(), None);
+        if let (0, Some(finish)) = (total_batch, &progress.finish) {
+            self.notify(connection, finish.clone(), None);
         }
     }
 }
 
-fn fits(pattern: &Pattern, key: &ConfigKey) -> bool {
+fn matches_key(pattern: &FuzzyPattern, key: &ConfigKey) -> bool {
     pattern.matches(key.namespace(), key.group(), key.data_id())
 }
 
 /// The number of unacknowledged sync batches, and the message to send after the last one.
 #[derive(Debug)]
-struct Open {
+struct SyncProgress {
     batches: AtomicUsize,
-    finish: Option<Arc<Message>>,
+    finish: Option<Arc<ConfigWatchMessage>>,
 }
 
 /// A message to a watcher.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Message {
+enum ConfigWatchMessage {
     /// `ConfigFuzzyWatchSyncRequest`
     #[serde(rename_all = "camelCase")]
     Sync {
         group_key_pattern: ArcStr,
-        contexts: Vec<Context>,
+        contexts: Vec<SyncContext>,
         sync_type: &'static str,
         total_batch: usize,
         /// Starts at 1.
@@ -197,16 +211,16 @@ enum Message {
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Context {
+struct SyncContext {
     group_key: String,
     changed_type: &'static str,
 }
 
-impl Message {
+impl ConfigWatchMessage {
     fn sync(
-        pattern: &Pattern,
+        pattern: &FuzzyPattern,
         sync_type: &'static str,
-        contexts: Vec<Context>,
+        contexts: Vec<SyncContext>,
         (total_batch, current_batch): (usize, usize),
     ) -> Self {
         Self::Sync {
@@ -228,79 +242,86 @@ impl Message {
 
 /// A pending message to one client.
 #[derive(Clone)]
-struct Telling {
-    message: Arc<Message>,
-    open: Option<Arc<Open>>,
-    tries: u8,
+struct WatchNotification {
+    message: Arc<ConfigWatchMessage>,
+    progress: Option<Arc<SyncProgress>>,
+    attempts: u8,
     clock: Clock,
 }
 
-impl std::fmt::Debug for Telling {
+impl std::fmt::Debug for WatchNotification {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.message.fmt(f)
     }
 }
 
-impl Question for Telling {
-    fn framed(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        (asked(self.message.kind(), "config", id, &*self.message), Bytes::new())
+impl ServerRequest for WatchNotification {
+    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
+        (encode_server_request(self.message.kind(), "config", id, &*self.message), Bytes::new())
     }
 
-    fn taken(&self, by: &Arc<Connection>, _: Millis) {
-        let Some(open) = &self.open else { return };
-        if let (1, Some(finish)) = (open.batches.fetch_sub(1, Ordering::AcqRel), &open.finish) {
-            let telling = Self { message: finish.clone(), open: None, tries: 1, clock: self.clock.clone() };
-            by.ask(self.clock.now(), Arc::new(telling));
+    fn on_ack(&self, connection: &Arc<Connection>, _: Millis) {
+        let Some(progress) = &self.progress else { return };
+        if let (1, Some(finish)) = (progress.batches.fetch_sub(1, Ordering::AcqRel), &progress.finish) {
+            let notification =
+                Self { message: finish.clone(), progress: None, attempts: 1, clock: self.clock.clone() };
+            connection.send_request(self.clock.now(), Arc::new(notification));
         }
     }
 
     /// Retries until the attempt limit is reached. The client later requests the difference itself.
-    fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
-        if self.tries < TRIES {
-            by.ask(self.clock.now(), Arc::new(Self { tries: self.tries + 1, ..Self::clone(&self) }));
+    fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
+        if self.attempts < MAX_NOTIFY_ATTEMPTS {
+            connection.send_request(
+                self.clock.now(),
+                Arc::new(Self { attempts: self.attempts + 1, ..Self::clone(&self) }),
+            );
         }
         Box::pin(std::future::ready(()))
     }
 }
 
-pub(super) async fn watch(ask: &Ask<'_, Listeners>, request: WatchRequest) -> Outcome {
-    let (watches, connection, index) = (&ask.app.watches, ask.connection, ask.app.configs.index());
+pub(super) async fn watch(ctx: &GrpcContext<'_, ConfigGrpcService>, request: WatchRequest) -> GrpcResult {
+    let (watches, connection, index) = (&ctx.app.watches, ctx.connection, ctx.app.configs.index());
     let text = request.group_key_pattern.as_str();
     if request.watch_type == "CANCEL_WATCH" {
         watches.cancel(text, &connection.id);
-        return Ok(ask.reply(Empty {}));
+        return Ok(ctx.reply(EmptyBody {}));
     }
-    let wrong = || {
-        let text = text.chars().take(SHOWN).collect::<String>();
-        Refusal::Own(invalid(format!("invalid pattern {text}: expected namespace>>group>>dataId")))
+    let invalid_pattern = || {
+        let text = text.chars().take(MAX_ECHOED_PATTERN_CHARS).collect::<String>();
+        HandlerError::Typed(invalid(format!("invalid pattern {text}: expected namespace>>group>>dataId")))
     };
-    let over = |error_code, message: &str| {
-        Refusal::Own(Failure { result_code: codes::FAIL, error_code, message: message.into() })
+    let over_limit = |error_code, message: &str| {
+        HandlerError::Typed(GrpcFailure { result_code: codes::FAIL, error_code, message: message.into() })
     };
-    let pattern = Pattern::parse(text).ok_or_else(wrong)?;
-    ask.allow(pattern.place(Thing::Configs))?;
-    if !watches.add(&pattern, ask.who.name().unwrap_or(&connection.ip), connection) {
-        return Err(over(50310, "fuzzy watch pattern over limit"));
+    let pattern = FuzzyPattern::parse(text).ok_or_else(invalid_pattern)?;
+    ctx.authorize(pattern.resource(ResourceKind::Configs))?;
+    if !watches.add(&pattern, ctx.principal.name().unwrap_or(&connection.ip), connection) {
+        return Err(over_limit(50310, "fuzzy watch pattern over limit"));
     }
     // Search after adding the watch, so that no change is missed.
     let matches: BTreeSet<ConfigKey> = index
-        .some(pattern.place(Thing::Configs).namespace, MOST_MATCHES, |key| fits(&pattern, key))
+        .find_keys(pattern.resource(ResourceKind::Configs).namespace, MAX_MATCHES, |key| {
+            matches_key(&pattern, key)
+        })
         .into_iter()
         .collect();
-    let is_full = matches.len() >= MOST_MATCHES;
+    let is_full = matches.len() >= MAX_MATCHES;
     let received = request.received_group_keys.unwrap_or_default();
     let received: BTreeSet<ConfigKey> =
-        received.iter().take(MOST_MATCHES).filter_map(|key| ConfigKey::of_group_key(key)).collect();
+        received.iter().take(MAX_MATCHES).filter_map(|key| ConfigKey::from_group_key(key)).collect();
     let added = matches.difference(&received).cloned().collect();
     // At the limit, a deleted configuration cannot be distinguished from one that was cut off.
-    let gone = received.difference(&matches).filter(|key| !is_full && fits(&pattern, key)).cloned().collect();
-    watches.sync(connection, &pattern, request.initializing, (index, added, gone));
-    if connection.is_over() {
+    let removed =
+        received.difference(&matches).filter(|key| !is_full && matches_key(&pattern, key)).cloned().collect();
+    watches.sync(connection, &pattern, request.initializing, (index, added, removed));
+    if connection.is_closed() {
         // The connection closed meanwhile, possibly before the watch was added, so clean up again.
-        watches.forget(&connection.id);
+        watches.remove_connection(&connection.id);
     }
     if is_full {
-        return Err(over(50311, "fuzzy watch pattern matched count over limit"));
+        return Err(over_limit(50311, "fuzzy watch pattern matched count over limit"));
     }
-    Ok(ask.reply(Empty {}))
+    Ok(ctx.reply(EmptyBody {}))
 }

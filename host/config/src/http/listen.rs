@@ -1,12 +1,12 @@
 //! Long polling for 1.x clients, and listener queries. Source: Nacos `LongPollingService`, `MD5Util`.
 
 use super::Call;
-use super::ask;
-use super::lists::{is_long, send_json};
-use super::text::not_kept;
+use super::common;
+use super::content::disable_caching;
+use super::lists::{is_large, send_json};
 use crate::listener_limit::TooManyListeners;
-use crate::listening::Wanted;
-use crate::{Asker, Heard, Watched};
+use crate::listening::ListenerQuery;
+use crate::{ListenerInfo, PollClient, WatchedConfig};
 use ::http::StatusCode;
 use ::http::header::{HeaderName, HeaderValue};
 use muster_cluster::Aggregated;
@@ -15,28 +15,28 @@ use muster_core::ids::PUBLIC;
 use muster_core::validate;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::reply::{self, Body, Reply};
-use muster_protocols::http::router::{Hold, Outcome};
+use muster_protocols::http::reply::{self, HttpResponse, ResponseBody};
+use muster_protocols::http::router::{HttpResult, LongPollFuture};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::time::Duration;
 
-const WORD: char = '\u{2}';
-const LINE: char = '\u{1}';
+const FIELD_SEPARATOR: char = '\u{2}';
+const LINE_SEPARATOR: char = '\u{1}';
 /// Maximum number of configurations in one poll. Source: Nacos `MD5Util`.
-const MOST: usize = 10_000;
+const MAX_POLLED_CONFIGS: usize = 10_000;
 /// One more than an MD5 has, so that no longer text is cut to a valid one.
 const MAX_MD5_CHARS: usize = 33;
 /// A poll is answered this long before the client's timeout, but is held for at least the minimum below.
 /// Source: Nacos `SwitchService`, `FIXED_DELAY_TIME` and `MIN_LONG_POOLING_TIMEOUT`.
-const EARLIER: Duration = Duration::from_millis(500);
-const LEAST: Duration = Duration::from_secs(10);
+const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
+const MIN_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than the timeout of any Nacos client.
-const LONGEST: Duration = Duration::from_secs(120);
+const MAX_POLL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A configuration name as sent by the client.
-struct Line {
+struct PollLine {
     key: ConfigKey,
     /// `None` if absent or blank; the response then omits it too (C-057 to C-060).
     tenant: Option<Box<str>>,
@@ -46,11 +46,11 @@ fn invalid() -> ApiError {
     ApiError::illegal("invalid probeModify")
 }
 
-fn parse(text: &str) -> Result<Vec<(Line, Watched)>, ApiError> {
-    let lines = text.split(LINE).filter(|line| !line.is_empty());
+fn parse(text: &str) -> Result<Vec<(PollLine, WatchedConfig)>, ApiError> {
+    let lines = text.split(LINE_SEPARATOR).filter(|line| !line.is_empty());
     let lines = lines.map(|line| {
-        let words: Vec<&str> = line.split(WORD).take(5).collect();
-        let (data_id, group, md5, tenant) = match words[..] {
+        let fields: Vec<&str> = line.split(FIELD_SEPARATOR).take(5).collect();
+        let (data_id, group, md5, tenant) = match fields[..] {
             [data_id, group] => (data_id, group, "", None),
             [data_id, group, md5] => (data_id, group, md5, None),
             [data_id, group, md5, tenant] => (data_id, group, md5, Some(tenant)),
@@ -60,67 +60,69 @@ fn parse(text: &str) -> Result<Vec<(Line, Watched)>, ApiError> {
         validate::data_id(data_id)?;
         validate::group(group)?;
         validate::namespace(tenant.unwrap_or_default())?;
-        let watched = Watched {
+        let watched = WatchedConfig {
             key: ConfigKey::new(tenant.unwrap_or_default(), group, data_id),
             md5: md5.chars().take(MAX_MD5_CHARS).collect(),
         };
-        Ok((Line { key: watched.key.clone(), tenant: tenant.map(Into::into) }, watched))
+        Ok((PollLine { key: watched.key.clone(), tenant: tenant.map(Into::into) }, watched))
     });
-    let lines: Vec<_> = lines.take(MOST + 1).collect::<Result<_, _>>()?;
-    if lines.is_empty() || lines.len() > MOST { Err(invalid()) } else { Ok(lines) }
+    let lines: Vec<_> = lines.take(MAX_POLLED_CONFIGS + 1).collect::<Result<_, _>>()?;
+    if lines.is_empty() || lines.len() > MAX_POLLED_CONFIGS { Err(invalid()) } else { Ok(lines) }
 }
 
 /// Responds with the client's outdated configurations, waiting for a change if there are none.
-pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
+pub(super) fn poll(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
     let text = call.params.raw("Listening-Configs").unwrap_or_default();
     // Some clients encode it twice.
     let decoded = percent_encoding::percent_decode_str(text).decode_utf8_lossy();
-    let text = if text.contains(WORD) { text } else { &*decoded };
+    let text = if text.contains(FIELD_SEPARATOR) { text } else { &*decoded };
     // Configurations that the client may not read are never reported as changed.
-    let (allowed, others): (Vec<_>, Vec<_>) =
-        parse(text)?.into_iter().partition(|(_, watched)| call.allow(&watched.key).is_ok());
-    if let (true, Some((_, first))) = (allowed.is_empty(), others.first()) {
-        call.allow(&first.key)?;
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        parse(text)?.into_iter().partition(|(_, watched)| call.authorize(&watched.key).is_ok());
+    if let (true, Some((_, first))) = (allowed.is_empty(), denied.first()) {
+        call.authorize(&first.key)?;
     }
     let (lines, watched): (Vec<_>, Vec<_>) = allowed.into_iter().unzip();
     let header = |name: &str| call.header(name);
-    let asker = Asker { ip: call.client(), tag: ask::tag(call).map(str::to_owned) };
+    let client = PollClient { ip: call.client(), tag: common::tag(call).map(str::to_owned) };
     let index = call.app.configs.index();
-    let outdated = index.outdated(&asker, &watched);
-    let Some(patience) = header("long-pulling-timeout") else {
-        return Ok(Box::pin(ready(short(&lines, &outdated))));
+    let outdated = index.outdated(&client, &watched);
+    let Some(timeout) = header("long-pulling-timeout") else {
+        return Ok(Box::pin(ready(short_poll_response(&lines, &outdated))));
     };
-    let patience: u64 = patience.trim().parse().map_err(|_| ApiError::not_a_number(patience))?;
-    let at_once =
-        header("long-pulling-timeout-no-hangup").is_some_and(|word| word.eq_ignore_ascii_case("true"));
-    if at_once || !outdated.is_empty() {
-        return Ok(Box::pin(ready(answer(&changed(&lines, &outdated)))));
+    let timeout: u64 = timeout.trim().parse().map_err(|_| ApiError::not_a_number(timeout))?;
+    let immediate =
+        header("long-pulling-timeout-no-hangup").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    if immediate || !outdated.is_empty() {
+        return Ok(Box::pin(ready(poll_response(&changed(&lines, &outdated)))));
     }
-    let hold = Duration::from_millis(patience).saturating_sub(EARLIER).clamp(LEAST, LONGEST);
+    let hold = Duration::from_millis(timeout)
+        .saturating_sub(RESPONSE_MARGIN)
+        .clamp(MIN_POLL_TIMEOUT, MAX_POLL_TIMEOUT);
     let too_many = |error: TooManyListeners| {
         ApiError::coded(StatusCode::TOO_MANY_REQUESTS, codes::SERVER_ERROR, error.to_string())
     };
-    let lease = call.app.configs.listener_limit.lease(&asker.ip, watched.len()).map_err(too_many)?;
+    let lease = call.app.configs.listener_limit.lease(&client.ip, watched.len()).map_err(too_many)?;
     let index = index.clone();
     let may_receive = call.notification_check();
     Ok(Box::pin(async move {
         let _lease = lease;
-        let mut outdated = index.wait(asker, watched, hold).await;
+        let mut outdated = index.wait(client, watched, hold).await;
         // The login may have ended meanwhile. A client with a new one gets the change from its next poll.
         outdated.retain(|at| lines.get(*at).is_some_and(|line| may_receive(&(&line.key).into())));
-        answer(&changed(&lines, &outdated))
+        poll_response(&changed(&lines, &outdated))
     }))
 }
 
 /// Returns the outdated lines, form-encoded (C-061).
-fn changed(lines: &[Line], outdated: &[usize]) -> String {
+fn changed(lines: &[PollLine], outdated: &[usize]) -> String {
     let mut text = String::new();
-    for Line { key, tenant } in outdated.iter().filter_map(|place| lines.get(*place)) {
+    for PollLine { key, tenant } in outdated.iter().filter_map(|index| lines.get(*index)) {
         text.extend([key.data_id(), "\u{2}", key.group()]);
         if let Some(tenant) = tenant {
             text.extend(["\u{2}", tenant]);
         }
-        text.push(LINE);
+        text.push(LINE_SEPARATOR);
     }
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
@@ -136,19 +138,19 @@ pub fn all_changed(lines: &str) -> Result<String, String> {
     Ok(changed(&lines, &(0..lines.len()).collect::<Vec<_>>()))
 }
 
-fn answer(changed: &str) -> Reply {
+fn poll_response(changed: &str) -> HttpResponse {
     let text = if changed.is_empty() { String::new() } else { format!("{changed}\n") };
-    let mut reply = reply::json_body(Body::of(text));
-    not_kept(reply.headers_mut());
+    let mut reply = reply::json_body(ResponseBody::new(text));
+    disable_caching(reply.headers_mut());
     reply
 }
 
 /// Responds to a short poll. Old clients read the result from the headers.
-fn short(lines: &[Line], outdated: &[usize]) -> Reply {
+fn short_poll_response(lines: &[PollLine], outdated: &[usize]) -> HttpResponse {
     let new = changed(lines, outdated);
-    let named = outdated.iter().filter_map(|place| lines.get(*place));
-    let old: String = named.map(|line| format!("{}:{};", line.key.data_id(), line.key.group())).collect();
-    let mut reply = answer(&new);
+    let stale = outdated.iter().filter_map(|index| lines.get(*index));
+    let old: String = stale.map(|line| format!("{}:{};", line.key.data_id(), line.key.group())).collect();
+    let mut reply = poll_response(&new);
     for (name, text) in [("probe-modify-response", old), ("probe-modify-response-new", new)] {
         if let Ok(value) = HeaderValue::from_str(&text) {
             reply.headers_mut().insert(HeaderName::from_static(name), value);
@@ -158,74 +160,78 @@ fn short(lines: &[Line], outdated: &[usize]) -> Reply {
 }
 
 /// The listeners' MD5s, by address or by configuration.
-type Status = Aggregated<BTreeMap<String, String>>;
+type ListenerStatus = Aggregated<BTreeMap<String, String>>;
 
 /// Returns the listeners of the requested configuration.
-async fn of_config(call: &Call<'_>) -> Result<Status, ApiError> {
-    let heard = heard(call, Wanted::Config(ask::key(call)?)).await?;
-    Ok(heard.map(|heard| heard.into_iter().map(|heard| (heard.ip, heard.md5)).collect()))
+async fn listeners_by_config(call: &Call<'_>) -> Result<ListenerStatus, ApiError> {
+    let found = listeners(call, ListenerQuery::Config(common::key(call)?)).await?;
+    Ok(found.map(|found| found.into_iter().map(|found| (found.ip, found.md5)).collect()))
 }
 
 /// Returns the listeners at all members; with `aggregation=false`, only those at this node.
-pub(super) async fn heard(call: &Call<'_>, wanted: Wanted) -> Result<Aggregated<Vec<Heard>>, ApiError> {
-    let peers = (call.params.flag("aggregation", call.spelling())? != Some(false)).then_some(&call.app.peers);
-    let found = call.app.configs.index().clone().visible_listeners(peers, wanted, &call.who).await;
-    found.map_err(|error| ApiError::fault(&error))
+pub(super) async fn listeners(
+    call: &Call<'_>,
+    query: ListenerQuery,
+) -> Result<Aggregated<Vec<ListenerInfo>>, ApiError> {
+    let peers =
+        (call.params.flag("aggregation", call.bool_syntax())? != Some(false)).then_some(&call.app.peers);
+    let found = call.app.configs.index().clone().visible_listeners(peers, query, &call.principal).await;
+    found.map_err(|error| ApiError::server_error(&error))
 }
 
 /// Responds with what `view` makes of the listeners at `ip`. There can be very many, so it runs off the serving threads.
 pub(super) async fn reply_for_client<T: serde::Serialize>(
     call: &Call<'_>,
     ip: &str,
-    view: impl FnOnce(Aggregated<Vec<Heard>>) -> T + Send + 'static,
-) -> Outcome {
+    view: impl FnOnce(Aggregated<Vec<ListenerInfo>>) -> T + Send + 'static,
+) -> HttpResult {
     let _scan = call.app.listener_scans.acquire(call).await?;
-    let heard = heard(call, Wanted::Client(ip.to_owned())).await?;
+    let heard = listeners(call, ListenerQuery::Client(ip.to_owned())).await?;
     let slot =
-        if is_long(heard.value.len(), 0) { Some(call.app.long_lists.acquire(call).await?) } else { None };
+        if is_large(heard.value.len(), 0) { Some(call.app.large_lists.acquire(call).await?) } else { None };
     send_json(slot, move || view(heard)).await
 }
 
 /// Returns the configurations that the client at `ip` listens to, in the requested namespace or in all.
-async fn of_client<T: serde::Serialize>(
+async fn listeners_by_client<T: serde::Serialize>(
     call: &Call<'_>,
-    view: impl FnOnce(Status) -> T + Send + 'static,
-) -> Outcome {
+    view: impl FnOnce(ListenerStatus) -> T + Send + 'static,
+) -> HttpResult {
     let ip = call.params.required("ip")?;
-    let (all, namespace) = (ask::says(call, "all"), ask::namespace(call)?.to_owned());
-    let status = move |heard: Vec<Heard>| {
+    let (all, namespace) = (common::is_set(call, "all"), common::namespace(call)?.to_owned());
+    let status = move |heard: Vec<ListenerInfo>| {
         let found = heard.into_iter().filter(|heard| all || heard.key.namespace() == namespace);
-        let named =
+        let stale =
             |key: &ConfigKey| key.group_key(if key.namespace() == PUBLIC { "" } else { key.namespace() });
-        found.map(|heard| (named(&heard.key), heard.md5)).collect()
+        found.map(|heard| (stale(&heard.key), heard.md5)).collect()
     };
     reply_for_client(call, ip, move |heard| view(heard.map(status))).await
 }
 
 /// Renders the v1 format, including its misspelt key (C-071).
-fn v1_status(status: Status) -> Aggregated<Value> {
+fn v1_status(status: ListenerStatus) -> Aggregated<Value> {
     status.map(|status| json!({"collectStatus": 200, "lisentersGroupkeyStatus": status}))
 }
 
-pub(super) async fn v1_of_config(call: &Call<'_>) -> Outcome {
-    reply::json(&v1_status(of_config(call).await?))
+pub(super) async fn v1_by_config(call: &Call<'_>) -> HttpResult {
+    reply::json(&v1_status(listeners_by_config(call).await?))
 }
 
-pub(super) async fn v1_of_client(call: &Call<'_>) -> Outcome {
-    of_client(call, v1_status).await
+pub(super) async fn v1_by_client(call: &Call<'_>) -> HttpResult {
+    listeners_by_client(call, v1_status).await
 }
 
 /// Renders the v3 format (C-106).
-fn v3_status(query_type: &str, status: Status) -> Aggregated<Value> {
+fn v3_status(query_type: &str, status: ListenerStatus) -> Aggregated<Value> {
     status.map(|status| json!({"queryType": query_type, "listenersStatus": status}))
 }
 
-pub(super) async fn v3_of_config(call: &Call<'_>) -> Outcome {
-    reply::data(&v3_status("config", of_config(call).await?))
+pub(super) async fn v3_by_config(call: &Call<'_>) -> HttpResult {
+    reply::data(&v3_status("config", listeners_by_config(call).await?))
 }
 
-pub(super) async fn v3_of_client(call: &Call<'_>) -> Outcome {
-    of_client(call, |status| reply::enveloped(v3_status("ip", status))).await
+pub(super) async fn v3_by_client(call: &Call<'_>) -> HttpResult {
+    listeners_by_client(call, |status| reply::enveloped(v3_status("ip", status))).await
 }
 
 #[cfg(test)]
@@ -235,42 +241,44 @@ mod tests {
     use super::all_changed as answered;
 
     #[test]
-    fn c057_c058_c059_c060_c061_lines_are_answered_as_they_were_asked() {
-        let said = |text: &str| answered(text).unwrap();
-        assert_eq!(said("a.yaml\u{2}G\u{2}123\u{1}"), "a.yaml%02G%01");
-        assert_eq!(said("a\u{2}G\u{2}\u{2}dev\u{1}"), "a%02G%02dev%01");
-        assert_eq!(said("a\u{2}G\u{2}\u{2}\u{1}"), "a%02G%01");
-        assert_eq!(said("a\u{2}G\u{2}\u{2}public\u{1}b\u{2}G\u{2}\u{1}"), "a%02G%02public%01b%02G%01");
+    fn c057_c058_c059_c060_c061_response_echoes_the_requested_names() {
+        let respond = |text: &str| answered(text).unwrap();
+        assert_eq!(respond("a.yaml\u{2}G\u{2}123\u{1}"), "a.yaml%02G%01");
+        assert_eq!(respond("a\u{2}G\u{2}\u{2}dev\u{1}"), "a%02G%02dev%01");
+        assert_eq!(respond("a\u{2}G\u{2}\u{2}\u{1}"), "a%02G%01");
+        assert_eq!(respond("a\u{2}G\u{2}\u{2}public\u{1}b\u{2}G\u{2}\u{1}"), "a%02G%02public%01b%02G%01");
     }
 
     proptest::proptest! {
         #[test]
-        fn c061_any_lines_are_answered_without_their_digests(
+        fn c061_response_omits_digests(
             lines in proptest::collection::vec(("[aZ_.:-]{1,5}\u{2}[aZ_.:-]{1,5}", "[0-9a-f]{0,32}", "(\u{2}[a-z-]{1,6})?"), 1..6),
         ) {
-            let (mut asked, mut wanted) = (String::new(), String::new());
+            let (mut request, mut query) = (String::new(), String::new());
             for (name, md5, tenant) in &lines {
-                asked.extend([name, "\u{2}", md5, tenant, "\u{1}"]);
-                wanted.extend([name, tenant, "\u{1}"]);
+                request.extend([name, "\u{2}", md5, tenant, "\u{1}"]);
+                query.extend([name, tenant, "\u{1}"]);
             }
-            assert_eq!(percent_encoding::percent_decode_str(&answered(&asked).unwrap()).decode_utf8_lossy(), wanted);
+            assert_eq!(percent_encoding::percent_decode_str(&answered(&request).unwrap()).decode_utf8_lossy(), query);
         }
 
         #[test]
-        fn c068_any_text_is_refused_or_answered_line_by_line(text in "(?s)(a\u{2}G|a\u{2}|\u{1}|\u{2}|.){0,8}") {
-            if let Ok(answer) = answered(&text) {
-                assert_eq!(answer.matches("%01").count(), text.split(LINE).filter(|line| !line.is_empty()).count());
+        fn c068_any_input_is_rejected_or_answered_line_by_line(text in "(?s)(a\u{2}G|a\u{2}|\u{1}|\u{2}|.){0,8}") {
+            if let Ok(poll_response) = answered(&text) {
+                assert_eq!(poll_response.matches("%01").count(), text.split(LINE_SEPARATOR).filter(|line| !line.is_empty()).count());
             }
         }
     }
 
     #[test]
-    fn c068_what_is_no_list_is_refused() {
-        for wrong in ["", "a", "a\u{2}b\u{2}c\u{2}d\u{2}e\u{1}"] {
-            assert_eq!(answered(wrong), Err("invalid probeModify".into()), "{wrong:?}");
+    fn c068_malformed_list_is_rejected() {
+        for malformed in ["", "a", "a\u{2}b\u{2}c\u{2}d\u{2}e\u{1}"] {
+            assert_eq!(answered(malformed), Err("invalid probeModify".into()), "{malformed:?}");
         }
         assert!(answered("a b\u{2}G\u{2}\u{1}").unwrap_err().starts_with("Param 'dataId' is illegal"));
         let many = |count: usize| "a\u{2}G\u{2}\u{1}".repeat(count);
-        assert!(answered(&many(MOST)).is_ok() && answered(&many(MOST + 1)).is_err());
+        assert!(
+            answered(&many(MAX_POLLED_CONFIGS)).is_ok() && answered(&many(MAX_POLLED_CONFIGS + 1)).is_err()
+        );
     }
 }

@@ -3,17 +3,17 @@
 //! Large lists are streamed and their concurrency is limited, which bounds memory however many clients
 //! request one without reading it.
 
-use super::search_result::Listed;
+use super::search_result::ConfigList;
 use super::slots::Slot;
-use super::views::{Basic, Item, Known};
+use super::views::{ConfigBasicInfo, ConfigListItem, HistoryConfigView};
 use muster_protocols::http::ApiError;
-use muster_protocols::http::reply::{self, Body, enveloped};
-use muster_protocols::http::router::Outcome;
+use muster_protocols::http::reply::{self, ResponseBody, enveloped};
+use muster_protocols::http::router::HttpResult;
 use serde::Serialize;
 use std::io::Write;
 
 /// Returns whether a list of `count` configurations with `bytes` of content needs a permit.
-pub(super) const fn is_long(count: usize, bytes: u64) -> bool {
+pub(super) const fn is_large(count: usize, bytes: u64) -> bool {
     count > 1_000 || bytes > 1 << 20
 }
 
@@ -21,9 +21,9 @@ pub(super) const fn is_long(count: usize, bytes: u64) -> bool {
 pub(super) async fn send_json<T: Serialize>(
     slot: Option<Slot>,
     make: impl FnOnce() -> T + Send + 'static,
-) -> Outcome {
+) -> HttpResult {
     if slot.is_some() {
-        return Ok(reply::json_while_sent(move |source| {
+        return Ok(reply::json_streamed(move |source| {
             let _slot = slot;
             serde_json::to_writer(source, &make())
         }));
@@ -33,7 +33,7 @@ pub(super) async fn send_json<T: Serialize>(
 
 /// Response format of a list.
 #[derive(Clone, Copy)]
-pub(super) enum Form {
+pub(super) enum ListFormat {
     /// A page in v1 and v2.
     Page,
     /// A page in v3.
@@ -46,25 +46,25 @@ pub(super) enum Form {
     V3All,
 }
 
-impl Listed {
+impl ConfigList {
     /// Builds the response, which is streamed if the list is large.
-    pub(super) fn reply(self, form: Form) -> Outcome {
+    pub(super) fn reply(self, format: ListFormat) -> HttpResult {
         if self.turn.is_some() {
-            return Ok(reply::json_while_sent(move |source| self.write(form, source)));
+            return Ok(reply::json_streamed(move |source| self.write(format, source)));
         }
         let mut json = Vec::new();
-        self.write(form, &mut json).map_err(|error| ApiError::fault(&error))?;
-        Ok(reply::json_body(Body::of(json)))
+        self.write(format, &mut json).map_err(|error| ApiError::server_error(&error))?;
+        Ok(reply::json_body(ResponseBody::new(json)))
     }
 
-    fn write(&self, form: Form, out: impl Write) -> serde_json::Result<()> {
+    fn write(&self, format: ListFormat, out: impl Write) -> serde_json::Result<()> {
         let json = &mut serde_json::Serializer::new(out);
-        match form {
-            Form::Page => Item::page(self).serialize(json),
-            Form::V3Page => enveloped(Basic::page(self)).serialize(json),
-            Form::V1All => Known::all(self).serialize(json),
-            Form::V2All => enveloped(Known::all(self)).serialize(json),
-            Form::V3All => enveloped(Basic::all(self)).serialize(json),
+        match format {
+            ListFormat::Page => ConfigListItem::page(self).serialize(json),
+            ListFormat::V3Page => enveloped(ConfigBasicInfo::page(self)).serialize(json),
+            ListFormat::V1All => HistoryConfigView::all(self).serialize(json),
+            ListFormat::V2All => enveloped(HistoryConfigView::all(self)).serialize(json),
+            ListFormat::V3All => enveloped(ConfigBasicInfo::all(self)).serialize(json),
         }
     }
 }

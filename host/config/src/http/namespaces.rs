@@ -4,55 +4,68 @@
 //! Source: Nacos `NamespaceController`, `NamespaceOperationService`.
 
 use super::Call;
-use super::{Centre, ask};
+use super::{ConfigHttpState, common};
 use ::http::{HeaderName, StatusCode};
-use muster_core::access::{Place, Thing};
-use muster_core::config::{Namespace, NamespaceAct, canonical_namespace};
+use muster_core::access::{ResourceKind, ResourceRef};
+use muster_core::config::{Namespace, NamespaceOp, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
 use muster_protocols::http::codes;
-use muster_protocols::http::error::{ApiError, Dialect};
+use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::params::is_true;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{DELETE, Family, GET, Gate, Outcome, POST, PUT, Routes, Run, Version};
+use muster_protocols::http::router::{
+    ApiVersion, CompatSwitch, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily, RouteHandler,
+};
 use muster_protocols::later;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-const V1: Family = Family::new(Version::V1, Dialect::Text).behind(Gate::Console, "/v3/admin/core/namespace");
-const V2: Family = Family { version: Version::V2, dialect: Dialect::Envelope, ..V1 };
-const V3: Family = Family { version: Version::V3, gate: Gate::Open, ..V2 };
+const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text)
+    .with_switch(CompatSwitch::Console, "/v3/admin/core/namespace");
+const V2: RouteFamily = RouteFamily { version: ApiVersion::V2, error_format: ErrorFormat::Envelope, ..V1 };
+const V3: RouteFamily = RouteFamily { version: ApiVersion::V3, switch: CompatSwitch::AlwaysOn, ..V2 };
 
 /// Reported quota of a namespace; not enforced. Source: Nacos `NamespaceOperationService`.
 const QUOTA: u32 = 200;
 
-pub(crate) fn routes(table: &mut Routes<'_, Centre>) {
+pub(crate) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     let path = "/v1/console/namespaces";
-    table.read(V1, GET, path, Run::Now(v1_get));
+    table.read(V1, GET, path, RouteHandler::Immediate(v1_get));
     table.write(V1, POST, path, later!(v1_create));
     table.write(V1, PUT, path, later!(v1_update));
     table.write(V1, DELETE, path, later!(v1_delete));
     let later =
         [(V2, "/v2/console/namespace"), (V3, "/v3/admin/core/namespace"), (V3, "/v3/console/core/namespace")];
     for (family, path) in later {
-        table.read(family, GET, path, Run::Now(get));
+        table.read(family, GET, path, RouteHandler::Immediate(get));
         table.write(family, POST, path, later!(create));
         table.write(family, PUT, path, later!(update));
         table.write(family, DELETE, path, later!(delete));
-        table.read(family, GET, format!("{path}/list"), Run::Now(|call| reply::data(&all(call))));
+        table.read(
+            family,
+            GET,
+            format!("{path}/list"),
+            RouteHandler::Immediate(|call| reply::data(&all(call))),
+        );
     }
     table.read(
         V3,
         GET,
         "/v3/admin/core/namespace/check",
-        Run::Now(|call| reply::data(&u8::from(exists(call)))),
+        RouteHandler::Immediate(|call| reply::data(&u8::from(exists(call)))),
     );
-    table.read(V3, GET, "/v3/console/core/namespace/exist", Run::Now(|call| reply::data(&exists(call))));
+    table.read(
+        V3,
+        GET,
+        "/v3/console/core/namespace/exist",
+        RouteHandler::Immediate(|call| reply::data(&exists(call))),
+    );
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Shown {
+struct NamespaceView {
     namespace: String,
     namespace_show_name: String,
     namespace_desc: String,
@@ -64,16 +77,16 @@ struct Shown {
 
 /// Lists the default namespace (with an empty id in v1 and v2), followed by the declared and the implicitly
 /// used ones.
-fn all(call: &Call<'_>) -> Vec<Shown> {
-    let (id, custom) = if call.version == Version::V3 { (PUBLIC, 1) } else { ("", 2) };
+fn all(call: &Call<'_>) -> Vec<NamespaceView> {
+    let (id, custom) = if call.version == ApiVersion::V3 { (PUBLIC, 1) } else { ("", 2) };
     let counts = call.app.configs.index().counts();
     let mut others: BTreeMap<String, Namespace> = call.app.configs.namespaces().into_iter().collect();
-    let used = (call.app.used)();
+    let used = (call.app.used_namespaces)();
     for used in used.iter().chain(counts.keys()).filter(|used| *used != PUBLIC) {
         let undeclared = || Namespace { name: used.as_str().into(), description: None };
         others.entry(used.clone()).or_insert_with(undeclared);
     }
-    let shown = |id: &str, key: &str, kind, Namespace { name, description }: Namespace| Shown {
+    let view = |id: &str, key: &str, kind, Namespace { name, description }: Namespace| NamespaceView {
         namespace: id.to_owned(),
         namespace_show_name: name.into(),
         namespace_desc: description.map_or_else(String::new, String::from),
@@ -82,9 +95,9 @@ fn all(call: &Call<'_>) -> Vec<Shown> {
         kind,
     };
     let public = Namespace { name: PUBLIC.into(), description: Some("Default Namespace".into()) };
-    let others = others.into_iter().map(|(id, namespace)| shown(&id, &id, custom, namespace));
-    let mut all: Vec<Shown> = std::iter::once(shown(id, PUBLIC, 0, public)).chain(others).collect();
-    all.retain(|shown| call.who.sees_namespace(canonical_namespace(&shown.namespace)));
+    let others = others.into_iter().map(|(id, namespace)| view(&id, &id, custom, namespace));
+    let mut all: Vec<NamespaceView> = std::iter::once(view(id, PUBLIC, 0, public)).chain(others).collect();
+    all.retain(|view| call.principal.can_see_namespace(canonical_namespace(&view.namespace)));
     all
 }
 
@@ -94,55 +107,58 @@ fn id<'c>(call: &'c Call<'_>) -> &'c str {
 
 /// Checks that the caller may change the namespace `id`.
 fn authorize(call: &Call<'_>, id: &str) -> Result<(), ApiError> {
-    call.allow(Place::own(Thing::Namespaces, canonical_namespace(id)))
+    call.authorize(ResourceRef::global(ResourceKind::Namespaces, canonical_namespace(id)))
 }
 
 /// Returns whether the namespace is declared or contains anything.
 pub(super) fn is_used(call: &Call<'_>, id: &str) -> bool {
     id == PUBLIC
-        || call.app.configs.namespaces().iter().any(|(known, _)| known == id)
+        || call.app.configs.namespaces().iter().any(|(declared, _)| declared == id)
         || call.app.configs.index().count_in(id) > 0
-        || (call.app.used)().contains(id)
+        || (call.app.used_namespaces)().contains(id)
 }
 
 fn exists(call: &Call<'_>) -> bool {
     let id = id(call);
-    let is_seen = !id.is_empty() && call.who.sees_namespace(id);
-    is_seen && call.app.configs.namespaces().iter().any(|(known, _)| known == id)
+    let is_visible = !id.is_empty() && call.principal.can_see_namespace(id);
+    is_visible && call.app.configs.namespaces().iter().any(|(declared, _)| declared == id)
 }
 
-fn find(call: &Call<'_>) -> Result<Shown, ApiError> {
+fn find(call: &Call<'_>) -> Result<NamespaceView, ApiError> {
     let wanted = canonical_namespace(id(call));
-    let found = all(call).into_iter().find(|shown| canonical_namespace(&shown.namespace) == wanted);
+    let found = all(call).into_iter().find(|view| canonical_namespace(&view.namespace) == wanted);
     let missing =
         || ApiError::not_found(codes::NAMESPACE_NOT_EXIST, format!("namespaceId [ {wanted} ] not exist"));
     found.ok_or_else(missing)
 }
 
-fn get(call: &Call<'_>) -> Outcome {
+fn get(call: &Call<'_>) -> HttpResult {
     reply::data(&find(call)?)
 }
 
 /// Parses and validates the name and description of a namespace.
-fn said(call: &Call<'_>) -> Result<Namespace, ApiError> {
-    ask::guards(call)?.refuse_rest("a change of a namespace")?;
+fn parse_namespace(call: &Call<'_>) -> Result<Namespace, ApiError> {
+    common::guards(call)?.reject_remaining("a change of a namespace")?;
     let missing =
-        || ApiError::refused(codes::PARAMETER_MISSING, "required parameter 'namespaceName' is missing");
+        || ApiError::bad_request(codes::PARAMETER_MISSING, "required parameter 'namespaceName' is missing");
     let name = call.params.get_any(&["namespaceName", "namespaceShowName"]).ok_or_else(missing)?;
     validate::namespace_name(name).map_err(|_| {
-        ApiError::refused(codes::ILLEGAL_NAMESPACE, format!("namespaceName [{name}] contains illegal char"))
+        ApiError::bad_request(
+            codes::ILLEGAL_NAMESPACE,
+            format!("namespaceName [{name}] contains illegal char"),
+        )
     })?;
     let description = call.params.get("namespaceDesc");
-    within(name, 128, "namespaceName")?;
-    within(description.unwrap_or_default(), 256, "namespaceDesc")?;
+    check_length(name, 128, "namespaceName")?;
+    check_length(description.unwrap_or_default(), 256, "namespaceDesc")?;
     Ok(Namespace { name: name.into(), description: description.map(Into::into) })
 }
 
-fn within(text: &str, most: usize, name: &str) -> Result<(), ApiError> {
-    if text.chars().count() <= most {
+fn check_length(text: &str, max: usize, name: &str) -> Result<(), ApiError> {
+    if text.chars().count() <= max {
         return Ok(());
     }
-    Err(ApiError::refused(codes::ILLEGAL_NAMESPACE, format!("too long {name}, over {most}")))
+    Err(ApiError::bad_request(codes::ILLEGAL_NAMESPACE, format!("too long {name}, over {max}")))
 }
 
 /// Returns the id for a new namespace, generating one if none is given.
@@ -152,11 +168,11 @@ fn new_id(call: &Call<'_>) -> Result<String, ApiError> {
         return Ok(uuid());
     }
     validate::namespace(id).map_err(|_| {
-        ApiError::refused(codes::ILLEGAL_NAMESPACE, format!("namespaceId [{id}] mismatch the pattern"))
+        ApiError::bad_request(codes::ILLEGAL_NAMESPACE, format!("namespaceId [{id}] mismatch the pattern"))
     })?;
     if canonical_namespace(id) == PUBLIC {
         let text = format!("namespaceId [{id}] is default namespace id and already exist.");
-        return Err(ApiError::refused(codes::NAMESPACE_ALREADY_EXIST, text));
+        return Err(ApiError::bad_request(codes::NAMESPACE_ALREADY_EXIST, text));
     }
     Ok(id.to_owned())
 }
@@ -171,51 +187,54 @@ fn uuid() -> String {
 }
 
 async fn declare(call: &Call<'_>) -> Result<(), ApiError> {
-    let (id, new) = (new_id(call)?, said(call)?);
+    let (id, new) = (new_id(call)?, parse_namespace(call)?);
     authorize(call, &id)?;
-    if call.app.configs.namespace(id.clone(), NamespaceAct::Create(new)).await? {
+    if call.app.configs.change_namespace(id.clone(), NamespaceOp::Create(new)).await? {
         let text = format!("namespaceId [{id}] already exist.");
-        return Err(ApiError::refused(codes::NAMESPACE_ALREADY_EXIST, text));
+        return Err(ApiError::bad_request(codes::NAMESPACE_ALREADY_EXIST, text));
     }
     Ok(())
 }
 
-async fn create(call: &Call<'_>) -> Outcome {
+async fn create(call: &Call<'_>) -> HttpResult {
     declare(call).await?;
     reply::data(&true)
 }
 
-async fn update(call: &Call<'_>) -> Outcome {
+async fn update(call: &Call<'_>) -> HttpResult {
     authorize(call, id(call))?;
-    call.app.configs.namespace(id(call).to_owned(), NamespaceAct::Update(said(call)?)).await?;
+    call.app
+        .configs
+        .change_namespace(id(call).to_owned(), NamespaceOp::Update(parse_namespace(call)?))
+        .await?;
     reply::data(&true)
 }
 
 /// Deletes only the declaration. Any contents would remain, listed under the bare id, so that requires
 /// `force=true`.
 async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
-    ask::guards(call)?.refuse_rest("the deletion of a namespace")?;
+    common::guards(call)?.reject_remaining("the deletion of a namespace")?;
     let id = id(call);
     authorize(call, id)?;
     let configs = call.app.configs.index().count_in(id);
-    let has_services = (call.app.used)().contains(id);
+    let has_services = (call.app.used_namespaces)().contains(id);
     if (configs > 0 || has_services) && !call.params.get("force").is_some_and(is_true) {
         let services = if has_services { " and services" } else { "" };
         let text = format!(
             "namespace '{id}' still has {configs} configurations{services}: remove them first, or send force=true to delete \
              only its name and description"
         );
-        return Err(ApiError::refused(codes::ILLEGAL_STATE, text));
+        return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
     }
-    Ok(call.app.configs.namespace(id.to_owned(), NamespaceAct::Delete).await.map(drop)?)
+    Ok(call.app.configs.change_namespace(id.to_owned(), NamespaceOp::Delete).await.map(drop)?)
 }
 
-async fn delete(call: &Call<'_>) -> Outcome {
+async fn delete(call: &Call<'_>) -> HttpResult {
     undeclare(call).await?;
     reply::data(&true)
 }
 
-fn v1_get(call: &Call<'_>) -> Outcome {
+fn v1_get(call: &Call<'_>) -> HttpResult {
     if call.params.get("show") == Some("all") {
         return reply::json(&find(call)?);
     }
@@ -230,37 +249,37 @@ const REASON: HeaderName = HeaderName::from_static("muster-reason");
 
 /// Returns `false` for a rejected request, as v1 does, with the reason in a header. Server errors remain
 /// errors.
-fn v1_done(done: Result<(), ApiError>) -> Outcome {
-    match done {
+fn v1_result(result: Result<(), ApiError>) -> HttpResult {
+    match result {
         Ok(()) => reply::json(&true),
         Err(error) if error.status() == StatusCode::BAD_REQUEST => {
             let mut reply = reply::json(&false)?;
-            reply.headers_mut().extend(ask::ascii_header(&error.text()).map(|reason| (REASON, reason)));
+            reply.headers_mut().extend(common::ascii_header(&error.text()).map(|reason| (REASON, reason)));
             Ok(super::unchanged(reply))
         }
         Err(error) => Err(error),
     }
 }
 
-async fn v1_create(call: &Call<'_>) -> Outcome {
+async fn v1_create(call: &Call<'_>) -> HttpResult {
     call.params
         .raw("customNamespaceId")
         .ok_or_else(|| ApiError::missing_in_framework("customNamespaceId"))?;
-    v1_done(declare(call).await)
+    v1_result(declare(call).await)
 }
 
-async fn v1_update(call: &Call<'_>) -> Outcome {
+async fn v1_update(call: &Call<'_>) -> HttpResult {
     authorize(call, id(call))?;
-    let new = match said(call) {
+    let new = match parse_namespace(call) {
         Ok(new) => new,
-        Err(error) => return v1_done(Err(error)),
+        Err(error) => return v1_result(Err(error)),
     };
-    call.app.configs.namespace(id(call).to_owned(), NamespaceAct::Update(new)).await?;
+    call.app.configs.change_namespace(id(call).to_owned(), NamespaceOp::Update(new)).await?;
     reply::json(&true)
 }
 
-async fn v1_delete(call: &Call<'_>) -> Outcome {
-    v1_done(undeclare(call).await)
+async fn v1_delete(call: &Call<'_>) -> HttpResult {
+    v1_result(undeclare(call).await)
 }
 
 #[cfg(test)]
@@ -268,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_that_is_drawn_is_a_random_uuid() {
+    fn generated_id_is_a_random_uuid() {
         let id = uuid();
         assert_eq!((id.len(), id.as_bytes()[14]), (36, b'4'), "{id}");
         assert_ne!(id, uuid());

@@ -1,25 +1,25 @@
 //! Search and pagination of configurations.
 
 use super::Call;
-use super::ask::{fresh, group_name, missing, namespace};
-use super::lists::is_long;
+use super::common::{apply_consistency, group_param, missing, namespace};
+use super::lists::is_large;
 use super::offload_if;
-use super::search_result::Listed;
+use super::search_result::ConfigList;
 use super::slots::Slot;
 use ::http::StatusCode;
-use muster_core::access::{Action, Place, Thing};
-use muster_core::config::{Config, ConfigKey, Kind, Pattern, Search, listed};
+use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::config::{Config, ConfigKey, ConfigSearch, ConfigType, WildcardPattern, split_list};
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::router::Version;
-use muster_protocols::http::{self as forms, Page, codes};
+use muster_protocols::http::router::ApiVersion;
+use muster_protocols::http::{self as forms, PageRequest, codes};
 use std::ops::Range;
 use std::sync::Arc;
 
 /// Maximum number of configurations per page. A larger page is rejected rather than truncated: Nacos has no
 /// limit, so callers do not fetch a second page.
-const MOST_LISTED: usize = 100_000;
+const MAX_PAGE_SIZE: usize = 100_000;
 /// Maximum total size of the contents in a page.
-const MOST_TEXTS: u64 = 64 << 20;
+const MAX_PAGE_CONTENT_BYTES: u64 = 64 << 20;
 
 /// Maximum length of a search parameter, in bytes.
 const MAX_TERM_BYTES: usize = 4 << 10;
@@ -43,42 +43,50 @@ pub(super) fn term<'c>(call: &'c Call<'_>, names: &[&str]) -> Result<&'c str, Ap
 }
 
 /// Parses the search parameters.
-fn asked(call: &Call<'_>, default: &str) -> Result<Search, ApiError> {
+fn parse_search(call: &Call<'_>, default: &str) -> Result<ConfigSearch, ApiError> {
     let exact = match call.params.or("search", default) {
         "accurate" => true,
         "blur" => false,
-        other => return Err(ApiError::illegal(format!("search must be 'accurate' or 'blur', not '{other}'"))),
+        other => {
+            return Err(ApiError::illegal(format!("search must be 'accurate' or 'blur', not '{other}'")));
+        }
     };
-    let pattern = |name: &str| term(call, &[name]).map(if exact { Pattern::exact } else { Pattern::wild });
-    let kinds = listed(term(call, if call.version == Version::V3 { &["type"] } else { &["types"] })?);
-    Ok(Search {
+    let pattern = |name: &str| {
+        term(call, &[name]).map(if exact { WildcardPattern::exact } else { WildcardPattern::wildcard })
+    };
+    let kinds = split_list(term(call, if call.version == ApiVersion::V3 { &["type"] } else { &["types"] })?);
+    Ok(ConfigSearch {
         namespace: namespace(call)?.to_owned(),
         data_id: pattern("dataId")?,
-        group: pattern(group_name(call.version))?,
+        group: pattern(group_param(call.version))?,
         app: term(call, &["appName"])?.to_owned(),
-        tags: listed(term(call, &["config_tags", "configTags"])?).into_iter().map(String::from).collect(),
-        kinds: kinds.iter().map(|word| Kind::of(word).unwrap_or_default()).collect(),
+        tags: split_list(term(call, &["config_tags", "configTags"])?).into_iter().map(String::from).collect(),
+        kinds: kinds.iter().map(|name| ConfigType::from_name(name).unwrap_or_default()).collect(),
     })
 }
 
 /// Returns how many matches of `search` the caller may see, and those at the positions `range`.
 ///
 /// Only its namespace is visited; without a filter or narrower permissions, only up to the end of `range`.
-pub(super) async fn found(
+pub(super) async fn find_readable(
     call: &Call<'_>,
-    search: &Search,
+    search: &ConfigSearch,
     range: Range<usize>,
 ) -> Result<(usize, Matches), ApiError> {
-    let (index, search, who) = (Arc::clone(call.app.configs.index()), search.clone(), call.who.clone());
-    let everything = Place { thing: Thing::Configs, namespace: &search.namespace, group: "*", name: "*" };
-    let takes_all = search.is_unfiltered() && call.sees(everything);
+    let (index, search, principal) =
+        (Arc::clone(call.app.configs.index()), search.clone(), call.principal.clone());
+    let everything =
+        ResourceRef { kind: ResourceKind::Configs, namespace: &search.namespace, group: "*", name: "*" };
+    let takes_all = search.is_unfiltered() && call.may_read(everything);
     let visits = index.count_in(&search.namespace).min(if takes_all { range.end } else { usize::MAX });
     let find = move || {
         if takes_all {
             return index.list(&search.namespace, range);
         }
         let (_, mut all) = index.list(&search.namespace, ALL);
-        all.retain(|(key, config)| search.wants(key, config) && who.may(Action::Read, &key.into()));
+        all.retain(|(key, config)| {
+            search.matches(key, config) && principal.allows(Action::Read, &key.into())
+        });
         cut(all, range)
     };
     offload_if(visits > MAX_INLINE_VISITS, find).await
@@ -94,93 +102,94 @@ pub(super) fn content_bytes(configs: &[(ConfigKey, Arc<Config>)]) -> u64 {
 }
 
 /// Takes a slot for reading many contents, to be held meanwhile.
-pub(super) fn look_into_texts(call: &Call<'_>) -> Result<Slot, ApiError> {
+pub(super) fn acquire_scan_permit(call: &Call<'_>) -> Result<Slot, ApiError> {
     let text = "too many concurrent content scans: server limit match. Try again in a moment.";
     let busy = || ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::SERVER_ERROR, text);
-    call.app.text_searches.try_acquire(call).ok_or_else(busy)
+    call.app.content_searches.try_acquire(call).ok_or_else(busy)
 }
 
 /// Searches in the requested mode, or else in `default`. Also searches the contents if requested.
 pub(super) async fn list(
     call: &Call<'_>,
     default: &str,
-    page: Page,
-    texts: bool,
-) -> Result<Listed, ApiError> {
-    let search = asked(call, default)?;
-    fresh(call).await?;
+    page: PageRequest,
+    with_content: bool,
+) -> Result<ConfigList, ApiError> {
+    let search = parse_search(call, default)?;
+    apply_consistency(call).await?;
     let detail =
-        if call.version == Version::V1 { "" } else { term(call, &["config_detail", "configDetail"])? };
+        if call.version == ApiVersion::V1 { "" } else { term(call, &["config_detail", "configDetail"])? };
     let detail = Some(detail).filter(|detail| !detail.is_empty());
-    gather(call, (&search, detail), Some(page), texts).await
+    gather(call, (&search, detail), Some(page), with_content).await
 }
 
 /// Lists all configurations of a namespace, without contents.
-pub(super) async fn all(call: &Call<'_>) -> Result<Listed, ApiError> {
-    let search = Search { namespace: namespace(call)?.to_owned(), ..Search::default() };
+pub(super) async fn all(call: &Call<'_>) -> Result<ConfigList, ApiError> {
+    let search = ConfigSearch { namespace: namespace(call)?.to_owned(), ..ConfigSearch::default() };
     gather(call, (&search, None), None, false).await
 }
 
 /// Returns one page, or all, of the matches of `search` whose content contains `detail`.
 async fn gather(
     call: &Call<'_>,
-    (search, detail): (&Search, Option<&str>),
-    asked: Option<Page>,
-    texts: bool,
-) -> Result<Listed, ApiError> {
-    let (configs, turns) = (&call.app.configs, &call.app.long_lists);
-    let (page, mut turn) = (asked.unwrap_or(Page { number: 1, size: usize::MAX }), None);
+    (search, detail): (&ConfigSearch, Option<&str>),
+    requested_page: Option<PageRequest>,
+    with_content: bool,
+) -> Result<ConfigList, ApiError> {
+    let (configs, permits) = (&call.app.configs, &call.app.large_lists);
+    let (page, mut permit) = (requested_page.unwrap_or(PageRequest { number: 1, size: usize::MAX }), None);
     let start = page.number.saturating_sub(1).saturating_mul(page.size);
     let range = start..start.saturating_add(page.size);
     let mut listed = loop {
         let (total, on_page) = match detail {
-            None => found(call, search, range.clone()).await?,
+            None => find_readable(call, search, range.clone()).await?,
             Some(detail) => {
-                let (count, all) = found(call, search, ALL).await?;
-                let _slot = is_long(count, content_bytes(&all)).then(|| look_into_texts(call)).transpose()?;
-                cut(configs.with_text(&all, Pattern::wild(detail)).await?, range.clone())
+                let (count, all) = find_readable(call, search, ALL).await?;
+                let _slot =
+                    is_large(count, content_bytes(&all)).then(|| acquire_scan_permit(call)).transpose()?;
+                cut(configs.filter_by_content(&all, WildcardPattern::wildcard(detail)).await?, range.clone())
             }
         };
-        let (count, bytes) = (on_page.len(), if texts { content_bytes(&on_page) } else { 0 });
-        if asked.is_some() {
-            fits(count, bytes)?;
+        let (count, bytes) = (on_page.len(), if with_content { content_bytes(&on_page) } else { 0 });
+        if requested_page.is_some() {
+            check_page_size(count, bytes)?;
         }
-        let needs_turn = is_long(count, bytes);
-        if needs_turn && turn.is_none() {
-            turn = turns.try_acquire(call);
+        let needs_permit = is_large(count, bytes);
+        if needs_permit && permit.is_none() {
+            permit = permits.try_acquire(call);
         }
-        if !needs_turn || turn.is_some() {
+        if !needs_permit || permit.is_some() {
             let items = on_page.into_iter().map(|(key, config)| (key, config, None)).collect();
-            break Listed { total, page, items, turn };
+            break ConfigList { total, page, items, turn: permit };
         }
         // Release the results while waiting, and search again afterwards.
         drop(on_page);
-        turn = Some(turns.acquire(call).await?);
+        permit = Some(permits.acquire(call).await?);
     };
-    if texts {
+    if with_content {
         for (key, _, text) in &mut listed.items {
-            *text = configs.version(key, "").await?.map(|found| found.text().clone());
+            *text = configs.version(key, "").await?.map(|matches| matches.content().clone());
         }
     }
     Ok(listed)
 }
 
 /// Rejects a page with too many configurations or too much content.
-fn fits(count: usize, bytes: u64) -> Result<(), ApiError> {
-    let too_much = match () {
-        () if count > MOST_LISTED => {
-            format!("this page has {count} configurations, but the limit is {MOST_LISTED}")
+fn check_page_size(count: usize, bytes: u64) -> Result<(), ApiError> {
+    let problem = match () {
+        () if count > MAX_PAGE_SIZE => {
+            format!("this page has {count} configurations, but the limit is {MAX_PAGE_SIZE}")
         }
-        () if bytes > MOST_TEXTS => format!("the contents of this page total {bytes} bytes"),
+        () if bytes > MAX_PAGE_CONTENT_BYTES => format!("the contents of this page total {bytes} bytes"),
         () => return Ok(()),
     };
-    Err(ApiError::illegal(format!("{too_much}: use a smaller pageSize")))
+    Err(ApiError::illegal(format!("{problem}: use a smaller pageSize")))
 }
 
 /// Parses `pageNo` and `pageSize`, which must be present and positive.
-pub(super) fn required_page(call: &Call<'_>) -> Result<Page, ApiError> {
+pub(super) fn required_page(call: &Call<'_>) -> Result<PageRequest, ApiError> {
     let number = |name: &'static str| call.params.number::<usize>(name)?.ok_or_else(|| missing(call, name));
-    let page = Page { number: number("pageNo")?, size: number("pageSize")? };
+    let page = PageRequest { number: number("pageNo")?, size: number("pageSize")? };
     if page.number == 0 || page.size == 0 {
         return Err(ApiError::illegal("pageNo and pageSize must be greater than zero"));
     }
@@ -188,7 +197,7 @@ pub(super) fn required_page(call: &Call<'_>) -> Result<Page, ApiError> {
 }
 
 /// Parses the optional `pageNo` and `pageSize`.
-pub(super) fn page(call: &Call<'_>) -> Result<Page, ApiError> {
+pub(super) fn page(call: &Call<'_>) -> Result<PageRequest, ApiError> {
     forms::page(call, 1, 100)
 }
 
@@ -197,8 +206,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_that_is_too_long_is_refused() {
-        assert!(fits(MOST_LISTED, MOST_TEXTS).is_ok());
-        assert!(fits(MOST_LISTED + 1, 0).is_err() && fits(1, MOST_TEXTS + 1).is_err());
+    fn oversized_page_is_rejected() {
+        assert!(check_page_size(MAX_PAGE_SIZE, MAX_PAGE_CONTENT_BYTES).is_ok());
+        assert!(
+            check_page_size(MAX_PAGE_SIZE + 1, 0).is_err()
+                && check_page_size(1, MAX_PAGE_CONTENT_BYTES + 1).is_err()
+        );
     }
 }

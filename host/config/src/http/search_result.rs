@@ -2,13 +2,13 @@
 
 use super::slots::Slot;
 use muster_core::config::{Config, ConfigKey};
-use muster_protocols::http::Page;
+use muster_protocols::http::PageRequest;
 use std::sync::Arc;
 
 /// A page of search results, with contents if requested.
-pub(super) struct Listed {
+pub(super) struct ConfigList {
     pub(super) total: usize,
-    pub(super) page: Page,
+    pub(super) page: PageRequest,
     pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
     /// Held by a large list until it is sent.
     pub(super) turn: Option<Slot>,

@@ -31,14 +31,14 @@ impl Slots {
 
     /// Waits behind the caller's own requests first, so that those never queue ahead of another caller's.
     pub(super) async fn acquire(&self, call: &Call<'_>) -> Result<Slot, ApiError> {
-        let closed = |error| ApiError::fault(&error);
+        let closed = |error| ApiError::server_error(&error);
         let own = self.of_caller(call).acquire_owned().await.map_err(closed)?;
         Ok(Slot { _own: own, _shared: Arc::clone(&self.total).acquire_owned().await.map_err(closed)? })
     }
 
     /// A caller is a user or a key, or an address if there is no login.
     fn of_caller(&self, call: &Call<'_>) -> Arc<Semaphore> {
-        let caller = call.who.name().map_or_else(|| call.client(), str::to_owned);
+        let caller = call.principal.name().map_or_else(|| call.client(), str::to_owned);
         let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
         callers.get(&caller).and_then(Weak::upgrade).unwrap_or_else(|| {
             callers.retain(|_, slots| slots.strong_count() > 0);

@@ -2,21 +2,21 @@
 
 use super::namespaces::is_used;
 use super::slots::Slot;
-use super::{Call, ask, offload_if, search, unchanged};
+use super::{Call, common, offload_if, search, unchanged};
 use crate::Author;
-use crate::archive::{self, ArchiveError, Item, Style};
-use crate::transfer::{Policy, TakeError, Taken};
+use crate::archive::{self, ArchiveError, ArchiveItem, MetadataFormat};
+use crate::transfer::{ConflictPolicy, ImportError, ImportSummary};
 use ::http::StatusCode;
-use muster_core::access::{Action, Thing};
-use muster_core::config::{ConfigKey, Pattern, Search, canonical_namespace};
+use muster_core::access::{Action, ResourceKind};
+use muster_core::config::{ConfigKey, ConfigSearch, WildcardPattern, canonical_namespace};
 use muster_core::validate;
-use muster_protocols::access::Denied;
+use muster_protocols::access::AccessDenied;
 use muster_protocols::grpc::lenient;
-use muster_protocols::http::codes::{self, Code};
+use muster_protocols::http::codes::{self, ResultCode};
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::params::Spelling;
-use muster_protocols::http::reply::{self, Reply};
-use muster_protocols::http::router::{Outcome, Version};
+use muster_protocols::http::params::BoolSyntax;
+use muster_protocols::http::reply::{self, HttpResponse};
+use muster_protocols::http::router::{ApiVersion, HttpResult};
 use muster_protocols::http::stream::stream;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -48,25 +48,25 @@ fn slot_for<'k>(
         total += bytes;
         total > SMALL_TRANSFER_BYTES
     });
-    is_large.then(|| search::look_into_texts(call)).transpose()
+    is_large.then(|| search::acquire_scan_permit(call)).transpose()
 }
 
 /// Result of an import or clone. Source: Nacos `ConfigController`, which omits empty lists.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Report<'a> {
+struct ImportReport<'a> {
     succ_count: usize,
     skip_count: usize,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    fail_data: Vec<Named<'a>>,
+    fail_data: Vec<ReportedConfig<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    skip_data: Vec<Named<'a>>,
+    skip_data: Vec<ReportedConfig<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unrecognized_count: Option<usize>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    unrecognized_data: Vec<Unrecognised<'a>>,
+    unrecognized_data: Vec<ReportedEntry<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    ignored_data: Vec<Unrecognised<'a>>,
+    ignored_data: Vec<ReportedEntry<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     syntax_data: Vec<SyntaxWarning<'a>>,
 }
@@ -82,117 +82,136 @@ struct SyntaxWarning<'a> {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Named<'a> {
+struct ReportedConfig<'a> {
     data_id: &'a str,
     group: &'a str,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Unrecognised<'a> {
+struct ReportedEntry<'a> {
     item_name: &'a str,
 }
 
-fn named(keys: &[ConfigKey]) -> Vec<Named<'_>> {
-    keys.iter().map(|key| Named { data_id: key.data_id(), group: key.group() }).collect()
+fn reported_configs(keys: &[ConfigKey]) -> Vec<ReportedConfig<'_>> {
+    keys.iter().map(|key| ReportedConfig { data_id: key.data_id(), group: key.group() }).collect()
 }
 
-fn told(
+fn report_response(
     call: &Call<'_>,
-    to: &Target<'_>,
+    destination: &ImportTarget<'_>,
     message: &str,
-    taken: &Taken,
+    summary: &ImportSummary,
     unrecognised: &[String],
     ignored: &[String],
-) -> Outcome {
-    let warnings = taken.mistakes.iter().map(|(key, mistake)| SyntaxWarning {
+) -> HttpResult {
+    let warnings = summary.syntax_errors.iter().map(|(key, syntax_error)| SyntaxWarning {
         data_id: key.data_id(),
         group: key.group(),
-        message: mistake.to_string(),
+        message: syntax_error.to_string(),
     });
-    let report = Report {
-        succ_count: taken.taken,
-        skip_count: taken.skipped.len(),
-        fail_data: named(&taken.failed),
-        skip_data: named(&taken.skipped),
+    let report = ImportReport {
+        succ_count: summary.imported,
+        skip_count: summary.skipped.len(),
+        fail_data: reported_configs(&summary.failed),
+        skip_data: reported_configs(&summary.skipped),
         unrecognized_count: Some(unrecognised.len()).filter(|count| *count > 0),
-        unrecognized_data: unrecognised.iter().map(|name| Unrecognised { item_name: name }).collect(),
-        ignored_data: ignored.iter().map(|name| Unrecognised { item_name: name }).collect(),
+        unrecognized_data: unrecognised.iter().map(|name| ReportedEntry { item_name: name }).collect(),
+        ignored_data: ignored.iter().map(|name| ReportedEntry { item_name: name }).collect(),
         syntax_data: warnings.collect(),
     };
     let reply = match call.version {
-        Version::V1 => reply::json(&json!({"code": 200, "message": message, "data": report})),
-        Version::V2 | Version::V3 => reply::data(&report),
+        ApiVersion::V1 => reply::json(&json!({"code": 200, "message": message, "data": report})),
+        ApiVersion::V2 | ApiVersion::V3 => reply::data(&report),
     };
-    if to.dry || taken.taken == 0 { reply.map(unchanged) } else { reply }
+    if destination.dry_run || summary.imported == 0 { reply.map(unchanged) } else { reply }
 }
 
 /// Why nothing was written.
-enum Refusal {
+enum ImportRejection {
     /// Sent with HTTP status 200, because clients read the code.
-    Told(Code, String),
+    Coded(ResultCode, String),
     Error(ApiError),
 }
 
-impl<E: Into<ApiError>> From<E> for Refusal {
+impl<E: Into<ApiError>> From<E> for ImportRejection {
     fn from(error: E) -> Self {
         Self::Error(error.into())
     }
 }
 
-fn answered(outcome: Result<Reply, Refusal>) -> Outcome {
+fn into_response(outcome: Result<HttpResponse, ImportRejection>) -> HttpResult {
     match outcome {
         Ok(reply) => Ok(reply),
-        Err(Refusal::Error(error)) => Err(error),
-        Err(Refusal::Told(code, why)) => {
-            reply::result(StatusCode::OK, code, &format!("{}: {why}", code.message), &json!({"succCount": 0}))
-                .map(unchanged)
-        }
+        Err(ImportRejection::Error(error)) => Err(error),
+        Err(ImportRejection::Coded(code, reason)) => reply::result(
+            StatusCode::OK,
+            code,
+            &format!("{}: {reason}", code.message),
+            &json!({"succCount": 0}),
+        )
+        .map(unchanged),
     }
 }
 
 /// Target namespace and options of an import.
-struct Target<'c> {
+struct ImportTarget<'c> {
     namespace: &'c str,
-    policy: Policy,
-    dry: bool,
-    by: Author,
+    policy: ConflictPolicy,
+    dry_run: bool,
+    author: Author,
 }
 
-fn target<'c>(call: &'c Call<'_>) -> Result<Target<'c>, Refusal> {
+fn target<'c>(call: &'c Call<'_>) -> Result<ImportTarget<'c>, ImportRejection> {
     let names = ["targetNamespaceId", "namespaceId", "namespace", "tenant"];
     let namespace = call.params.get_any(&names).unwrap_or_default();
     validate::namespace(namespace)?;
     let namespace = canonical_namespace(namespace);
     // Before the existence check, whose error would reveal foreign namespaces.
-    if !call.who.may_anywhere(Action::Write, Thing::Configs) && !call.who.sees_namespace(namespace) {
-        return Err(Denied::Forbidden.into());
+    if !call.principal.allows_all(Action::Write, ResourceKind::Configs)
+        && !call.principal.can_see_namespace(namespace)
+    {
+        return Err(AccessDenied::Forbidden.into());
     }
-    if call.params.flag("createNamespace", Spelling::Strict)? != Some(true) && !is_used(call, namespace) {
+    if call.params.flag("createNamespace", BoolSyntax::Strict)? != Some(true) && !is_used(call, namespace) {
         let code = match call.version {
-            Version::V1 => codes::NAMESPACE_MISSING,
-            Version::V2 | Version::V3 => codes::NAMESPACE_NOT_EXIST,
+            ApiVersion::V1 => codes::NAMESPACE_MISSING,
+            ApiVersion::V2 | ApiVersion::V3 => codes::NAMESPACE_NOT_EXIST,
         };
-        return Err(Refusal::Told(
+        return Err(ImportRejection::Coded(
             code,
             format!("'{namespace}': check the id, or send createNamespace=true (--create-namespace)"),
         ));
     }
-    let policy = call.params.get("policy").map_or(Ok(Policy::default()), str::parse);
+    let policy = call.params.get("policy").map_or(Ok(ConflictPolicy::default()), str::parse);
     let policy = policy.map_err(ApiError::illegal)?;
-    Ok(Target { namespace, policy, dry: ask::guards(call)?.for_import()?, by: ask::author(call) })
+    Ok(ImportTarget {
+        namespace,
+        policy,
+        dry_run: common::guards(call)?.for_import()?,
+        author: common::author(call),
+    })
 }
 
-async fn take_in(call: &Call<'_>, to: &Target<'_>, items: Vec<Item>) -> Result<Taken, Refusal> {
+async fn import_items(
+    call: &Call<'_>,
+    destination: &ImportTarget<'_>,
+    items: Vec<ArchiveItem>,
+) -> Result<ImportSummary, ImportRejection> {
     for item in &items {
-        call.allow(&ConfigKey::new(to.namespace, &item.group, &item.data_id))?;
+        call.authorize(&ConfigKey::new(destination.namespace, &item.group, &item.data_id))?;
     }
-    match call.app.configs.take_in(to.namespace, items, to.policy, to.dry, &to.by).await {
-        Ok(taken) => Ok(taken),
-        Err(error @ TakeError::Invalid(_)) => {
-            Err(Refusal::Told(codes::DATA_VALIDATION_FAILED, error.to_string()))
+    match call
+        .app
+        .configs
+        .import(destination.namespace, items, destination.policy, destination.dry_run, &destination.author)
+        .await
+    {
+        Ok(summary) => Ok(summary),
+        Err(error @ ImportError::Invalid(_)) => {
+            Err(ImportRejection::Coded(codes::DATA_VALIDATION_FAILED, error.to_string()))
         }
-        Err(TakeError::Publish { name, published, total, error }) => {
+        Err(ImportError::Publish { name, published, total, error }) => {
             tracing::warn!(%error, name, published, total, "import stopped before completion");
             let cause = ApiError::from(*error);
             let text = format!(
@@ -205,14 +224,15 @@ async fn take_in(call: &Call<'_>, to: &Target<'_>, items: Vec<Item>) -> Result<T
 }
 
 /// Imports an archive.
-pub(super) async fn import(call: &Call<'_>) -> Outcome {
-    answered(taken_from_archive(call).await)
+pub(super) async fn import(call: &Call<'_>) -> HttpResult {
+    into_response(import_archive(call).await)
 }
 
-async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
-    let to = target(call)?;
+async fn import_archive(call: &Call<'_>) -> Result<HttpResponse, ImportRejection> {
+    let destination = target(call)?;
     let missing = "send the archive as the file 'file' of a multipart/form-data body";
-    let archive = call.file.clone().ok_or_else(|| Refusal::Told(codes::DATA_EMPTY, missing.into()))?;
+    let archive =
+        call.file.clone().ok_or_else(|| ImportRejection::Coded(codes::DATA_EMPTY, missing.into()))?;
     // The unpacked size is not known in advance, so a small archive is tried without a slot first.
     let (packed, small) = (archive.len() as u64, archive.clone());
     let limit = SMALL_TRANSFER_BYTES.min(packed * archive::MAX_EXPANSION);
@@ -222,7 +242,7 @@ async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
     };
     let (read, _slot) = match read {
         Err(ArchiveError::TooLarge(_)) => {
-            let slot = search::look_into_texts(call)?;
+            let slot = search::acquire_scan_permit(call)?;
             offload_if(true, move || (archive::read(archive), Some(slot))).await?
         }
         read => (read, None),
@@ -235,17 +255,17 @@ async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
                 codes::PARSING_DATA_FAILED
             }
         };
-        Refusal::Told(code, error.to_string())
+        ImportRejection::Coded(code, error.to_string())
     })?;
-    let taken = take_in(call, &to, found.items).await?;
-    Ok(told(call, &to, IMPORTED, &taken, &found.unrecognised, &found.ignored)?)
+    let summary = import_items(call, &destination, found.items).await?;
+    Ok(report_response(call, &destination, IMPORTED, &summary, &found.unrecognised, &found.ignored)?)
 }
 
 /// A configuration to clone, with an optional new name.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[derive(Default)]
-struct Chosen {
+struct CloneSelection {
     #[serde(alias = "configId", deserialize_with = "lenient::text")]
     cfg_id: String,
     #[serde(alias = "targetDataId", deserialize_with = "lenient::text")]
@@ -255,11 +275,11 @@ struct Chosen {
 }
 
 /// Copies configurations, including their tags, to another namespace or name (E019).
-pub(super) async fn clone(call: &Call<'_>) -> Outcome {
-    answered(cloned(call).await)
+pub(super) async fn clone(call: &Call<'_>) -> HttpResult {
+    into_response(clone_selected(call).await)
 }
 
-async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
+async fn clone_selected(call: &Call<'_>) -> Result<HttpResponse, ImportRejection> {
     // Counted before parsing, which takes 25 times the size of an empty item.
     if call.body.iter().filter(|byte| b"{[".contains(byte)).nth(MAX_CLONED + 1).is_some() {
         return Err(ApiError::illegal(format!(
@@ -267,37 +287,41 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
         ))
         .into());
     }
-    let chosen: Vec<Chosen> = serde_json::from_slice(call.body).map_err(|error| {
+    let selection: Vec<CloneSelection> = serde_json::from_slice(call.body).map_err(|error| {
         ApiError::illegal(format!(
             "the body must be a JSON list of {{\"cfgId\":…,\"dataId\":…,\"group\":…}}: {error}"
         ))
     })?;
-    if chosen.is_empty() {
-        return Err(Refusal::Told(codes::NO_SELECTED_CONFIG, "the list in the body is empty".into()));
+    if selection.is_empty() {
+        return Err(ImportRejection::Coded(
+            codes::NO_SELECTED_CONFIG,
+            "the list in the body is empty".into(),
+        ));
     }
-    let to = target(call)?;
+    let destination = target(call)?;
     let configs = &call.app.configs;
-    let ids: HashSet<u64> = chosen.iter().filter_map(|chosen| chosen.cfg_id.trim().parse().ok()).collect();
-    let known = configs.index().by_ids(&ids).into_iter();
-    let known: HashMap<String, ConfigKey> =
-        known.filter_map(|key| Some((configs.index().get(&key)?.id.to_string(), key))).collect();
-    let sources = chosen.iter().filter_map(|chosen| known.get(chosen.cfg_id.trim()));
-    let _slot = slot_for(call, sources.filter(|key| call.sees(*key)))?;
+    let ids: HashSet<u64> =
+        selection.iter().filter_map(|selection| selection.cfg_id.trim().parse().ok()).collect();
+    let keys_by_id = configs.index().by_ids(&ids).into_iter();
+    let keys_by_id: HashMap<String, ConfigKey> =
+        keys_by_id.filter_map(|key| Some((configs.index().get(&key)?.id.to_string(), key))).collect();
+    let sources = selection.iter().filter_map(|selection| keys_by_id.get(selection.cfg_id.trim()));
+    let _slot = slot_for(call, sources.filter(|key| call.may_read(*key)))?;
     let (mut items, mut unrecognised, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for Chosen { cfg_id, data_id, group } in chosen {
-        let item = match known.get(cfg_id.trim()) {
-            Some(key) if call.sees(key) => configs.item(key).await?,
+    for CloneSelection { cfg_id, data_id, group } in selection {
+        let item = match keys_by_id.get(cfg_id.trim()) {
+            Some(key) if call.may_read(key) => configs.item(key).await?,
             Some(_) | None => None,
         };
         let Some(mut item) = item else {
             unrecognised.push(format!("{cfg_id} (no configuration has this id)"));
             continue;
         };
-        bytes += item.text.len() as u64;
-        if bytes > archive::MOST {
-            return Err(Refusal::Told(
+        bytes += item.content.len() as u64;
+        if bytes > archive::MAX_UNPACKED_BYTES {
+            return Err(ImportRejection::Coded(
                 codes::PARSING_DATA_FAILED,
-                ArchiveError::TooLarge(archive::MOST).to_string(),
+                ArchiveError::TooLarge(archive::MAX_UNPACKED_BYTES).to_string(),
             ));
         }
         for (new, old) in [(data_id, &mut item.data_id), (group, &mut item.group)] {
@@ -308,44 +332,46 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
         items.push(item);
     }
     // Syntax errors were reported when the originals were published.
-    let taken = Taken { mistakes: Vec::new(), ..take_in(call, &to, items).await? };
-    Ok(told(call, &to, CLONED, &taken, &unrecognised, &[])?)
+    let summary =
+        ImportSummary { syntax_errors: Vec::new(), ..import_items(call, &destination, items).await? };
+    Ok(report_response(call, &destination, CLONED, &summary, &unrecognised, &[])?)
 }
 
 /// Returns the configurations selected by `ids`, or else by the other parameters.
 async fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
     if let Some(ids) = call.params.get("ids") {
-        let ids = ask::ids(ids)?;
+        let ids = common::ids(ids)?;
         let mut keys = call.app.configs.index().by_ids(&ids);
-        keys.retain(|key| call.sees(key));
+        keys.retain(|key| call.may_read(key));
         return Ok(keys);
     }
     let text = |names: &[&str]| search::term(call, names);
-    let search = Search {
-        namespace: ask::namespace(call)?.to_owned(),
-        data_id: Pattern::wild(text(&["dataId"])?),
-        group: Pattern::wild(text(&["groupName", "group"])?),
+    let search = ConfigSearch {
+        namespace: common::namespace(call)?.to_owned(),
+        data_id: WildcardPattern::wildcard(text(&["dataId"])?),
+        group: WildcardPattern::wildcard(text(&["groupName", "group"])?),
         app: text(&["appName"])?.to_owned(),
-        ..Search::default()
+        ..ConfigSearch::default()
     };
-    Ok(search::found(call, &search, search::ALL).await?.1.into_iter().map(|(key, _)| key).collect())
+    Ok(search::find_readable(call, &search, search::ALL).await?.1.into_iter().map(|(key, _)| key).collect())
 }
 
 /// Streams an archive of the selected configurations.
-pub(super) async fn export(call: &Call<'_>, style: Style) -> Outcome {
+pub(super) async fn export(call: &Call<'_>, format: MetadataFormat) -> HttpResult {
     let keys = selected(call).await?;
-    let turn = slot_for(call, keys.iter())?;
-    let (mut source, stream) = stream();
+    let permit = slot_for(call, keys.iter())?;
+    let (mut writer, stream) = stream();
     let configs = call.app.configs.clone();
     let count = keys.len();
     // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        match configs.write_out(keys, style, &mut source).and_then(|()| source.finish()) {
+        let _turn = permit;
+        match configs.export(keys, format, &mut writer).and_then(|()| writer.finish()) {
             Ok(()) => tracing::info!(count, "exported configurations"),
             Err(error) => tracing::warn!(%error, "failed to complete an export"),
         }
     });
-    let name = format!("nacos_config_export_{}.zip", super::history::stamp(call.app.configs.clock.date()));
+    let name =
+        format!("nacos_config_export_{}.zip", super::history::timestamp(call.app.configs.clock.date()));
     Ok(reply::attachment(&name, stream))
 }

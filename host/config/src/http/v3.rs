@@ -1,49 +1,51 @@
 //! `/v3/client/cs`, `/v3/admin/cs` and `/v3/console/cs`.
 
 use super::Call;
-use super::Centre;
-use super::lists::Form;
-use super::views::Detail;
-use super::{ask, history, listen, search, text, transfer, v2};
-use crate::Found;
-use crate::archive::Style;
+use super::ConfigHttpState;
+use super::lists::ListFormat;
+use super::views::ConfigDetailInfo;
+use super::{common, content, history, listen, search, transfer, v2};
+use crate::LoadedVersion;
+use crate::archive::MetadataFormat;
 use ::http::StatusCode;
 use muster_core::config::{BETA, GrayRule, parse_tags};
 use muster_protocols::http::codes;
-use muster_protocols::http::error::{ApiError, Dialect};
+use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{DELETE, Family, GET, Outcome, POST, PUT, Routes, Version};
+use muster_protocols::http::router::{
+    ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily,
+};
 use muster_protocols::{later, soon};
 use serde::Serialize;
 use serde_json::Value;
 
-const V3: Family = Family::new(Version::V3, Dialect::Envelope);
+const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
-pub(super) fn routes(table: &mut Routes<'_, Centre>) {
-    table.read(V3, GET, "/v3/client/cs/config", soon!(client_get_at_once, client_get));
+pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
+    table.read(V3, GET, "/v3/client/cs/config", soon!(client_get_cached, client_get));
     table.write(V3, PUT, "/v3/admin/cs/config/metadata", later!(update_metadata));
     table.write(V3, POST, "/v3/admin/cs/ops/localCache", later!(refresh_cache));
     for base in ["/v3/admin/cs", "/v3/console/cs"] {
-        let path = |end: &str| format!("{base}/{end}");
+        let path = |suffix: &str| format!("{base}/{suffix}");
         table.read(V3, GET, path("config"), later!(get));
         table.write(V3, POST, path("config"), later!(v2::publish));
         table.write(V3, DELETE, path("config"), later!(v2::delete));
-        for end in ["config/list", "config/searchDetail"] {
-            table.read(V3, GET, path(end), later!(list));
+        for suffix in ["config/list", "config/searchDetail"] {
+            table.read(V3, GET, path(suffix), later!(list));
         }
-        for end in ["config/batch", "config/batchDelete"] {
-            table.write(V3, DELETE, path(end), later!(delete_listed));
+        for suffix in ["config/batch", "config/batchDelete"] {
+            table.write(V3, DELETE, path(suffix), later!(delete_by_ids));
         }
         table.write(V3.with_file(), POST, path("config/import"), later!(transfer::import));
         table.write(V3, POST, path("config/clone"), later!(transfer::clone));
-        for end in ["config/export", "config/export2"] {
-            table.read(V3, GET, path(end), later!(export));
+        for suffix in ["config/export", "config/export2"] {
+            table.read(V3, GET, path(suffix), later!(export));
         }
         table.read(V3, GET, path("config/beta"), later!(beta));
         table.write(V3, DELETE, path("config/beta"), later!(stop_beta));
-        table.read(V3, GET, path("config/listener"), later!(listen::v3_of_config));
-        for end in ["listener", "config/listener/ip"] {
-            table.read(V3, GET, path(end), later!(listen::v3_of_client));
+        table.read(V3, GET, path("config/listener"), later!(listen::v3_by_config));
+        for suffix in ["listener", "config/listener/ip"] {
+            table.read(V3, GET, path(suffix), later!(listen::v3_by_client));
         }
         table.read(V3, GET, path("history"), later!(history::v3));
         table.read(V3, GET, path("history/list"), later!(history::v3_list));
@@ -55,7 +57,7 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
 /// Mirrors the gRPC query response. Source: Nacos `ConfigQueryResponse`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Queried<'a> {
+struct ClientQueryResponse<'a> {
     result_code: u16,
     error_code: u16,
     message: Option<&'a str>,
@@ -70,29 +72,29 @@ struct Queried<'a> {
     success: bool,
 }
 
-async fn client_get(call: &Call<'_>) -> Outcome {
-    queried(ask::read(call).await?)
+async fn client_get(call: &Call<'_>) -> HttpResult {
+    query_response(common::read(call).await?)
 }
 
-fn client_get_at_once(call: &Call<'_>) -> Option<Outcome> {
-    Some(ask::at_hand(call).transpose()?.and_then(queried))
+fn client_get_cached(call: &Call<'_>) -> Option<HttpResult> {
+    Some(common::read_cached(call).transpose()?.and_then(query_response))
 }
 
-fn queried(found: Option<Found>) -> Outcome {
+fn query_response(found: Option<LoadedVersion>) -> HttpResult {
     let code = codes::RESOURCE_NOT_FOUND;
     // HTTP 200: the client reads the code (C-102).
     let missing = || reply::result(StatusCode::OK, code, code.message, &Value::Null);
     let Some(found) = found else { return missing() };
     let Some(version) = found.version() else { return missing() };
-    text::within(&found, "content", |content| {
-        reply::enveloped(Queried {
+    content::json_response(&found, "content", |content| {
+        reply::enveloped(ClientQueryResponse {
             result_code: 200,
             error_code: 0,
             message: None,
             request_id: None,
             content,
             encrypted_data_key: &version.encrypted_key,
-            content_type: version.kind.word(),
+            content_type: version.kind.as_str(),
             md5: version.md5.to_string(),
             last_modified: version.modified.0,
             tag: None,
@@ -102,57 +104,57 @@ fn queried(found: Option<Found>) -> Outcome {
     })
 }
 
-async fn detail(call: &Call<'_>, gray: &str, missing: &'static str) -> Outcome {
-    let key = ask::key(call)?;
-    ask::fresh(call).await?;
+async fn detail(call: &Call<'_>, gray: &str, missing: &'static str) -> HttpResult {
+    let key = common::key(call)?;
+    common::apply_consistency(call).await?;
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, missing);
     let found = call.app.configs.version(&key, gray).await?.ok_or_else(missing)?;
     let version = found.version().ok_or_else(missing)?;
-    let detail = |content| Detail::new(&key, found.config(), (version, found.rule()), content);
-    text::within(&found, "content", |content| reply::enveloped(detail(content)))
+    let detail = |content| ConfigDetailInfo::new(&key, found.config(), (version, found.rule()), content);
+    content::json_response(&found, "content", |content| reply::enveloped(detail(content)))
 }
 
-async fn get(call: &Call<'_>) -> Outcome {
+async fn get(call: &Call<'_>) -> HttpResult {
     detail(call, "", "Config not exist, please publish Config first.").await
 }
 
-async fn beta(call: &Call<'_>) -> Outcome {
+async fn beta(call: &Call<'_>) -> HttpResult {
     detail(call, BETA, "Config is not in beta.").await
 }
 
 /// Changes the description and the tags. An absent parameter keeps its value, and an empty one clears it.
-async fn update_metadata(call: &Call<'_>) -> Outcome {
-    let key = ask::key(call)?;
-    ask::guards(call)?.refuse_rest("a change of metadata")?;
+async fn update_metadata(call: &Call<'_>) -> HttpResult {
+    let key = common::key(call)?;
+    common::guards(call)?.reject_remaining("a change of metadata")?;
     let (description, tags) =
         (call.params.raw("desc").map(Into::into), call.params.raw("configTags").map(parse_tags));
-    if !call.app.configs.annotate(key, description, tags, ask::author(call)).await? {
-        return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text::MISSING));
+    if !call.app.configs.annotate(key, description, tags, common::author(call)).await? {
+        return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, content::MISSING));
     }
     reply::data(&true)
 }
 
 /// The cache follows the store by itself, so this only waits until the node has every committed write.
-async fn refresh_cache(call: &Call<'_>) -> Outcome {
-    call.app.configs.fresh().await.map_err(|error| ApiError::unavailable(&error))?;
+async fn refresh_cache(call: &Call<'_>) -> HttpResult {
+    call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
     reply::data(&"Local cache updated from store successfully!").map(super::unchanged)
 }
 
-async fn export(call: &Call<'_>) -> Outcome {
-    transfer::export(call, Style::New).await
+async fn export(call: &Call<'_>) -> HttpResult {
+    transfer::export(call, MetadataFormat::Current).await
 }
 
-async fn stop_beta(call: &Call<'_>) -> Outcome {
-    ask::stop_beta(call).await?;
+async fn stop_beta(call: &Call<'_>) -> HttpResult {
+    common::stop_beta(call).await?;
     reply::data(&true)
 }
 
-async fn list(call: &Call<'_>) -> Outcome {
+async fn list(call: &Call<'_>) -> HttpResult {
     let listed = search::list(call, "blur", search::page(call)?, false).await?;
-    listed.reply(Form::V3Page)
+    listed.reply(ListFormat::V3Page)
 }
 
-async fn delete_listed(call: &Call<'_>) -> Outcome {
-    ask::remove_listed(call).await?;
+async fn delete_by_ids(call: &Call<'_>) -> HttpResult {
+    common::remove_by_ids(call).await?;
     reply::data(&true)
 }

@@ -1,7 +1,7 @@
 //! JSON views of configurations for each API version. Source: Nacos `ConfigAllInfo`, `ConfigDetailInfo`, …
 
-use super::search_result::Listed;
-use muster_core::config::{Config, ConfigKey, GrayRule, Version};
+use super::search_result::ConfigList;
+use muster_core::config::{Config, ConfigKey, ConfigVersion, GrayRule};
 use muster_core::ids::PUBLIC;
 use serde::Serialize;
 
@@ -13,19 +13,19 @@ pub(super) fn tenant(key: &ConfigKey) -> &str {
 /// A page of a list.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Page<T> {
+pub(super) struct ConfigPage<T> {
     total_count: usize,
     page_number: usize,
     pages_available: usize,
     page_items: Vec<T>,
 }
 
-impl<T> Page<T> {
-    pub(super) fn new(total: usize, page: muster_protocols::http::Page, items: Vec<T>) -> Self {
+impl<T> ConfigPage<T> {
+    pub(super) fn new(total: usize, page: muster_protocols::http::PageRequest, items: Vec<T>) -> Self {
         Self {
             total_count: total,
             page_number: page.number,
-            pages_available: page.pages(total),
+            pages_available: page.page_count(total),
             page_items: items,
         }
     }
@@ -34,7 +34,7 @@ impl<T> Page<T> {
 /// A list item in v1 and v2. Ids are strings, because JavaScript would lose precision (C-021).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Item<'a> {
+pub(super) struct ConfigListItem<'a> {
     id: String,
     data_id: &'a str,
     group: &'a str,
@@ -47,8 +47,8 @@ pub(super) struct Item<'a> {
     kind: &'static str,
 }
 
-impl<'a> Item<'a> {
-    fn new(key: &'a ConfigKey, id: u64, version: &'a Version, content: &'a str) -> Self {
+impl<'a> ConfigListItem<'a> {
+    fn new(key: &'a ConfigKey, id: u64, version: &'a ConfigVersion, content: &'a str) -> Self {
         Self {
             id: id.to_string(),
             data_id: key.data_id(),
@@ -58,23 +58,23 @@ impl<'a> Item<'a> {
             encrypted_data_key: &version.encrypted_key,
             tenant: tenant(key),
             app_name: &version.app,
-            kind: version.kind.word(),
+            kind: version.kind.as_str(),
         }
     }
 
     /// Converts a page of search results.
-    pub(super) fn page(listed: &'a Listed) -> Page<Self> {
-        let items = listed.items.iter().filter_map(|(key, config, text)| {
+    pub(super) fn page(list: &'a ConfigList) -> ConfigPage<Self> {
+        let items = list.items.iter().filter_map(|(key, config, text)| {
             Some(Self::new(key, config.id, config.formal.as_ref()?, text.as_deref().unwrap_or_default()))
         });
-        Page::new(listed.total, listed.page, items.collect())
+        ConfigPage::new(list.total, list.page, items.collect())
     }
 }
 
 /// An item of `history/configs` in v1 and v2.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Known<'a> {
+pub(super) struct HistoryConfigView<'a> {
     id: String,
     data_id: &'a str,
     group: &'a str,
@@ -88,10 +88,10 @@ pub(super) struct Known<'a> {
     last_modified: u64,
 }
 
-impl<'a> Known<'a> {
+impl<'a> HistoryConfigView<'a> {
     /// Converts all items of a list.
-    pub(super) fn all(listed: &'a Listed) -> Vec<Self> {
-        let known = listed.items.iter().filter_map(|(key, config, _)| {
+    pub(super) fn all(list: &'a ConfigList) -> Vec<Self> {
+        let views = list.items.iter().filter_map(|(key, config, _)| {
             let formal = config.formal.as_ref()?;
             Some(Self {
                 id: config.id.to_string(),
@@ -102,38 +102,38 @@ impl<'a> Known<'a> {
                 encrypted_data_key: None,
                 tenant: tenant(key),
                 app_name: &formal.app,
-                kind: formal.kind.word(),
+                kind: formal.kind.as_str(),
                 last_modified: formal.modified.0,
             })
         });
-        known.collect()
+        views.collect()
     }
 }
 
 /// A beta release in v1.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Beta<'a> {
+pub(super) struct BetaView<'a> {
     #[serde(flatten)]
-    item: Item<'a>,
+    item: ConfigListItem<'a>,
     beta_ips: String,
 }
 
-impl<'a> Beta<'a> {
+impl<'a> BetaView<'a> {
     pub(super) fn new(
         key: &'a ConfigKey,
         id: u64,
-        (version, rule): (&'a Version, &GrayRule),
+        (version, rule): (&'a ConfigVersion, &GrayRule),
         text: &'a str,
     ) -> Self {
-        Self { item: Item::new(key, id, version, text), beta_ips: rule.expression() }
+        Self { item: ConfigListItem::new(key, id, version, text), beta_ips: rule.expression() }
     }
 }
 
 /// Descriptive metadata of a configuration.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Advance<'a> {
+pub(super) struct AdvanceInfo<'a> {
     create_time: u64,
     modify_time: u64,
     create_user: Option<&'a str>,
@@ -148,13 +148,13 @@ pub(super) struct Advance<'a> {
     config_tags: Option<String>,
 }
 
-fn tags(version: &Version) -> Option<String> {
+fn tags(version: &ConfigVersion) -> Option<String> {
     (!version.tags().is_empty()).then(|| version.tags().join(","))
 }
 
-impl<'a> Advance<'a> {
-    pub(super) fn new(config: &'a Config, version: &'a Version) -> Self {
-        let notes = version.notes.as_deref();
+impl<'a> AdvanceInfo<'a> {
+    pub(super) fn new(config: &'a Config, version: &'a ConfigVersion) -> Self {
+        let notes = version.annotations.as_deref();
         Self {
             create_time: config.created.0,
             modify_time: version.modified.0,
@@ -163,7 +163,7 @@ impl<'a> Advance<'a> {
             desc: notes.and_then(|notes| notes.description.as_deref()),
             usage: notes.and_then(|notes| notes.usage.as_deref()),
             effect: notes.and_then(|notes| notes.effect.as_deref()),
-            kind: version.kind.word(),
+            kind: version.kind.as_str(),
             schema: notes.and_then(|notes| notes.schema.as_deref()),
             config_tags: tags(version),
         }
@@ -173,7 +173,7 @@ impl<'a> Advance<'a> {
 /// All fields of a configuration in v1 (C-036).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct All<'a> {
+pub(super) struct ConfigAllInfo<'a> {
     id: String,
     data_id: &'a str,
     group: &'a str,
@@ -183,14 +183,14 @@ pub(super) struct All<'a> {
     tenant: &'a str,
     app_name: &'a str,
     #[serde(flatten)]
-    advance: Advance<'a>,
+    advance: AdvanceInfo<'a>,
 }
 
-impl<'a> All<'a> {
+impl<'a> ConfigAllInfo<'a> {
     pub(super) fn new(
         key: &'a ConfigKey,
         config: &'a Config,
-        version: &'a Version,
+        version: &'a ConfigVersion,
         content: &'a str,
     ) -> Self {
         Self {
@@ -202,7 +202,7 @@ impl<'a> All<'a> {
             encrypted_data_key: &version.encrypted_key,
             tenant: tenant(key),
             app_name: &version.app,
-            advance: Advance::new(config, version),
+            advance: AdvanceInfo::new(config, version),
         }
     }
 }
@@ -210,7 +210,7 @@ impl<'a> All<'a> {
 /// A list item in v3.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Basic<'a> {
+pub(super) struct ConfigBasicInfo<'a> {
     id: String,
     namespace_id: &'a str,
     group_name: &'a str,
@@ -223,15 +223,15 @@ pub(super) struct Basic<'a> {
     modify_time: u64,
 }
 
-impl<'a> Basic<'a> {
-    pub(super) fn new(key: &'a ConfigKey, id: u64, created: u64, version: &'a Version) -> Self {
+impl<'a> ConfigBasicInfo<'a> {
+    pub(super) fn new(key: &'a ConfigKey, id: u64, created: u64, version: &'a ConfigVersion) -> Self {
         Self {
             id: id.to_string(),
             namespace_id: key.namespace(),
             group_name: key.group(),
             data_id: key.data_id(),
             md5: version.md5.to_string(),
-            kind: version.kind.word(),
+            kind: version.kind.as_str(),
             app_name: &version.app,
             create_time: created,
             modify_time: version.modified.0,
@@ -239,25 +239,25 @@ impl<'a> Basic<'a> {
     }
 
     /// Converts all items of a list.
-    pub(super) fn all(listed: &'a Listed) -> Vec<Self> {
-        let items = listed.items.iter().filter_map(|(key, config, _)| {
+    pub(super) fn all(list: &'a ConfigList) -> Vec<Self> {
+        let items = list.items.iter().filter_map(|(key, config, _)| {
             Some(Self::new(key, config.id, config.created.0, config.formal.as_ref()?))
         });
         items.collect()
     }
 
     /// Converts a page of search results.
-    pub(super) fn page(listed: &'a Listed) -> Page<Self> {
-        Page::new(listed.total, listed.page, Self::all(listed))
+    pub(super) fn page(list: &'a ConfigList) -> ConfigPage<Self> {
+        ConfigPage::new(list.total, list.page, Self::all(list))
     }
 }
 
 /// All fields of a configuration in v3.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Detail<'a> {
+pub(super) struct ConfigDetailInfo<'a> {
     #[serde(flatten)]
-    basic: Basic<'a>,
+    basic: ConfigBasicInfo<'a>,
     content: &'a str,
     desc: Option<&'a str>,
     encrypted_data_key: &'a str,
@@ -270,23 +270,23 @@ pub(super) struct Detail<'a> {
     gray_rule: Option<String>,
 }
 
-impl<'a> Detail<'a> {
+impl<'a> ConfigDetailInfo<'a> {
     pub(super) fn new(
         key: &'a ConfigKey,
         config: &'a Config,
-        (version, rule): (&'a Version, Option<&GrayRule>),
+        (version, rule): (&'a ConfigVersion, Option<&GrayRule>),
         content: &'a str,
     ) -> Self {
         Self {
-            basic: Basic::new(key, config.id, config.created.0, version),
+            basic: ConfigBasicInfo::new(key, config.id, config.created.0, version),
             content,
-            desc: version.notes.as_ref().and_then(|notes| notes.description.as_deref()),
+            desc: version.annotations.as_ref().and_then(|notes| notes.description.as_deref()),
             encrypted_data_key: &version.encrypted_key,
             create_user: version.user.as_deref(),
             create_ip: &version.ip,
             config_tags: tags(version),
             gray_name: rule.map(GrayRule::name),
-            gray_rule: rule.map(GrayRule::json),
+            gray_rule: rule.map(GrayRule::to_json),
         }
     }
 }

@@ -1,11 +1,11 @@
 //! JSON as Spring Cloud Alibaba reads it: a byte order mark and comments are allowed, and whatever follows a top-level
 //! object is ignored. Other top-level values, such as Sentinel's lists of rules, have to end the content.
 
-use super::mistake::{Parsed, fail};
+use super::error::{ParseResult, fail};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-pub(super) fn check(text: &str) -> Parsed {
+pub(super) fn check(text: &str) -> ParseResult {
     let json = blank_comments(text);
     let mut parser = serde_json::Deserializer::from_slice(&json);
     let is_object = json.trim_ascii_start().starts_with(b"{");

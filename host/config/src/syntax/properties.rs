@@ -1,6 +1,6 @@
 //! Properties as `java.util.Properties.load` reads them. It fails only at a `\u` without four hexadecimal digits.
 
-use super::mistake::{Parsed, fail};
+use super::error::{ParseResult, fail};
 
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 const BAD_ESCAPE: &str = "\\u needs four hexadecimal digits; write \\\\ for a backslash";
@@ -12,7 +12,7 @@ struct UnicodeEscape {
     missing_digits: u8,
 }
 
-pub(super) fn check(text: &str) -> Parsed {
+pub(super) fn check(text: &str) -> ParseResult {
     check_byte_order_mark(text)?;
     let (mut next_line, mut is_continuation, mut escape) = (0, false, None);
     for line in text.split_inclusive(['\n', '\r']) {
@@ -36,7 +36,7 @@ pub(super) fn check(text: &str) -> Parsed {
 }
 
 /// Java does not fail at a byte order mark, but takes it for a part of the first key, so that property is lost.
-fn check_byte_order_mark(text: &str) -> Parsed {
+fn check_byte_order_mark(text: &str) -> ParseResult {
     let first = text.strip_prefix('\u{feff}').and_then(|rest| rest.trim_start_matches(BLANKS).chars().next());
     match first {
         None | Some('#' | '!' | '\n' | '\r') => Ok(()),
@@ -47,7 +47,11 @@ fn check_byte_order_mark(text: &str) -> Parsed {
 }
 
 /// Scans one line at `offset`, and returns the escape that is still open at its end.
-fn scan_escapes(line: &str, offset: usize, mut open: Option<UnicodeEscape>) -> Parsed<Option<UnicodeEscape>> {
+fn scan_escapes(
+    line: &str,
+    offset: usize,
+    mut open: Option<UnicodeEscape>,
+) -> ParseResult<Option<UnicodeEscape>> {
     let mut bytes = line.bytes().enumerate();
     while let Some((at, byte)) = bytes.next() {
         open = match open {

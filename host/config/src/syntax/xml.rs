@@ -3,22 +3,22 @@
 //! Declarations in a DOCTYPE are only searched for the names of entities, and no entity is expanded or fetched.
 
 use super::MAX_TRACKED_NAMES;
-use super::mistake::{Parsed, fail};
+use super::error::{ParseResult, fail};
 use std::collections::HashSet;
 
 const PREDEFINED_ENTITIES: [&str; 5] = ["amp", "lt", "gt", "quot", "apos"];
 const BARE_AMPERSAND: &str = "'&' starts a reference that ends with ';'; write &amp; for the character";
 
-pub(super) fn check(text: &str) -> Parsed {
+pub(super) fn check(text: &str) -> ParseResult {
     let mut parser =
-        Parser { text, at: 0, entities: HashSet::new(), has_unread_dtd: false, is_xml_1_1: false };
+        XmlParser { text, at: 0, entities: HashSet::new(), has_unread_dtd: false, is_xml_1_1: false };
     if let Some(offset) = text.find(|c| !is_allowed(c)) {
         return fail(offset, "XML does not allow this control character");
     }
     parser.document()
 }
 
-struct Parser<'a> {
+struct XmlParser<'a> {
     text: &'a str,
     at: usize,
     entities: HashSet<&'a str>,
@@ -27,8 +27,8 @@ struct Parser<'a> {
     is_xml_1_1: bool,
 }
 
-impl<'a> Parser<'a> {
-    fn document(&mut self) -> Parsed {
+impl<'a> XmlParser<'a> {
+    fn document(&mut self) -> ParseResult {
         self.eat("\u{feff}");
         self.declaration()?;
         self.skip_misc()?;
@@ -48,7 +48,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn declaration(&mut self) -> Parsed {
+    fn declaration(&mut self) -> ParseResult {
         let start = self.at;
         if !self.rest().strip_prefix("<?xml").is_some_and(|rest| rest.starts_with([' ', '\t', '\r', '\n'])) {
             return Ok(());
@@ -64,7 +64,7 @@ impl<'a> Parser<'a> {
         self.expect("?>", "expected '?>' at the end of the XML declaration")
     }
 
-    fn doctype(&mut self) -> Parsed {
+    fn doctype(&mut self) -> ParseResult {
         let (start, mut is_in_subset) = (self.at, false);
         self.eat("<!DOCTYPE");
         loop {
@@ -94,7 +94,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses the root element without recursion.
-    fn root(&mut self) -> Parsed {
+    fn root(&mut self) -> ParseResult {
         // offsets of the names of the open elements
         let mut open = Vec::from_iter(self.start_tag()?);
         while let Some(&name_at) = open.last() {
@@ -119,7 +119,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the offset of the element's name, unless the tag closes itself.
-    fn start_tag(&mut self) -> Parsed<Option<usize>> {
+    fn start_tag(&mut self) -> ParseResult<Option<usize>> {
         self.eat("<");
         let name_at = self.at;
         self.name()?;
@@ -130,7 +130,7 @@ impl<'a> Parser<'a> {
         self.expect(">", "expected '>', or a space and an attribute").map(|()| Some(name_at))
     }
 
-    fn attributes(&mut self) -> Parsed {
+    fn attributes(&mut self) -> ParseResult {
         let mut names = HashSet::new();
         while self.skip_spaces() && self.rest().starts_with(is_name_char) {
             let start = self.at;
@@ -145,7 +145,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the name and the raw value.
-    fn attribute(&mut self) -> Parsed<(&'a str, &'a str)> {
+    fn attribute(&mut self) -> ParseResult<(&'a str, &'a str)> {
         let name = self.name()?;
         self.skip_spaces();
         self.expect("=", "expected '=' after the name of an attribute")?;
@@ -166,7 +166,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn character_data(&mut self) -> Parsed {
+    fn character_data(&mut self) -> ParseResult {
         loop {
             self.take_while(|c| !matches!(c, '<' | '&' | ']'));
             let at = self.at;
@@ -181,7 +181,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses what follows the `&` at `start`.
-    fn reference(&mut self, start: usize) -> Parsed {
+    fn reference(&mut self, start: usize) -> ParseResult {
         let radix = if self.eat("#x") { Some(16) } else { self.eat("#").then_some(10) };
         let name = self.take_while(is_name_char);
         if name.is_empty() || !self.eat(";") {
@@ -202,13 +202,13 @@ impl<'a> Parser<'a> {
     }
 
     /// Skips spaces, comments and processing instructions.
-    fn skip_misc(&mut self) -> Parsed {
+    fn skip_misc(&mut self) -> ParseResult {
         while self.skip_spaces() || self.comment_or_instruction()? {}
         Ok(())
     }
 
     /// Skips a comment or processing instruction, and returns whether there was one.
-    fn comment_or_instruction(&mut self) -> Parsed<bool> {
+    fn comment_or_instruction(&mut self) -> ParseResult<bool> {
         let start = self.at;
         if self.eat("<!--") {
             self.skip_past("--", start, "the comment is not closed")?;
@@ -222,7 +222,7 @@ impl<'a> Parser<'a> {
         Ok(self.at > start)
     }
 
-    fn name(&mut self) -> Parsed<&'a str> {
+    fn name(&mut self) -> ParseResult<&'a str> {
         if !self.rest().starts_with(|c| is_name_char(c) && !matches!(c, '0'..='9' | '-' | '.')) {
             return fail(self.at, "expected a name; write &lt; for the character '<'");
         }
@@ -238,20 +238,20 @@ impl<'a> Parser<'a> {
     }
 
     fn eat(&mut self, prefix: &str) -> bool {
-        let is_there = self.rest().starts_with(prefix);
-        if is_there {
+        let exists = self.rest().starts_with(prefix);
+        if exists {
             self.at += prefix.len();
         }
-        is_there
+        exists
     }
 
-    fn expect(&mut self, prefix: &str, message: &'static str) -> Parsed {
+    fn expect(&mut self, prefix: &str, message: &'static str) -> ParseResult {
         if self.eat(prefix) { Ok(()) } else { fail(self.at, message) }
     }
 
-    fn take_while(&mut self, is_wanted: impl Fn(char) -> bool) -> &'a str {
+    fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> &'a str {
         let rest = self.rest();
-        let length = rest.find(|c| !is_wanted(c)).unwrap_or(rest.len());
+        let length = rest.find(|c| !predicate(c)).unwrap_or(rest.len());
         self.at += length;
         &rest[..length]
     }
@@ -264,7 +264,7 @@ impl<'a> Parser<'a> {
         !self.take_while(is_space).is_empty()
     }
 
-    fn skip_past(&mut self, end: &str, start: usize, message: &'static str) -> Parsed {
+    fn skip_past(&mut self, end: &str, start: usize, message: &'static str) -> ParseResult {
         let Some(length) = self.rest().find(end) else { return fail(start, message) };
         self.at += length + end.len();
         Ok(())

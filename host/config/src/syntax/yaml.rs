@@ -7,7 +7,7 @@ mod node;
 mod scanner;
 
 use super::MAX_TRACKED_NAMES;
-use super::mistake::{Parsed, fail};
+use super::error::{ParseResult, fail};
 use node::Node;
 use scanner::{Mark, Scanner, is_blank, is_break};
 use std::collections::{HashMap, HashSet};
@@ -35,7 +35,7 @@ const STANDARD_TAGS: [&str; 13] = [
 
 const MISPLACED: &str = "unexpected text; check the indentation, and the quotes of the value before it";
 
-pub(super) fn check(text: &str) -> Parsed {
+pub(super) fn check(text: &str) -> ParseResult {
     if let Some(offset) = text.find(|c| !is_printable(c)) {
         return fail(offset, "YAML does not allow this control character");
     }
@@ -43,7 +43,8 @@ pub(super) fn check(text: &str) -> Parsed {
     // Spring's decoder skips one byte order mark, and SnakeYAML another.
     let _ = scanner.eat('\u{feff}') && scanner.eat('\u{feff}');
     let anchors = HashMap::new();
-    Parser { scanner, anchors, depth: 0, last_line: 0, is_merging: false, has_tag_directive: false }.stream()
+    YamlParser { scanner, anchors, depth: 0, last_line: 0, is_merging: false, has_tag_directive: false }
+        .stream()
 }
 
 fn is_printable(c: char) -> bool {
@@ -52,12 +53,12 @@ fn is_printable(c: char) -> bool {
 
 /// The anchor and the tag of a node.
 #[derive(Clone, Copy, Default)]
-struct Properties<'a> {
+struct NodeProperties<'a> {
     anchor: Option<&'a str>,
     has_tag: bool,
 }
 
-impl Properties<'_> {
+impl NodeProperties<'_> {
     fn is_empty(self) -> bool {
         self.anchor.is_none() && !self.has_tag
     }
@@ -65,7 +66,7 @@ impl Properties<'_> {
 
 /// What precedes a node in a block.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum After {
+enum BlockContext {
     /// `---`
     DocumentStart,
     /// `key:`
@@ -76,7 +77,7 @@ enum After {
     ExplicitIndicator,
 }
 
-struct Parser<'a> {
+struct YamlParser<'a> {
     scanner: Scanner<'a>,
     anchors: HashMap<&'a str, Node<'a>>,
     /// Number of open collections.
@@ -88,11 +89,11 @@ struct Parser<'a> {
     has_tag_directive: bool,
 }
 
-impl<'a> Parser<'a> {
-    fn stream(&mut self) -> Parsed {
+impl<'a> YamlParser<'a> {
+    fn stream(&mut self) -> ParseResult {
         self.scanner.skip_to_token()?;
         if !self.scanner.is_at_document_end() {
-            self.block_node(0, After::DocumentStart)?;
+            self.block_node(0, BlockContext::DocumentStart)?;
         }
         loop {
             while self.scanner.is_at_marker("...") {
@@ -110,16 +111,17 @@ impl<'a> Parser<'a> {
             }
             self.consume(3)?;
             self.anchors = HashMap::new();
-            self.block_node(0, After::DocumentStart)?;
+            self.block_node(0, BlockContext::DocumentStart)?;
         }
     }
 
     /// Parses a node of the block collection at column `indent`.
-    fn block_node(&mut self, indent: usize, after: After) -> Parsed<Node<'a>> {
-        let mut properties = Properties::default();
+    fn block_node(&mut self, indent: usize, after: BlockContext) -> ParseResult<Node<'a>> {
+        let mut properties = NodeProperties::default();
         loop {
             let start = self.scanner.at;
-            let is_compact = matches!(after, After::Dash | After::ExplicitIndicator) && properties.is_empty();
+            let is_compact = matches!(after, BlockContext::Dash | BlockContext::ExplicitIndicator)
+                && properties.is_empty();
             let may_open = self.starts_line() || is_compact;
             if !self.continues_block(indent, after) {
                 return Ok(self.finish(properties, Node::Null));
@@ -153,26 +155,26 @@ impl<'a> Parser<'a> {
     }
 
     /// Whether the next token is still a part of a node of the block collection at column `indent`.
-    fn continues_block(&self, indent: usize, after: After) -> bool {
+    fn continues_block(&self, indent: usize, after: BlockContext) -> bool {
         let column = self.scanner.at.column;
         let needs_no_indentation = matches!(self.scanner.peek(), Some('|' | '>'))
-            || (after != After::Dash && self.scanner.is_at("-"));
+            || (after != BlockContext::Dash && self.scanner.is_at("-"));
         !self.scanner.is_at_document_end() && (column > indent || (column == indent && needs_no_indentation))
     }
 
-    fn block_sequence(&mut self, column: usize) -> Parsed {
+    fn block_sequence(&mut self, column: usize) -> ParseResult {
         while self.is_at_entry(column)? && self.scanner.is_at("-") {
             self.consume(1)?;
-            self.block_node(column, After::Dash)?;
+            self.block_node(column, BlockContext::Dash)?;
         }
         Ok(())
     }
 
     /// Parses a mapping. `first` is its first key, if that had to be parsed to recognise the mapping.
-    fn block_mapping(&mut self, column: usize, first: Option<(Mark, Node<'a>)>) -> Parsed {
+    fn block_mapping(&mut self, column: usize, first: Option<(Mark, Node<'a>)>) -> ParseResult {
         let mut keys = HashSet::new();
         let value =
-            |parser: &mut Self| parser.consume(1).and_then(|()| parser.block_node(column, After::Key));
+            |parser: &mut Self| parser.consume(1).and_then(|()| parser.block_node(column, BlockContext::Key));
         if let Some((start, key)) = first {
             self.entry(&mut keys, start, key, value)?;
         } else {
@@ -199,17 +201,17 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses `? key` and its optional `: value`.
-    fn explicit_entry(&mut self, keys: &mut HashSet<Node<'a>>, column: usize) -> Parsed {
+    fn explicit_entry(&mut self, keys: &mut HashSet<Node<'a>>, column: usize) -> ParseResult {
         let start = self.scanner.at;
         self.consume(1)?;
-        let key = self.block_node(column, After::ExplicitIndicator)?;
+        let key = self.block_node(column, BlockContext::ExplicitIndicator)?;
         self.entry(keys, start, key, |parser| {
             if parser.scanner.at.column == column && parser.starts_line() && parser.scanner.is_at(":") {
                 parser.consume(1)?;
-                parser.block_node(column, After::ExplicitIndicator)
-            } else if parser.continues_block(column, After::Dash) {
+                parser.block_node(column, BlockContext::ExplicitIndicator)
+            } else if parser.continues_block(column, BlockContext::Dash) {
                 // SnakeYAML takes a scalar for the value even without the colon.
-                parser.block_content(column, Properties::default())
+                parser.block_content(column, NodeProperties::default())
             } else {
                 Ok(Node::Null)
             }
@@ -217,7 +219,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Whether the block collection at `column` has another entry.
-    fn is_at_entry(&self, column: usize) -> Parsed<bool> {
+    fn is_at_entry(&self, column: usize) -> ParseResult<bool> {
         if self.scanner.is_at_document_end() || self.scanner.at.column < column {
             return Ok(false);
         }
@@ -230,8 +232,8 @@ impl<'a> Parser<'a> {
         keys: &mut HashSet<Node<'a>>,
         start: Mark,
         key: Node<'a>,
-        value: impl FnOnce(&mut Self) -> Parsed<Node<'a>>,
-    ) -> Parsed {
+        value: impl FnOnce(&mut Self) -> ParseResult<Node<'a>>,
+    ) -> ParseResult {
         let mut is_new =
             || if keys.len() < MAX_TRACKED_NAMES { keys.insert(key) } else { !keys.contains(&key) };
         if key.is_unique_key() && !self.is_merging && !is_new() {
@@ -248,7 +250,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses what follows the properties of a node in a block, unless that is a block collection.
-    fn block_content(&mut self, indent: usize, properties: Properties<'a>) -> Parsed<Node<'a>> {
+    fn block_content(&mut self, indent: usize, properties: NodeProperties<'a>) -> ParseResult<Node<'a>> {
         match self.scanner.peek() {
             Some('|' | '>') => {
                 self.scanner.block_scalar(indent)?;
@@ -262,7 +264,12 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses an alias, a flow collection, or a scalar with or without quotes.
-    fn content(&mut self, indent: usize, is_in_flow: bool, properties: Properties<'a>) -> Parsed<Node<'a>> {
+    fn content(
+        &mut self,
+        indent: usize,
+        is_in_flow: bool,
+        properties: NodeProperties<'a>,
+    ) -> ParseResult<Node<'a>> {
         let start = self.scanner.at;
         let node = match self.scanner.peek() {
             Some('[') => self.nested(|parser| parser.flow_collection(']')).map(|()| Node::Other)?,
@@ -296,7 +303,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses `[…]` or `{…}`, whose lines need no indentation.
-    fn flow_collection(&mut self, close: char) -> Parsed {
+    fn flow_collection(&mut self, close: char) -> ParseResult {
         let (open, mut keys) = (self.scanner.at, HashSet::new());
         self.consume(1)?;
         while !self.scanner.eat(close) {
@@ -317,7 +324,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn flow_entry(&mut self, keys: &mut HashSet<Node<'a>>, close: char) -> Parsed {
+    fn flow_entry(&mut self, keys: &mut HashSet<Node<'a>>, close: char) -> ParseResult {
         let start = self.scanner.at;
         let is_explicit = self.scanner.peek() == Some('?');
         if is_explicit {
@@ -337,7 +344,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn flow_node(&mut self, may_be_empty: bool) -> Parsed<Node<'a>> {
+    fn flow_node(&mut self, may_be_empty: bool) -> ParseResult<Node<'a>> {
         let properties = self.properties(false)?;
         let is_empty = matches!(self.scanner.peek(), Some(',' | ':' | ']' | '}'));
         let node = match is_empty && (may_be_empty || !properties.is_empty()) {
@@ -348,8 +355,8 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses an anchor and a tag, in either order.
-    fn properties(&mut self, is_one_line: bool) -> Parsed<Properties<'a>> {
-        let mut properties = Properties::default();
+    fn properties(&mut self, is_one_line: bool) -> ParseResult<NodeProperties<'a>> {
+        let mut properties = NodeProperties::default();
         while properties.is_empty() || !(is_one_line && self.starts_line()) {
             match self.scanner.peek() {
                 Some('&') if properties.anchor.is_none() => {
@@ -366,15 +373,22 @@ impl<'a> Parser<'a> {
         Ok(properties)
     }
 
-    fn combine(earlier: Properties<'a>, later: Properties<'a>, start: Mark) -> Parsed<Properties<'a>> {
+    fn combine(
+        earlier: NodeProperties<'a>,
+        later: NodeProperties<'a>,
+        start: Mark,
+    ) -> ParseResult<NodeProperties<'a>> {
         if earlier.anchor.and(later.anchor).is_some() || (earlier.has_tag && later.has_tag) {
             return fail(start.offset, "a value can have only one anchor and one tag");
         }
-        Ok(Properties { anchor: earlier.anchor.or(later.anchor), has_tag: earlier.has_tag || later.has_tag })
+        Ok(NodeProperties {
+            anchor: earlier.anchor.or(later.anchor),
+            has_tag: earlier.has_tag || later.has_tag,
+        })
     }
 
     /// Applies the properties to a node that has been parsed.
-    fn finish(&mut self, properties: Properties<'a>, node: Node<'a>) -> Node<'a> {
+    fn finish(&mut self, properties: NodeProperties<'a>, node: Node<'a>) -> Node<'a> {
         let node = if properties.has_tag { Node::Other } else { node };
         if let Some(name) = properties.anchor.filter(|_| node != Node::Other) {
             self.define_anchor(name, node);
@@ -389,7 +403,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses `&name` or `*name`.
-    fn anchor_name(&mut self) -> Parsed<&'a str> {
+    fn anchor_name(&mut self) -> ParseResult<&'a str> {
         let start = self.scanner.at.offset;
         self.scanner.advance();
         let name = self.scanner.take_while(|c| !is_blank(c) && !":,[]{}/.*&".contains(c));
@@ -399,7 +413,7 @@ impl<'a> Parser<'a> {
         Ok(name)
     }
 
-    fn tag(&mut self) -> Parsed {
+    fn tag(&mut self) -> ParseResult {
         let start = self.scanner.at.offset;
         let tag = self.scanner.take_while(|c| !is_blank(c));
         let verbatim = || tag.strip_prefix("!<tag:yaml.org,2002:")?.strip_suffix('>');
@@ -411,7 +425,7 @@ impl<'a> Parser<'a> {
         fail(start, "Spring does not know this tag; quote a value that starts with '!'")
     }
 
-    fn nested(&mut self, collection: impl FnOnce(&mut Self) -> Parsed) -> Parsed {
+    fn nested(&mut self, collection: impl FnOnce(&mut Self) -> ParseResult) -> ParseResult {
         if self.depth == MAX_OPEN_COLLECTIONS {
             return self.fail("Spring does not read more than 50 levels of nesting");
         }
@@ -422,7 +436,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Consumes the last `characters` of a token, and skips to the next one.
-    fn consume(&mut self, characters: usize) -> Parsed {
+    fn consume(&mut self, characters: usize) -> ParseResult {
         for _ in 0..characters {
             self.scanner.advance();
         }
@@ -441,7 +455,7 @@ impl<'a> Parser<'a> {
         at.line == start.line && at.column - start.column <= MAX_KEY_COLUMNS
     }
 
-    fn fail<T>(&self, message: &'static str) -> Parsed<T> {
+    fn fail<T>(&self, message: &'static str) -> ParseResult<T> {
         fail(self.scanner.at.offset, message)
     }
 }

@@ -1,10 +1,10 @@
 use super::*;
-use crate::tests::centre;
-use muster_core::config::{Kind, Quota, SyntaxCheck};
+use crate::tests::test_service;
+use muster_core::config::{ConfigType, Quota, SyntaxCheck};
 
-fn item(data_id: &str, text: &str) -> Item {
-    let given = Given { kind: Some(Kind::Text), ..Given::default() };
-    Item { group: "G".into(), data_id: data_id.into(), text: text.into(), given }
+fn item(data_id: &str, text: &str) -> ArchiveItem {
+    let metadata = PublishMetadata { kind: Some(ConfigType::Text), ..PublishMetadata::default() };
+    ArchiveItem { group: "G".into(), data_id: data_id.into(), content: text.into(), metadata }
 }
 
 fn names(keys: &[ConfigKey]) -> Vec<&str> {
@@ -12,103 +12,119 @@ fn names(keys: &[ConfigKey]) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn c051_e016_e017_what_is_there_ends_it_stays_or_is_replaced() {
-    let (_folder, configs) = centre().await;
-    let by = Author::default();
+async fn c051_e016_e017_conflicts_abort_skip_or_overwrite() {
+    let (_folder, configs) = test_service().await;
+    let author = Author::default();
     let read = async |name: &str| {
         let found = configs.version(&ConfigKey::new("dev", "G", name), "").await.unwrap();
-        found.map(|found| found.text().to_string())
+        found.map(|found| found.content().to_string())
     };
-    configs.take_in("dev", vec![item("b", "old")], Policy::Abort, false, &by).await.unwrap();
+    configs.import("dev", vec![item("b", "old")], ConflictPolicy::Abort, false, &author).await.unwrap();
     let items = || vec![item("a", "new"), item("b", "new"), item("c", "new")];
 
-    let dry = configs.take_in("dev", items(), Policy::Abort, true, &by).await.unwrap();
-    assert_eq!((dry.taken, names(&dry.failed), names(&dry.skipped)), (1, vec!["b"], vec!["c"]));
+    let dry_run = configs.import("dev", items(), ConflictPolicy::Abort, true, &author).await.unwrap();
+    assert_eq!(
+        (dry_run.imported, names(&dry_run.failed), names(&dry_run.skipped)),
+        (1, vec!["b"], vec!["c"])
+    );
     assert_eq!(read("a").await, None, "nothing was written");
 
-    assert_eq!(configs.take_in("dev", items(), Policy::Abort, false, &by).await.unwrap(), dry);
+    assert_eq!(configs.import("dev", items(), ConflictPolicy::Abort, false, &author).await.unwrap(), dry_run);
     assert_eq!((read("a").await.as_deref(), read("c").await), (Some("new"), None));
 
-    let kept = configs.take_in("dev", items(), Policy::Skip, false, &by).await.unwrap();
-    assert_eq!((kept.taken, names(&kept.skipped), kept.failed.len()), (1, vec!["a", "b"], 0));
+    let skipped = configs.import("dev", items(), ConflictPolicy::Skip, false, &author).await.unwrap();
+    assert_eq!((skipped.imported, names(&skipped.skipped), skipped.failed.len()), (1, vec!["a", "b"], 0));
     assert_eq!(read("b").await.as_deref(), Some("old"));
 
-    let replaced = configs.take_in("dev", items(), Policy::Overwrite, false, &by).await.unwrap();
-    assert_eq!((replaced.taken, replaced.skipped.len()), (3, 0));
+    let replaced = configs.import("dev", items(), ConflictPolicy::Overwrite, false, &author).await.unwrap();
+    assert_eq!((replaced.imported, replaced.skipped.len()), (3, 0));
     assert_eq!(read("b").await.as_deref(), Some("new"));
 }
 
 #[tokio::test]
-async fn one_that_may_not_be_is_named_and_nothing_is_written() {
-    let (_folder, configs) = centre().await;
-    for wrong in [item("a b", "x"), item("blank", " ")] {
-        let items = vec![item("fine", "x"), wrong.clone()];
-        let error = configs.take_in("", items, Policy::Skip, false, &Author::default()).await.unwrap_err();
-        assert!(error.to_string().starts_with(&format!("G/{}: ", wrong.data_id)), "{error}");
+async fn invalid_item_is_reported_and_nothing_is_written() {
+    let (_folder, configs) = test_service().await;
+    for invalid in [item("a b", "x"), item("blank", " ")] {
+        let items = vec![item("fine", "x"), invalid.clone()];
+        let error =
+            configs.import("", items, ConflictPolicy::Skip, false, &Author::default()).await.unwrap_err();
+        assert!(error.to_string().starts_with(&format!("G/{}: ", invalid.data_id)), "{error}");
         assert!(configs.index().is_empty());
     }
 }
 
 #[tokio::test]
 async fn syntax_is_checked_before_anything_is_written_and_in_a_dry_run() {
-    let (_folder, mut configs) = centre().await;
-    let by = Author::default();
-    let json =
-        |name, text| Item { given: Given { kind: Some(Kind::Json), ..Given::default() }, ..item(name, text) };
+    let (_folder, mut configs) = test_service().await;
+    let author = Author::default();
+    let json = |name, text| ArchiveItem {
+        metadata: PublishMetadata { kind: Some(ConfigType::Json), ..PublishMetadata::default() },
+        ..item(name, text)
+    };
     let items = || vec![json("a", "{}"), json("b", "{"), json("c", "{}"), json("d", "[")];
-    configs.options.syntax.otherwise = SyntaxCheck::Refuse;
-    for dry in [true, false] {
-        let error = configs.take_in("", items(), Policy::Abort, dry, &by).await.unwrap_err().to_string();
+    configs.options.syntax.fallback = SyntaxCheck::Reject;
+    for dry_run in [true, false] {
+        let error = configs
+            .import("", items(), ConflictPolicy::Abort, dry_run, &author)
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(error.starts_with("G/b: ") && error.contains("; G/d: "), "{error}");
         assert!(configs.index().is_empty());
     }
-    configs.options.syntax.otherwise = SyntaxCheck::Warn;
-    let dry = configs.take_in("", items(), Policy::Abort, true, &by).await.unwrap();
-    let warned: Vec<_> = dry.mistakes.iter().map(|(key, _)| key.data_id()).collect();
-    assert_eq!((dry.taken, warned), (4, vec!["b", "d"]));
-    assert_eq!(configs.take_in("", items(), Policy::Abort, false, &by).await.unwrap(), dry);
+    configs.options.syntax.fallback = SyntaxCheck::Warn;
+    let dry_run = configs.import("", items(), ConflictPolicy::Abort, true, &author).await.unwrap();
+    let warned: Vec<_> = dry_run.syntax_errors.iter().map(|(key, _)| key.data_id()).collect();
+    assert_eq!((dry_run.imported, warned), (4, vec!["b", "d"]));
+    assert_eq!(configs.import("", items(), ConflictPolicy::Abort, false, &author).await.unwrap(), dry_run);
 }
 
 #[tokio::test]
 async fn quotas_and_repeated_names_are_checked_for_the_whole_import() {
-    let (_folder, configs) = centre().await;
+    let (_folder, configs) = test_service().await;
     let quota = Quota { quota: 2, max_size: 3, ..Quota::default() };
-    configs.set_quota(Scope::Namespace("dev".into()), Some(quota)).await.unwrap();
-    let by = Author::default();
+    configs.set_quota(QuotaScope::Namespace("dev".into()), Some(quota)).await.unwrap();
+    let author = Author::default();
     for (items, problem) in [
         (vec![item("a", "x"), item("b", "x"), item("c", "x")], "3 more do not fit"),
         (vec![item("a", "x"), item("b", "long")], "exceeds the quota of 3 bytes"),
         (vec![item("a", "x"), item("a", "y")], "G/a: it is listed twice"),
     ] {
-        for dry in [true, false] {
-            let error = configs.take_in("dev", items.clone(), Policy::Overwrite, dry, &by).await.unwrap_err();
+        for dry_run in [true, false] {
+            let error = configs
+                .import("dev", items.clone(), ConflictPolicy::Overwrite, dry_run, &author)
+                .await
+                .unwrap_err();
             assert!(error.to_string().contains(problem), "{error}");
             assert!(configs.index().is_empty());
         }
     }
     for _ in 0..2 {
         let fitting = vec![item("a", "x"), item("b", "x")];
-        assert_eq!(configs.take_in("dev", fitting, Policy::Overwrite, false, &by).await.unwrap().taken, 2);
+        assert_eq!(
+            configs.import("dev", fitting, ConflictPolicy::Overwrite, false, &author).await.unwrap().imported,
+            2
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c050_an_archive_restores_texts_types_and_what_is_said_of_them() {
-    let (_folder, configs) = centre().await;
-    let given = Given {
-        kind: Some(Kind::Yaml),
+async fn c050_archive_restores_content_type_and_metadata() {
+    let (_folder, configs) = test_service().await;
+    let metadata = PublishMetadata {
+        kind: Some(ConfigType::Yaml),
         app: Some("shop".into()),
         tags: Some(vec!["a".into(), "b".into()]),
         description: Some("\u{5f20}: \"x\"".into()),
-        ..Given::default()
+        ..PublishMetadata::default()
     };
-    let one = Item { given, ..item("a.yaml", "a: 1\r\n") };
-    configs.take_in("", vec![one.clone()], Policy::Abort, false, &Author::default()).await.unwrap();
+    let one = ArchiveItem { metadata, ..item("a.yaml", "a: 1\r\n") };
+    configs.import("", vec![one.clone()], ConflictPolicy::Abort, false, &Author::default()).await.unwrap();
     let keys = vec![ConfigKey::new("", "G", "a.yaml"), ConfigKey::new("", "G", "gone")];
-    let written = configs.clone();
+    let exporter = configs.clone();
     let archive = tokio::task::spawn_blocking(move || {
         let mut out = Vec::new();
-        written.write_out(keys, Style::New, &mut out).map(|()| out)
+        exporter.export(keys, MetadataFormat::Current, &mut out).map(|()| out)
     });
     let found = archive::read(archive.await.unwrap().unwrap().into()).unwrap();
     assert_eq!(format!("{:?}", found.items), format!("{:?}", [one]));

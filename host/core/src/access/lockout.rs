@@ -1,6 +1,6 @@
 //! Clients that are served only because `access.clients` is `"open"`.
 
-use super::{Action, Place, Thing};
+use super::{Action, ResourceKind, ResourceRef};
 use crate::time::Millis;
 use core::net::IpAddr;
 use std::collections::BTreeMap;
@@ -38,23 +38,23 @@ pub struct MissingPermission {
     pub user: Arc<str>,
     /// What it tried to do.
     pub action: Action,
-    thing: Thing,
+    kind: ResourceKind,
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
 }
 
 impl MissingPermission {
-    pub(super) fn new(user: Arc<str>, action: Action, place: &Place<'_>) -> Self {
+    pub(super) fn new(user: Arc<str>, action: Action, place: &ResourceRef<'_>) -> Self {
         // Longer than any valid name, so that only names that were never validated are cut.
         let part = |text: &str| text.chars().take(512).collect();
-        let Place { thing, namespace, group, name } = *place;
-        Self { user, action, thing, namespace: part(namespace), group: part(group), name: part(name) }
+        let ResourceRef { kind: thing, namespace, group, name } = *place;
+        Self { user, action, kind: thing, namespace: part(namespace), group: part(group), name: part(name) }
     }
 
     /// Returns the object of the access.
-    pub fn place(&self) -> Place<'_> {
-        Place { thing: self.thing, namespace: &self.namespace, group: &self.group, name: &self.name }
+    pub fn sort_key(&self) -> ResourceRef<'_> {
+        ResourceRef { kind: self.kind, namespace: &self.namespace, group: &self.group, name: &self.name }
     }
 }
 
@@ -153,7 +153,7 @@ mod tests {
     fn missing_permissions_in_one_namespace_share_an_entry() {
         let mut table = LockoutTable::default();
         for (namespace, name) in [("dev", "a"), ("dev", "b"), ("prod", "a")] {
-            let place = Place { thing: Thing::Configs, namespace, group: "G", name };
+            let place = ResourceRef { kind: ResourceKind::Configs, namespace, group: "G", name };
             let missing = MissingPermission::new("dana".into(), Action::Read, &place);
             table.insert(Millis(0), ADDRESS, "", &Lockout::Forbidden(Box::new(missing)));
         }

@@ -1,28 +1,28 @@
 //! Authorization. Every route and gRPC request must declare the access it requires, so none can be added
 //! unprotected by accident. Handlers then check the specific service or configuration.
 
-mod act;
+mod command;
 mod lockout;
 mod login;
 mod permission;
 mod place;
+mod principal;
 mod record;
 mod resource;
-mod who;
 
-pub use act::Act;
+pub use command::AccessCommand;
 pub use lockout::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission};
 pub use login::{Credential, Login, LoginEnded};
-pub use permission::{Actions, NoPermission, Permission, Rights};
-pub use place::Place;
-pub use record::{ADMINISTRATOR, AccessKey, AccessRow, Hidden, MachineKey, Policy, Role, User};
-pub use who::{Account, Anybody, Grant, Who};
+pub use permission::{Actions, InvalidPermission, Permission, PermissionSet};
+pub use place::ResourceRef;
+pub use principal::{Account, AnonymousAccess, Grant, Principal};
+pub use record::{ADMINISTRATOR, AccessKey, AccessRow, ApiKey, AuthPolicy, RedactedString, Role, User};
 
 use std::fmt;
 
 /// Kind of resource that is read or written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Thing {
+pub enum ResourceKind {
     /// Services and their instances.
     Services,
     /// Configurations.
@@ -43,7 +43,7 @@ pub enum Thing {
     Audit,
 }
 
-impl Thing {
+impl ResourceKind {
     /// All kinds.
     pub const ALL: [Self; 9] = [
         Self::Services,
@@ -58,7 +58,7 @@ impl Thing {
     ];
 
     /// Returns the name used in settings and commands.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Services => "services",
             Self::Configs => "configs",
@@ -73,7 +73,7 @@ impl Thing {
     }
 
     /// Returns whether resources of this kind belong to a namespace and use Nacos's resource syntax.
-    pub const fn is_in_namespaces(self) -> bool {
+    pub const fn is_namespaced(self) -> bool {
         matches!(self, Self::Services | Self::Configs)
     }
 }
@@ -89,7 +89,7 @@ pub enum Action {
 
 impl Action {
     /// Returns the name used in settings and commands.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",
             Self::Write => "write",
@@ -99,21 +99,21 @@ impl Action {
 
 /// The access that an operation requires of its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Right {
+pub enum AccessRequirement {
     /// No authentication, as for the liveness probe.
-    Open,
+    Public,
     /// Any authenticated principal.
-    SignedIn,
+    Authenticated,
     /// Permission for this action on this kind of resource.
-    To(Action, Thing),
+    Permission(Action, ResourceKind),
 }
 
-impl fmt::Display for Right {
+impl fmt::Display for AccessRequirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Open => f.write_str("open"),
-            Self::SignedIn => f.write_str("signed in"),
-            Self::To(action, thing) => write!(f, "{} {}", action.word(), thing.word()),
+            Self::Public => f.write_str("open"),
+            Self::Authenticated => f.write_str("signed in"),
+            Self::Permission(action, kind) => write!(f, "{} {}", action.as_str(), kind.as_str()),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Permissions and resource matching. Source: Nacos `PermissionInfo`, `AbstractCheckedRoleService`.
 
-use super::place::{CONFIG, NAMING, Place};
+use super::place::{CONFIG, NAMING, ResourceRef};
 use super::resource::Resource;
-use super::{Action, Thing};
+use super::{Action, ResourceKind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -23,12 +23,12 @@ pub enum Actions {
 }
 
 impl Actions {
-    const fn has(self, action: Action) -> bool {
+    const fn includes(self, action: Action) -> bool {
         matches!((self, action), (Self::Both, _) | (Self::Read, Action::Read) | (Self::Write, Action::Write))
     }
 
     /// Returns Nacos's notation: `r`, `w` or `rw`.
-    pub const fn letters(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Read => "r",
             Self::Write => "w",
@@ -39,7 +39,7 @@ impl Actions {
 
 /// Error for a malformed permission.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoPermission {
+pub enum InvalidPermission {
     /// Unknown action.
     #[error("action must be r, w or rw, not '{0}'")]
     Action(String),
@@ -56,20 +56,20 @@ pub enum NoPermission {
 }
 
 impl FromStr for Actions {
-    type Err = NoPermission;
+    type Err = InvalidPermission;
 
-    fn from_str(text: &str) -> Result<Self, NoPermission> {
+    fn from_str(text: &str) -> Result<Self, InvalidPermission> {
         match text.trim() {
             "r" => Ok(Self::Read),
             "w" => Ok(Self::Write),
             "rw" | "wr" => Ok(Self::Both),
-            other => Err(NoPermission::Action(other.to_owned())),
+            other => Err(InvalidPermission::Action(other.to_owned())),
         }
     }
 }
 
 /// Source: Nacos, column `resource` of `permissions`.
-const LONGEST: usize = 512;
+const MAX_RESOURCE_CHARS: usize = 512;
 
 /// Allows actions on the resources that match a pattern.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -82,7 +82,7 @@ pub struct Permission {
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.resource, self.action.letters())
+        write!(f, "{} {}", self.resource, self.action.as_str())
     }
 }
 
@@ -91,36 +91,38 @@ impl Permission {
     ///
     /// # Errors
     /// Returns [`InvalidPermission`] if the resource or action is malformed.
-    pub fn new(resource: &str, action: &str) -> Result<Self, NoPermission> {
+    pub fn new(resource: &str, action: &str) -> Result<Self, InvalidPermission> {
         let resource = resource.trim();
-        if resource.chars().count() > LONGEST {
-            return Err(NoPermission::TooLong);
+        if resource.chars().count() > MAX_RESOURCE_CHARS {
+            return Err(InvalidPermission::TooLong);
         }
         let permission = Self { resource: resource.to_owned(), action: action.parse()? };
-        let is_known = match permission.own() {
+        let is_valid = match permission.global_kind() {
             Some(_) => true,
-            None => is_of_namespaces(resource),
+            None => is_namespaced_pattern(resource),
         };
-        if is_known { Ok(permission) } else { Err(NoPermission::Resource(resource.to_owned())) }
+        if is_valid { Ok(permission) } else { Err(InvalidPermission::Resource(resource.to_owned())) }
     }
 
     /// Checks that a permission about to be granted matches some object. Stored ones that do not can still be revoked.
     ///
     /// # Errors
-    /// [`NoPermission::Resource`]
-    pub fn check_grantable(&self) -> Result<(), NoPermission> {
-        Resource::parse(&self.resource).map(drop).ok_or_else(|| NoPermission::Resource(self.resource.clone()))
+    /// [`InvalidPermission::Resource`]
+    pub fn check_grantable(&self) -> Result<(), InvalidPermission> {
+        Resource::parse(&self.resource)
+            .map(drop)
+            .ok_or_else(|| InvalidPermission::Resource(self.resource.clone()))
     }
 
     /// Returns the resource kind if this permission is for a global resource.
-    fn own(&self) -> Option<Thing> {
+    fn global_kind(&self) -> Option<ResourceKind> {
         let (word, _) = self.resource.split_once('/').filter(|(word, _)| !word.contains([':', '*']))?;
-        Thing::ALL.into_iter().find(|thing| !thing.is_in_namespaces() && thing.word() == word)
+        ResourceKind::ALL.into_iter().find(|kind| !kind.is_namespaced() && kind.as_str() == word)
     }
 }
 
 /// Returns whether the pattern could match a service or configuration.
-fn is_of_namespaces(text: &str) -> bool {
+fn is_namespaced_pattern(text: &str) -> bool {
     let kind = |part: &str| part == "*" || part.contains('*') || part == NAMING || part == CONFIG;
     match text.split_once('/') {
         Some((before, _)) => {
@@ -132,24 +134,24 @@ fn is_of_namespaces(text: &str) -> bool {
 
 /// A compiled permission with its holder.
 #[derive(Clone, Debug)]
-struct Rule {
-    of: Arc<str>,
+struct PermissionRule {
+    holder: Arc<str>,
     permission: Permission,
     resource: Resource,
 }
 
 /// All permissions of a principal.
 #[derive(Clone, Debug, Default)]
-pub struct Rights(Vec<Rule>);
+pub struct PermissionSet(Vec<PermissionRule>);
 
-impl Rights {
+impl PermissionSet {
     /// Adds the permissions of `holder`.
     #[must_use]
-    pub fn and<'p>(mut self, of: &str, permissions: impl IntoIterator<Item = &'p Permission>) -> Self {
-        let of: Arc<str> = of.into();
+    pub fn with<'p>(mut self, holder: &str, permissions: impl IntoIterator<Item = &'p Permission>) -> Self {
+        let holder: Arc<str> = holder.into();
         self.0.extend(permissions.into_iter().filter_map(|permission| {
             let resource = Resource::parse(&permission.resource)?;
-            Some(Rule { of: of.clone(), permission: permission.clone(), resource })
+            Some(PermissionRule { holder: holder.clone(), permission: permission.clone(), resource })
         }));
         self
     }
@@ -157,22 +159,22 @@ impl Rights {
     /// Returns the first permission that allows the access, and the role or key that has it.
     ///
     /// Any permission on a namespace or on something in it allows seeing that the namespace exists.
-    pub fn deciding(&self, action: Action, place: &Place<'_>) -> Option<(&str, &Permission)> {
-        let allows = |rule: &&Rule| match (action, place.thing) {
-            (Action::Read, Thing::Namespaces) => rule.resource.reaches(place.name),
-            _ => rule.permission.action.has(action) && rule.resource.matches(place),
+    pub fn find_match(&self, action: Action, resource: &ResourceRef<'_>) -> Option<(&str, &Permission)> {
+        let allows = |rule: &&PermissionRule| match (action, resource.kind) {
+            (Action::Read, ResourceKind::Namespaces) => rule.resource.reaches(resource.name),
+            _ => rule.permission.action.includes(action) && rule.resource.matches(resource),
         };
-        self.0.iter().find(allows).map(|rule| (&*rule.of, &rule.permission))
+        self.0.iter().find(allows).map(|rule| (&*rule.holder, &rule.permission))
     }
 
     /// Returns whether any permission allows `action` on the resource.
-    pub fn allow(&self, action: Action, place: &Place<'_>) -> bool {
-        self.deciding(action, place).is_some()
+    pub fn allows(&self, action: Action, resource: &ResourceRef<'_>) -> bool {
+        self.find_match(action, resource).is_some()
     }
 
     /// Returns whether `action` could be allowed on some resource of this kind.
-    pub fn concern(&self, action: Action, thing: Thing) -> bool {
-        self.0.iter().any(|rule| rule.permission.action.has(action) && rule.resource.covers(thing))
+    pub fn allows_any(&self, action: Action, kind: ResourceKind) -> bool {
+        self.0.iter().any(|rule| rule.permission.action.includes(action) && rule.resource.covers(kind))
     }
 }
 
@@ -182,10 +184,10 @@ mod tests {
     use crate::config::ConfigKey;
     use crate::ids::{PUBLIC, ServiceKey};
 
-    fn rights(permissions: &[(&str, &str)]) -> Rights {
+    fn permission_set(permissions: &[(&str, &str)]) -> PermissionSet {
         let permissions: Vec<_> =
             permissions.iter().map(|(resource, action)| Permission::new(resource, action).unwrap()).collect();
-        Rights::default().and("readers", &permissions)
+        PermissionSet::default().with("readers", &permissions)
     }
 
     fn config(namespace: &str, group: &str, name: &str) -> ConfigKey {
@@ -193,86 +195,86 @@ mod tests {
     }
 
     #[test]
-    fn a023_a024_an_action_is_allowed_where_its_letter_is() {
-        let (reads, both) = (rights(&[("dev:*:*", "r")]), rights(&[("dev:*:*", "rw")]));
+    fn a023_a024_action_is_allowed_if_the_permission_includes_it() {
+        let (reads, both) = (permission_set(&[("dev:*:*", "r")]), permission_set(&[("dev:*:*", "rw")]));
         let (dev, public) = (config("dev", "G", "a"), config("", "G", "a"));
-        assert!(reads.allow(Action::Read, &(&dev).into()) && !reads.allow(Action::Write, &(&dev).into()));
-        assert!(!reads.allow(Action::Read, &(&public).into()));
-        assert!(both.allow(Action::Read, &(&dev).into()) && both.allow(Action::Write, &(&dev).into()));
+        assert!(reads.allows(Action::Read, &(&dev).into()) && !reads.allows(Action::Write, &(&dev).into()));
+        assert!(!reads.allows(Action::Read, &(&public).into()));
+        assert!(both.allows(Action::Read, &(&dev).into()) && both.allows(Action::Write, &(&dev).into()));
         let service = ServiceKey::new("dev", "", "orders");
-        assert!(reads.allow(Action::Read, &(&service).into()));
+        assert!(reads.allows(Action::Read, &(&service).into()));
     }
 
     #[test]
-    fn a025_a026_a_star_stands_for_anything_and_all_else_for_itself() {
-        let rights = rights(&[("dev:G:config/a*", "r"), ("dev:G:naming/o.ders", "r")]);
-        let may = |group: &str, name: &str| rights.allow(Action::Read, &(&config("dev", group, name)).into());
-        assert!(may("G", "ab") && !may("H", "ab") && !may("G", "ba"));
+    fn a025_a026_only_star_is_a_wildcard() {
+        let rights = permission_set(&[("dev:G:config/a*", "r"), ("dev:G:naming/o.ders", "r")]);
+        let allows =
+            |group: &str, name: &str| rights.allows(Action::Read, &(&config("dev", group, name)).into());
+        assert!(allows("G", "ab") && !allows("H", "ab") && !allows("G", "ba"));
         let service = |name: &str| ServiceKey::new("dev", "G", name);
-        assert!(rights.allow(Action::Read, &(&service("o.ders")).into()));
-        assert!(!rights.allow(Action::Read, &(&service("orders")).into()));
+        assert!(rights.allows(Action::Read, &(&service("o.ders")).into()));
+        assert!(!rights.allows(Action::Read, &(&service("orders")).into()));
     }
 
     #[test]
     fn a027_both_spellings_of_the_default_namespace_are_read() {
         for text in [":*:*", "public:*:*"] {
-            let rights = rights(&[(text, "r")]);
-            assert!(rights.allow(Action::Read, &(&config("", "G", "a")).into()), "{text}");
-            assert!(!rights.allow(Action::Read, &(&config("dev", "G", "a")).into()), "{text}");
+            let rights = permission_set(&[(text, "r")]);
+            assert!(rights.allows(Action::Read, &(&config("", "G", "a")).into()), "{text}");
+            assert!(!rights.allows(Action::Read, &(&config("dev", "G", "a")).into()), "{text}");
         }
     }
 
     #[test]
-    fn a028_no_text_of_nacos_leads_to_administration() {
+    fn a028_nacos_wildcards_do_not_grant_administration() {
         for text in ["*:*:*", "*", "*/*"] {
-            let rights = rights(&[(text, "rw")]);
-            for thing in Thing::ALL {
-                let place = if thing.is_in_namespaces() {
-                    Place::all_in(thing, "dev")
+            let rights = permission_set(&[(text, "rw")]);
+            for kind in ResourceKind::ALL {
+                let resource = if kind.is_namespaced() {
+                    ResourceRef::all_in(kind, "dev")
                 } else {
-                    Place::own(thing, "x")
+                    ResourceRef::global(kind, "x")
                 };
-                assert_eq!(rights.allow(Action::Write, &place), thing.is_in_namespaces(), "{text} {thing:?}");
-                assert_eq!(
-                    rights.concern(Action::Write, thing),
-                    thing.is_in_namespaces(),
-                    "{text} {thing:?}"
-                );
+                assert_eq!(rights.allows(Action::Write, &resource), kind.is_namespaced(), "{text} {kind:?}");
+                assert_eq!(rights.allows_any(Action::Write, kind), kind.is_namespaced(), "{text} {kind:?}");
             }
         }
-        let rights = rights(&[("plugins/tcp-*", "rw")]);
-        assert!(rights.allow(Action::Write, &Place::own(Thing::Plugins, "tcp-check")));
-        assert!(!rights.allow(Action::Write, &Place::own(Thing::Plugins, "http-check")));
-        assert!(!rights.allow(Action::Write, &Place::own(Thing::Users, "tcp-check")));
+        let rights = permission_set(&[("plugins/tcp-*", "rw")]);
+        assert!(rights.allows(Action::Write, &ResourceRef::global(ResourceKind::Plugins, "tcp-check")));
+        assert!(!rights.allows(Action::Write, &ResourceRef::global(ResourceKind::Plugins, "http-check")));
+        assert!(!rights.allows(Action::Write, &ResourceRef::global(ResourceKind::Users, "tcp-check")));
     }
 
     #[test]
-    fn a_resource_that_names_nothing_is_refused() {
+    fn invalid_resources_are_rejected() {
         for text in ["", "dev", "dev:*", "console/users", "plugin/*", "dev:G:cofnig/a", "services/*"] {
-            let is_known = Permission::new(text, "r").is_ok();
-            assert_eq!(is_known, text == "dev:*", "{text}");
+            let is_valid = Permission::new(text, "r").is_ok();
+            assert_eq!(is_valid, text == "dev:*", "{text}");
         }
-        assert_eq!(Permission::new("dev:*:*", "x"), Err(NoPermission::Action("x".into())));
-        assert_eq!(Permission::new(&"a".repeat(513), "r"), Err(NoPermission::TooLong));
+        assert_eq!(Permission::new("dev:*:*", "x"), Err(InvalidPermission::Action("x".into())));
+        assert_eq!(Permission::new(&"a".repeat(513), "r"), Err(InvalidPermission::TooLong));
     }
 
     #[test]
-    fn a_place_is_read_as_permissions_name_it() {
+    fn resources_parse_from_permission_syntax() {
         let key = config("dev", "G", "a:b/c");
-        assert_eq!(Place::parse("dev:G:config/a:b/c"), Some((&key).into()));
-        assert_eq!(Place::parse("plugins/tcp-check"), Some(Place::own(Thing::Plugins, "tcp-check")));
-        assert_eq!(Place::parse("users"), Some(Place::own(Thing::Users, "*")));
-        assert_eq!(Place::parse(":G:naming/x").map(|place| place.namespace), Some(PUBLIC));
-        for wrong in ["", "dev", "dev:G:x/a", "services/x", "dev:config/a"] {
-            assert_eq!(Place::parse(wrong), None, "{wrong}");
+        assert_eq!(ResourceRef::parse("dev:G:config/a:b/c"), Some((&key).into()));
+        assert_eq!(
+            ResourceRef::parse("plugins/tcp-check"),
+            Some(ResourceRef::global(ResourceKind::Plugins, "tcp-check"))
+        );
+        assert_eq!(ResourceRef::parse("users"), Some(ResourceRef::global(ResourceKind::Users, "*")));
+        assert_eq!(ResourceRef::parse(":G:naming/x").map(|resource| resource.namespace), Some(PUBLIC));
+        for invalid in ["", "dev", "dev:G:x/a", "services/x", "dev:config/a"] {
+            assert_eq!(ResourceRef::parse(invalid), None, "{invalid}");
         }
     }
 
     #[test]
-    fn the_permission_that_decides_is_named() {
-        let rights = rights(&[("dev:*:config/*", "r"), ("dev:*:*", "rw")]);
+    fn find_match_returns_the_granting_permission() {
+        let rights = permission_set(&[("dev:*:config/*", "r"), ("dev:*:*", "rw")]);
         let key = config("dev", "G", "a");
-        let (role, permission) = rights.deciding(Action::Write, &(&key).into()).unwrap();
+        let (role, permission) = rights.find_match(Action::Write, &(&key).into()).unwrap();
         assert_eq!((role, permission.to_string()), ("readers", "dev:*:* rw".into()));
     }
 }

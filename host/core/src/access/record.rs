@@ -12,9 +12,9 @@ pub const ADMINISTRATOR: &str = "ROLE_ADMIN";
 /// A string that is redacted in `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Hidden(pub String);
+pub struct RedactedString(pub String);
 
-impl fmt::Debug for Hidden {
+impl fmt::Debug for RedactedString {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("hidden")
     }
@@ -26,7 +26,8 @@ pub enum AccessKey {
     /// The authentication policy (singleton).
     Policy,
     /// The token signing key (singleton). Excluded from backups.
-    Tokens,
+    #[serde(rename = "Tokens")]
+    TokenSecret,
     /// A user, by name.
     User(String),
     /// A role, by name.
@@ -40,29 +41,31 @@ pub enum AccessKey {
 #[serde(rename_all = "kebab-case")]
 pub enum AccessRow {
     /// In [`AccessKey::Policy`].
-    Policy(Policy),
-    /// In [`AccessKey::Tokens`]: 32 random bytes in Base64.
-    Tokens(Hidden),
+    Policy(AuthPolicy),
+    /// In [`AccessKey::TokenSecret`]: 32 random bytes in Base64.
+    #[serde(rename = "tokens")]
+    TokenSecret(RedactedString),
     /// In [`AccessKey::User`].
     User(User),
     /// In [`AccessKey::Role`].
     Role(Role),
     /// In [`AccessKey::Key`].
-    Key(MachineKey),
+    Key(ApiKey),
 }
 
 /// Authentication policy for administration until an administrator exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Policy {
+pub struct AuthPolicy {
     /// Whether remote calls require a login. False in clusters bootstrapped by a release without users.
-    pub login: bool,
+    #[serde(rename = "login")]
+    pub login_required: bool,
 }
 
 /// A user account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
     /// bcrypt hash.
-    pub password: Hidden,
+    pub password: RedactedString,
     /// Random value that changes with the password. Tokens of other epochs are invalid.
     pub epoch: u64,
     /// Assigned roles; mirrors [`Role::users`].
@@ -91,14 +94,15 @@ pub struct Role {
 
 /// An API key for automated clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MachineKey {
+pub struct ApiKey {
     /// Hex SHA-256 of the key. The key itself (32 random bytes) is not stored.
     pub digest: String,
     /// Granted permissions.
     pub permissions: BTreeSet<Permission>,
     /// Expiry time since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub until: Option<Millis>,
+    #[serde(rename = "until")]
+    pub expires_at: Option<Millis>,
     /// Creation time since the Unix epoch.
     pub created: Millis,
 }

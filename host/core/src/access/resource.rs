@@ -4,18 +4,18 @@
 //! one pattern, so stored permissions also use short forms in which one `*` stands for several parts, such as `dev:*` or
 //! `*:config/*`. These are expanded here; a `*` never matches across the parts of an object.
 
-use super::Thing;
-use super::place::{CONFIG, NAMING, Place};
-use crate::config::Pattern;
+use super::ResourceKind;
+use super::place::{CONFIG, NAMING, ResourceRef};
+use crate::config::WildcardPattern;
 use crate::ids::PUBLIC;
 
 /// The objects that a permission applies to.
 #[derive(Clone, Debug)]
 pub(super) struct Resource {
-    things: Vec<Thing>,
-    namespace: Pattern,
-    group: Pattern,
-    name: Pattern,
+    things: Vec<ResourceKind>,
+    namespace: WildcardPattern,
+    group: WildcardPattern,
+    name: WildcardPattern,
 }
 
 /// Splits a part that stands for two at its last `*`, which both halves keep.
@@ -34,9 +34,9 @@ fn split_head(head: &str) -> Option<(&str, &str, &str)> {
     }
 }
 
-fn things_of(kind: &str) -> Vec<Thing> {
-    let matches = |word| !kind.is_empty() && Pattern::wild(kind).matches(word);
-    let kinds = [(NAMING, Thing::Services), (CONFIG, Thing::Configs)];
+fn things_of(kind: &str) -> Vec<ResourceKind> {
+    let matches = |word| !kind.is_empty() && WildcardPattern::wildcard(kind).matches(word);
+    let kinds = [(NAMING, ResourceKind::Services), (CONFIG, ResourceKind::Configs)];
     kinds.into_iter().filter(|(word, _)| matches(word)).map(|(_, thing)| thing).collect()
 }
 
@@ -44,11 +44,15 @@ impl Resource {
     /// Parses a resource. Returns `None` if it can match no object.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (head, name) = text.split_once('/').map_or((text, None), |(head, name)| (head, Some(name)));
-        let own = Thing::ALL.into_iter().find(|thing| !thing.is_in_namespaces() && thing.word() == head);
+        let own =
+            ResourceKind::ALL.into_iter().find(|thing| !thing.is_namespaced() && thing.as_str() == head);
         if let Some((thing, name)) = own.zip(name) {
             // These are only ever accessed as a whole, so a narrower pattern grants nothing.
-            let is_whole = matches!(thing, Thing::Members | Thing::Node | Thing::Backups | Thing::Audit);
-            let is_usable = !is_whole || Pattern::wild(name).matches("*");
+            let is_whole = matches!(
+                thing,
+                ResourceKind::Members | ResourceKind::Node | ResourceKind::Backups | ResourceKind::Audit
+            );
+            let is_usable = !is_whole || WildcardPattern::wildcard(name).matches("*");
             return Self::new(vec![thing], "*", "*", if is_whole { "*" } else { name })
                 .filter(|_| is_usable && !name.is_empty());
         }
@@ -63,20 +67,20 @@ impl Resource {
         Self::new(things_of(kind), if namespace.is_empty() { PUBLIC } else { namespace }, group, name)
     }
 
-    fn new(things: Vec<Thing>, namespace: &str, group: &str, name: &str) -> Option<Self> {
-        // A blank `Pattern` would match everything.
+    fn new(things: Vec<ResourceKind>, namespace: &str, group: &str, name: &str) -> Option<Self> {
+        // A blank `WildcardPattern` would match everything.
         let is_usable = !things.is_empty() && !group.is_empty() && !name.is_empty();
-        let [namespace, group, name] = [namespace, group, name].map(Pattern::wild);
+        let [namespace, group, name] = [namespace, group, name].map(WildcardPattern::wildcard);
         is_usable.then_some(Self { things, namespace, group, name })
     }
 
     /// Returns whether it matches some objects of this kind.
-    pub(super) fn covers(&self, thing: Thing) -> bool {
+    pub(super) fn covers(&self, thing: ResourceKind) -> bool {
         self.things.contains(&thing)
     }
 
-    pub(super) fn matches(&self, place: &Place<'_>) -> bool {
-        self.covers(place.thing)
+    pub(super) fn matches(&self, place: &ResourceRef<'_>) -> bool {
+        self.covers(place.kind)
             && self.namespace.matches(place.namespace)
             && self.group.matches(place.group)
             && self.name.matches(place.name)
@@ -84,9 +88,9 @@ impl Resource {
 
     /// Returns whether it matches the namespace itself, or some services or configurations in it.
     pub(super) fn reaches(&self, namespace: &str) -> bool {
-        let is_inside = self.things.iter().any(|thing| thing.is_in_namespaces());
+        let is_inside = self.things.iter().any(|thing| thing.is_namespaced());
         (is_inside && self.namespace.matches(namespace))
-            || self.matches(&Place::own(Thing::Namespaces, namespace))
+            || self.matches(&ResourceRef::global(ResourceKind::Namespaces, namespace))
     }
 }
 
@@ -95,7 +99,8 @@ mod tests {
     use super::*;
 
     fn matches(resource: &str, place: &str) -> bool {
-        Resource::parse(resource).is_some_and(|resource| resource.matches(&Place::parse(place).unwrap()))
+        Resource::parse(resource)
+            .is_some_and(|resource| resource.matches(&ResourceRef::parse(place).unwrap()))
     }
 
     #[test]
@@ -139,7 +144,7 @@ mod tests {
                     let place = format!("{head}:{tail}");
                     assert_eq!(
                         matches(resource, &place),
-                        Pattern::wild(&whole).matches(&place),
+                        WildcardPattern::wildcard(&whole).matches(&place),
                         "{resource} {place}"
                     );
                 }

@@ -1,7 +1,7 @@
 //! The latest known version of every publication, including tombstones.
 
 use super::owner::{NodeId, mix};
-use super::record::{Gone, Key};
+use super::record::{Gone, PublicationKey};
 use super::version::Version;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -10,9 +10,9 @@ use std::ops::Bound;
 
 /// How long a tombstone is kept. It exceeds the longest message delay and the 180 s for which a partitioned
 /// node keeps unconfirmed data.
-pub const TOMBSTONE_KEPT: Millis = Millis::from_secs(600);
+pub const TOMBSTONE_TTL: Millis = Millis::from_secs(600);
 /// Maximum number of tombstones. Beyond it, the oldest are purged early.
-const MOST_TOMBSTONES: usize = 1_000_000;
+const MAX_TOMBSTONES: usize = 1_000_000;
 /// Number of buckets that a writer's publications are split into when digests differ.
 pub const BUCKETS: usize = 256;
 
@@ -27,72 +27,79 @@ pub struct Digest {
 
 /// The known state of one publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct LedgerEntry {
     /// Its latest version.
     pub version: Version,
     /// Why it was removed, or `None` if it is live.
-    pub gone: Option<Gone>,
+    pub removed: Option<Gone>,
 }
 
 #[derive(Debug)]
-struct Sums {
-    whole: Digest,
+struct WriterDigests {
+    total: Digest,
     buckets: Box<[u64; BUCKETS]>,
 }
 
 /// Versions, tombstones and per-writer digests of all publications.
 #[derive(Debug, Default)]
-pub struct Ledger {
-    entries: BTreeMap<Key, Entry>,
-    sums: BTreeMap<NodeId, Sums>,
+pub struct VersionLedger {
+    entries: BTreeMap<PublicationKey, LedgerEntry>,
+    digests: BTreeMap<NodeId, WriterDigests>,
     /// Removals in order of arrival.
-    tombstones: VecDeque<(Millis, Key, Version)>,
+    tombstones: VecDeque<(Millis, PublicationKey, Version)>,
 }
 
-impl Ledger {
+impl VersionLedger {
     /// Returns the entry for `key`.
-    pub fn get(&self, key: &Key) -> Option<Entry> {
+    pub fn get(&self, key: &PublicationKey) -> Option<LedgerEntry> {
         self.entries.get(key).copied()
     }
 
     /// Returns whether `version` is newer than the known version of `key`.
-    pub fn is_news(&self, key: &Key, version: Version) -> bool {
+    pub fn is_newer(&self, key: &PublicationKey, version: Version) -> bool {
         self.entries.get(key).is_none_or(|known| known.version < version)
     }
 
     /// Stores a version. Returns `false` and changes nothing if it is not newer.
-    pub fn put(&mut self, now: Millis, key: &Key, version: Version, gone: Option<Gone>) -> bool {
-        if !self.is_news(key, version) {
+    pub fn put(
+        &mut self,
+        now: Millis,
+        key: &PublicationKey,
+        version: Version,
+        removed: Option<Gone>,
+    ) -> bool {
+        if !self.is_newer(key, version) {
             return false;
         }
-        let former = self.entries.insert(key.clone(), Entry { version, gone });
-        if let Some(Entry { version: former, gone: None }) = former {
-            self.count(key, former, false);
+        let previous = self.entries.insert(key.clone(), LedgerEntry { version, removed });
+        if let Some(LedgerEntry { version: previous, removed: None }) = previous {
+            self.update_digest(key, previous, false);
         }
-        match gone {
-            None => self.count(key, version, true),
+        match removed {
+            None => self.update_digest(key, version, true),
             Some(_) => self.tombstones.push_back((now, key.clone(), version)),
         }
         true
     }
 
-    fn count(&mut self, key: &Key, version: Version, add: bool) {
+    fn update_digest(&mut self, key: &PublicationKey, version: Version, add: bool) {
         let hash = key.hash();
         let weight = mix(hash ^ mix(version.stamp ^ mix(version.node.0)));
-        let fresh = || Sums { whole: Digest::default(), buckets: Box::new([0; BUCKETS]) };
-        let sums = self.sums.entry(version.node).or_insert_with(fresh);
-        sums.whole.hash ^= weight;
-        sums.buckets[bucket(hash)] ^= weight;
-        sums.whole.count = if add { sums.whole.count + 1 } else { sums.whole.count.saturating_sub(1) };
-        if sums.whole.count == 0 {
-            self.sums.remove(&version.node);
+        let fresh = || WriterDigests { total: Digest::default(), buckets: Box::new([0; BUCKETS]) };
+        let digests = self.digests.entry(version.node).or_insert_with(fresh);
+        digests.total.hash ^= weight;
+        digests.buckets[bucket(hash)] ^= weight;
+        digests.total.count =
+            if add { digests.total.count + 1 } else { digests.total.count.saturating_sub(1) };
+        if digests.total.count == 0 {
+            self.digests.remove(&version.node);
         }
     }
 
     /// Removes expired tombstones.
     pub fn purge(&mut self, now: Millis) {
-        while let Some((buried, _, _)) = self.tombstones.front()
-            && (now.since(*buried) >= TOMBSTONE_KEPT || self.tombstones.len() > MOST_TOMBSTONES)
+        while let Some((removed_at, _, _)) = self.tombstones.front()
+            && (now.since(*removed_at) >= TOMBSTONE_TTL || self.tombstones.len() > MAX_TOMBSTONES)
         {
             let Some((_, key, version)) = self.tombstones.pop_front() else { return };
             if self.entries.get(&key).is_some_and(|entry| entry.version == version) {
@@ -103,50 +110,56 @@ impl Ledger {
 
     /// Returns when the oldest tombstone expires.
     pub fn next_purge(&self) -> Option<Millis> {
-        self.tombstones.front().map(|(buried, ..)| *buried + TOMBSTONE_KEPT)
+        self.tombstones.front().map(|(removed_at, ..)| *removed_at + TOMBSTONE_TTL)
     }
 
     /// Returns the numbers of live publications and of tombstones.
     pub fn len(&self) -> (usize, usize) {
-        let live = self.sums.values().map(|sums| usize::try_from(sums.whole.count).unwrap_or(usize::MAX));
+        let live =
+            self.digests.values().map(|digests| usize::try_from(digests.total.count).unwrap_or(usize::MAX));
         (live.sum(), self.tombstones.len())
     }
 
     /// Returns the writers of live publications.
     pub fn writers(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.sums.keys().copied()
+        self.digests.keys().copied()
     }
 
     /// Returns the digest of the live publications last written by `writer`.
     pub fn digest(&self, writer: NodeId) -> Digest {
-        self.sums.get(&writer).map(|sums| sums.whole).unwrap_or_default()
+        self.digests.get(&writer).map(|digests| digests.total).unwrap_or_default()
     }
 
     /// Returns the hash of each bucket of `writer`.
     pub fn buckets(&self, writer: NodeId) -> Vec<u64> {
-        self.sums.get(&writer).map_or_else(|| vec![0; BUCKETS], |sums| sums.buckets.to_vec())
+        self.digests.get(&writer).map_or_else(|| vec![0; BUCKETS], |digests| digests.buckets.to_vec())
     }
 
     /// Returns the live publications in `buckets` last written by `writer`. Scans all publications.
-    pub fn versions(&self, writer: NodeId, buckets: &BTreeSet<u8>) -> Vec<(Key, Version)> {
-        let wanted = |(key, entry): &(&Key, &Entry)| {
+    pub fn versions(&self, writer: NodeId, buckets: &BTreeSet<u8>) -> Vec<(PublicationKey, Version)> {
+        let matches = |(key, entry): &(&PublicationKey, &LedgerEntry)| {
             entry.version.node == writer
-                && entry.gone.is_none()
+                && entry.removed.is_none()
                 && u8::try_from(bucket(key.hash())).is_ok_and(|bucket| buckets.contains(&bucket))
         };
-        self.entries.iter().filter(wanted).map(|(key, entry)| (key.clone(), entry.version)).collect()
+        self.entries.iter().filter(matches).map(|(key, entry)| (key.clone(), entry.version)).collect()
     }
 
     /// Returns the keys after `after`, including tombstones.
-    pub fn keys_after<'a>(&'a self, after: Option<&'a Key>) -> impl Iterator<Item = &'a Key> {
+    pub fn keys_after<'a>(
+        &'a self,
+        after: Option<&'a PublicationKey>,
+    ) -> impl Iterator<Item = &'a PublicationKey> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.entries.range((from, Bound::Unbounded)).map(|(key, _)| key)
     }
 
     /// Returns the live publications last written by `writer`.
-    pub fn written_by(&self, writer: NodeId) -> Vec<Key> {
-        let wanted = |(_, entry): &(&Key, &Entry)| entry.version.node == writer && entry.gone.is_none();
-        self.entries.iter().filter(wanted).map(|(key, _)| key.clone()).collect()
+    pub fn written_by(&self, writer: NodeId) -> Vec<PublicationKey> {
+        let matches = |(_, entry): &(&PublicationKey, &LedgerEntry)| {
+            entry.version.node == writer && entry.removed.is_none()
+        };
+        self.entries.iter().filter(matches).map(|(key, _)| key.clone()).collect()
     }
 }
 
@@ -160,8 +173,8 @@ mod tests {
     use crate::ids::{ClientId, ServiceKey};
     use proptest::prelude::*;
 
-    fn key(port: u16) -> Key {
-        Key::new(&ClientId::address("10.0.0.5", port, true), &ServiceKey::new("", "", "orders"))
+    fn key(port: u16) -> PublicationKey {
+        PublicationKey::new(&ClientId::address("10.0.0.5", port, true), &ServiceKey::new("", "", "orders"))
     }
 
     fn version(stamp: u64, node: u64) -> Version {
@@ -169,24 +182,24 @@ mod tests {
     }
 
     #[test]
-    fn a_late_version_changes_nothing_also_after_a_removal() {
-        let mut ledger = Ledger::default();
+    fn stale_version_is_ignored_even_after_removal() {
+        let mut ledger = VersionLedger::default();
         assert!(ledger.put(Millis(0), &key(1), version(5, 1), None));
         assert!(ledger.put(Millis(0), &key(1), version(9, 2), Some(Gone::Withdrawn)));
         assert!(!ledger.put(Millis(0), &key(1), version(5, 1), None));
         assert!(!ledger.put(Millis(0), &key(1), version(9, 2), None));
-        assert_eq!(ledger.get(&key(1)).unwrap().gone, Some(Gone::Withdrawn));
+        assert_eq!(ledger.get(&key(1)).unwrap().removed, Some(Gone::Withdrawn));
         assert_eq!(ledger.len(), (0, 1));
     }
 
     #[test]
-    fn a_tombstone_goes_after_its_time_and_only_its_own_entry_with_it() {
-        let mut ledger = Ledger::default();
-        ledger.put(Millis(0), &key(1), version(1, 1), Some(Gone::Silent));
-        ledger.put(Millis(1), &key(2), version(2, 1), Some(Gone::Silent));
+    fn expired_tombstone_removes_only_its_own_entry() {
+        let mut ledger = VersionLedger::default();
+        ledger.put(Millis(0), &key(1), version(1, 1), Some(Gone::Expired));
+        ledger.put(Millis(1), &key(2), version(2, 1), Some(Gone::Expired));
         ledger.put(Millis(2), &key(2), version(3, 1), None);
-        assert_eq!(ledger.next_purge(), Some(TOMBSTONE_KEPT));
-        ledger.purge(TOMBSTONE_KEPT + Millis(1));
+        assert_eq!(ledger.next_purge(), Some(TOMBSTONE_TTL));
+        ledger.purge(TOMBSTONE_TTL + Millis(1));
         assert_eq!(ledger.get(&key(1)), None);
         assert!(ledger.get(&key(2)).is_some());
         assert_eq!(ledger.next_purge(), None);
@@ -199,11 +212,11 @@ mod tests {
             writes in proptest::collection::vec((0u16..12, 1u64..40, 1u64..4), 1..80),
             order in proptest::collection::vec(0usize..1_000, 80),
         ) {
-            let put = |ledger: &mut Ledger, (port, stamp, node): (u16, u64, u64)| {
-                let gone = (stamp % 3 == 0).then_some(Gone::Silent);
-                ledger.put(Millis(0), &key(port), version(stamp, node), gone);
+            let put = |ledger: &mut VersionLedger, (port, stamp, node): (u16, u64, u64)| {
+                let removed = (stamp % 3 == 0).then_some(Gone::Expired);
+                ledger.put(Millis(0), &key(port), version(stamp, node), removed);
             };
-            let (mut one, mut other) = (Ledger::default(), Ledger::default());
+            let (mut one, mut other) = (VersionLedger::default(), VersionLedger::default());
             writes.iter().for_each(|write| put(&mut one, *write));
             let mut shuffled: Vec<_> = writes.iter().zip(&order).collect();
             shuffled.sort_by_key(|(_, place)| **place);
@@ -220,7 +233,7 @@ mod tests {
 
         #[test]
         fn a_difference_shows_in_the_digest_and_in_its_bucket(ports in proptest::collection::btree_set(0u16..500, 1..60)) {
-            let (mut one, mut other) = (Ledger::default(), Ledger::default());
+            let (mut one, mut other) = (VersionLedger::default(), VersionLedger::default());
             for port in &ports {
                 one.put(Millis(0), &key(*port), version(u64::from(*port) + 1, 1), None);
                 other.put(Millis(0), &key(*port), version(u64::from(*port) + 1, 1), None);

@@ -1,18 +1,18 @@
 //! The member list, member states and the schedule of liveness reports.
 
-use super::owner::{NodeId, View};
+use super::owner::{MemberView, NodeId};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Delay from readiness to the first report. Source: Nacos `ServerMemberManager`.
-pub const FIRST_REPORT: Millis = Millis::from_secs(5);
+pub const FIRST_REPORT_DELAY: Millis = Millis::from_secs(5);
 /// Interval between reports, which go to the members round-robin. Source: Nacos `MemberInfoReportTask`.
-pub const REPORT_EVERY: Millis = Millis::from_secs(2);
+pub const REPORT_INTERVAL: Millis = Millis::from_secs(2);
 /// Interval between reports to each member that is not UP. Source: Nacos 3 `UnhealthyMemberInfoReportTask`.
-pub const RECHECK_EVERY: Millis = Millis::from_secs(5);
+pub const RECHECK_INTERVAL: Millis = Millis::from_secs(5);
 /// Consecutive failures tolerated before a member is DOWN. Source: Nacos `nacos.core.member.fail-access-cnt`.
-pub const FAILURES_MOST: u32 = 3;
+pub const MAX_FAILURES: u32 = 3;
 
 /// Liveness state of a member. Source: Nacos `NodeState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,13 +32,13 @@ pub enum MemberState {
 
 impl MemberState {
     /// Parses a state name, ignoring case.
-    pub fn of_word(word: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         let all = [Self::Starting, Self::Up, Self::Suspicious, Self::Down, Self::Isolation];
-        all.into_iter().find(|state| state.word().eq_ignore_ascii_case(word))
+        all.into_iter().find(|state| state.as_str().eq_ignore_ascii_case(name))
     }
 
     /// Returns the name that Nacos uses.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Starting => "STARTING",
             Self::Up => "UP",
@@ -49,7 +49,7 @@ impl MemberState {
     }
 
     /// Returns whether a member in this state owns clients (N324).
-    pub const fn serves(self) -> bool {
+    pub const fn is_serving(self) -> bool {
         matches!(self, Self::Up | Self::Suspicious)
     }
 }
@@ -67,24 +67,24 @@ pub struct Peer {
 
 /// The other members, by address.
 #[derive(Clone, Debug)]
-pub struct Members {
-    this: NodeId,
+pub struct MemberList {
+    self_id: NodeId,
     address: String,
     peers: BTreeMap<String, Peer>,
     /// Round-robin position.
-    turn: String,
+    last_reported: String,
     report_at: Option<Millis>,
     recheck_at: Option<Millis>,
 }
 
-impl Members {
+impl MemberList {
     /// Creates a list that contains only this node.
-    pub fn new(this: NodeId, address: &str) -> Self {
+    pub fn new(self_id: NodeId, address: &str) -> Self {
         Self {
-            this,
+            self_id,
             address: address.to_owned(),
             peers: BTreeMap::new(),
-            turn: String::new(),
+            last_reported: String::new(),
             report_at: None,
             recheck_at: None,
         }
@@ -92,13 +92,13 @@ impl Members {
 
     /// Replaces the addresses and returns whether anything changed. Remaining members keep their state; one
     /// that moved is recognised by its id once reached.
-    pub fn found(&mut self, addresses: &[String]) -> bool {
-        let wanted: BTreeSet<&str> =
+    pub fn set_addresses(&mut self, addresses: &[String]) -> bool {
+        let listed: BTreeSet<&str> =
             addresses.iter().map(String::as_str).filter(|address| *address != self.address).collect();
         let before = self.peers.len();
-        self.peers.retain(|address, _| wanted.contains(address.as_str()));
+        self.peers.retain(|address, _| listed.contains(address.as_str()));
         let mut changed = self.peers.len() != before;
-        for address in wanted {
+        for address in listed {
             if !self.peers.contains_key(address) {
                 changed = true;
                 let new = Peer { state: MemberState::Up, failures: 0, id: None };
@@ -109,9 +109,9 @@ impl Members {
     }
 
     /// Schedules the first reports, once this node is ready.
-    pub fn ready(&mut self, now: Millis) {
-        self.report_at = Some(now + FIRST_REPORT);
-        self.recheck_at = Some(now + RECHECK_EVERY);
+    pub fn start_reports(&mut self, now: Millis) {
+        self.report_at = Some(now + FIRST_REPORT_DELAY);
+        self.recheck_at = Some(now + RECHECK_INTERVAL);
     }
 
     /// Returns when [`MemberList::tick`] is next due.
@@ -123,24 +123,27 @@ impl Members {
     pub fn tick(&mut self, now: Millis) -> BTreeSet<String> {
         let mut due = BTreeSet::new();
         if self.report_at.is_some_and(|at| at <= now) {
-            self.report_at = Some(now + REPORT_EVERY);
-            let next = self.peers.range(self.turn.clone()..).find(|(address, _)| **address != self.turn);
+            self.report_at = Some(now + REPORT_INTERVAL);
+            let next = self
+                .peers
+                .range(self.last_reported.clone()..)
+                .find(|(address, _)| **address != self.last_reported);
             if let Some((address, _)) = next.or_else(|| self.peers.iter().next()) {
-                self.turn.clone_from(address);
+                self.last_reported.clone_from(address);
                 due.insert(address.clone());
             }
         }
         if self.recheck_at.is_some_and(|at| at <= now) {
-            self.recheck_at = Some(now + RECHECK_EVERY);
-            let unwell = self.peers.iter().filter(|(_, peer)| peer.state != MemberState::Up);
-            due.extend(unwell.map(|(address, _)| address.clone()));
+            self.recheck_at = Some(now + RECHECK_INTERVAL);
+            let not_up = self.peers.iter().filter(|(_, peer)| peer.state != MemberState::Up);
+            due.extend(not_up.map(|(address, _)| address.clone()));
         }
         due
     }
 
     /// Records that `id` at `address` responded or sent a report. Returns whether anything changed.
-    pub fn reached(&mut self, address: &str, id: NodeId, starting: bool) -> bool {
-        let Some(peer) = self.peers.get_mut(address).filter(|_| id != self.this) else { return false };
+    pub fn record_success(&mut self, address: &str, id: NodeId, starting: bool) -> bool {
+        let Some(peer) = self.peers.get_mut(address).filter(|_| id != self.self_id) else { return false };
         let state = if starting { MemberState::Starting } else { MemberState::Up };
         let new = Peer { state, failures: 0, id: Some(id) };
         let changed = *peer != new;
@@ -150,13 +153,13 @@ impl Members {
 
     /// Records a failed report, and returns whether the member's state changed. A refused connection marks it
     /// DOWN at once.
-    pub fn failed(&mut self, address: &str, reason: &str) -> bool {
+    pub fn record_failure(&mut self, address: &str, reason: &str) -> bool {
         let Some(peer) = self.peers.get_mut(address) else { return false };
         peer.failures = peer.failures.saturating_add(1);
         let refused = reason.to_ascii_lowercase().contains("connection refused");
         let state = match peer.state {
             MemberState::Isolation => return false,
-            _ if refused || peer.failures > FAILURES_MOST => MemberState::Down,
+            _ if refused || peer.failures > MAX_FAILURES => MemberState::Down,
             MemberState::Down => MemberState::Down,
             _ => MemberState::Suspicious,
         };
@@ -169,11 +172,11 @@ impl Members {
     }
 
     /// Returns the view that Distro uses. A member listed under two addresses is serving if either is.
-    pub fn view(&self) -> View {
-        let mut view = View::default();
+    pub fn view(&self) -> MemberView {
+        let mut view = MemberView::default();
         for peer in self.peers.values() {
             if let Some(id) = peer.id {
-                *view.others.entry(id).or_default() |= peer.state.serves();
+                *view.others.entry(id).or_default() |= peer.state.is_serving();
             }
         }
         view
@@ -188,104 +191,104 @@ mod tests {
     const B: &str = "10.0.0.2:8848";
     const C: &str = "10.0.0.3:8848";
 
-    fn members() -> Members {
-        let mut members = Members::new(NodeId(1), A);
-        assert!(members.found(&[A, B, C].map(str::to_owned)));
+    fn members() -> MemberList {
+        let mut members = MemberList::new(NodeId(1), A);
+        assert!(members.set_addresses(&[A, B, C].map(str::to_owned)));
         members
     }
 
-    fn state(members: &Members, address: &str) -> MemberState {
+    fn state(members: &MemberList, address: &str) -> MemberState {
         members.peers()[address].state
     }
 
     #[test]
-    fn n311_reports_go_to_one_member_every_two_seconds_in_turn() {
+    fn n311_reports_are_sent_round_robin_every_two_seconds() {
         let mut members = members();
         assert_eq!(members.next_deadline(), None);
-        members.ready(Millis(0));
-        let mut told = Vec::new();
+        members.start_reports(Millis(0));
+        let mut notified = Vec::new();
         for second in 0..=12 {
-            told.extend(members.tick(Millis::from_secs(second)).into_iter().map(|to| (second, to)));
+            notified.extend(members.tick(Millis::from_secs(second)).into_iter().map(|to| (second, to)));
         }
         let expected = [(5, B), (7, C), (9, B), (11, C)].map(|(second, to)| (second, to.to_owned()));
-        assert_eq!(told, expected);
+        assert_eq!(notified, expected);
     }
 
     #[test]
-    fn members_that_are_not_up_are_asked_every_five_seconds() {
+    fn members_that_are_not_up_are_retried_every_five_seconds() {
         let mut members = members();
-        members.ready(Millis(0));
-        members.failed(C, "timeout");
+        members.start_reports(Millis(0));
+        members.record_failure(C, "timeout");
         members.tick(Millis::from_secs(4));
         assert_eq!(members.tick(Millis::from_secs(5)), BTreeSet::from([B.to_owned(), C.to_owned()]));
-        members.reached(C, NodeId(3), false);
+        members.record_success(C, NodeId(3), false);
         members.tick(Millis::from_secs(9));
         assert_eq!(members.tick(Millis::from_secs(10)), BTreeSet::new());
     }
 
     #[test]
-    fn n315_n316_n318_failures_lead_over_suspicious_to_down_and_a_success_back() {
+    fn n315_n316_n318_failures_mark_suspicious_then_down_and_success_restores() {
         let mut members = members();
         assert_eq!(state(&members, B), MemberState::Up);
         let states: Vec<_> = (0..5)
             .map(|_| {
-                members.failed(B, "deadline");
+                members.record_failure(B, "deadline");
                 state(&members, B)
             })
             .collect();
         use MemberState::{Down, Suspicious};
         assert_eq!(states, [Suspicious, Suspicious, Suspicious, Down, Down]);
-        assert!(members.reached(B, NodeId(2), false));
+        assert!(members.record_success(B, NodeId(2), false));
         assert_eq!(members.peers()[B], Peer { state: MemberState::Up, failures: 0, id: Some(NodeId(2)) });
     }
 
     #[test]
     fn n317_a_refused_connection_is_down_at_once() {
         let mut members = members();
-        assert!(members.failed(B, "tcp connect: CONNECTION REFUSED (os error 111)"));
+        assert!(members.record_failure(B, "tcp connect: CONNECTION REFUSED (os error 111)"));
         assert_eq!(state(&members, B), MemberState::Down);
-        assert!(!members.failed(B, "deadline"));
+        assert!(!members.record_failure(B, "deadline"));
         assert_eq!(state(&members, B), MemberState::Down);
     }
 
     #[test]
     fn n314_a_received_report_makes_the_sender_up_and_unknown_ones_are_ignored() {
         let mut members = members();
-        members.failed(B, "x");
-        assert!(members.reached(B, NodeId(2), false));
+        members.record_failure(B, "x");
+        assert!(members.record_success(B, NodeId(2), false));
         assert_eq!((state(&members, B), members.peers()[B].failures), (MemberState::Up, 0));
-        assert!(!members.reached("10.0.0.9:8848", NodeId(9), false));
+        assert!(!members.record_success("10.0.0.9:8848", NodeId(9), false));
         assert_eq!(members.peers().len(), 2);
     }
 
     #[test]
     fn n324_suspicious_members_serve_those_that_are_down_or_starting_do_not() {
         let mut members = members();
-        members.reached(B, NodeId(2), false);
-        members.reached(C, NodeId(3), true);
-        members.failed(B, "x");
+        members.record_success(B, NodeId(2), false);
+        members.record_success(C, NodeId(3), true);
+        members.record_failure(B, "x");
         assert_eq!(members.view().ring(NodeId(1)), [1, 2].map(NodeId).into());
-        members.failed(B, "connection refused");
-        members.reached(C, NodeId(3), false);
+        members.record_failure(B, "connection refused");
+        members.record_success(C, NodeId(3), false);
         assert_eq!(members.view().ring(NodeId(1)), [1, 3].map(NodeId).into());
     }
 
     #[test]
     fn a_node_that_changes_its_address_stays_the_same_member() {
         let mut members = members();
-        members.reached(B, NodeId(2), false);
+        members.record_success(B, NodeId(2), false);
         let moved = "10.0.0.22:8848";
-        assert!(members.found(&[A, moved, C].map(str::to_owned)));
+        assert!(members.set_addresses(&[A, moved, C].map(str::to_owned)));
         assert_eq!(members.view().ring(NodeId(1)), [NodeId(1)].into());
-        members.reached(moved, NodeId(2), false);
-        assert!(members.view().serves(NodeId(2)));
+        members.record_success(moved, NodeId(2), false);
+        assert!(members.view().is_serving(NodeId(2)));
     }
 
     #[test]
     fn n307_this_node_is_never_one_of_the_others() {
         let mut members = members();
         assert!(!members.peers().contains_key(A));
-        assert!(!members.reached(B, NodeId(1), false), "an answer of ourselves under another address");
-        assert!(!members.found(&[A, B, C].map(str::to_owned)));
+        assert!(!members.record_success(B, NodeId(1), false), "an answer of ourselves under another address");
+        assert!(!members.set_addresses(&[A, B, C].map(str::to_owned)));
     }
 }

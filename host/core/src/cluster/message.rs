@@ -4,37 +4,37 @@
 
 use super::ledger::Digest;
 use super::owner::NodeId;
-use super::record::{Key, Record};
+use super::record::{PublicationKey, PublicationRecord};
 use super::version::Version;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of records in a message.
-pub const MOST_RECORDS: usize = 512;
+pub const MAX_RECORDS: usize = 512;
 /// Maximum number of instances in a message. A publication with more is sent alone.
-pub const MOST_INSTANCES: usize = 2_048;
+pub const MAX_INSTANCES: usize = 2_048;
 /// Maximum number of keys in a message.
-pub const MOST_KEYS: usize = 4_096;
+pub const MAX_KEYS: usize = 4_096;
 
 /// Asks whether any member receives heartbeats from these clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Inquiry {
+pub struct LivenessInquiry {
     /// The originating member, which is not the sender if the inquiry was relayed.
     pub asker: NodeId,
     /// Each publication with the time since its last heartbeat known to the originator.
-    pub silent: Vec<(Key, Millis)>,
+    pub silent: Vec<(PublicationKey, Millis)>,
 }
 
 /// A message between two members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Message {
+pub enum DistroMessage {
     /// Latest versions of publications, acknowledged with [`DistroMessage::Ack`].
     Sync {
         /// Echoed in the acknowledgement.
         seq: u64,
         /// The records, unordered.
-        records: Vec<Record>,
+        records: Vec<PublicationRecord>,
     },
     /// The records of a sync were merged.
     Ack {
@@ -60,21 +60,21 @@ pub enum Message {
         /// Bucket numbers, sorted.
         buckets: Vec<u8>,
         /// All live publications in them.
-        known: Vec<(Key, Version)>,
+        known: Vec<(PublicationKey, Version)>,
     },
     /// Requests records.
     Want {
         /// Their keys.
-        keys: Vec<Key>,
+        keys: Vec<PublicationKey>,
     },
     /// Forwards heartbeats to the member that owns their clients.
     Renew {
         /// Each publication with the age of its last heartbeat.
-        heard: Vec<(Key, Millis)>,
+        heard: Vec<(PublicationKey, Millis)>,
         /// Clients that a member is about to expire. The receiver responds with a renewal for those that are
         /// alive.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        inquiry: Option<Inquiry>,
+        inquiry: Option<LivenessInquiry>,
         /// The member to forward this to, if it responds to a relayed inquiry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         relay_to: Option<NodeId>,
@@ -82,24 +82,24 @@ pub enum Message {
     /// Requests a page of all data, for the initial load.
     Load {
         /// The last key received.
-        after: Option<Key>,
+        after: Option<PublicationKey>,
     },
     /// A page of all data, in key order.
     Page {
         /// The key from the request.
-        after: Option<Key>,
+        after: Option<PublicationKey>,
         /// The next records.
-        records: Vec<Record>,
+        records: Vec<PublicationRecord>,
         /// The key to continue after, or `None` at the end.
-        next: Option<Key>,
+        next: Option<PublicationKey>,
         /// Whether the sender itself has all data.
         complete: bool,
     },
 }
 
-impl Message {
+impl DistroMessage {
     /// Returns a plain renewal.
-    pub fn renew(heard: Vec<(Key, Millis)>) -> Self {
+    pub fn renew(heard: Vec<(PublicationKey, Millis)>) -> Self {
         Self::Renew { heard, inquiry: None, relay_to: None }
     }
 }
@@ -113,19 +113,25 @@ mod tests {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     enum OlderMessage {
-        Renew { heard: Vec<(Key, Millis)> },
+        Renew { heard: Vec<(PublicationKey, Millis)> },
     }
 
     #[test]
     fn renewals_are_compatible_with_releases_without_inquiries() {
-        let key = Key::new(&ClientId::address("127.0.0.1", 80, true), &ServiceKey::new("", "", "orders"));
+        let key = PublicationKey::new(
+            &ClientId::address("127.0.0.1", 80, true),
+            &ServiceKey::new("", "", "orders"),
+        );
         let heard = vec![(key, Millis(7))];
         let older = serde_json::to_string(&OlderMessage::Renew { heard: heard.clone() }).unwrap();
-        assert_eq!(serde_json::from_str::<Message>(&older).unwrap(), Message::renew(heard.clone()));
-        assert_eq!(serde_json::to_string(&Message::renew(heard.clone())).unwrap(), older);
+        assert_eq!(
+            serde_json::from_str::<DistroMessage>(&older).unwrap(),
+            DistroMessage::renew(heard.clone())
+        );
+        assert_eq!(serde_json::to_string(&DistroMessage::renew(heard.clone())).unwrap(), older);
 
-        let inquiry = Some(Inquiry { asker: NodeId(1), silent: heard });
-        let newer = Message::Renew { heard: Vec::new(), inquiry, relay_to: Some(NodeId(2)) };
+        let inquiry = Some(LivenessInquiry { asker: NodeId(1), silent: heard });
+        let newer = DistroMessage::Renew { heard: Vec::new(), inquiry, relay_to: Some(NodeId(2)) };
         let read: OlderMessage = serde_json::from_str(&serde_json::to_string(&newer).unwrap()).unwrap();
         assert_eq!(read, OlderMessage::Renew { heard: Vec::new() });
     }

@@ -17,8 +17,8 @@ pub mod rebalance;
 pub mod record;
 pub mod version;
 
-pub use members::{MemberState, Members};
-pub use message::Message;
-pub use owner::{NodeId, View};
-pub use record::{Gone, Key, Record, State};
+pub use members::{MemberList, MemberState};
+pub use message::DistroMessage;
+pub use owner::{MemberView, NodeId};
+pub use record::{Gone, PublicationKey, PublicationRecord, PublicationState};
 pub use version::Version;

@@ -26,21 +26,21 @@ impl fmt::Debug for NodeId {
 
 /// The other members as this node sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct View {
+pub struct MemberView {
     /// Listed members that have been reached; `true` for those that are serving (UP or SUSPICIOUS).
     pub others: BTreeMap<NodeId, bool>,
 }
 
-impl View {
+impl MemberView {
     /// Returns whether `node` is another member that is serving.
-    pub fn serves(&self, node: NodeId) -> bool {
-        self.others.get(&node).is_some_and(|serves| *serves)
+    pub fn is_serving(&self, node: NodeId) -> bool {
+        self.others.get(&node).is_some_and(|is_serving| *is_serving)
     }
 
     /// Returns this node and the serving members.
-    pub fn ring(&self, this: NodeId) -> BTreeSet<NodeId> {
-        let serving = self.others.iter().filter(|(_, serves)| **serves).map(|(id, _)| *id);
-        serving.chain([this]).collect()
+    pub fn ring(&self, self_id: NodeId) -> BTreeSet<NodeId> {
+        let serving = self.others.iter().filter(|(_, is_serving)| **is_serving).map(|(id, _)| *id);
+        serving.chain([self_id]).collect()
     }
 }
 
@@ -107,15 +107,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_change_of_members_moves_only_the_share_of_the_one_that_changed(
+        fn membership_change_moves_only_that_members_share(
             ids in proptest::collection::btree_set(1u64..u64::MAX, 2..9), pick in 0usize..8,
         ) {
             let ring: BTreeSet<NodeId> = ids.into_iter().map(NodeId).collect();
-            let gone = *ring.iter().nth(pick % ring.len()).unwrap();
-            let rest: BTreeSet<NodeId> = ring.iter().copied().filter(|id| *id != gone).collect();
+            let removed = *ring.iter().nth(pick % ring.len()).unwrap();
+            let rest: BTreeSet<NodeId> = ring.iter().copied().filter(|id| *id != removed).collect();
             for tag in tags().iter().step_by(17) {
                 let before = owner(&ring, tag).unwrap();
-                if before != gone {
+                if before != removed {
                     prop_assert_eq!(owner(&rest, tag), Some(before));
                 }
             }

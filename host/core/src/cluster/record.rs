@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 /// Identity of a publication.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Key {
+pub struct PublicationKey {
     /// The publishing client.
     pub client: ClientId,
     /// The service.
     pub service: ServiceKey,
 }
 
-impl Key {
+impl PublicationKey {
     /// Creates the key of `client` in `service`.
     pub fn new(client: &ClientId, service: &ServiceKey) -> Self {
         Self { client: client.clone(), service: service.clone() }
@@ -32,31 +32,31 @@ impl Key {
 
 /// One version of a publication.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Record {
+pub struct PublicationRecord {
     /// The publication.
-    pub key: Key,
+    pub key: PublicationKey,
     /// When and by which node it was written.
     pub version: Version,
     /// The written state.
-    pub state: State,
+    pub state: PublicationState,
 }
 
 /// Whether a publication is live or removed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum State {
+pub enum PublicationState {
     /// Live, with these instances.
     Live(Vec<Arc<Instance>>),
     /// Removed.
     Gone(Gone),
 }
 
-impl State {
+impl PublicationState {
     /// Returns why it was removed, or `None` if it is live.
-    pub fn gone(&self) -> Option<Gone> {
+    pub fn removal_reason(&self) -> Option<Gone> {
         match self {
             Self::Live(_) => None,
-            Self::Gone(why) => Some(*why),
+            Self::Gone(reason) => Some(*reason),
         }
     }
 
@@ -76,7 +76,8 @@ pub enum Gone {
     /// The client deregistered it or disconnected.
     Withdrawn,
     /// One node saw its heartbeat time out. A node that still receives heartbeats may object.
-    Silent,
+    #[serde(rename = "silent")]
+    Expired,
 }
 
 #[cfg(test)]
@@ -85,27 +86,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_reads_as_it_was_written() {
-        let key = Key::new(&ClientId::address("10.0.0.5", 8080, true), &ServiceKey::new("", "", "orders"));
+    fn record_round_trips() {
+        let key = PublicationKey::new(
+            &ClientId::address("10.0.0.5", 8080, true),
+            &ServiceKey::new("", "", "orders"),
+        );
         let version = Version { stamp: u64::MAX >> 1, node: NodeId(u64::MAX) };
-        for state in [State::Live(vec![Arc::new(Instance::new("10.0.0.5", 8080))]), State::Gone(Gone::Silent)]
-        {
-            let record = Record { key: key.clone(), version, state };
+        for state in [
+            PublicationState::Live(vec![Arc::new(Instance::new("10.0.0.5", 8080))]),
+            PublicationState::Gone(Gone::Expired),
+        ] {
+            let record = PublicationRecord { key: key.clone(), version, state };
             let text = serde_json::to_string(&record).unwrap();
-            assert_eq!(serde_json::from_str::<Record>(&text).unwrap(), record, "{text}");
+            assert_eq!(serde_json::from_str::<PublicationRecord>(&text).unwrap(), record, "{text}");
         }
     }
 
     #[test]
-    fn the_hash_of_a_key_tells_its_parts_apart() {
-        let of = |client: &str, namespace: &str, name: &str| {
-            Key { client: client.parse().unwrap(), service: ServiceKey::new(namespace, "", name) }.hash()
+    fn key_hash_depends_on_every_part() {
+        let hash_of = |client: &str, namespace: &str, name: &str| {
+            PublicationKey { client: client.parse().unwrap(), service: ServiceKey::new(namespace, "", name) }
+                .hash()
         };
         let all = [
-            of("a:1#true", "", "s"),
-            of("a:1#true", "n", "s"),
-            of("a:2#true", "", "s"),
-            of("a:1#true", "", "t"),
+            hash_of("a:1#true", "", "s"),
+            hash_of("a:1#true", "n", "s"),
+            hash_of("a:2#true", "", "s"),
+            hash_of("a:1#true", "", "t"),
         ];
         assert_eq!(std::collections::BTreeSet::from(all).len(), 4);
     }

@@ -12,7 +12,7 @@ const COUNTER_BITS: u32 = 16;
 const STAMP_STEP: u64 = 64;
 /// Stamps further ahead of the local clock are rejected. Otherwise a node with a wrong clock would win
 /// against all later writes.
-pub const AHEAD_MOST: Millis = Millis::from_secs(24 * 3600);
+pub const MAX_CLOCK_SKEW: Millis = Millis::from_secs(24 * 3600);
 
 /// When and by which node a publication was written. Versions are unique and totally ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -25,19 +25,19 @@ pub struct Version {
 
 impl Version {
     /// Returns whether the stamp is more than [`MAX_CLOCK_SKEW`] ahead of `now`.
-    pub fn is_of_the_future(&self, now: Millis) -> bool {
-        self.stamp >> COUNTER_BITS > (now + AHEAD_MOST).0
+    pub fn is_too_far_ahead(&self, now: Millis) -> bool {
+        self.stamp >> COUNTER_BITS > (now + MAX_CLOCK_SKEW).0
     }
 }
 
 /// Issues the versions of one node.
 #[derive(Clone, Debug)]
-pub struct Stamps {
+pub struct HybridClock {
     node: NodeId,
     last: u64,
 }
 
-impl Stamps {
+impl HybridClock {
     /// Creates the clock of `node`.
     pub fn new(node: NodeId) -> Self {
         Self { node, last: 0 }
@@ -50,7 +50,7 @@ impl Stamps {
     }
 
     /// Advances the clock past another node's version.
-    pub fn saw(&mut self, version: Version) {
+    pub fn observe(&mut self, version: Version) {
         self.last = self.last.max(version.stamp);
     }
 }
@@ -61,23 +61,23 @@ mod tests {
 
     #[test]
     fn a_later_write_has_a_higher_version_also_when_the_clock_lags() {
-        let (mut ahead, mut behind) = (Stamps::new(NodeId(1)), Stamps::new(NodeId(2)));
+        let (mut ahead, mut behind) = (HybridClock::new(NodeId(1)), HybridClock::new(NodeId(2)));
         let first = ahead.next(Millis(5_000));
         assert!(ahead.next(Millis(5_000)) > first);
-        behind.saw(first);
+        behind.observe(first);
         assert!(behind.next(Millis(10)) > first);
     }
 
     #[test]
     fn two_nodes_never_write_the_same_version() {
         let at = Millis(7);
-        assert_ne!(Stamps::new(NodeId(1)).next(at), Stamps::new(NodeId(2)).next(at));
+        assert_ne!(HybridClock::new(NodeId(1)).next(at), HybridClock::new(NodeId(2)).next(at));
     }
 
     #[test]
-    fn a_clock_that_is_days_ahead_is_not_believed() {
+    fn version_days_ahead_is_rejected() {
         let now = Millis(1_700_000_000_000);
-        assert!(!Stamps::new(NodeId(1)).next(now + Millis::from_secs(3600)).is_of_the_future(now));
-        assert!(Stamps::new(NodeId(1)).next(now + Millis::from_secs(200_000)).is_of_the_future(now));
+        assert!(!HybridClock::new(NodeId(1)).next(now + Millis::from_secs(3600)).is_too_far_ahead(now));
+        assert!(HybridClock::new(NodeId(1)).next(now + Millis::from_secs(200_000)).is_too_far_ahead(now));
     }
 }

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 /// Name of the gray version that targets a list of addresses.
 pub const BETA: &str = "beta";
 /// Name prefix of versions that target a tag. Source: Nacos `TagGrayRule`.
-const TAG: &str = "tag_";
+const TAG_PREFIX: &str = "tag_";
 /// Name prefix of versions that target labels.
-const LABELS: &str = "labels_";
+const LABELS_PREFIX: &str = "labels_";
 /// Prefix that SDKs add to an application's labels. Source: Nacos `ConnLabelsUtils`.
-const OF_APP: &str = "app_";
+const APP_LABEL_PREFIX: &str = "app_";
 /// Separators of a list of addresses or labels: comma and semicolon, and what CJK keyboards type for them.
 const SEPARATORS: [char; 5] = [',', ';', '\u{ff0c}', '\u{ff1b}', '\u{3001}'];
 
@@ -56,8 +56,8 @@ impl GrayRule {
     pub fn name(&self) -> String {
         match self {
             Self::Beta(_) => BETA.into(),
-            Self::Tag(tag) => format!("{TAG}{tag}"),
-            Self::Labels(_) => format!("{LABELS}{}", self.expression()),
+            Self::Tag(tag) => format!("{TAG_PREFIX}{tag}"),
+            Self::Labels(_) => format!("{LABELS_PREFIX}{}", self.expression()),
         }
     }
 
@@ -87,7 +87,7 @@ impl GrayRule {
     }
 
     /// Returns the rule in Nacos's JSON format.
-    pub fn json(&self) -> String {
+    pub fn to_json(&self) -> String {
         let kind = match self {
             Self::Beta(_) => "beta",
             Self::Tag(_) => "tag",
@@ -99,7 +99,7 @@ impl GrayRule {
     }
 
     /// Returns whether the rule selects `reader`.
-    pub fn fits(&self, reader: Reader<'_>) -> bool {
+    pub fn matches(&self, reader: ConfigReader<'_>) -> bool {
         match self {
             Self::Beta(addresses) => {
                 // Stored rules may spell an IPv6 address in any way. An IPv4 address has only one spelling.
@@ -110,10 +110,12 @@ impl GrayRule {
                     **address == *reader.ip || (may_differ(address) && parse_ip(address) == ip)
                 })
             }
-            Self::Tag(wanted) => reader.wanted_tag.or(reader.tag) == Some(&**wanted),
-            Self::Labels(wanted) => reader.labels.is_some_and(|labels| {
+            Self::Tag(expected) => reader.required_tag.or(reader.tag) == Some(&**expected),
+            Self::Labels(expected) => reader.labels.is_some_and(|labels| {
                 let has = |name: &str, value: &str| labels.get(name).is_some_and(|label| **label == *value);
-                wanted.iter().all(|(name, value)| has(name, value) || has(&format!("{OF_APP}{name}"), value))
+                expected
+                    .iter()
+                    .all(|(name, value)| has(name, value) || has(&format!("{APP_LABEL_PREFIX}{name}"), value))
             }),
         }
     }
@@ -127,40 +129,40 @@ pub(super) fn parse_ip(text: &str) -> Option<IpAddr> {
 
 /// Client attributes that gray rules match on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reader<'a> {
+pub struct ConfigReader<'a> {
     /// Its address.
     pub ip: &'a str,
     /// The client's own tag.
     pub tag: Option<&'a str>,
     /// An explicitly requested tag, which disables the fallback to the formal version.
-    pub wanted_tag: Option<&'a str>,
+    pub required_tag: Option<&'a str>,
     /// The labels of its connection.
     pub labels: Option<&'a BTreeMap<ArcStr, ArcStr>>,
 }
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::super::{Config, Gray, Kind, Md5, Version};
+    use super::super::{Config, ConfigType, ConfigVersion, GrayVersion, Md5};
     use super::*;
     use crate::time::Millis;
 
-    pub(in crate::config) fn version(byte: u8) -> Version {
-        Version {
+    pub(in crate::config) fn version(byte: u8) -> ConfigVersion {
+        ConfigVersion {
             md5: Md5([byte; 16]),
             size: 1,
-            kind: Kind::Text,
+            kind: ConfigType::Text,
             modified: Millis(0),
             app: "".into(),
             encrypted_key: "".into(),
             user: None,
             ip: "".into(),
-            notes: None,
+            annotations: None,
         }
     }
 
     #[test]
-    fn c042_c044_addresses_go_before_tags_and_a_tag_that_is_asked_for_has_to_be_there() {
-        let gray = |rule: GrayRule, byte| (rule.name().into(), Gray { rule, version: version(byte) });
+    fn c042_c044_addresses_take_priority_and_a_requested_tag_must_exist() {
+        let gray = |rule: GrayRule, byte| (rule.name().into(), GrayVersion { rule, version: version(byte) });
         let rules = [
             gray(GrayRule::Tag("canary".into()), 2),
             gray(GrayRule::beta("10.0.0.1, 10.0.0.2,").unwrap(), 1),
@@ -172,24 +174,24 @@ pub(super) mod tests {
             gray: rules.into(),
             appended: vec![],
         };
-        let sees = |ip, tag, wanted_tag| {
+        let visible_version = |ip, tag, required_tag| {
             config
-                .visible(Reader { ip, tag, wanted_tag, labels: None })
+                .visible(ConfigReader { ip, tag, required_tag, labels: None })
                 .map(|visible| visible.version().md5.0[0])
         };
-        assert_eq!(sees("10.0.0.9", None, None), Some(0));
-        assert_eq!(sees("10.0.0.2", Some("canary"), None), Some(1));
-        assert_eq!(sees("10.0.0.9", Some("canary"), None), Some(2));
-        assert_eq!(sees("10.0.0.9", Some("other"), None), Some(0));
-        assert_eq!(sees("10.0.0.9", Some("canary"), Some("other")), None);
-        assert_eq!(sees("10.0.0.9", None, Some("canary")), Some(2));
+        assert_eq!(visible_version("10.0.0.9", None, None), Some(0));
+        assert_eq!(visible_version("10.0.0.2", Some("canary"), None), Some(1));
+        assert_eq!(visible_version("10.0.0.9", Some("canary"), None), Some(2));
+        assert_eq!(visible_version("10.0.0.9", Some("other"), None), Some(0));
+        assert_eq!(visible_version("10.0.0.9", Some("canary"), Some("other")), None);
+        assert_eq!(visible_version("10.0.0.9", None, Some("canary")), Some(2));
     }
 
     #[test]
-    fn labels_have_to_be_there_all_and_more_of_them_go_first() {
+    fn all_labels_must_match_and_more_labels_take_priority() {
         let gray = |list, byte| {
             let rule = GrayRule::labels(list).unwrap();
-            (rule.name().into(), Gray { rule, version: version(byte) })
+            (rule.name().into(), GrayVersion { rule, version: version(byte) })
         };
         let rules = [gray("region=eu", 1), gray("zone=a, region=eu", 2)];
         let config = Config {
@@ -199,16 +201,16 @@ pub(super) mod tests {
             gray: rules.into(),
             appended: vec![],
         };
-        let sees = |labels: &[(&str, &str)]| {
+        let visible_version = |labels: &[(&str, &str)]| {
             let labels = labels.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-            let reader = Reader { labels: Some(&labels), ..Reader::default() };
+            let reader = ConfigReader { labels: Some(&labels), ..ConfigReader::default() };
             config.visible(reader).map(|visible| visible.version().md5.0[0])
         };
-        assert_eq!(sees(&[("zone", "a")]), Some(0));
-        assert_eq!(sees(&[("region", "eu"), ("zone", "b")]), Some(1));
-        assert_eq!(sees(&[("app_region", "eu"), ("zone", "a")]), Some(2));
-        for wrong in ["", "region", "=eu", "region=", "region=eu,"] {
-            assert_eq!(GrayRule::labels(wrong), None, "{wrong}");
+        assert_eq!(visible_version(&[("zone", "a")]), Some(0));
+        assert_eq!(visible_version(&[("region", "eu"), ("zone", "b")]), Some(1));
+        assert_eq!(visible_version(&[("app_region", "eu"), ("zone", "a")]), Some(2));
+        for invalid in ["", "region", "=eu", "region=", "region=eu,"] {
+            assert_eq!(GrayRule::labels(invalid), None, "{invalid}");
         }
         assert_eq!(GrayRule::labels("b=2,a=1").unwrap().name(), "labels_a=1,b=2");
     }
@@ -226,16 +228,16 @@ pub(super) mod tests {
     fn stored_beta_rules_load_and_are_compared_as_addresses() {
         let stored = r#"{"beta":["localhost","0:0:0:0:0:0:0:1","127.0.0.7"]}"#;
         let rule: GrayRule = serde_json::from_str(stored).unwrap();
-        let fits = |ip| rule.fits(Reader { ip, ..Reader::default() });
+        let fits = |ip| rule.matches(ConfigReader { ip, ..ConfigReader::default() });
         assert_eq!(["::1", "127.0.0.7", "::ffff:127.0.0.7"].map(fits), [true; 3]);
         assert_eq!(["::2", "127.0.0.1", ""].map(fits), [false; 3]);
     }
 
     #[test]
-    fn a_rule_is_shown_as_nacos_keeps_it() {
-        let json: serde_json::Value = serde_json::from_str(&GrayRule::Tag("t".into()).json()).unwrap();
-        assert_eq!(json["expr"], "t");
-        assert_eq!(json["priority"], 2_147_483_646);
+    fn rule_serializes_in_nacos_format() {
+        let to_json: serde_json::Value = serde_json::from_str(&GrayRule::Tag("t".into()).to_json()).unwrap();
+        assert_eq!(to_json["expr"], "t");
+        assert_eq!(to_json["priority"], 2_147_483_646);
         assert_eq!(GrayRule::beta(" , "), None);
     }
 }

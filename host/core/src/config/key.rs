@@ -23,7 +23,7 @@ pub struct ConfigKey {
 
 /// Serialized form and sort order of a key.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Parts<'a> {
+struct ConfigKeyParts<'a> {
     #[serde(borrow)]
     namespace: Cow<'a, str>,
     #[serde(borrow)]
@@ -59,23 +59,24 @@ impl Serialize for ConfigKey {
 
 impl<'de> Deserialize<'de> for ConfigKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Parts::deserialize(deserializer).map(|parts| Self::of(&parts.namespace, &parts.group, &parts.data_id))
+        ConfigKeyParts::deserialize(deserializer)
+            .map(|parts| Self::from_parts(&parts.namespace, &parts.group, &parts.data_id))
     }
 }
 
 impl ConfigKey {
     /// Creates a key. The parts are trimmed; an empty or `null` namespace means the default one.
     pub fn new(namespace: &str, group: &str, data_id: &str) -> Self {
-        Self::of(canonical_namespace(namespace), trimmed(group), trimmed(data_id))
+        Self::from_parts(canonical_namespace(namespace), trimmed(group), trimmed(data_id))
     }
 
-    fn of(namespace: &str, group: &str, data_id: &str) -> Self {
+    fn from_parts(namespace: &str, group: &str, data_id: &str) -> Self {
         let text = [namespace, group, data_id].concat().into();
         Self { text, group: namespace.len(), data_id: namespace.len() + group.len() }
     }
 
-    fn parts(&self) -> Parts<'_> {
-        Parts {
+    fn parts(&self) -> ConfigKeyParts<'_> {
+        ConfigKeyParts {
             namespace: self.namespace().into(),
             group: self.group().into(),
             data_id: self.data_id().into(),
@@ -111,9 +112,9 @@ impl ConfigKey {
     }
 
     /// Parses the output of [`ConfigKey::group_key`].
-    pub fn of_group_key(text: &str) -> Option<Self> {
-        let plain = |part: &str| part.replace("%2B", "+").replace("%25", "%");
-        let mut parts = text.split(GROUP_KEY_SEPARATOR).map(plain);
+    pub fn from_group_key(text: &str) -> Option<Self> {
+        let unescape = |part: &str| part.replace("%2B", "+").replace("%25", "%");
+        let mut parts = text.split(GROUP_KEY_SEPARATOR).map(unescape);
         let (data_id, group) = (parts.next()?, parts.next()?);
         let namespace = parts.next().unwrap_or_default();
         parts.next().is_none().then(|| Self::new(&namespace, &group, &data_id))
@@ -144,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_stored_told_apart_and_sorted_part_by_part() {
+    fn keys_serialize_and_compare_by_part() {
         let stored = r#"{"namespace":"a","group":"b\"","data_id":"ü"}"#;
         let key: ConfigKey = serde_json::from_str(stored).unwrap();
         assert_eq!(key, ConfigKey::new("a", "b\"", "ü"));
@@ -162,20 +163,20 @@ mod tests {
     }
 
     #[test]
-    fn c006_letters_keep_their_case() {
+    fn c006_keys_are_case_sensitive() {
         assert_ne!(ConfigKey::new("", "G", "Data-Id"), ConfigKey::new("", "G", "data-id"));
     }
 
     proptest::proptest! {
         #[test]
-        fn a_group_key_is_read_as_it_was_written(parts in proptest::array::uniform3("([a+%\u{e9}]|2B|25){1,6}")) {
+        fn group_key_round_trips(parts in proptest::array::uniform3("([a+%\u{e9}]|2B|25){1,6}")) {
             let key = ConfigKey::new(&parts[0], &parts[1], &parts[2]);
-            assert_eq!(ConfigKey::of_group_key(&key.group_key(key.namespace())), Some(key));
+            assert_eq!(ConfigKey::from_group_key(&key.group_key(key.namespace())), Some(key));
         }
 
         #[test]
         fn any_text_of_two_or_three_parts_is_a_group_key(text in "(?s)(.|[+%]){0,12}") {
-            assert_eq!(ConfigKey::of_group_key(&text).is_some(), matches!(text.matches('+').count(), 1 | 2));
+            assert_eq!(ConfigKey::from_group_key(&text).is_some(), matches!(text.matches('+').count(), 1 | 2));
         }
     }
 
@@ -183,7 +184,7 @@ mod tests {
     fn a_group_key_escapes_its_separator() {
         let key = ConfigKey::new("dev", "G", "a+b%");
         assert_eq!((key.group_key(""), key.group_key("dev")), ("a%2Bb%25+G".into(), "a%2Bb%25+G+dev".into()));
-        assert_eq!(ConfigKey::of_group_key(&key.group_key("dev")), Some(key));
-        assert_eq!(ConfigKey::of_group_key("a"), None);
+        assert_eq!(ConfigKey::from_group_key(&key.group_key("dev")), Some(key));
+        assert_eq!(ConfigKey::from_group_key("a"), None);
     }
 }

@@ -4,10 +4,10 @@
 //! Content is stored in separate rows, so listing, comparing and listening never read it. Source: Nacos
 //! `ConfigInfo`, `ConfigOperationService`.
 
-mod act;
+mod client_version;
+mod command;
 mod gray;
 mod history_budget;
-mod holding;
 mod key;
 mod limits;
 mod quota;
@@ -16,28 +16,29 @@ mod search;
 mod syntax;
 mod visible;
 
-pub use act::{Act, Edit, NamespaceAct, Pieces};
-pub use gray::{BETA, GrayRule, Reader};
+pub use client_version::{ClientVersion, ClientVersionStatus};
+pub use command::{ConfigEdit, ConfigOp, NamespaceOp, StagedPieces};
+pub use gray::{BETA, ConfigReader, GrayRule};
 pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
-pub use holding::{Held, Holding};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
-pub use limits::{Unfit, check, check_notes, check_rule};
-pub use quota::{Over, Quota, Quotas, Scope};
+pub use limits::{InvalidConfig, check, check_notes, check_rule};
+pub use quota::{Quota, QuotaExceeded, QuotaScope, Quotas};
 pub use record::{
-    Appended, Config, Counters, Given, Gray, Keep, Kind, Md5, Namespace, Notes, Operation, Past, PastPlace,
-    Version, listed, parse_tags,
+    AppendedHistory, Config, ConfigAnnotations, ConfigCounters, ConfigType, ConfigVersion, GrayVersion,
+    HistoryLocator, HistoryOp, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata, parse_tags,
+    split_list,
 };
-pub use search::{Pattern, Search};
+pub use search::{ConfigSearch, WildcardPattern};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
-pub use visible::Visible;
+pub use visible::VisibleVersion;
 
 /// Maximum number of gray versions per configuration. Source: Nacos `nacos.config.gray.version.max.count`.
-pub const MOST_GRAY: usize = 10;
+pub const MAX_GRAY_VERSIONS: usize = 10;
 /// Maximum size of new content, in bytes of UTF-8. Source: Nacos `PropertyUtil`, `maxContent`.
-pub const LONGEST_TEXT: usize = 10 << 20;
+pub const MAX_CONTENT_LEN: usize = 10 << 20;
 /// Maximum number of tags per configuration. Source: Nacos `ParamUtils`.
-pub const MOST_TAGS: usize = 5;
+pub const MAX_TAGS: usize = 5;
 /// Maximum length of a tag. Source: Nacos `ParamUtils`.
-pub const LONGEST_TAG: usize = 64;
+pub const MAX_TAG_LEN: usize = 64;
 /// Maximum length of a gray version's tag. Source: Nacos `ParamUtils`.
-pub const LONGEST_GRAY_TAG: usize = 16;
+pub const MAX_GRAY_TAG_LEN: usize = 16;

@@ -11,7 +11,7 @@ use std::fmt;
 
 /// The configurations that a quota covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Scope {
+pub enum QuotaScope {
     /// All configurations.
     Cluster,
     /// A group of the default namespace.
@@ -20,7 +20,7 @@ pub enum Scope {
     Namespace(String),
 }
 
-impl fmt::Display for Scope {
+impl fmt::Display for QuotaScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Cluster => f.write_str("the cluster"),
@@ -30,9 +30,9 @@ impl fmt::Display for Scope {
     }
 }
 
-impl Scope {
+impl QuotaScope {
     /// Returns the narrowest scope that contains `key`. [`QuotaScope::Cluster`] also applies.
-    pub fn of(key: &ConfigKey) -> Self {
+    pub fn for_key(key: &ConfigKey) -> Self {
         match key.namespace() {
             PUBLIC => Self::Group(key.group().to_owned()),
             other => Self::Namespace(other.to_owned()),
@@ -55,22 +55,22 @@ pub struct Quota {
 
 /// Which quota a publication would exceed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Over {
+pub enum QuotaExceeded {
     /// The scope already has the maximum number of configurations.
-    #[error("{scope} has reached its quota of {most} configurations")]
-    Many {
+    #[error("{scope} has reached its quota of {limit} configurations")]
+    Count {
         /// Scope of the quota.
-        scope: Scope,
+        scope: QuotaScope,
         /// Maximum number of configurations.
-        most: u64,
+        limit: u64,
     },
     /// The content is too large.
-    #[error("content of {bytes} bytes exceeds the quota of {most} bytes per configuration in {scope}")]
-    Long {
+    #[error("content of {bytes} bytes exceeds the quota of {limit} bytes per configuration in {scope}")]
+    Size {
         /// Scope of the quota.
-        scope: Scope,
+        scope: QuotaScope,
         /// Maximum size in bytes.
-        most: u64,
+        limit: u64,
         /// Actual size in bytes.
         bytes: u64,
     },
@@ -79,16 +79,16 @@ pub enum Over {
 /// Configured quotas and current usage.
 #[derive(Debug, Default)]
 pub struct Quotas {
-    set: BTreeMap<Scope, Quota>,
+    set: BTreeMap<QuotaScope, Quota>,
     /// Number of configurations with any version, for scopes that have some.
-    usage: BTreeMap<Scope, usize>,
+    usage: BTreeMap<QuotaScope, usize>,
     /// New configurations that are being written, with the number of writes of each.
     reserved: BTreeMap<ConfigKey, usize>,
 }
 
 impl Quotas {
     /// Sets or removes the quota of `scope`.
-    pub fn set(&mut self, scope: Scope, quota: Option<Quota>) {
+    pub fn set(&mut self, scope: QuotaScope, quota: Option<Quota>) {
         match quota {
             Some(quota) => drop(self.set.insert(scope, quota)),
             None => drop(self.set.remove(&scope)),
@@ -96,11 +96,11 @@ impl Quotas {
     }
 
     /// Records that `key` was created or deleted.
-    pub fn count(&mut self, key: &ConfigKey, is_there: bool) {
+    pub fn count(&mut self, key: &ConfigKey, exists: bool) {
         self.reserved.remove(key);
-        for scope in [Scope::Cluster, Scope::of(key)] {
+        for scope in [QuotaScope::Cluster, QuotaScope::for_key(key)] {
             let count = self.usage.entry(scope.clone()).or_default();
-            *count = if is_there { *count + 1 } else { count.saturating_sub(1) };
+            *count = if exists { *count + 1 } else { count.saturating_sub(1) };
             if *count == 0 {
                 self.usage.remove(&scope);
             }
@@ -108,7 +108,7 @@ impl Quotas {
     }
 
     /// Returns the quota and the number of configurations of `scope`.
-    pub fn of(&self, scope: &Scope) -> (Quota, usize) {
+    pub fn get(&self, scope: &QuotaScope) -> (Quota, usize) {
         (self.set.get(scope).copied().unwrap_or_default(), self.usage.get(scope).copied().unwrap_or_default())
     }
 
@@ -130,8 +130,9 @@ impl Quotas {
         }
     }
 
-    fn reserved_by_others(&self, scope: &Scope, key: &ConfigKey) -> usize {
-        let is_inside = |other: &ConfigKey| *scope == Scope::Cluster || Scope::of(other) == *scope;
+    fn reserved_by_others(&self, scope: &QuotaScope, key: &ConfigKey) -> usize {
+        let is_inside =
+            |other: &ConfigKey| *scope == QuotaScope::Cluster || QuotaScope::for_key(other) == *scope;
         self.reserved.keys().filter(|other| *other != key && is_inside(other)).count()
     }
 
@@ -139,17 +140,17 @@ impl Quotas {
     ///
     /// # Errors
     /// Returns the first exceeded quota.
-    pub fn check(&self, key: &ConfigKey, is_new: bool, bytes: u64) -> Result<(), Over> {
+    pub fn check(&self, key: &ConfigKey, is_new: bool, bytes: u64) -> Result<(), QuotaExceeded> {
         if self.set.is_empty() {
             return Ok(());
         }
-        for scope in [Scope::Cluster, Scope::of(key)] {
-            let (Quota { quota, max_size, .. }, usage) = self.of(&scope);
+        for scope in [QuotaScope::Cluster, QuotaScope::for_key(key)] {
+            let (Quota { quota, max_size, .. }, usage) = self.get(&scope);
             if is_new && quota > 0 && (usage + self.reserved_by_others(&scope, key)) as u64 >= quota {
-                return Err(Over::Many { scope, most: quota });
+                return Err(QuotaExceeded::Count { scope, limit: quota });
             }
             if max_size > 0 && bytes > max_size {
-                return Err(Over::Long { scope, most: max_size, bytes });
+                return Err(QuotaExceeded::Size { scope, limit: max_size, bytes });
             }
         }
         Ok(())
@@ -165,30 +166,33 @@ mod tests {
     }
 
     #[test]
-    fn only_a_quota_that_was_set_counts_and_each_for_its_own() {
+    fn quotas_apply_only_when_set_and_within_their_scope() {
         let (app, other) = (ConfigKey::new("", "G", "app"), ConfigKey::new("dev", "G", "app"));
         let mut quotas = Quotas::default();
         quotas.count(&app, true);
         quotas.count(&other, true);
         assert_eq!(quotas.check(&app, true, u64::MAX), Ok(()));
-        let group = Scope::Group("G".into());
+        let group = QuotaScope::Group("G".into());
         quotas.set(group.clone(), quota(1, 4));
-        assert_eq!(quotas.check(&app, true, 1), Err(Over::Many { scope: group.clone(), most: 1 }));
+        assert_eq!(quotas.check(&app, true, 1), Err(QuotaExceeded::Count { scope: group.clone(), limit: 1 }));
         assert_eq!(quotas.check(&app, false, 4), Ok(()), "it is there");
-        assert!(matches!(quotas.check(&app, false, 5), Err(Over::Long { bytes: 5, .. })));
+        assert!(matches!(quotas.check(&app, false, 5), Err(QuotaExceeded::Size { bytes: 5, .. })));
         assert_eq!(quotas.check(&other, true, 5), Ok(()));
-        quotas.set(Scope::Cluster, quota(2, 0));
-        assert_eq!(quotas.check(&other, true, 5), Err(Over::Many { scope: Scope::Cluster, most: 2 }));
+        quotas.set(QuotaScope::Cluster, quota(2, 0));
+        assert_eq!(
+            quotas.check(&other, true, 5),
+            Err(QuotaExceeded::Count { scope: QuotaScope::Cluster, limit: 2 })
+        );
         quotas.count(&app, false);
-        quotas.set(Scope::Cluster, None);
-        assert_eq!((quotas.of(&group).1, quotas.check(&app, true, 1)), (0, Ok(())));
+        quotas.set(QuotaScope::Cluster, None);
+        assert_eq!((quotas.get(&group).1, quotas.check(&app, true, 1)), (0, Ok(())));
     }
 
     #[test]
     fn writes_in_flight_count_once() {
         let [a, b, c] = ["a", "b", "c"].map(|name| ConfigKey::new("dev", "G", name));
         let mut quotas = Quotas::default();
-        quotas.set(Scope::of(&a), quota(2, 0));
+        quotas.set(QuotaScope::for_key(&a), quota(2, 0));
         [&a, &b, &b].into_iter().for_each(|key| quotas.reserve(key));
         assert!(quotas.check(&b, true, 1).is_ok() && quotas.check(&c, true, 1).is_err());
         quotas.count(&a, true);

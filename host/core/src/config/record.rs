@@ -1,6 +1,6 @@
 //! Stored records of configurations, their history, and namespaces.
 
-use super::{ConfigKey, GrayRule, MOST_TAGS};
+use super::{ConfigKey, GrayRule, MAX_TAGS};
 use crate::time::Millis;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -30,13 +30,13 @@ impl fmt::Debug for Md5 {
 /// Error for a string that is not 32 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("an MD5 must be 32 hexadecimal digits")]
-pub struct NoMd5;
+pub struct InvalidMd5;
 
 impl FromStr for Md5 {
-    type Err = NoMd5;
+    type Err = InvalidMd5;
 
-    fn from_str(text: &str) -> Result<Self, NoMd5> {
-        hex::FromHex::from_hex(text).map(Self).map_err(|_| NoMd5)
+    fn from_str(text: &str) -> Result<Self, InvalidMd5> {
+        hex::FromHex::from_hex(text).map(Self).map_err(|_| InvalidMd5)
     }
 }
 
@@ -55,7 +55,7 @@ impl<'de> Deserialize<'de> for Md5 {
 /// Content format. Source: Nacos `ConfigType`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub enum ConfigType {
     /// Plain text.
     #[default]
     Text,
@@ -75,7 +75,7 @@ pub enum Kind {
     Unset,
 }
 
-impl Kind {
+impl ConfigType {
     /// All types.
     pub const ALL: [Self; 8] = [
         Self::Text,
@@ -89,23 +89,23 @@ impl Kind {
     ];
 
     /// Parses an exact type name (C-017).
-    pub fn of(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.word() == word)
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.as_str() == name)
     }
 
     /// Infers the type from the extension of a data id.
-    pub fn of_name(data_id: &str) -> Option<Self> {
-        let (_, ending) = data_id.rsplit_once('.')?;
-        match ending.to_ascii_lowercase().as_str() {
+    pub fn from_extension(data_id: &str) -> Option<Self> {
+        let (_, extension) = data_id.rsplit_once('.')?;
+        match extension.to_ascii_lowercase().as_str() {
             "yml" => Some(Self::Yaml),
             "htm" => Some(Self::Html),
             "txt" => Some(Self::Text),
-            other => Self::of(other),
+            other => Self::from_name(other),
         }
     }
 
     /// Returns the name that Nacos uses.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Text => "text",
             Self::Properties => "properties",
@@ -122,13 +122,13 @@ impl Kind {
 /// A version of a configuration, without its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Version {
+pub struct ConfigVersion {
     /// MD5 of the UTF-8 content.
     pub md5: Md5,
     /// Content size in bytes.
     pub size: u64,
     /// Content format.
-    pub kind: Kind,
+    pub kind: ConfigType,
     /// When it was published, since the Unix epoch.
     pub modified: Millis,
     /// Owning application.
@@ -145,13 +145,14 @@ pub struct Version {
     pub ip: Box<str>,
     /// Rarely used fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub notes: Option<Box<Notes>>,
+    #[serde(rename = "notes")]
+    pub annotations: Option<Box<ConfigAnnotations>>,
 }
 
 /// Optional descriptive fields of a configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Notes {
+pub struct ConfigAnnotations {
     /// Tags for searching.
     pub tags: Vec<Box<str>>,
     /// Free-form description.
@@ -164,20 +165,20 @@ pub struct Notes {
     pub schema: Option<Box<str>>,
 }
 
-impl Version {
+impl ConfigVersion {
     /// Its tags.
     pub fn tags(&self) -> &[Box<str>] {
-        self.notes.as_ref().map_or(&[], |notes| &notes.tags)
+        self.annotations.as_ref().map_or(&[], |annotations| &annotations.tags)
     }
 }
 
 /// Metadata supplied when publishing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
-pub struct Given {
+pub struct PublishMetadata {
     /// `None` keeps the current type; a new configuration defaults to text.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub kind: Option<Kind>,
+    pub kind: Option<ConfigType>,
     /// `None` keeps the current application (C-018).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<Box<str>>,
@@ -202,13 +203,13 @@ pub struct Given {
 }
 
 /// Splits a comma-separated list, trimming items and dropping empty ones.
-pub fn listed(text: &str) -> Vec<Box<str>> {
+pub fn split_list(text: &str) -> Vec<Box<str>> {
     words(text).collect()
 }
 
-/// Parses the tags of a publication. Stops at one more than [`MOST_TAGS`], which is enough to refuse it.
+/// Parses the tags of a publication. Stops at one more than [`MAX_TAGS`], which is enough to refuse it.
 pub fn parse_tags(text: &str) -> Vec<Box<str>> {
-    words(text).take(MOST_TAGS + 1).collect()
+    words(text).take(MAX_TAGS + 1).collect()
 }
 
 fn words(text: &str) -> impl Iterator<Item = Box<str>> {
@@ -217,11 +218,11 @@ fn words(text: &str) -> impl Iterator<Item = Box<str>> {
 
 /// A version for the clients that match a rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Gray {
+pub struct GrayVersion {
     /// Selects the clients.
     pub rule: GrayRule,
     /// Free-form description.
-    pub version: Version,
+    pub version: ConfigVersion,
 }
 
 /// A configuration, without its content.
@@ -232,10 +233,10 @@ pub struct Config {
     /// When it was first published, since the Unix epoch.
     pub created: Millis,
     /// The version for clients that match no gray rule.
-    pub formal: Option<Version>,
+    pub formal: Option<ConfigVersion>,
     /// Gray versions by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub gray: BTreeMap<Box<str>, Gray>,
+    pub gray: BTreeMap<Box<str>, GrayVersion>,
     /// Ids of the [`AppendedHistory`] records written since the last record stored under this configuration's
     /// key, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -244,7 +245,7 @@ pub struct Config {
 
 /// The operation in a history record. Source: Nacos `HistoryConfigInfoPersistService`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Operation {
+pub enum HistoryOp {
     /// Created; the record has the new content (C-047).
     Insert,
     /// Updated; the record has the previous content.
@@ -253,9 +254,9 @@ pub enum Operation {
     Delete,
 }
 
-impl Operation {
+impl HistoryOp {
     /// Returns Nacos's one-letter code.
-    pub const fn letter(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Insert => "I",
             Self::Update => "U",
@@ -266,11 +267,11 @@ impl Operation {
 
 /// A history record, without its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Past {
+pub struct HistoryRecord {
     /// Id of the configuration.
     pub id: u64,
     /// Type of change.
-    pub operation: Operation,
+    pub operation: HistoryOp,
     /// Time since the Unix epoch.
     pub at: Millis,
     /// User name, if provided.
@@ -278,7 +279,7 @@ pub struct Past {
     /// Source address.
     pub ip: Box<str>,
     /// The version whose content is recorded.
-    pub version: Version,
+    pub version: ConfigVersion,
     /// Name and rule, for a gray version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gray: Option<(Box<str>, GrayRule)>,
@@ -289,16 +290,17 @@ pub struct Past {
 
 /// A history record stored only under its id, in place of a [`HistoryLocator`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Appended {
+pub struct AppendedHistory {
     /// The configuration it belongs to.
     pub key: ConfigKey,
     /// The record.
-    pub past: Past,
+    #[serde(rename = "past")]
+    pub record: HistoryRecord,
 }
 
 /// Locates a history record in the index by write order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PastPlace {
+pub struct HistoryLocator {
     /// The configuration it belongs to.
     pub key: ConfigKey,
     /// When it was written, since the Unix epoch.
@@ -310,14 +312,17 @@ pub struct PastPlace {
 /// Replicated counters of the configuration store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
-pub struct Counters {
+pub struct ConfigCounters {
     /// Last id allocated to a configuration or history record.
-    pub last: u64,
+    #[serde(rename = "last")]
+    pub last_id: u64,
     /// Total size of the content in the history.
-    pub past_bytes: u64,
+    #[serde(rename = "past-bytes")]
+    pub history_bytes: u64,
     /// Whether records may be stored as [`AppendedHistory`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub appends: bool,
+    #[serde(rename = "appends")]
+    pub append_enabled: bool,
     /// Time of the oldest record since the Unix epoch, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest: Option<Millis>,
@@ -325,11 +330,12 @@ pub struct Counters {
 
 /// History retention limits. Part of each command, so that all members prune identically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Keep {
+pub struct HistoryRetention {
     /// Older records are pruned.
     pub since: Millis,
     /// Maximum total content size. The oldest records are pruned first.
-    pub bytes: u64,
+    #[serde(rename = "bytes")]
+    pub max_bytes: u64,
 }
 
 /// A namespace that was declared.
@@ -346,20 +352,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_md5_is_read_as_it_is_written() {
+    fn md5_round_trips() {
         let text = "270f9e65a80226eccd82c99cdd0dd2fb";
         assert_eq!(text.parse::<Md5>().unwrap().to_string(), text);
-        for wrong in ["", "270f", "270f9e65a80226eccd82c99cdd0dd2fg", "270f9e65a80226eccd82c99cdd0dd2féé"] {
-            assert_eq!(wrong.parse::<Md5>(), Err(NoMd5), "{wrong}");
+        for invalid in ["", "270f", "270f9e65a80226eccd82c99cdd0dd2fg", "270f9e65a80226eccd82c99cdd0dd2féé"]
+        {
+            assert_eq!(invalid.parse::<Md5>(), Err(InvalidMd5), "{invalid}");
         }
     }
 
     #[test]
-    fn c017_types_are_words_of_one_spelling() {
-        assert_eq!((Kind::of("yaml"), Kind::of("YAML"), Kind::of("yml")), (Some(Kind::Yaml), None, None));
+    fn c017_type_names_must_match_exactly() {
         assert_eq!(
-            (Kind::of_name("a.YML"), Kind::of_name("a.foo"), Kind::of_name("yaml")),
-            (Some(Kind::Yaml), None, None)
+            (ConfigType::from_name("yaml"), ConfigType::from_name("YAML"), ConfigType::from_name("yml")),
+            (Some(ConfigType::Yaml), None, None)
+        );
+        assert_eq!(
+            (
+                ConfigType::from_extension("a.YML"),
+                ConfigType::from_extension("a.foo"),
+                ConfigType::from_extension("yaml")
+            ),
+            (Some(ConfigType::Yaml), None, None)
         );
     }
 }

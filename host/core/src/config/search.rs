@@ -1,19 +1,19 @@
 //! Configuration search.
 
-use super::{Config, ConfigKey, Kind};
+use super::{Config, ConfigKey, ConfigType};
 
 /// Pattern for one part of a key. Source: Nacos `ConfigInfoPersistService.findConfigInfoLike4Page`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pattern(Vec<String>);
+pub struct WildcardPattern(Vec<String>);
 
-impl Pattern {
+impl WildcardPattern {
     /// Matches exactly `text`, or anything if it is empty (C-038).
     pub fn exact(text: &str) -> Self {
         Self(if text.is_empty() { Vec::new() } else { vec![text.to_owned()] })
     }
 
     /// Matches `text` with `*` as a wildcard (C-037), or anything if it is empty.
-    pub fn wild(text: &str) -> Self {
+    pub fn wildcard(text: &str) -> Self {
         let Some((first, rest)) = text.split_once('*') else { return Self::exact(text) };
         let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
         // Without empty pieces, each step of a match consumes text.
@@ -30,33 +30,33 @@ impl Pattern {
     pub fn matches(&self, text: &str) -> bool {
         let Some((first, rest)) = self.0.split_first() else { return true };
         let Some((last, middle)) = rest.split_last() else { return text == first };
-        let Some(mut left) = text.strip_prefix(first.as_str()) else { return false };
+        let Some(mut remaining) = text.strip_prefix(first.as_str()) else { return false };
         for piece in middle {
-            let Some(at) = left.find(piece.as_str()) else { return false };
-            left = &left[at + piece.len()..];
+            let Some(at) = remaining.find(piece.as_str()) else { return false };
+            remaining = &remaining[at + piece.len()..];
         }
-        left.ends_with(last.as_str())
+        remaining.ends_with(last.as_str())
     }
 }
 
 /// Search criteria, all of which must match.
 #[derive(Clone, Debug, Default)]
-pub struct Search {
+pub struct ConfigSearch {
     /// Id of the namespace.
     pub namespace: String,
     /// The data id.
-    pub data_id: Pattern,
+    pub data_id: WildcardPattern,
     /// The group.
-    pub group: Pattern,
+    pub group: WildcardPattern,
     /// Application name; empty matches all.
     pub app: String,
     /// Matches any of these tags; empty matches all (C-040).
     pub tags: Vec<String>,
     /// Matches any of these types; empty matches all.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<ConfigType>,
 }
 
-impl Search {
+impl ConfigSearch {
     /// Whether it wants every configuration of its namespace.
     pub fn is_unfiltered(&self) -> bool {
         self.data_id.matches_all()
@@ -67,7 +67,7 @@ impl Search {
     }
 
     /// Returns whether the configuration matches. One without a formal version never does.
-    pub fn wants(&self, key: &ConfigKey, config: &Config) -> bool {
+    pub fn matches(&self, key: &ConfigKey, config: &Config) -> bool {
         let Some(formal) = &config.formal else { return false };
         key.namespace() == self.namespace
             && self.data_id.matches(key.data_id())
@@ -75,7 +75,7 @@ impl Search {
             && (self.app.is_empty() || *formal.app == *self.app)
             && (self.kinds.is_empty() || self.kinds.contains(&formal.kind))
             && (self.tags.is_empty()
-                || formal.tags().iter().any(|tag| self.tags.iter().any(|wanted| **tag == **wanted)))
+                || formal.tags().iter().any(|tag| self.tags.iter().any(|expected| **tag == **expected)))
     }
 }
 
@@ -85,17 +85,17 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn c037_c038_a_star_stands_for_anything_and_a_blank_pattern_too() {
-        let like = |pattern, text| Pattern::wild(pattern).matches(text);
+    fn c037_c038_star_and_empty_pattern_match_anything() {
+        let like = |pattern, text| WildcardPattern::wildcard(pattern).matches(text);
         assert!(like("app*", "app") && like("app*", "app.yaml") && !like("app*", "my-app"));
         assert!(like("*a*b*", "xaxbx") && !like("*a*b*", "ba") && like("*", "") && like("", "anything"));
         assert!(!like("app", "app.yaml") && !like("ab*ba", "aba") && like("ab*ba", "abba"));
-        assert!(Pattern::exact("a*").matches("a*") && !Pattern::exact("a*").matches("ab"));
+        assert!(WildcardPattern::exact("a*").matches("a*") && !WildcardPattern::exact("a*").matches("ab"));
     }
 
     proptest! {
         #[test]
-        fn a_pattern_matches_as_an_expression_does(pattern in "[ab*]{0,6}", text in "[ab]{0,8}") {
+        fn pattern_agrees_with_a_reference_matcher(pattern in "[ab*]{0,6}", text in "[ab]{0,8}") {
             fn like(pattern: &[u8], text: &[u8]) -> bool {
                 match pattern.split_first() {
                     None => text.is_empty(),
@@ -103,8 +103,8 @@ mod tests {
                     Some((byte, rest)) => text.first() == Some(byte) && like(rest, &text[1..]),
                 }
             }
-            let wanted = pattern.is_empty() || like(pattern.as_bytes(), text.as_bytes());
-            prop_assert_eq!(Pattern::wild(&pattern).matches(&text), wanted);
+            let expected = pattern.is_empty() || like(pattern.as_bytes(), text.as_bytes());
+            prop_assert_eq!(WildcardPattern::wildcard(&pattern).matches(&text), expected);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Rules for checking the syntax of content before it is published.
 
-use super::{ConfigKey, Pattern};
+use super::{ConfigKey, WildcardPattern};
 
 /// How to handle content with a syntax error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -11,18 +11,18 @@ pub enum SyntaxCheck {
     #[default]
     Warn,
     /// Reject it.
-    Refuse,
+    Reject,
 }
 
 /// Selects the check for matching configurations. Omitted patterns match everything.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SyntaxRule {
     /// Namespace id pattern.
-    pub namespace: Pattern,
+    pub namespace: WildcardPattern,
     /// Group pattern.
-    pub group: Pattern,
+    pub group: WildcardPattern,
     /// Data id pattern.
-    pub data_id: Pattern,
+    pub data_id: WildcardPattern,
     /// The check to apply.
     pub check: SyntaxCheck,
 }
@@ -33,18 +33,18 @@ pub struct SyntaxRules {
     /// The first matching rule wins.
     pub rules: Vec<SyntaxRule>,
     /// Applies if no rule matches.
-    pub otherwise: SyntaxCheck,
+    pub fallback: SyntaxCheck,
 }
 
 impl SyntaxRules {
     /// Returns the check for `key`.
-    pub fn of(&self, key: &ConfigKey) -> SyntaxCheck {
-        let fits = |rule: &&SyntaxRule| {
+    pub fn resolve(&self, key: &ConfigKey) -> SyntaxCheck {
+        let matches = |rule: &&SyntaxRule| {
             rule.namespace.matches(key.namespace())
                 && rule.group.matches(key.group())
                 && rule.data_id.matches(key.data_id())
         };
-        self.rules.iter().find(fits).map_or(self.otherwise, |rule| rule.check)
+        self.rules.iter().find(matches).map_or(self.fallback, |rule| rule.check)
     }
 }
 
@@ -53,20 +53,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_rule_that_fits_counts() {
+    fn first_matching_rule_wins() {
         let rule = |data_id: &str, check| SyntaxRule {
-            data_id: Pattern::wild(data_id),
+            data_id: WildcardPattern::wildcard(data_id),
             check,
             ..SyntaxRule::default()
         };
         let rules = SyntaxRules {
-            rules: vec![rule("*.json", SyntaxCheck::Refuse), rule("a*", SyntaxCheck::Off)],
-            otherwise: SyntaxCheck::Warn,
+            rules: vec![rule("*.json", SyntaxCheck::Reject), rule("a*", SyntaxCheck::Off)],
+            fallback: SyntaxCheck::Warn,
         };
-        let of = |data_id| rules.of(&ConfigKey::new("", "G", data_id));
+        let of = |data_id| rules.resolve(&ConfigKey::new("", "G", data_id));
         assert_eq!(
             [of("a.json"), of("a.yaml"), of("b.yaml")],
-            [SyntaxCheck::Refuse, SyntaxCheck::Off, SyntaxCheck::Warn]
+            [SyntaxCheck::Reject, SyntaxCheck::Off, SyntaxCheck::Warn]
         );
     }
 }

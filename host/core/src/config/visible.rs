@@ -1,19 +1,19 @@
 //! Selects the version of a configuration that a client reads.
 
-use super::{Config, Gray, Reader, Version};
+use super::{Config, ConfigReader, ConfigVersion, GrayVersion};
 
 /// The version that a client sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Visible<'a> {
+pub enum VisibleVersion<'a> {
     /// The formal version.
-    Formal(&'a Version),
+    Formal(&'a ConfigVersion),
     /// A gray version, with its name.
-    Gray(&'a str, &'a Gray),
+    Gray(&'a str, &'a GrayVersion),
 }
 
-impl<'a> Visible<'a> {
+impl<'a> VisibleVersion<'a> {
     /// The version.
-    pub fn version(self) -> &'a Version {
+    pub fn version(self) -> &'a ConfigVersion {
         match self {
             Self::Formal(version) => version,
             Self::Gray(_, gray) => &gray.version,
@@ -31,13 +31,13 @@ impl<'a> Visible<'a> {
 
 impl Config {
     /// The version that `reader` sees. Source: Nacos `ConfigQueryChainService`.
-    pub fn visible(&self, reader: Reader<'_>) -> Option<Visible<'_>> {
-        let own = self.gray.iter().filter(|(_, gray)| gray.rule.fits(reader));
-        let own = own.max_by_key(|(_, gray)| gray.rule.priority());
-        match own {
-            Some((name, gray)) => Some(Visible::Gray(name, gray)),
-            None if reader.wanted_tag.is_some() => None,
-            None => self.formal.as_ref().map(Visible::Formal),
+    pub fn visible(&self, reader: ConfigReader<'_>) -> Option<VisibleVersion<'_>> {
+        let matching = self.gray.iter().filter(|(_, gray)| gray.rule.matches(reader));
+        let matching = matching.max_by_key(|(_, gray)| gray.rule.priority());
+        match matching {
+            Some((name, gray)) => Some(VisibleVersion::Gray(name, gray)),
+            None if reader.required_tag.is_some() => None,
+            None => self.formal.as_ref().map(VisibleVersion::Formal),
         }
     }
 }

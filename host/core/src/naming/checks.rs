@@ -3,23 +3,23 @@
 //! Persistent instances are checked unless their service cluster disables it. Ephemeral instances are checked
 //! if their service cluster has its own checker; the result is an overlay on what the client registered.
 
-use super::probe::{Due, Report};
+use super::probe::{DueAction, ProbeReport};
 use super::registry::Publication;
-use super::{Check, Effect, Naming, ProbeJob, TargetId, Timer};
+use super::{Effect, Naming, ProbeJob, ResolvedCheck, TargetId, Timer};
 use crate::audit;
 use crate::cluster::NodeId;
-use crate::health::{self, Origin, Profile};
+use crate::health::{self, CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{FAILED, Instance, KEY_CHECKED, Metadata, Overlay};
-use crate::persist::{HealthFlip, MetadataEdit};
+use crate::instance::{CHECK_FAILED, Instance, KEY_CHECKED, Metadata, Overlay};
+use crate::persist::{HealthTransition, MetadataEdit};
 use crate::plugin::{Outcome, Target};
 use crate::service::{ClusterSettings, NO_CHECKER};
-use crate::targets::OffLimits;
+use crate::targets::TargetDenied;
 use crate::time::Millis;
 use std::sync::Arc;
 
 /// Time beyond the check timeout to wait for second opinions. Afterwards they may be requested again.
-const OPINIONS_MOST: Millis = Millis::from_secs(10);
+const SECOND_OPINION_TIMEOUT: Millis = Millis::from_secs(10);
 
 impl Naming {
     /// Adds a check target. Its first probe is after 2 to 7 s, biased to the low end (N287).
@@ -30,7 +30,7 @@ impl Naming {
         service: &ServiceKey,
         instance: &Instance,
     ) -> TargetId {
-        let check = self.check(service, &instance.cluster);
+        let check = self.resolve_check(service, &instance.cluster);
         let profile = check.profile;
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
@@ -41,23 +41,23 @@ impl Naming {
 
     /// Adds or removes the target of a publication, depending on whether its service cluster has a checker.
     /// Batch registrations are not checked.
-    pub(super) fn aim(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+    pub(super) fn sync_target(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let Some(publication) = self.registry.publication(client, service) else { return };
         let (target, count) = (publication.target, publication.instances.len());
         let Some(instance) = publication.instances.first().cloned() else { return };
         let clusters = self.registry.metadata.get(service).map(|metadata| &metadata.clusters);
         let settings = clusters.and_then(|clusters| clusters.get(&*instance.cluster));
-        let is_wanted = count == 1 && settings.is_some_and(|settings| !settings.checker.is_none());
+        let needs_target = count == 1 && settings.is_some_and(|settings| !settings.checker.is_none());
         match target {
-            None if is_wanted => {
+            None if needs_target => {
                 let id = self.add_target(now, client, service, &instance);
                 if let Some(publication) = self.registry.publication(client, service) {
                     publication.target = Some(id);
                 }
             }
-            Some(id) if !is_wanted => {
+            Some(id) if !needs_target => {
                 let is_ours = self.checks_here(id);
-                self.end_rest(id);
+                self.unpark(id);
                 self.probes.remove(id);
                 if let Some(publication) = self.registry.publication(client, service) {
                     publication.target = None;
@@ -65,7 +65,7 @@ impl Naming {
                 if is_ours {
                     self.show_warning(service, &instance, None);
                     if !self.is_healthy(service, &instance) {
-                        self.turn(service.clone(), &instance, true, "health check was disabled");
+                        self.record_transition(service.clone(), &instance, true, "health check was disabled");
                     }
                 }
             }
@@ -74,10 +74,10 @@ impl Naming {
     }
 
     /// Updates the targets of all ephemeral instances of a service after its settings changed.
-    pub(super) fn aim_all(&mut self, now: Millis, service: &ServiceKey) {
+    pub(super) fn sync_targets(&mut self, now: Millis, service: &ServiceKey) {
         let Some(known) = self.registry.services.get(service).filter(|known| known.ephemeral) else { return };
         let clients: Vec<ClientId> = known.sorted().map(|(client, _)| client.clone()).collect();
-        clients.iter().for_each(|client| self.aim(now, client, service));
+        clients.iter().for_each(|client| self.sync_target(now, client, service));
     }
 
     /// Returns the instance's health according to checks.
@@ -90,23 +90,26 @@ impl Naming {
     }
 
     /// Queues a health transition for replication.
-    fn turn(&mut self, service: ServiceKey, instance: &Instance, healthy: bool, why: &str) {
-        let turned = audit::turned(&service, &instance.address(), healthy, why);
+    fn record_transition(&mut self, service: ServiceKey, instance: &Instance, healthy: bool, reason: &str) {
+        let transition = audit::health_transition(&service, &instance.address(), healthy, reason);
         if instance.ephemeral {
             let edit = if healthy {
                 MetadataEdit::Remove(vec![KEY_CHECKED.into()])
             } else {
-                MetadataEdit::Put(Metadata::from([(KEY_CHECKED.into(), FAILED.into())]))
+                MetadataEdit::Put(Metadata::from([(KEY_CHECKED.into(), CHECK_FAILED.into())]))
             };
-            self.found.entry((service, edit)).or_default().push((instance.metadata_id(), Some(turned)));
+            self.findings
+                .entry((service, edit))
+                .or_default()
+                .push((instance.metadata_id(), Some(transition)));
         } else {
-            self.flips.push((HealthFlip { service, address: instance.address(), healthy }, turned));
+            self.flips.push((HealthTransition { service, address: instance.address(), healthy }, transition));
         }
     }
 
-    pub(super) fn forget_target(&mut self, former: &Publication) {
-        if let Some(id) = former.target {
-            self.end_rest(id);
+    pub(super) fn remove_target(&mut self, previous: &Publication) {
+        if let Some(id) = previous.target {
+            self.unpark(id);
             self.probes.remove(id);
         }
     }
@@ -114,104 +117,118 @@ impl Naming {
     /// Handles a target's timer. The next probe is scheduled from the start of this one.
     pub(super) fn probe_due(&mut self, now: Millis, id: TargetId) {
         let Some((instance, service)) = self.instance_of(id) else { return };
-        let check = self.check(&service, &instance.cluster);
-        let is_off = !self.checks_run(&service) || check.checker.is_none();
+        let check = self.resolve_check(&service, &instance.cluster);
+        let is_off = !self.checks_enabled(&service) || check.checker.is_none();
         if is_off || !self.checks_here(id) {
-            self.probes.forget_warning(id);
+            self.probes.clear_warning(id);
             if check.checker.is_none() && self.checks_here(id) {
                 self.show_warning(&service, &instance, None);
             }
             // A warning that is shown, or that a running probe may return, still has to be cleared.
             let is_running = self.probes.get(id).is_some_and(|probe| probe.running);
             if is_off && !is_running && !self.shows_warning(&service, &instance) {
-                return self.rest(id, service);
+                return self.park(id, service);
             }
-            return self.probe_again(now, id, &check.profile);
+            return self.schedule_next_probe(now, id, &check.profile);
         }
-        match self.probes.due(id, &check.profile) {
-            Due::Start => self.start(now, id, &instance, &service, &check),
-            Due::Skip => self.probe_again(now, id, &check.profile),
-            Due::Gone => {}
+        match self.probes.on_due(id, &check.profile) {
+            DueAction::Start => self.start_probe(now, id, &instance, &service, &check),
+            DueAction::Skip => self.schedule_next_probe(now, id, &check.profile),
+            DueAction::Wait => {}
         }
     }
 
     /// Starts probes that were queued behind a concurrency limit.
-    pub(super) fn start_waiting(&mut self, now: Millis) {
+    pub(super) fn start_queued(&mut self, now: Millis) {
         while let Some(id) = self.probes.next_waiting() {
             let Some((instance, service)) = self.instance_of(id) else { continue };
-            let check = self.check(&service, &instance.cluster);
-            self.start(now, id, &instance, &service, &check);
+            let check = self.resolve_check(&service, &instance.cluster);
+            self.start_probe(now, id, &instance, &service, &check);
         }
     }
 
-    fn start(&mut self, now: Millis, id: TargetId, instance: &Instance, service: &ServiceKey, check: &Check) {
-        self.probes.started(now, id);
-        self.probe_again(now, id, &check.profile);
-        let mut job = job(id, instance, service, check);
+    fn start_probe(
+        &mut self,
+        now: Millis,
+        id: TargetId,
+        instance: &Instance,
+        service: &ServiceKey,
+        check: &ResolvedCheck,
+    ) {
+        self.probes.start(now, id);
+        self.schedule_next_probe(now, id, &check.profile);
+        let mut job = probe_job(id, instance, service, check);
         job.lateness = self.probes.get(id).map_or(Millis(0), |probe| probe.state.lateness);
-        self.out.push(Effect::Probe(job));
+        self.effects.push(Effect::Probe(job));
     }
-    fn probe_again(&mut self, now: Millis, id: TargetId, profile: &Profile) {
+    fn schedule_next_probe(&mut self, now: Millis, id: TargetId, profile: &CheckProfile) {
         let Some(interval) = self.probes.get(id).map(|probe| probe.state.interval) else { return };
-        let jitter = Millis(self.random_up_to(share(interval, profile.jitter)));
-        if let Some(due) = self.probes.again(now, id, jitter) {
+        let jitter = Millis(self.random_up_to(fraction_of(interval, profile.jitter)));
+        if let Some(due) = self.probes.reschedule(now, id, jitter) {
             self.wheel.insert(due, Timer::Probe(id));
         }
     }
 
     /// Handles the result of a probe. A health transition is proposed, and takes effect once committed.
-    pub fn probed(&mut self, now: Millis, id: TargetId, report: Report) {
+    pub fn complete_probe(&mut self, now: Millis, id: TargetId, report: ProbeReport) {
         let Some((instance, service)) = self.instance_of(id) else { return };
-        let check = self.check(&service, &instance.cluster);
+        let check = self.resolve_check(&service, &instance.cluster);
         let verdict = report.verdict.clone();
         if self.checks_here(id) {
-            self.warn(id, &instance, &service, &verdict, &check);
+            self.track_warning(id, &instance, &service, &verdict, &check);
         }
-        let turned =
-            self.probes.finished(now, id, report, self.is_healthy(&service, &instance), &check.profile);
-        if let Some(healthy) = turned.filter(|_| self.checks_run(&service) && self.checks_here(id)) {
-            let others = if healthy { Vec::new() } else { self.whom_to_ask(id, &check) };
+        let transition =
+            self.probes.finish(now, id, report, self.is_healthy(&service, &instance), &check.profile);
+        if let Some(healthy) = transition.filter(|_| self.checks_enabled(&service) && self.checks_here(id)) {
+            let others = if healthy { Vec::new() } else { self.second_opinion_members(id, &check) };
             if others.is_empty() {
                 let address = instance.address();
                 tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
-                self.turn(
+                self.record_transition(
                     service,
                     &instance,
                     healthy,
                     format!("{} {}", verdict.code, verdict.message).trim(),
                 );
-            } else if self.probes.asks(now, id, now + check.profile.timeout + OPINIONS_MOST) {
-                let job = job(id, &instance, &service, &check);
-                self.out.push(Effect::Ask { job, members: others });
+            } else if self.probes.request_opinions(
+                now,
+                id,
+                now + check.profile.timeout + SECOND_OPINION_TIMEOUT,
+            ) {
+                let job = probe_job(id, &instance, &service, &check);
+                self.effects.push(Effect::RequestOpinions { job, members: others });
             }
         }
-        self.start_waiting(now);
+        self.start_queued(now);
     }
 
     /// Returns the members that must probe a target before it is marked unhealthy.
-    fn whom_to_ask(&self, id: TargetId, check: &Check) -> Vec<NodeId> {
+    fn second_opinion_members(&self, id: TargetId, check: &ResolvedCheck) -> Vec<NodeId> {
         let wanted = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
-        self.probes.get(id).map(|probe| self.others_for(&probe.client, wanted)).unwrap_or_default()
+        self.probes.get(id).map(|probe| self.fallback_owners(&probe.client, wanted)).unwrap_or_default()
     }
 
     /// Handles the second opinions on a target. A member that did not respond counts as inconclusive.
-    pub fn opinions(&mut self, id: TargetId, outcomes: &[Outcome]) {
-        let confirmed = health::confirmed(outcomes);
-        if !self.probes.answered(id, confirmed) {
+    pub fn receive_opinions(&mut self, id: TargetId, outcomes: &[Outcome]) {
+        let confirmed = health::is_failure_confirmed(outcomes);
+        if !self.probes.finish_opinions(id, confirmed) {
             return;
         }
         let Some((instance, service)) = self.instance_of(id) else { return };
         let address = instance.address();
         if !confirmed {
             tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; instance stays healthy");
-        } else if self.is_healthy(&service, &instance) && self.checks_run(&service) && self.checks_here(id) {
+        } else if self.is_healthy(&service, &instance)
+            && self.checks_enabled(&service)
+            && self.checks_here(id)
+        {
             tracing::info!(%service, address, healthy = false, ?outcomes, "instance health changed, confirmed by other members");
-            self.turn(service, &instance, false, "failure confirmed by other members");
+            self.record_transition(service, &instance, false, "failure confirmed by other members");
         }
     }
 
     /// Returns the check parameters and the origin of each.
-    pub fn explain_profile(&self, service: &ServiceKey, cluster: &str) -> (Profile, Vec<Origin>) {
+    pub fn explain_profile(&self, service: &ServiceKey, cluster: &str) -> (CheckProfile, Vec<ParamOrigin>) {
         let settings = self.cluster_settings(service, cluster);
         self.options.rules.explain(&self.switches, service, cluster, &settings.checker.kind)
     }
@@ -225,37 +242,37 @@ impl Naming {
     /// resolved and checked at each probe.
     ///
     /// # Errors
-    /// Returns [`OffLimits`] if the target is denied.
-    pub fn admit_target(&self, service: &ServiceKey, cluster: &str, host: &str) -> Result<(), OffLimits> {
+    /// Returns [`TargetDenied`] if the target is denied.
+    pub fn admit_target(&self, service: &ServiceKey, cluster: &str, host: &str) -> Result<(), TargetDenied> {
         if self.health_is_manual(service, cluster) {
             return Ok(());
         }
-        self.options.targets.judge_host(host)
+        self.options.targets.check_host(host)
     }
 
     /// Checks that new settings do not start probing a denied target. A denied instance that already had a
     /// checker is never probed, and does not block the change.
     ///
     /// # Errors
-    /// Returns [`OffLimits`] if a target is denied.
+    /// Returns [`TargetDenied`] if a target is denied.
     pub fn admit_checker(
         &self,
         service: &ServiceKey,
         cluster: &str,
         settings: &ClusterSettings,
-    ) -> Result<(), OffLimits> {
+    ) -> Result<(), TargetDenied> {
         if settings.checker.is_none() || !self.health_is_manual(service, cluster) {
             return Ok(());
         }
         let publishers = self.publishers(service);
-        let mut there = publishers.iter().map(|publisher| &publisher.instance);
-        there.try_for_each(|instance| {
+        let mut instances = publishers.iter().map(|publisher| &publisher.instance);
+        instances.try_for_each(|instance| {
             let is_checked = !instance.ephemeral && &*instance.cluster == cluster;
-            if is_checked { self.options.targets.judge_host(&instance.ip) } else { Ok(()) }
+            if is_checked { self.options.targets.check_host(&instance.ip) } else { Ok(()) }
         })
     }
 
-    fn checks_run(&self, service: &ServiceKey) -> bool {
+    fn checks_enabled(&self, service: &ServiceKey) -> bool {
         self.switches.health_check_enabled
             || self.switches.health_check_white_list.contains(&service.grouped())
     }
@@ -263,17 +280,17 @@ impl Naming {
     /// Returns whether this node probes the target. Every node runs the timers, so that probes stay spread
     /// over the interval after a takeover.
     fn checks_here(&self, id: TargetId) -> bool {
-        self.probes.get(id).is_some_and(|probe| self.checks(&probe.client))
+        self.probes.get(id).is_some_and(|probe| self.is_checking_member(&probe.client))
     }
 
-    fn published(&mut self, client: &ClientId, service: &ServiceKey) -> Option<Arc<Instance>> {
+    fn first_instance(&mut self, client: &ClientId, service: &ServiceKey) -> Option<Arc<Instance>> {
         self.registry.publication(client, service)?.instances.first().cloned()
     }
 
     fn instance_of(&mut self, id: TargetId) -> Option<(Arc<Instance>, ServiceKey)> {
         let probe = self.probes.get(id)?;
         let (client, service) = (probe.client.clone(), probe.service.clone());
-        let instance = self.published(&client, &service)?;
+        let instance = self.first_instance(&client, &service)?;
         Some((instance, service))
     }
 
@@ -287,20 +304,26 @@ impl Naming {
     }
 
     /// Returns the check of a service cluster, cached until its settings or the switches change.
-    fn check(&mut self, service: &ServiceKey, cluster: &str) -> Arc<Check> {
+    fn resolve_check(&mut self, service: &ServiceKey, cluster: &str) -> Arc<ResolvedCheck> {
         if let Some(check) = self.checks.get(service).and_then(|all| all.get(cluster)) {
             return check.clone();
         }
         let settings = self.cluster_settings(service, cluster);
         let kind = &settings.checker.kind;
         let profile = self.options.rules.resolve(&self.switches, service, cluster, kind);
-        let check = Arc::new(Check { checker: Arc::new(settings.checker.clone()), settings, profile });
+        let check =
+            Arc::new(ResolvedCheck { checker: Arc::new(settings.checker.clone()), settings, profile });
         self.checks.entry(service.clone()).or_default().insert(cluster.to_owned(), check.clone());
         check
     }
 }
 
-fn job(id: TargetId, instance: &Instance, service: &ServiceKey, check: &Check) -> Box<ProbeJob> {
+fn probe_job(
+    id: TargetId,
+    instance: &Instance,
+    service: &ServiceKey,
+    check: &ResolvedCheck,
+) -> Box<ProbeJob> {
     let own_port = check.settings.use_instance_port || check.checker.kind == "MYSQL"; // N297
     let target = Target {
         address: instance.ip.to_string(),
@@ -321,13 +344,13 @@ fn job(id: TargetId, instance: &Instance, service: &ServiceKey, check: &Check) -
 }
 
 /// Returns `fraction` (0 to 1) of an interval, in milliseconds.
-fn share(interval: Millis, part: f64) -> u64 {
+fn fraction_of(interval: Millis, fraction: f64) -> u64 {
     #[allow(
         clippy::cast_precision_loss,
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "an interval is far below 2^52 ms and never negative"
     )]
-    let share = (part.clamp(0.0, 1.0) * interval.0 as f64) as u64;
-    share
+    let millis = (fraction.clamp(0.0, 1.0) * interval.0 as f64) as u64;
+    millis
 }

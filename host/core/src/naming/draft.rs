@@ -3,7 +3,7 @@
 //! A change costs the same in a service of any size, with any overlays. The list is rebuilt only when the
 //! change alone does not determine the result.
 
-use super::instances::Instances;
+use super::instances::InstanceList;
 use crate::instance::{Instance, Overlay};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,55 +12,56 @@ use std::sync::Arc;
 pub(super) type Overlays = BTreeMap<String, Overlay>;
 
 /// Returns `instance` with its overlay applied.
-pub(super) fn seen(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Arc<Instance> {
+pub(super) fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Arc<Instance> {
     let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
     overlay.map_or_else(|| instance.clone(), |overlay| Arc::new(overlay.apply(instance)))
 }
 
 /// The last published list with the changes since then.
 #[derive(Debug)]
-pub(super) struct Draft {
-    pub instances: Instances,
+pub(super) struct ListDraft {
+    pub instances: InstanceList,
     /// Addresses that several clients publish. Only one instance is shown, so a change may reveal another.
-    pub contested: Instances,
+    pub contested: InstanceList,
     /// Overlays whose instance was added (`true`) or removed since the last snapshot.
-    pub moved: BTreeMap<String, bool>,
+    pub overlay_presence: BTreeMap<String, bool>,
 }
 
-impl Draft {
+impl ListDraft {
     /// Builds a draft from all published instances, in order of precedence.
-    pub(super) fn of<'a>(
+    pub(super) fn build<'a>(
         published: impl Iterator<Item = &'a Arc<Instance>>,
         overlays: Option<&Overlays>,
     ) -> Self {
-        let (instances, contested) = Instances::of(published.map(|one| seen(overlays, one)).collect());
-        Self { instances, contested, moved: BTreeMap::new() }
+        let (instances, contested) =
+            InstanceList::deduplicate(published.map(|one| with_overlay(overlays, one)).collect());
+        Self { instances, contested, overlay_presence: BTreeMap::new() }
     }
 
     /// Returns whether another client also publishes one of `instances`.
     pub(super) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
-        instances.iter().any(|one| self.contested.get(one.place()).is_some())
+        instances.iter().any(|one| self.contested.get(one.sort_key()).is_some())
     }
 
     /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
     /// rebuilt.
-    pub(super) fn follow(
+    pub(super) fn apply_change(
         &mut self,
-        gone: &[Arc<Instance>],
+        removed: &[Arc<Instance>],
         new: &[Arc<Instance>],
         overlays: Option<&Overlays>,
     ) -> bool {
-        let mut put = |at: &Instance, gone: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>| {
+        let mut put = |at: &Instance, removed: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>| {
             if let Some((id, _)) = overlays.and_then(|all| all.get_key_value(&at.metadata_id())) {
-                self.moved.insert(id.clone(), new.is_some());
+                self.overlay_presence.insert(id.clone(), new.is_some());
             }
-            let [gone, new] = [gone, new].map(|one| one.map(|one| seen(overlays, one)));
-            self.contested.get(at.place()).is_none() && self.instances.put(at.place(), new) == gone
+            let [removed, new] = [removed, new].map(|one| one.map(|one| with_overlay(overlays, one)));
+            self.contested.get(at.sort_key()).is_none() && self.instances.put(at.sort_key(), new) == removed
         };
-        match (gone, new) {
-            ([gone], [new]) if gone.place() == new.place() => put(new, Some(gone), Some(new)),
+        match (removed, new) {
+            ([removed], [new]) if removed.sort_key() == new.sort_key() => put(new, Some(removed), Some(new)),
             _ => {
-                gone.iter().all(|one| put(one, Some(one), None))
+                removed.iter().all(|one| put(one, Some(one), None))
                     && new.iter().all(|one| put(one, None, Some(one)))
             }
         }
@@ -82,29 +83,29 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_draft_that_followed_equals_one_that_is_made_anew(
+        fn incremental_draft_equals_rebuilt_draft(
             steps in prop::collection::vec((0..4_usize, prop::collection::vec((0..8_u16, 0..2_u8), 0..3)), 0..40),
         ) {
             let (overlays, mut clients) = (disabling(3), vec![Vec::new(); 4]);
-            let mut draft = Draft::of([].iter(), None);
+            let mut draft = ListDraft::build([].iter(), None);
             for (client, new) in steps {
-                let gone = std::mem::replace(&mut clients[client], new.into_iter().map(at).collect());
-                let anew = Draft::of(clients.iter().flatten(), Some(&overlays));
-                if draft.follow(&gone, &clients[client], Some(&overlays)) {
-                    prop_assert_eq!(&draft.instances, &anew.instances);
+                let removed = std::mem::replace(&mut clients[client], new.into_iter().map(at).collect());
+                let rebuilt = ListDraft::build(clients.iter().flatten(), Some(&overlays));
+                if draft.apply_change(&removed, &clients[client], Some(&overlays)) {
+                    prop_assert_eq!(&draft.instances, &rebuilt.instances);
                 } else {
-                    draft = anew;
+                    draft = rebuilt;
                 }
             }
         }
     }
 
     #[test]
-    fn neither_overlays_nor_twins_elsewhere_make_the_list_anew() {
+    fn overlays_and_unrelated_duplicates_need_no_rebuild() {
         let (overlays, all) = (disabling(2), [(1, 0), (1, 1), (2, 0)].map(at));
-        let mut draft = Draft::of(all.iter(), Some(&overlays));
-        assert!(draft.follow(&all[2..], &[at((3, 0))], Some(&overlays)));
-        assert_eq!(draft.moved, [(all[2].metadata_id(), false)].into());
-        assert!(!draft.follow(&all[..1], &[], Some(&overlays)));
+        let mut draft = ListDraft::build(all.iter(), Some(&overlays));
+        assert!(draft.apply_change(&all[2..], &[at((3, 0))], Some(&overlays)));
+        assert_eq!(draft.overlay_presence, [(all[2].metadata_id(), false)].into());
+        assert!(!draft.apply_change(&all[..1], &[], Some(&overlays)));
     }
 }

@@ -1,13 +1,13 @@
 //! Effects that the naming state asks its executor to perform.
 
 use crate::access::Login;
-use crate::audit::Altered;
-use crate::cluster::{Message, NodeId};
+use crate::audit::ResourceChange;
+use crate::cluster::{DistroMessage, NodeId};
 use crate::ids::{ClientId, ServiceKey};
 use crate::naming::snapshot::ServiceSnapshot;
 use crate::persist::{Command, Labels};
 use crate::plugin::{PluginKind, Target};
-use crate::rollout::Wanted;
+use crate::rollout::DesiredPlugin;
 use crate::service::CheckerSettings;
 use crate::switches::Switches;
 use crate::time::Millis;
@@ -79,7 +79,7 @@ pub enum Effect {
     Probe(Box<ProbeJob>),
     /// Have other members probe a target, and pass the results to
     /// [`Naming::receive_opinions`](crate::naming::Naming).
-    Ask {
+    RequestOpinions {
         /// The probe.
         job: Box<ProbeJob>,
         /// The members to ask.
@@ -92,19 +92,19 @@ pub enum Effect {
         /// The write.
         command: Command,
         /// Health transitions that it causes, for the health log.
-        turned: Vec<Altered>,
+        transitions: Vec<ResourceChange>,
     },
     /// Send a message to another member, best effort.
     Send {
         /// The recipient.
         to: NodeId,
         /// The message.
-        message: Box<Message>,
+        message: Box<DistroMessage>,
     },
     /// The initial load has finished, so this node may serve.
     Loaded,
     /// Publish new switches to readers.
     Switches(Arc<Switches>),
     /// The cluster's desired state of a plugin changed.
-    Plugin(PluginKind, String, Box<Wanted>),
+    Plugin(PluginKind, String, Box<DesiredPlugin>),
 }

@@ -1,9 +1,9 @@
 //! Heartbeat timeouts, idle clients, and cleanup of empty services and orphaned metadata.
 
-use super::distro::Word;
-use super::registry::{Alarm, Client, Pulse};
+use super::distro::WriteOrigin;
+use super::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
 use super::{Effect, Naming, Timer};
-use crate::cluster::Key;
+use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
 use crate::persist::{Command, RowKey};
@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, HashSet};
 
 /// Idle time after which a client without publications is removed. Source: Nacos
 /// `EphemeralIpPortClientManager` (the delete timeout).
-const IDLE_SUBSCRIBER: Millis = DELETE_TIMEOUT;
+const SUBSCRIBER_IDLE_TIMEOUT: Millis = DELETE_TIMEOUT;
 /// Idle time after which any HTTP client is removed. Source: Nacos `nacos.naming.client.expired.time`.
-const IDLE_PUBLISHER: Millis = Millis::from_secs(180);
+const PUBLISHER_IDLE_TIMEOUT: Millis = Millis::from_secs(180);
 /// Interval of the scan for expired metadata. Source: Nacos `nacos.naming.clean.expired-metadata.interval`.
-const SWEEP: Millis = Millis::from_secs(5);
+const SWEEP_INTERVAL: Millis = Millis::from_secs(5);
 /// The first scan for empty services runs this fraction of an interval after the first service appears
 /// (Nacos: 30 of 60 s).
 const FIRST_CLEAN_DIVISOR: u64 = 2;
@@ -24,57 +24,57 @@ const FIRST_CLEAN_DIVISOR: u64 = 2;
 /// Returns the silences at which other members are queried about a client that times out after `limit`. The
 /// first leaves time for a slow response, the second catches a late heartbeat.
 fn inquiry_points(limit: Millis) -> [Millis; 2] {
-    let limit = limit.min(IDLE_PUBLISHER).0;
+    let limit = limit.min(PUBLISHER_IDLE_TIMEOUT).0;
     [Millis(limit - limit / 3), Millis(limit - limit / 10)]
 }
 
 impl Naming {
     /// Records activity of an HTTP client, and starts its idle timer if it is new.
-    pub(super) fn see(&mut self, now: Millis, id: &ClientId) {
+    pub(super) fn touch_client(&mut self, now: Millis, id: &ClientId) {
         let (client, new) = self.registry.client(now, id);
-        client.hear(now);
-        self.watch_new(now, id, new);
+        client.touch(now);
+        self.arm_idle_if_new(now, id, new);
     }
 
     /// Creates the client with its idle timer, if it is new.
     pub(super) fn arm_idle(&mut self, now: Millis, id: &ClientId) {
         let (_, new) = self.registry.client(now, id);
-        self.watch_new(now, id, new);
+        self.arm_idle_if_new(now, id, new);
     }
 
-    fn watch_new(&mut self, now: Millis, id: &ClientId, new: bool) {
+    fn arm_idle_if_new(&mut self, now: Millis, id: &ClientId, new: bool) {
         if new && matches!(id, ClientId::Address { ephemeral: true, .. }) {
-            self.look_at(now + IDLE_SUBSCRIBER, id);
+            self.schedule_idle_check(now + SUBSCRIBER_IDLE_TIMEOUT, id);
         }
     }
 
     /// Sets the client's idle timer. This invalidates the previous one, so that a client that reconnects does
     /// not accumulate timers.
-    fn look_at(&mut self, due: Millis, id: &ClientId) {
+    fn schedule_idle_check(&mut self, due: Millis, id: &ClientId) {
         if let Some(client) = self.registry.clients.get_mut(id) {
-            client.idle_due = Alarm::at(due);
+            client.idle_due = OptionalDeadline::at(due);
             self.wheel.insert(due, Timer::Idle(id.clone()));
         }
     }
 
     /// Starts a publication's heartbeat timer, or advances it if the timeouts became shorter.
     pub(super) fn expect_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
-        let pulse = self.registry.publication(client, service).and_then(|known| known.pulse());
-        self.expect_beat_by(now, client, service, pulse);
+        let pulse = self.registry.publication(client, service).and_then(|known| known.heartbeat_state());
+        self.expect_beat_with(now, client, service, pulse);
     }
 
     /// Like [`Naming::expect_beat`], for a caller that has already looked up the publication.
-    pub(super) fn expect_beat_by(
+    pub(super) fn expect_beat_with(
         &mut self,
         now: Millis,
         client: &ClientId,
         service: &ServiceKey,
-        pulse: Option<Pulse>,
+        pulse: Option<HeartbeatState>,
     ) {
-        if !matches!(client, ClientId::Address { ephemeral: true, .. }) || !self.judges(client) {
+        if !matches!(client, ClientId::Address { ephemeral: true, .. }) || !self.owns(client) {
             return;
         }
-        let Some(Pulse { instance, last, armed }) = pulse else { return };
+        let Some(HeartbeatState { instance, last, armed }) = pulse else { return };
         let mut due = self.beat_deadline(now, last, service, &instance);
         // A new owner has not queried the other members yet, however long the client seems to have been
         // silent.
@@ -93,8 +93,8 @@ impl Naming {
     pub(super) fn silence_limits(&self, service: &ServiceKey, instance: &Instance) -> (Millis, Millis) {
         let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&instance.metadata_id()));
         let pick = |key, default| {
-            let over = overlay.and_then(|o| timing(&o.metadata, key));
-            over.or_else(|| timing(&instance.metadata, key)).unwrap_or(default)
+            let from_overlay = overlay.and_then(|o| timing(&o.metadata, key));
+            from_overlay.or_else(|| timing(&instance.metadata, key)).unwrap_or(default)
         };
         (pick(KEY_BEAT_TIMEOUT, BEAT_TIMEOUT), pick(KEY_DELETE_TIMEOUT, DELETE_TIMEOUT))
     }
@@ -118,8 +118,8 @@ impl Naming {
     pub(super) fn beat_due(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let Some(publication) = self.registry.publication(client, service) else { return };
         let Some(due) = publication.beat_due.time().filter(|due| *due <= now) else { return };
-        publication.beat_due = Alarm::default();
-        if !self.judges(client) {
+        publication.beat_due = OptionalDeadline::default();
+        if !self.owns(client) {
             return; // Re-armed when this node becomes the owner.
         }
         let Some(publication) = self.registry.publication(client, service) else { return };
@@ -133,28 +133,28 @@ impl Naming {
             && silent >= first
             && due <= last + limit
         {
-            self.inquire(Key::new(client, service), silent);
+            self.inquire(PublicationKey::new(client, service), silent);
             // Give the members time to respond even if this timer fired late.
-            let answered = now + (limit.min(IDLE_PUBLISHER) - second).max(Millis(1));
-            let next = self.beat_deadline(now, last, service, &instance).max(answered);
+            let response_deadline = now + (limit.min(PUBLISHER_IDLE_TIMEOUT) - second).max(Millis(1));
+            let next = self.beat_deadline(now, last, service, &instance).max(response_deadline);
             return self.arm_beat(next, client, service);
         }
         if self.switches.health_check_enabled {
             if silent > removed && self.options.expire_instance {
                 tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: heartbeat timed out");
-                if let Some(former) = self.registry.unpublish(now, client, service) {
-                    self.forget_target(&former);
+                if let Some(previous) = self.registry.unpublish(now, client, service) {
+                    self.remove_target(&previous);
                 }
-                self.changed(now, service);
-                self.wrote(now, client, service, Word::Node);
+                self.mark_changed(now, service);
+                self.record_write(now, client, service, WriteOrigin::Node);
                 self.drop_empty_client(client);
                 return;
             }
             if silent > unhealthy && instance.healthy {
                 tracing::info!(%service, %client, silent_ms = silent.0, "instance unhealthy: heartbeat timed out");
-                self.registry.turn(client, service, false);
-                self.changed(now, service);
-                self.wrote(now, client, service, Word::Node);
+                self.registry.set_health(client, service, false);
+                self.mark_changed(now, service);
+                self.record_write(now, client, service, WriteOrigin::Node);
             }
         }
         self.wait_for_beat(now, client, service);
@@ -166,39 +166,39 @@ impl Naming {
         let last = publication.beat.at();
         let mut due = self.beat_deadline(now, last, service, &instance);
         if due <= now {
-            due = now + SWEEP; // Health checks are disabled; retry at Nacos's interval.
+            due = now + SWEEP_INTERVAL; // Health checks are disabled; retry at Nacos's interval.
         }
         self.arm_beat(due, client, service);
     }
 
     fn arm_beat(&mut self, due: Millis, client: &ClientId, service: &ServiceKey) {
         if let Some(publication) = self.registry.publication(client, service) {
-            publication.beat_due = Alarm::at(due);
+            publication.beat_due = OptionalDeadline::at(due);
         }
-        self.wheel.insert(due, Timer::Beat(client.clone(), service.clone()));
+        self.wheel.insert(due, Timer::Heartbeat(client.clone(), service.clone()));
     }
 
     /// Handles an HTTP client's idle timer, and removes the client if it has timed out.
     pub(super) fn idle_due(&mut self, now: Millis, id: &ClientId) {
-        let is_due = |client: &&Client| client.idle_due.time().is_some_and(|due| due <= now);
+        let is_due = |client: &&ClientEntry| client.idle_due.time().is_some_and(|due| due <= now);
         let Some(client) = self.registry.clients.get(id).filter(is_due) else {
             return;
         };
-        let silent = now.since(client.seen.at());
-        let (last_seen, publishes) = (client.seen.at(), !client.services.is_empty());
-        let limit = if publishes { IDLE_PUBLISHER } else { IDLE_SUBSCRIBER };
-        if publishes && !self.judges(id) {
-            self.look_at(now + limit, id);
+        let silent = now.since(client.last_contact.at());
+        let (last_seen, publishes) = (client.last_contact.at(), !client.services.is_empty());
+        let limit = if publishes { PUBLISHER_IDLE_TIMEOUT } else { SUBSCRIBER_IDLE_TIMEOUT };
+        if publishes && !self.owns(id) {
+            self.schedule_idle_check(now + limit, id);
         } else if silent >= limit {
             self.disconnect(now, id);
         } else {
-            self.look_at(last_seen + limit, id);
+            self.schedule_idle_check(last_seen + limit, id);
         }
     }
 
     /// Removes a client that has no publications or subscriptions.
     pub(super) fn drop_empty_client(&mut self, id: &ClientId) {
-        if self.registry.clients.get(id).is_some_and(Client::has_nothing) {
+        if self.registry.clients.get(id).is_some_and(ClientEntry::is_unused) {
             self.registry.clients.remove(id);
         }
     }
@@ -211,7 +211,7 @@ impl Naming {
             self.clean_at = Some(now + interval);
             self.clean_empty(now);
         }
-        let sweep = Millis(SWEEP.0.min(self.options.metadata_expiry.0.max(1)));
+        let sweep = Millis(SWEEP_INTERVAL.0.min(self.options.metadata_expiry.0.max(1)));
         if now >= *self.sweep_at.get_or_insert(now + sweep) {
             self.sweep_at = Some(now + sweep);
             self.sweep_orphans(now);
@@ -232,7 +232,7 @@ impl Naming {
             }
             self.find_orphan_overlays(now, &service);
         }
-        self.registry.give_back();
+        self.registry.shrink_to_fit();
     }
 
     /// Updates which of a service's overlays have no instance.
@@ -242,11 +242,11 @@ impl Naming {
         let instances = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
         let present: HashSet<String> = instances.map(|i| i.metadata_id()).collect();
         let all = overlays.keys().map(|id| (id.clone(), present.contains(id))).collect();
-        self.note_overlays(now, service, all);
+        self.track_orphan_overlays(now, service, all);
     }
 
     /// Updates the orphan state of these overlays; the value says whether the instance exists.
-    pub(super) fn note_overlays(
+    pub(super) fn track_orphan_overlays(
         &mut self,
         now: Millis,
         service: &ServiceKey,
@@ -280,7 +280,7 @@ impl Naming {
                 }
                 _ => continue,
             };
-            self.out.push(Effect::Propose { command, turned: Vec::new() });
+            self.effects.push(Effect::Propose { command, transitions: Vec::new() });
         }
     }
 }

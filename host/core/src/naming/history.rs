@@ -5,11 +5,11 @@ use crate::time::Millis;
 use std::collections::VecDeque;
 
 /// Maximum number of streaks per target.
-pub const HISTORY: usize = 8;
+pub const MAX_STREAKS: usize = 8;
 
 /// Consecutive verdicts with the same outcome and code.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Streak {
+pub struct VerdictStreak {
     /// The outcome.
     pub outcome: Outcome,
     /// The verdict code.
@@ -24,15 +24,15 @@ pub struct Streak {
 
 /// The most recent streaks, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct History(VecDeque<Streak>);
+pub struct VerdictHistory(VecDeque<VerdictStreak>);
 
-impl History {
+impl VerdictHistory {
     /// Returns the streaks, newest first.
-    pub fn newest_first(&self) -> impl Iterator<Item = &Streak> {
+    pub fn newest_first(&self) -> impl Iterator<Item = &VerdictStreak> {
         self.0.iter().rev()
     }
 
-    pub(super) fn note(&mut self, now: Millis, verdict: &Verdict) {
+    pub(super) fn record(&mut self, now: Millis, verdict: &Verdict) {
         if let Some(last) = self.0.back_mut()
             && last.outcome == verdict.outcome
             && *last.code == *verdict.code
@@ -41,7 +41,7 @@ impl History {
             last.until = now;
             return;
         }
-        if self.0.len() >= HISTORY {
+        if self.0.len() >= MAX_STREAKS {
             self.0.pop_front();
         }
         if self.0.is_empty() {
@@ -49,7 +49,7 @@ impl History {
             self.0.reserve_exact(1);
         }
         let (outcome, code) = (verdict.outcome, verdict.code.as_str().into());
-        self.0.push_back(Streak { outcome, code, count: 1, since: now, until: now });
+        self.0.push_back(VerdictStreak { outcome, code, count: 1, since: now, until: now });
     }
 }
 
@@ -58,25 +58,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn like_verdicts_are_one_entry_and_old_entries_go() {
-        let mut history = History::default();
-        let mut note =
-            |at: u64, outcome, code: &str| history.note(Millis(at), &Verdict::of_host(outcome, code, ""));
+    fn equal_verdicts_are_merged_and_old_streaks_dropped() {
+        let mut history = VerdictHistory::default();
+        let mut record =
+            |at: u64, outcome, code: &str| history.record(Millis(at), &Verdict::from_host(outcome, code, ""));
         for at in 0..100 {
-            note(at, Outcome::Passed, "tcp.connected");
+            record(at, Outcome::Passed, "tcp.connected");
         }
-        note(100, Outcome::Failed, "tcp.timed-out");
-        note(101, Outcome::Failed, "tcp.unreachable");
+        record(100, Outcome::Failed, "tcp.timed-out");
+        record(101, Outcome::Failed, "tcp.unreachable");
         for at in 0..5 {
-            note(200 + at, if at % 2 == 0 { Outcome::Passed } else { Outcome::Failed }, "x");
+            record(200 + at, if at % 2 == 0 { Outcome::Passed } else { Outcome::Failed }, "x");
         }
         let mut seen: Vec<_> =
             history.newest_first().map(|s| (&*s.code, s.count, s.since.0, s.until.0)).collect();
-        assert_eq!(seen.len(), HISTORY);
+        assert_eq!(seen.len(), MAX_STREAKS);
         assert_eq!(seen.pop(), Some(("tcp.connected", 100, 0, 99)));
         assert_eq!(seen.pop(), Some(("tcp.timed-out", 1, 100, 100)));
         assert_eq!(seen.pop(), Some(("tcp.unreachable", 1, 101, 101)));
-        history.note(Millis(300), &Verdict::of_host(Outcome::Inconclusive, "", ""));
+        history.record(Millis(300), &Verdict::from_host(Outcome::Inconclusive, "", ""));
         assert_eq!(history.newest_first().last().unwrap().code.as_ref(), "tcp.timed-out");
     }
 }

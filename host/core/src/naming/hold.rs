@@ -1,10 +1,10 @@
 //! Holds back empty lists after a start, until providers have had time to register again.
 //!
 //! A list that is empty only because no provider has registered yet would make subscribers drop all
-//! providers, so it is not pushed during [`Options::restart_hold`]. A list that this node saw become empty is
+//! providers, so it is not pushed during [`NamingOptions::restart_hold`]. A list that this node saw become empty is
 //! pushed at once. Services with last-known instances are not empty to begin with.
 //!
-//! [`Options::restart_hold`]: super::Options::restart_hold
+//! [`NamingOptions::restart_hold`]: super::Options::restart_hold
 
 use super::{Naming, Subscription};
 use crate::ids::ServiceKey;
@@ -19,7 +19,7 @@ impl Naming {
 
     /// Returns when held lists and last-known instances are released, if there are any.
     pub(super) fn release_at(&self) -> Option<Millis> {
-        (!self.held.is_empty() || !self.registry.remembered.is_empty()).then(|| self.hold_until())
+        (!self.held.is_empty() || !self.registry.last_known.is_empty()).then(|| self.hold_until())
     }
 
     pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {
@@ -34,7 +34,7 @@ impl Naming {
         if now < self.hold_until() {
             return;
         }
-        self.forget_all(now);
+        self.clear_last_known(now);
         if self.held.is_empty() {
             return;
         }
@@ -45,7 +45,7 @@ impl Naming {
         );
         for (service, clients) in held {
             for client in clients {
-                self.pushes.one(now, Millis(0), &service, &client);
+                self.pushes.schedule_one(now, Millis(0), &service, &client);
             }
         }
     }

@@ -11,47 +11,49 @@ mod effect;
 mod expire;
 mod history;
 mod hold;
+mod host_queue;
 mod instances;
-mod line;
+mod last_known;
+mod parked;
 mod probe;
 mod published;
 mod push;
 mod quota;
 mod registry;
-mod remembered;
-mod resting;
-mod services;
+mod service_set;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 mod view;
 mod warnings;
 
-pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_EVERY};
+pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, Subscription, TargetId};
-pub use history::{HISTORY, History, Streak};
-pub use instances::{Instances, Iter};
-pub use probe::{ProbeLimits, ProbeState, Report};
-pub use push::{PUSH_DELAY, PUSH_RETRY};
+pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
+pub use instances::{InstanceList, Iter};
+pub use probe::{ProbeLimits, ProbeReport, ProbeState};
+pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use quota::{QuotaExceeded, Quotas};
-pub use snapshot::{Judged, Protection, Query, Selected, ServiceSnapshot, Step, Threshold};
-pub use view::{Counters, Explanation, PublisherView};
+pub use snapshot::{
+    ExclusionStep, InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot, ThresholdCheck,
+};
+pub use view::{HealthExplanation, NamingCounters, PublisherView};
 
-use crate::audit::Altered;
-use crate::health::{Profile, Rules};
-use crate::ids::{ByService, ClientId, ServiceKey};
+use crate::audit::ResourceChange;
+use crate::health::{CheckProfile, CheckRules};
+use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::{Instance, KEY_ID_GENERATOR, KEY_WARNING, Overlay};
-use crate::persist::{Change, Command, HealthFlip, MetadataEdit, Row, RowKey};
+use crate::persist::{Command, HealthTransition, MetadataEdit, Row, RowChange, RowKey};
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::switches::Switches;
-use crate::targets::{OffLimits, Targets};
+use crate::targets::{TargetAllowList, TargetDenied};
 use crate::time::Millis;
-use crate::wheel::Wheel;
-use distro::{Distro, Word};
-use probe::Probes;
-use push::{Push, Pushes};
+use crate::wheel::TimerWheel;
+use distro::{Distro, WriteOrigin};
+use probe::ProbeScheduler;
+use push::{PendingPush, PushScheduler};
 use quota::Resource;
-use registry::{Alarm, Publication, Registry};
+use registry::{OptionalDeadline, Publication, Registry};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -61,7 +63,7 @@ pub const RESTART_HOLD: Millis = Millis::from_secs(60);
 
 /// Settings of the naming state.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct NamingOptions {
     /// Minimum time between two pushes of a service to all subscribers. A single change is not delayed.
     pub push_delay: Millis,
     /// Interval of the scan for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
@@ -78,9 +80,9 @@ pub struct Options {
     /// Limits on what clients accumulate.
     pub quotas: Quotas,
     /// Parameters of health checks.
-    pub rules: Rules,
+    pub rules: CheckRules,
     /// Allow-list of check targets.
-    pub targets: Targets,
+    pub targets: TargetAllowList,
     /// Start time of this node.
     pub started: Millis,
     /// How long after the start last-known instances are served and empty lists are held back.
@@ -91,7 +93,7 @@ pub struct Options {
     pub seed: u64,
 }
 
-impl Default for Options {
+impl Default for NamingOptions {
     fn default() -> Self {
         Self {
             push_delay: PUSH_DELAY,
@@ -101,8 +103,8 @@ impl Default for Options {
             expire_instance: true,
             probe_limits: ProbeLimits::default(),
             quotas: Quotas::default(),
-            rules: Rules::default(),
-            targets: Targets::default(),
+            rules: CheckRules::default(),
+            targets: TargetAllowList::default(),
             started: Millis(0),
             restart_hold: RESTART_HOLD,
             reconnect_grace: RECONNECT_GRACE,
@@ -125,7 +127,7 @@ pub enum RegisterError {
     UnknownIdGenerator(String),
     /// A persistent instance whose address this node may not probe.
     #[error(transparent)]
-    OffLimits(#[from] OffLimits),
+    TargetDenied(#[from] TargetDenied),
     /// The request would exceed a limit.
     #[error(transparent)]
     Quota(#[from] QuotaExceeded),
@@ -144,18 +146,18 @@ pub enum DeleteServiceError {
 
 /// A heartbeat of an ephemeral HTTP instance.
 #[derive(Clone, Debug)]
-pub struct Beat {
+pub struct Heartbeat {
     /// IP address of the instance.
     pub ip: String,
     /// Port of the instance.
     pub port: u16,
     /// The instance to register if it is unknown; `None` in a light heartbeat.
-    pub full: Option<Instance>,
+    pub instance: Option<Instance>,
 }
 
 /// The response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BeatReply {
+pub struct HeartbeatReply {
     /// If `false`, the client must register again.
     pub known: bool,
     /// Time until the next heartbeat.
@@ -164,39 +166,39 @@ pub struct BeatReply {
 
 #[derive(Debug)]
 enum Timer {
-    Beat(ClientId, ServiceKey),
+    Heartbeat(ClientId, ServiceKey),
     Idle(ClientId),
     Probe(TargetId),
 }
 
 /// The effective check of a service cluster.
 #[derive(Debug)]
-struct Check {
+struct ResolvedCheck {
     settings: ClusterSettings,
     checker: Arc<CheckerSettings>,
-    profile: Profile,
+    profile: CheckProfile,
 }
 
 /// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
-type Finding = (String, Option<Altered>);
+type CheckFinding = (String, Option<ResourceChange>);
 
 /// The naming state of one node.
 #[derive(Debug)]
 pub struct Naming {
-    options: Options,
+    options: NamingOptions,
     registry: Registry,
     switches: Arc<Switches>,
-    wheel: Wheel<Timer>,
-    pushes: Pushes,
-    probes: Probes,
+    wheel: TimerWheel<Timer>,
+    pushes: PushScheduler,
+    probes: ProbeScheduler,
     /// Targets without a timer.
-    resting: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
-    checks: ByService<BTreeMap<String, Arc<Check>>>,
+    parked_targets: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
+    checks: ServiceMap<BTreeMap<String, Arc<ResolvedCheck>>>,
     dirty: BTreeSet<ServiceKey>,
-    flips: Vec<(HealthFlip, Altered)>,
+    flips: Vec<(HealthTransition, ResourceChange)>,
     /// Check results waiting to be proposed as overlays.
-    found: BTreeMap<(ServiceKey, MetadataEdit), Vec<Finding>>,
-    out: Vec<Effect>,
+    findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<CheckFinding>>,
+    effects: Vec<Effect>,
     /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
     clean_at: Option<Millis>,
@@ -214,27 +216,27 @@ pub struct Naming {
 
 impl Default for Naming {
     fn default() -> Self {
-        Self::new(Options::default())
+        Self::new(NamingOptions::default())
     }
 }
 
 impl Naming {
     /// Creates an empty state.
-    pub fn new(options: Options) -> Self {
+    pub fn new(options: NamingOptions) -> Self {
         Self {
-            probes: Probes::new(options.probe_limits),
+            probes: ProbeScheduler::new(options.probe_limits),
             random: options.seed | 1,
             options,
             registry: Registry::default(),
             switches: Arc::default(),
-            wheel: Wheel::default(),
-            pushes: Pushes::default(),
-            resting: BTreeMap::new(),
-            checks: ByService::default(),
+            wheel: TimerWheel::default(),
+            pushes: PushScheduler::default(),
+            parked_targets: BTreeMap::new(),
+            checks: ServiceMap::default(),
             dirty: BTreeSet::new(),
             flips: Vec::new(),
-            found: BTreeMap::new(),
-            out: Vec::new(),
+            findings: BTreeMap::new(),
+            effects: Vec::new(),
             orphans: BTreeMap::new(),
             clean_at: None,
             sweep_at: None,
@@ -286,44 +288,44 @@ impl Naming {
         service: &ServiceKey,
         instances: Vec<Instance>,
     ) -> Result<(), RegisterError> {
-        let service = &self.registry.own(service);
+        let service = &self.registry.intern(service);
         self.admit(service, true)?;
-        let former = self.registry.publication(client, service).cloned();
-        if former.is_none() {
+        let previous = self.registry.publication(client, service).cloned();
+        if previous.is_none() {
             self.check_service_quota(service)?;
         }
-        let more = instances.len().max(1).saturating_sub(former.as_ref().map_or(0, Publication::weight));
+        let more = instances.len().max(1).saturating_sub(previous.as_ref().map_or(0, Publication::weight));
         let usage = self.check_client_quota(address, client, Resource::Instances, more)?;
-        let known = former.as_ref().map_or(&[][..], |former| &former.instances);
+        let known = previous.as_ref().map_or(&[][..], |previous| &previous.instances);
         let ids = known.iter().rev().filter(|one| one.id.is_some());
         let ids: BTreeMap<_, _> = ids.map(|one| ((one.ip.as_str(), one.port), one)).collect();
-        let mut named = Vec::with_capacity(instances.len());
+        let mut with_ids = Vec::with_capacity(instances.len());
         for instance in instances {
-            let kept = ids.get(&(instance.ip.as_str(), instance.port)).map(|one| Arc::clone(one));
+            let existing = ids.get(&(instance.ip.as_str(), instance.port)).map(|one| Arc::clone(one));
             let instance = Instance { ephemeral: true, ..instance };
-            named.push(Arc::new(self.with_id(now, service, instance, kept.as_ref())?));
+            with_ids.push(Arc::new(self.with_id(now, service, instance, existing.as_ref())?));
         }
-        self.see(now, client);
-        let pulse = if named == known {
+        self.touch_client(now, client);
+        let pulse = if with_ids == known {
             self.registry.publication(client, service).and_then(|same| {
-                same.hear(now);
-                same.pulse()
+                same.touch(now);
+                same.heartbeat_state()
             })
         } else {
             let (beat_due, target) =
-                former.map(|former| (former.beat_due, former.target)).unwrap_or_default();
-            let publication = Publication { beat_due, target, usage, ..Publication::new(now, named) };
+                previous.map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
+            let publication = Publication { beat_due, target, usage, ..Publication::new(now, with_ids) };
             let pulse = self.registry.publish(now, client, service, true, publication);
             // Without stored metadata no cluster has a checker.
             if target.is_some() || self.registry.metadata.contains_key(service) {
-                self.aim(now, client, service);
+                self.sync_target(now, client, service);
             }
-            self.changed(now, service);
+            self.mark_changed(now, service);
             pulse
         };
         // Record the write even if nothing changed: a deregistration from another member may be in flight.
-        self.wrote(now, client, service, Word::Client);
-        self.expect_beat_by(now, client, service, pulse);
+        self.record_write(now, client, service, WriteOrigin::Client);
+        self.expect_beat_with(now, client, service, pulse);
         Ok(())
     }
 
@@ -343,19 +345,19 @@ impl Naming {
         service: &ServiceKey,
         address: Option<(&str, u16)>,
     ) {
-        let former = self.registry.unpublish(now, client, service);
-        if let Some(former) = &former {
-            self.see(now, client);
-            self.forget_target(former);
-            self.changed(now, service);
+        let previous = self.registry.unpublish(now, client, service);
+        if let Some(previous) = &previous {
+            self.touch_client(now, client);
+            self.remove_target(previous);
+            self.mark_changed(now, service);
         }
         if let Some((ip, port)) = address {
-            self.forget(now, service, ip, port);
+            self.remove_last_known(now, service, ip, port);
         }
         // Record the write even if there was nothing: a registration from another member may be in flight.
-        self.wrote(now, client, service, Word::Client);
+        self.record_write(now, client, service, WriteOrigin::Client);
         if self.distro.is_some() && client.is_ephemeral() {
-            let published = former.iter().flat_map(|former| former.instances.iter());
+            let published = previous.iter().flat_map(|previous| previous.instances.iter());
             let addresses: HashSet<_> = published.map(|one| (&*one.ip, one.port)).chain(address).collect();
             self.remove_deregistered_copies(now, client, service, &addresses);
         }
@@ -369,8 +371,8 @@ impl Naming {
         &mut self,
         now: Millis,
         service: &ServiceKey,
-        beat: Beat,
-    ) -> Result<BeatReply, RegisterError> {
+        beat: Heartbeat,
+    ) -> Result<HeartbeatReply, RegisterError> {
         self.beat_from(now, None, service, beat)
     }
 
@@ -383,32 +385,32 @@ impl Naming {
         now: Millis,
         address: Option<&str>,
         service: &ServiceKey,
-        beat: Beat,
-    ) -> Result<BeatReply, RegisterError> {
+        beat: Heartbeat,
+    ) -> Result<HeartbeatReply, RegisterError> {
         let client = ClientId::address(&beat.ip, beat.port, true);
         let default = Millis(self.switches.client_beat_interval);
         let Some(publication) = self.registry.publication(&client, service) else {
-            let Some(instance) = beat.full else {
-                return Ok(BeatReply { known: false, interval: default });
+            let Some(instance) = beat.instance else {
+                return Ok(HeartbeatReply { known: false, interval: default });
             };
-            let interval = own_interval(&instance).unwrap_or(default);
+            let interval = custom_beat_interval(&instance).unwrap_or(default);
             self.register_from(now, address, &client, service, vec![instance])?;
-            return Ok(BeatReply { known: true, interval });
+            return Ok(HeartbeatReply { known: true, interval });
         };
-        publication.hear(now);
-        let interval = publication.instances.first().and_then(|i| own_interval(i)).unwrap_or(default);
-        if publication.is(true) {
-            let pulse = publication.pulse();
-            self.heard(now, &client, service);
-            self.expect_beat_by(now, &client, service, pulse);
+        publication.touch(now);
+        let interval = publication.instances.first().and_then(|i| custom_beat_interval(i)).unwrap_or(default);
+        if publication.all_have_health(true) {
+            let pulse = publication.heartbeat_state();
+            self.forward_heartbeat(now, &client, service);
+            self.expect_beat_with(now, &client, service, pulse);
         } else {
-            self.registry.turn(&client, service, true);
-            self.changed(now, service);
-            self.wrote(now, &client, service, Word::Node);
+            self.registry.set_health(&client, service, true);
+            self.mark_changed(now, service);
+            self.record_write(now, &client, service, WriteOrigin::Node);
             self.expect_beat(now, &client, service);
         }
-        self.see(now, &client);
-        Ok(BeatReply { known: true, interval })
+        self.touch_client(now, &client);
+        Ok(HeartbeatReply { known: true, interval })
     }
 
     /// Adds a subscription. A new or changed subscription triggers a push to that subscriber only.
@@ -434,19 +436,19 @@ impl Naming {
         {
             is_new = false;
             if **old == subscription {
-                client.hear(now);
+                client.touch(now);
                 return Ok(());
             }
         }
         let usage = self.check_client_quota(address, &id, Resource::Subscriptions, is_new.into())?;
-        self.see(now, &id);
-        let service = self.registry.own(&subscription.service);
+        self.touch_client(now, &id);
+        let service = self.registry.intern(&subscription.service);
         let subscription = Subscription { service: service.clone(), ..subscription };
         let (client, _) = self.registry.client(now, &id);
         let subscription = Arc::new(subscription);
         client.subscribe(&subscription, usage);
         self.registry.subscribers.entry(service.clone()).or_default().insert(id.clone(), subscription);
-        self.pushes.one(now, self.options.push_delay, &service, &id);
+        self.pushes.schedule_one(now, self.options.push_delay, &service, &id);
         Ok(())
     }
 
@@ -465,20 +467,21 @@ impl Naming {
 
     /// Adds the client of a new connection.
     pub fn connect(&mut self, now: Millis, client: &ClientId) {
-        self.see(now, client);
+        self.touch_client(now, client);
     }
 
     /// Removes a client with its publications and subscriptions.
     pub fn disconnect(&mut self, now: Millis, id: &ClientId) {
-        let word = if matches!(id, ClientId::Connection(_)) { Word::Client } else { Word::Node };
+        let origin =
+            if matches!(id, ClientId::Connection(_)) { WriteOrigin::Client } else { WriteOrigin::Node };
         let Some(client) = self.registry.clients.get(id) else { return };
         let services: Vec<ServiceKey> = client.services.iter().cloned().collect();
         let subscriptions: Vec<ServiceKey> = client.subscriptions().map(|one| one.service.clone()).collect();
         for service in services {
-            if let Some(former) = self.registry.unpublish(now, id, &service) {
-                self.forget_target(&former);
-                self.changed(now, &service);
-                self.wrote(now, id, &service, word);
+            if let Some(previous) = self.registry.unpublish(now, id, &service) {
+                self.remove_target(&previous);
+                self.mark_changed(now, &service);
+                self.record_write(now, id, &service, origin);
             }
         }
         for service in subscriptions {
@@ -490,15 +493,15 @@ impl Naming {
     /// Schedules a retry of a failed push, if the client is still subscribed.
     pub fn push_failed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         if self.registry.subscribers.get(service).is_some_and(|all| all.contains_key(client)) {
-            self.pushes.one(now, PUSH_RETRY, service, client);
+            self.pushes.schedule_one(now, PUSH_RETRY_DELAY, service, client);
         }
     }
 
     /// Pushes the matching services again, for when their lists are presented differently although no
     /// instance changed.
-    pub fn push_again(&mut self, now: Millis, is_one: impl Fn(&ServiceKey) -> bool) {
-        for service in self.registry.subscribers.keys().filter(|service| is_one(service)) {
-            self.pushes.everyone(now, self.options.push_delay, service);
+    pub fn repush(&mut self, now: Millis, matches: impl Fn(&ServiceKey) -> bool) {
+        for service in self.registry.subscribers.keys().filter(|service| matches(service)) {
+            self.pushes.schedule_all(now, self.options.push_delay, service);
         }
     }
 
@@ -553,7 +556,7 @@ impl Naming {
     /// # Errors
     /// Fails if the service does not exist or has instances.
     pub fn delete_service(&mut self, service: &ServiceKey) -> Result<(), DeleteServiceError> {
-        let remembered = self.registry.remembered.has(service);
+        let remembered = self.registry.last_known.contains_service(service);
         match self.registry.services.get(service) {
             _ if remembered => Err(DeleteServiceError::NotEmpty(service.grouped())),
             None => Err(DeleteServiceError::NotFound(service.grouped())),
@@ -572,7 +575,7 @@ impl Naming {
         self.switches = Arc::new(switches);
         self.checks.clear();
         self.wake_all(now, None);
-        self.out.push(Effect::Switches(self.switches.clone()));
+        self.effects.push(Effect::Switches(self.switches.clone()));
     }
 
     /// Returns the effective switches.
@@ -581,7 +584,7 @@ impl Naming {
     }
 
     /// Applies a committed change.
-    pub fn committed(&mut self, now: Millis, change: Change) {
+    pub fn apply_committed(&mut self, now: Millis, change: RowChange) {
         match (change.key, change.row) {
             (RowKey::Switches, Some(Row::Switches(switches))) => self.override_switches(now, *switches),
             (RowKey::Switches, _) => self.override_switches(now, Switches::default()),
@@ -591,8 +594,8 @@ impl Naming {
                 self.orphans.remove(&RowKey::Service(service.clone()));
                 self.checks.remove(&service);
                 self.wake_all(now, Some(&service));
-                self.aim_all(now, &service);
-                self.changed(now, &service);
+                self.sync_targets(now, &service);
+                self.mark_changed(now, &service);
             }
             (RowKey::Service(service), _) => self.metadata_removed(now, &service),
             (RowKey::Instance(service, address), Some(Row::Instance(instance))) => {
@@ -605,9 +608,9 @@ impl Naming {
             }
             (RowKey::Overlay(service, id), row) => self.put_overlay(now, &service, id, row),
             (RowKey::Plugin(kind, name), Some(Row::Plugin(wanted))) => {
-                self.out.push(Effect::Plugin(kind, name, wanted));
+                self.effects.push(Effect::Plugin(kind, name, wanted));
             }
-            (RowKey::Labels, Some(Row::Labels(labels))) => self.out.push(Effect::Labels(labels)),
+            (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
             // Such rows are never removed.
             (RowKey::Plugin(..) | RowKey::Labels, _) => {}
             // The other rows do not concern naming.
@@ -616,11 +619,12 @@ impl Naming {
     }
 
     fn put_persistent(&mut self, now: Millis, service: &ServiceKey, address: &str, instance: Instance) {
-        let service = &self.registry.own(service);
+        let service = &self.registry.intern(service);
         let client = persistent_client(address);
         let instance = Arc::new(instance);
-        let former = self.registry.publication(&client, service);
-        let (target, same) = former.map_or((None, false), |p| (p.target, *p.instances == [instance.clone()]));
+        let previous = self.registry.publication(&client, service);
+        let (target, same) =
+            previous.map_or((None, false), |p| (p.target, *p.instances == [instance.clone()]));
         if same {
             return;
         }
@@ -629,7 +633,7 @@ impl Naming {
         let mut publication = Publication::new(now, vec![instance]);
         publication.target = Some(target);
         self.registry.publish(now, &client, service, false, publication);
-        self.changed(now, service);
+        self.mark_changed(now, service);
     }
 
     fn put_overlay(&mut self, now: Millis, service: &ServiceKey, id: String, row: Option<Row>) {
@@ -651,9 +655,9 @@ impl Naming {
                 }
             }
         }
-        self.registry.review(service);
+        self.registry.invalidate_draft(service);
         if self.registry.services.contains_key(service) {
-            self.changed(now, service);
+            self.mark_changed(now, service);
         } else {
             self.find_orphan_overlays(now, service);
         }
@@ -666,8 +670,8 @@ impl Naming {
             let client = ClientId::Address { address: address.into(), ephemeral: true };
             if let Some(publication) = self.registry.publication(&client, service) {
                 let at = publication.beat.at();
-                publication.beat_due = Alarm::at(at);
-                self.wheel.insert(at, Timer::Beat(client, service.clone()));
+                publication.beat_due = OptionalDeadline::at(at);
+                self.wheel.insert(at, Timer::Heartbeat(client, service.clone()));
             }
         }
     }
@@ -680,8 +684,8 @@ impl Naming {
         match self.registry.services.get(service) {
             Some(known) if known.publications.is_empty() => self.drop_service(service),
             Some(_) => {
-                self.aim_all(now, service);
-                self.changed(now, service);
+                self.sync_targets(now, service);
+                self.mark_changed(now, service);
             }
             None => {}
         }
@@ -693,28 +697,28 @@ impl Naming {
         }
         self.registry.empty.remove(service);
         self.checks.remove(service);
-        if self.registry.remembered.has(service) {
+        if self.registry.last_known.contains_service(service) {
             self.dirty.insert(service.clone()); // Its last-known instances are still listed.
         } else {
             self.dirty.remove(service);
-            self.out.push(Effect::Unpublish(service.clone()));
+            self.effects.push(Effect::Unpublish(service.clone()));
         }
     }
 
     /// Schedules a new snapshot and a push.
-    fn changed(&mut self, now: Millis, service: &ServiceKey) {
+    fn mark_changed(&mut self, now: Millis, service: &ServiceKey) {
         self.dirty.insert(service.clone());
         if !self.registry.subscribers.contains_key(service) {
             return;
         }
         let known = self.registry.services.get(service);
         let is_empty = known.is_none_or(|known| known.publications.is_empty());
-        if is_empty && !self.registry.remembered.has(service) {
+        if is_empty && !self.registry.last_known.contains_service(service) {
             // A client that re-registers first deregisters. Delay the empty list so that subscribers never
             // see that gap.
-            self.pushes.everyone_later(now, self.options.push_delay, service);
+            self.pushes.schedule_all_delayed(now, self.options.push_delay, service);
         } else {
-            self.pushes.everyone(now, self.options.push_delay, service);
+            self.pushes.schedule_all(now, self.options.push_delay, service);
         }
     }
 
@@ -733,8 +737,8 @@ impl Naming {
             "simple" => Ok(instance),
             "snowflake" => {
                 let suffix = format!("#{}#{}", instance.cluster, service.grouped());
-                let kept = known.and_then(|k| k.id.clone()).filter(|id| id.ends_with(&suffix));
-                let id = kept.unwrap_or_else(|| format!("{}{suffix}", self.snowflake(now)).into());
+                let existing = known.and_then(|k| k.id.clone()).filter(|id| id.ends_with(&suffix));
+                let id = existing.unwrap_or_else(|| format!("{}{suffix}", self.snowflake(now)).into());
                 Ok(Instance { id: Some(id), ..instance })
             }
             other => Err(RegisterError::UnknownIdGenerator(other.to_owned())),
@@ -756,8 +760,8 @@ impl Naming {
     }
 
     /// Returns a random number in `0..=max`.
-    fn random_up_to(&mut self, most: u64) -> u64 {
-        if most == 0 { 0 } else { self.random() % (most + 1) }
+    fn random_up_to(&mut self, max: u64) -> u64 {
+        if max == 0 { 0 } else { self.random() % (max + 1) }
     }
 
     /// Returns when [`Naming::tick`] is next due.
@@ -773,12 +777,12 @@ impl Naming {
         self.wheel.advance(now, |timer| due.push(timer));
         for timer in due {
             match timer {
-                Timer::Beat(client, service) => self.beat_due(now, &client, &service),
+                Timer::Heartbeat(client, service) => self.beat_due(now, &client, &service),
                 Timer::Idle(client) => self.idle_due(now, &client),
                 Timer::Probe(id) => self.probe_due(now, id),
             }
         }
-        self.start_waiting(now);
+        self.start_queued(now);
         self.housekeeping(now);
         self.release(now);
         self.distro_due(now);
@@ -786,14 +790,16 @@ impl Naming {
     }
 
     fn push_due(&mut self, now: Millis) {
-        for (service, Push { to, since, .. }) in self.pushes.due(now, self.options.push_delay) {
+        for (service, PendingPush { to, since, .. }) in self.pushes.take_due(now, self.options.push_delay) {
             if !self.switches.push_enabled {
                 continue;
             }
             let Some(subscribers) = self.registry.subscribers.get(&service) else { continue };
             let to: Vec<Arc<Subscription>> = match to {
-                push::To::Everyone => subscribers.values().cloned().collect(),
-                push::To::These(ids) => ids.iter().filter_map(|id| subscribers.get(id)).cloned().collect(),
+                push::Recipients::All => subscribers.values().cloned().collect(),
+                push::Recipients::Only(ids) => {
+                    ids.iter().filter_map(|id| subscribers.get(id)).cloned().collect()
+                }
             };
             self.push(now, since, &service, to);
         }
@@ -801,23 +807,23 @@ impl Naming {
 
     fn push(&mut self, now: Millis, since: Millis, service: &ServiceKey, to: Vec<Arc<Subscription>>) {
         let known = self.registry.services.get(service);
-        let seen = known.is_some_and(|known| known.ever_published);
+        let was_published = known.is_some_and(|known| known.ever_published);
         let snapshot = match known.and_then(|known| known.snapshot.clone()) {
             Some(snapshot) if !self.dirty.contains(service) => Some(snapshot),
             _ => self.refresh(now, service),
         };
-        let snapshot = snapshot.unwrap_or_else(|| self.nothing(service));
-        if snapshot.instances.is_empty() && !seen && now < self.hold_until() {
+        let snapshot = snapshot.unwrap_or_else(|| self.empty_snapshot(service));
+        if snapshot.instances.is_empty() && !was_published && now < self.hold_until() {
             return self.hold(service, &to);
         }
         self.held.remove(service);
         if !to.is_empty() {
-            self.out.push(Effect::Push { since, snapshot, to });
+            self.effects.push(Effect::Push { since, snapshot, to });
         }
     }
 
     /// Returns the snapshot pushed for an unknown service.
-    fn nothing(&mut self, service: &ServiceKey) -> Arc<ServiceSnapshot> {
+    fn empty_snapshot(&mut self, service: &ServiceKey) -> Arc<ServiceSnapshot> {
         self.revision += 1;
         Arc::new(ServiceSnapshot::empty(service.clone(), self.revision))
     }
@@ -826,38 +832,40 @@ impl Naming {
     fn refresh(&mut self, now: Millis, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
         self.dirty.remove(service);
         self.revision += 1;
-        let moved = self.registry.moved(service);
+        let overlay_presence = self.registry.take_overlay_presence(service);
         let snapshot = self.registry.snapshot(service, self.revision);
-        match moved {
-            Some(moved) => self.note_overlays(now, service, moved),
+        match overlay_presence {
+            Some(overlay_presence) => self.track_orphan_overlays(now, service, overlay_presence),
             None => self.find_orphan_overlays(now, service),
         }
-        self.out.extend(snapshot.clone().map(Effect::Publish));
+        self.effects.extend(snapshot.clone().map(Effect::Publish));
         snapshot
     }
 
     /// Returns the effects of the steps since the last call, in order. Snapshots are published before
     /// responses are sent.
-    pub fn effects(&mut self, now: Millis) -> Vec<Effect> {
+    pub fn take_effects(&mut self, now: Millis) -> Vec<Effect> {
         while let Some(service) = self.dirty.pop_first() {
             self.refresh(now, &service);
         }
         self.suspect_replaced(now);
         if !self.flips.is_empty() {
-            let (flips, turned) = std::mem::take(&mut self.flips).into_iter().unzip();
-            self.out.push(Effect::Propose { command: Command::SetHealth { flips }, turned });
+            let (flips, transitions) = std::mem::take(&mut self.flips).into_iter().unzip();
+            self.effects
+                .push(Effect::Propose { command: Command::SetHealth { transitions: flips }, transitions });
         }
-        for ((service, edit), found) in std::mem::take(&mut self.found) {
-            let (metadata_ids, turned): (_, Vec<_>) = found.into_iter().unzip();
+        for ((service, edit), found) in std::mem::take(&mut self.findings) {
+            let (metadata_ids, transitions): (_, Vec<_>) = found.into_iter().unzip();
             let command = Command::BatchMetadata { service, metadata_ids, edit };
-            self.out.push(Effect::Propose { command, turned: turned.into_iter().flatten().collect() });
+            self.effects
+                .push(Effect::Propose { command, transitions: transitions.into_iter().flatten().collect() });
         }
         self.sync(now);
-        std::mem::take(&mut self.out)
+        std::mem::take(&mut self.effects)
     }
 }
 
-fn own_interval(instance: &Instance) -> Option<Millis> {
+fn custom_beat_interval(instance: &Instance) -> Option<Millis> {
     crate::instance::timing(&instance.metadata, crate::instance::KEY_BEAT_INTERVAL)
 }
 

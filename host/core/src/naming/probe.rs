@@ -4,11 +4,11 @@
 //! actual start, and the delay is measured.
 
 use super::effect::TargetId;
-use super::history::History;
-use super::line::Lines;
-use super::warnings::Warned;
-use crate::damping::Damping;
-use crate::health::{self, Counts, Profile};
+use super::history::VerdictHistory;
+use super::host_queue::HostQueues;
+use super::warnings::WarningCounts;
+use crate::damping::FlapDamping;
+use crate::health::{self, CheckProfile, VerdictCounts};
 use crate::ids::{ClientId, ServiceKey};
 use crate::plugin::{Outcome, Verdict};
 use crate::time::Millis;
@@ -18,18 +18,18 @@ use std::sync::Arc;
 
 /// The result of a probe.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct ProbeReport {
     /// The checker's verdict; [`Outcome::Inconclusive`] for any failure that the target did not cause.
     pub verdict: Verdict,
     /// Duration of the probe.
-    pub took: Millis,
+    pub duration: Millis,
 }
 
 /// State of one target, for `explain`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProbeState {
     /// Consecutive results.
-    pub counts: Counts,
+    pub counts: VerdictCounts,
     /// Current interval.
     pub interval: Millis,
     /// Probes started.
@@ -39,17 +39,17 @@ pub struct ProbeState {
     /// The last verdict and its time.
     pub last: Option<(Millis, Arc<Verdict>)>,
     /// Recent verdicts.
-    pub history: History,
+    pub history: VerdictHistory,
     /// Flap damping state.
-    pub damping: Damping,
+    pub damping: FlapDamping,
     /// Delay of the last probe's start.
     pub lateness: Millis,
     /// Failures that other members did not confirm.
-    pub contested: u64,
+    pub unconfirmed_failures: u64,
 }
 
 #[derive(Debug)]
-pub(super) struct Probe {
+pub(super) struct ProbeTarget {
     pub client: ClientId,
     pub service: ServiceKey,
     pub host: ArcStr,
@@ -58,9 +58,9 @@ pub(super) struct Probe {
     pub running: bool,
     waiting: bool,
     /// Deadline of a pending request for second opinions.
-    asking: Option<Millis>,
+    opinions_deadline: Option<Millis>,
     /// Conclusive verdicts without a warning that are needed to clear the last one.
-    pub warned: u32,
+    pub warning_countdown: u32,
 }
 
 /// Maximum numbers of concurrent probes.
@@ -79,44 +79,44 @@ impl Default for ProbeLimits {
 }
 
 /// What to do when a target's timer fires.
-pub(super) enum Due {
+pub(super) enum DueAction {
     Start,
     Skip,
-    Gone,
+    Wait,
 }
 
 #[derive(Debug)]
-pub(super) struct Probes {
+pub(super) struct ProbeScheduler {
     /// Boxed, so that growth copies little and removed targets free their memory.
-    slots: Vec<(NonZeroU32, Option<Box<Probe>>)>,
+    slots: Vec<(NonZeroU32, Option<Box<ProbeTarget>>)>,
     free: Vec<u32>,
     running: usize,
-    lines: Lines,
-    most: usize,
+    queues: HostQueues,
+    max_running: usize,
     pub overlaps: u64,
     /// Targets held unhealthy by flap damping.
-    pub held: usize,
+    pub suppressed: usize,
     /// Number of times that suppression began.
-    pub holds: u64,
+    pub suppressions: u64,
     /// Targets with a warning.
-    pub warned: Warned,
+    pub warned: WarningCounts,
     /// Most targets get the same verdict, so they share this allocation.
-    usual: Arc<Verdict>,
+    last_verdict: Arc<Verdict>,
 }
 
-impl Probes {
+impl ProbeScheduler {
     pub(super) fn new(limits: ProbeLimits) -> Self {
         Self {
             slots: Vec::new(),
             free: Vec::new(),
             running: 0,
-            lines: Lines::new(limits.host),
-            most: limits.node,
+            queues: HostQueues::new(limits.host),
+            max_running: limits.node,
             overlaps: 0,
-            held: 0,
-            holds: 0,
-            warned: Warned::default(),
-            usual: Arc::new(Verdict::of_host(Outcome::Inconclusive, "", "")),
+            suppressed: 0,
+            suppressions: 0,
+            warned: WarningCounts::default(),
+            last_verdict: Arc::new(Verdict::from_host(Outcome::Inconclusive, "", "")),
         }
     }
 
@@ -129,7 +129,7 @@ impl Probes {
     }
 
     pub(super) fn waiting(&self) -> usize {
-        self.lines.waiting()
+        self.queues.waiting()
     }
 
     /// Adds a target that is first due at `due`.
@@ -142,17 +142,17 @@ impl Probes {
         interval: Millis,
     ) -> TargetId {
         let state = ProbeState {
-            counts: Counts::default(),
+            counts: VerdictCounts::default(),
             interval,
             runs: 0,
             inconclusive: 0,
             last: None,
-            history: History::default(),
-            damping: Damping::default(),
+            history: VerdictHistory::default(),
+            damping: FlapDamping::default(),
             lateness: Millis(0),
-            contested: 0,
+            unconfirmed_failures: 0,
         };
-        let probe = Probe {
+        let probe = ProbeTarget {
             client: client.clone(),
             service: service.clone(),
             host: host.clone(),
@@ -160,8 +160,8 @@ impl Probes {
             due,
             running: false,
             waiting: false,
-            asking: None,
-            warned: 0,
+            opinions_deadline: None,
+            warning_countdown: 0,
         };
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push((NonZeroU32::MIN, None));
@@ -173,10 +173,10 @@ impl Probes {
     }
 
     pub(super) fn remove(&mut self, id: TargetId) {
-        self.forget_warning(id);
+        self.clear_warning(id);
         let Some(probe) = self.get_mut(id) else { return };
-        let (running, held, host) = (probe.running, probe.state.damping.held(), probe.host.clone());
-        self.held -= usize::from(held);
+        let (running, held, host) = (probe.running, probe.state.damping.suppressed(), probe.host.clone());
+        self.suppressed -= usize::from(held);
         if running {
             self.release(&host);
         }
@@ -185,42 +185,42 @@ impl Probes {
         self.free.push(id.index);
     }
 
-    pub(super) fn get(&self, id: TargetId) -> Option<&Probe> {
+    pub(super) fn get(&self, id: TargetId) -> Option<&ProbeTarget> {
         self.slots.get(id.index as usize).filter(|slot| slot.0 == id.generation)?.1.as_deref()
     }
 
-    pub(super) fn get_mut(&mut self, id: TargetId) -> Option<&mut Probe> {
+    pub(super) fn get_mut(&mut self, id: TargetId) -> Option<&mut ProbeTarget> {
         self.slots.get_mut(id.index as usize).filter(|slot| slot.0 == id.generation)?.1.as_deref_mut()
     }
 
     /// Decides whether a due target starts, is queued, or is skipped because it is still running (Nacos:
     /// "started before last one finished"). In the last case the interval adapts as after a slow response.
-    pub(super) fn due(&mut self, id: TargetId, profile: &Profile) -> Due {
-        let room = self.running < self.most;
-        let busy = self.get(id).is_some_and(|probe| self.lines.is_full(&probe.host));
-        let Some(probe) = self.get_mut(id) else { return Due::Gone };
+    pub(super) fn on_due(&mut self, id: TargetId, profile: &CheckProfile) -> DueAction {
+        let has_capacity = self.running < self.max_running;
+        let busy = self.get(id).is_some_and(|probe| self.queues.is_full(&probe.host));
+        let Some(probe) = self.get_mut(id) else { return DueAction::Wait };
         if probe.waiting {
-            return Due::Gone;
+            return DueAction::Wait;
         }
         if probe.running {
-            let slow = health::Result { outcome: Outcome::Failed, took: Millis(0) };
+            let slow = health::ProbeResult { outcome: Outcome::Failed, duration: Millis(0) };
             probe.state.interval = health::next_interval(probe.state.interval, &slow, profile);
             self.overlaps += 1;
-            return Due::Skip;
+            return DueAction::Skip;
         }
-        if room && !busy {
-            return Due::Start;
+        if has_capacity && !busy {
+            return DueAction::Start;
         }
         probe.waiting = true;
         let host = probe.host.clone();
-        self.lines.wait(&host, id);
-        Due::Gone
+        self.queues.enqueue(&host, id);
+        DueAction::Wait
     }
 
     /// Dequeues the next target that may start.
     pub(super) fn next_waiting(&mut self) -> Option<TargetId> {
-        while self.running < self.most {
-            let id = self.lines.next()?;
+        while self.running < self.max_running {
+            let id = self.queues.next()?;
             if let Some(probe) = self.get_mut(id) {
                 probe.waiting = false;
                 return Some(id);
@@ -230,110 +230,112 @@ impl Probes {
     }
 
     /// Records the start of a probe.
-    pub(super) fn started(&mut self, now: Millis, id: TargetId) {
+    pub(super) fn start(&mut self, now: Millis, id: TargetId) {
         let Some(probe) = self.get_mut(id) else { return };
         probe.running = true;
         probe.state.runs += 1;
         probe.state.lateness = now.since(probe.due);
         let host = probe.host.clone();
         self.running += 1;
-        self.lines.started(host);
+        self.queues.started(host);
     }
 
     /// Sets and returns the time at which a target is next due.
-    pub(super) fn again(&mut self, now: Millis, id: TargetId, jitter: Millis) -> Option<Millis> {
+    pub(super) fn reschedule(&mut self, now: Millis, id: TargetId, jitter: Millis) -> Option<Millis> {
         let probe = self.get_mut(id)?;
         probe.due = now + probe.state.interval + jitter;
         Some(probe.due)
     }
 
     /// Records a result, and returns the instance's new health if it changes.
-    pub(super) fn finished(
+    pub(super) fn finish(
         &mut self,
         now: Millis,
         id: TargetId,
-        report: Report,
+        report: ProbeReport,
         healthy: bool,
-        profile: &Profile,
+        profile: &CheckProfile,
     ) -> Option<bool> {
-        let Report { verdict, took } = report;
-        if *self.usual != verdict {
-            self.usual = Arc::new(verdict);
+        let ProbeReport { verdict, duration } = report;
+        if *self.last_verdict != verdict {
+            self.last_verdict = Arc::new(verdict);
         }
-        let verdict = self.usual.clone();
+        let verdict = self.last_verdict.clone();
         let probe = self.get_mut(id)?;
         let was_running = std::mem::take(&mut probe.running);
         let host = probe.host.clone();
         let outcome = verdict.outcome;
-        let result = health::Result { outcome, took };
+        let result = health::ProbeResult { outcome, duration };
         probe.state.interval = health::next_interval(probe.state.interval, &result, profile);
         probe.state.inconclusive += u64::from(outcome == Outcome::Inconclusive);
-        probe.state.history.note(now, &verdict);
+        probe.state.history.record(now, &verdict);
         probe.state.last = Some((now, verdict));
         let state = &mut probe.state;
-        let was_held = state.damping.held();
-        let turned = state.counts.count(state.damping.believed(healthy), outcome, profile);
-        let turned = state.damping.turn(now, healthy, outcome, turned, &profile.damping());
-        let held = state.damping.held();
-        self.held = self.held + usize::from(held) - usize::from(was_held);
-        self.holds += u64::from(held && !was_held);
+        let was_held = state.damping.suppressed();
+        let transition = state.counts.record(state.damping.undamped_health(healthy), outcome, profile);
+        let transition = state.damping.apply(now, healthy, outcome, transition, &profile.damping());
+        let held = state.damping.suppressed();
+        self.suppressed = self.suppressed + usize::from(held) - usize::from(was_held);
+        self.suppressions += u64::from(held && !was_held);
         if was_running {
             self.release(&host);
         }
-        turned
+        transition
     }
 
     /// Returns whether second opinions may be requested now, and if so records the request.
-    pub(super) fn asks(&mut self, now: Millis, id: TargetId, until: Millis) -> bool {
+    pub(super) fn request_opinions(&mut self, now: Millis, id: TargetId, until: Millis) -> bool {
         let Some(probe) = self.get_mut(id) else { return false };
-        let may = probe.asking.is_none_or(|until| until <= now);
-        if may {
-            probe.asking = Some(until);
+        let allowed = probe.opinions_deadline.is_none_or(|until| until <= now);
+        if allowed {
+            probe.opinions_deadline = Some(until);
         }
-        may
+        allowed
     }
 
     /// Records whether other members confirmed the failure. Returns `false` if no request was pending.
-    pub(super) fn answered(&mut self, id: TargetId, confirmed: bool) -> bool {
+    pub(super) fn finish_opinions(&mut self, id: TargetId, confirmed: bool) -> bool {
         let Some(probe) = self.get_mut(id) else { return false };
-        let asked = probe.asking.take().is_some();
-        if asked && !confirmed {
+        let requested = probe.opinions_deadline.take().is_some();
+        if requested && !confirmed {
             let state = &mut probe.state;
-            let was_held = state.damping.held();
-            state.contested += 1;
-            state.damping.contested();
-            self.held -= usize::from(was_held);
+            let was_held = state.damping.suppressed();
+            state.unconfirmed_failures += 1;
+            state.damping.revert_transition();
+            self.suppressed -= usize::from(was_held);
         }
-        asked
+        requested
     }
 
     fn release(&mut self, host: &ArcStr) {
         self.running = self.running.saturating_sub(1);
-        self.lines.ended(host);
+        self.queues.ended(host);
     }
 }
 
-impl Probes {
+impl ProbeScheduler {
     /// Records an outcome, and returns the new warning state if it changed. A warning lasts until `rise`
     /// conclusive verdicts without one, so an intermittent warning is logged once.
-    pub(super) fn conclude(&mut self, id: TargetId, outcome: Outcome, rise: u32) -> Option<bool> {
+    pub(super) fn update_warning(&mut self, id: TargetId, outcome: Outcome, rise: u32) -> Option<bool> {
         let probe = self.get_mut(id)?;
-        let left = match outcome {
+        let remaining = match outcome {
             Outcome::Warning => rise.max(1),
-            Outcome::Inconclusive => probe.warned,
-            Outcome::Passed | Outcome::Failed | Outcome::FailedNow => probe.warned.saturating_sub(1),
+            Outcome::Inconclusive => probe.warning_countdown,
+            Outcome::Passed | Outcome::Failed | Outcome::FailedNow => {
+                probe.warning_countdown.saturating_sub(1)
+            }
         };
-        let was_warned = std::mem::replace(&mut probe.warned, left) > 0;
-        let is_warned = left > 0;
+        let was_warned = std::mem::replace(&mut probe.warning_countdown, remaining) > 0;
+        let is_warned = remaining > 0;
         let service = (was_warned != is_warned).then(|| probe.service.clone())?;
         self.warned.change(service, is_warned);
         Some(is_warned)
     }
 
     /// Clears the warning of a target that was removed or is now checked by another member.
-    pub(super) fn forget_warning(&mut self, id: TargetId) {
-        let Some(probe) = self.get_mut(id).filter(|probe| probe.warned > 0) else { return };
-        probe.warned = 0;
+    pub(super) fn clear_warning(&mut self, id: TargetId) {
+        let Some(probe) = self.get_mut(id).filter(|probe| probe.warning_countdown > 0) else { return };
+        probe.warning_countdown = 0;
         let service = probe.service.clone();
         self.warned.change(service, false);
     }

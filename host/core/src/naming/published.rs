@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 /// Stores the usual single instance inline. A small-vector type would take 8 more bytes per client.
 #[derive(Clone, Debug)]
-pub(super) enum Published {
+pub(super) enum PublishedInstances {
     One([Arc<Instance>; 1]),
     Several(Box<[Arc<Instance>]>),
 }
 
-impl From<Vec<Arc<Instance>>> for Published {
+impl From<Vec<Arc<Instance>>> for PublishedInstances {
     fn from(instances: Vec<Arc<Instance>>) -> Self {
         instances.try_into().map_or_else(|several: Vec<_>| Self::Several(several.into()), Self::One)
     }
 }
 
-impl Deref for Published {
+impl Deref for PublishedInstances {
     type Target = [Arc<Instance>];
 
     fn deref(&self) -> &Self::Target {
@@ -28,7 +28,7 @@ impl Deref for Published {
     }
 }
 
-impl DerefMut for Published {
+impl DerefMut for PublishedInstances {
     fn deref_mut(&mut self) -> &mut Self::Target {
         match self {
             Self::One(one) => one,

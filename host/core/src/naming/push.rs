@@ -11,43 +11,43 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 /// (`pushTaskDelay`).
 pub const PUSH_DELAY: Millis = Millis(500);
 /// Delay before a failed push is retried. Source: Nacos `PushConfig` (`pushTaskRetryDelay`).
-pub const PUSH_RETRY: Millis = Millis(1_000);
+pub const PUSH_RETRY_DELAY: Millis = Millis(1_000);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum To {
-    Everyone,
-    These(BTreeSet<ClientId>),
+pub(super) enum Recipients {
+    All,
+    Only(BTreeSet<ClientId>),
 }
 
 #[derive(Debug)]
-pub(super) struct Push {
+pub(super) struct PendingPush {
     due: Millis,
     /// Time of the earliest change in this push.
     pub(super) since: Millis,
-    pub(super) to: To,
+    pub(super) to: Recipients,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Pushes {
-    pending: HashMap<ServiceKey, Push>,
+pub(super) struct PushScheduler {
+    pending: HashMap<ServiceKey, PendingPush>,
     /// May hold stale entries; `pending` has the actual due time.
     by_time: BTreeMap<Millis, Vec<ServiceKey>>,
     /// Earliest time of the next push of each recently pushed service.
-    paced: HashMap<ServiceKey, Millis>,
+    throttled_until: HashMap<ServiceKey, Millis>,
     /// The same entries, in order of expiry.
-    paces: VecDeque<(Millis, ServiceKey)>,
+    throttle_expiries: VecDeque<(Millis, ServiceKey)>,
 }
 
-impl Pushes {
+impl PushScheduler {
     /// Schedules a push to all subscribers: at once, unless the last was less than `delay` ago.
-    pub(super) fn everyone(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
-        let due = self.paced.get(service).copied().unwrap_or(now).max(now).min(now + delay);
-        self.merge(due, now, service, To::Everyone);
+    pub(super) fn schedule_all(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
+        let due = self.throttled_until.get(service).copied().unwrap_or(now).max(now).min(now + delay);
+        self.merge(due, now, service, Recipients::All);
     }
 
     /// Schedules a push to all subscribers after `delay`, for a change that the next one may supersede.
-    pub(super) fn everyone_later(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
-        self.merge(now + delay, now, service, To::Everyone);
+    pub(super) fn schedule_all_delayed(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
+        self.merge(now + delay, now, service, Recipients::All);
         let Some(push) = self.pending.get_mut(service) else { return };
         // Also postpone a push that is already pending.
         if push.due < push.since + delay {
@@ -56,14 +56,20 @@ impl Pushes {
         }
     }
 
-    pub(super) fn one(&mut self, now: Millis, delay: Millis, service: &ServiceKey, client: &ClientId) {
-        self.merge(now + delay, now, service, To::These(BTreeSet::from([client.clone()])));
+    pub(super) fn schedule_one(
+        &mut self,
+        now: Millis,
+        delay: Millis,
+        service: &ServiceKey,
+        client: &ClientId,
+    ) {
+        self.merge(now + delay, now, service, Recipients::Only(BTreeSet::from([client.clone()])));
     }
 
     /// Keeps the earliest due time, so that a stream of changes cannot postpone a push forever (N261).
-    fn merge(&mut self, due: Millis, since: Millis, service: &ServiceKey, more: To) {
+    fn merge(&mut self, due: Millis, since: Millis, service: &ServiceKey, more: Recipients) {
         let Some(push) = self.pending.get_mut(service) else {
-            self.pending.insert(service.clone(), Push { due, since, to: more });
+            self.pending.insert(service.clone(), PendingPush { due, since, to: more });
             self.by_time.entry(due).or_default().push(service.clone());
             return;
         };
@@ -72,9 +78,9 @@ impl Pushes {
             self.by_time.entry(due).or_default().push(service.clone());
         }
         match (&mut push.to, more) {
-            (To::Everyone, _) => {}
-            (to, To::Everyone) => *to = To::Everyone,
-            (To::These(all), To::These(more)) => all.extend(more),
+            (Recipients::All, _) => {}
+            (to, Recipients::All) => *to = Recipients::All,
+            (Recipients::Only(all), Recipients::Only(more)) => all.extend(more),
         }
     }
 
@@ -83,7 +89,7 @@ impl Pushes {
     }
 
     /// Removes the pushes that are due, and throttles their services for `delay`.
-    pub(super) fn due(&mut self, now: Millis, delay: Millis) -> Vec<(ServiceKey, Push)> {
+    pub(super) fn take_due(&mut self, now: Millis, delay: Millis) -> Vec<(ServiceKey, PendingPush)> {
         let mut due = Vec::new();
         while let Some(entry) = self.by_time.first_entry().filter(|entry| *entry.key() <= now) {
             for service in entry.remove() {
@@ -91,16 +97,16 @@ impl Pushes {
                     continue;
                 }
                 let Some(push) = self.pending.remove(&service) else { continue };
-                if push.to == To::Everyone && delay > Millis(0) {
-                    self.paced.insert(service.clone(), now + delay);
-                    self.paces.push_back((now + delay, service.clone()));
+                if push.to == Recipients::All && delay > Millis(0) {
+                    self.throttled_until.insert(service.clone(), now + delay);
+                    self.throttle_expiries.push_back((now + delay, service.clone()));
                 }
                 due.push((service, push));
             }
         }
-        while let Some((_, service)) = self.paces.pop_front_if(|(until, _)| *until <= now) {
-            if self.paced.get(&service).is_some_and(|until| *until <= now) {
-                self.paced.remove(&service);
+        while let Some((_, service)) = self.throttle_expiries.pop_front_if(|(until, _)| *until <= now) {
+            if self.throttled_until.get(&service).is_some_and(|until| *until <= now) {
+                self.throttled_until.remove(&service);
             }
         }
         due
@@ -118,44 +124,54 @@ mod tests {
     }
 
     /// Returns the time of each push and of its earliest change, for changes at these times.
-    fn told(changes: &[u64]) -> Vec<(u64, u64)> {
-        let (mut pushes, mut told) = (Pushes::default(), Vec::new());
+    fn push_times(changes: &[u64]) -> Vec<(u64, u64)> {
+        let (mut pushes, mut times) = (PushScheduler::default(), Vec::new());
         for now in 0..5_000 {
             if changes.contains(&now) {
-                pushes.everyone(Millis(now), DELAY, &service());
+                pushes.schedule_all(Millis(now), DELAY, &service());
             }
-            told.extend(pushes.due(Millis(now), DELAY).iter().map(|(_, push)| (now, push.since.0)));
+            times.extend(pushes.take_due(Millis(now), DELAY).iter().map(|(_, push)| (now, push.since.0)));
         }
-        assert!(pushes.paced.is_empty() && pushes.paces.is_empty() && pushes.pending.is_empty());
-        told
+        assert!(
+            pushes.throttled_until.is_empty()
+                && pushes.throttle_expiries.is_empty()
+                && pushes.pending.is_empty()
+        );
+        times
     }
 
     #[test]
-    fn n259_n260_a_change_that_comes_alone_does_not_wait_and_those_that_follow_go_together() {
-        assert_eq!(told(&[1_000]), [(1_000, 1_000)]);
-        assert_eq!(told(&[1_000, 1_001, 1_200, 1_499]), [(1_000, 1_000), (1_500, 1_001)]);
-        assert_eq!(told(&[1_000, 1_500, 3_000]), [(1_000, 1_000), (1_500, 1_500), (3_000, 3_000)]);
+    fn n259_n260_single_change_is_pushed_at_once_and_later_ones_are_batched() {
+        assert_eq!(push_times(&[1_000]), [(1_000, 1_000)]);
+        assert_eq!(push_times(&[1_000, 1_001, 1_200, 1_499]), [(1_000, 1_000), (1_500, 1_001)]);
+        assert_eq!(push_times(&[1_000, 1_500, 3_000]), [(1_000, 1_000), (1_500, 1_500), (3_000, 3_000)]);
     }
 
     #[test]
-    fn a_subscriber_that_waits_is_told_with_everybody() {
-        let (mut pushes, client) = (Pushes::default(), ClientId::address("127.0.0.1", 80, true));
-        pushes.one(Millis(0), DELAY, &service(), &client);
-        pushes.everyone(Millis(100), DELAY, &service());
-        let due = pushes.due(Millis(100), DELAY);
-        assert_eq!((due.len(), &due[0].1.to, due[0].1.since), (1, &To::Everyone, Millis(0)));
-        assert_eq!(pushes.due(Millis(1_000), DELAY).len(), 0);
+    fn pending_single_push_merges_into_push_to_all() {
+        let (mut pushes, client) = (PushScheduler::default(), ClientId::address("127.0.0.1", 80, true));
+        pushes.schedule_one(Millis(0), DELAY, &service(), &client);
+        pushes.schedule_all(Millis(100), DELAY, &service());
+        let due = pushes.take_due(Millis(100), DELAY);
+        assert_eq!((due.len(), &due[0].1.to, due[0].1.since), (1, &Recipients::All, Millis(0)));
+        assert_eq!(pushes.take_due(Millis(1_000), DELAY).len(), 0);
     }
 
     #[test]
-    fn what_may_be_outdated_soon_waits_and_is_outdated() {
-        let mut pushes = Pushes::default();
-        pushes.everyone_later(Millis(0), DELAY, &service());
-        assert_eq!(pushes.due(Millis(499), DELAY).len(), 0);
-        pushes.everyone(Millis(499), DELAY, &service());
-        assert_eq!((pushes.due(Millis(499), DELAY).len(), pushes.due(Millis(2_000), DELAY).len()), (1, 0));
-        pushes.everyone(Millis(3_000), DELAY, &service());
-        pushes.everyone_later(Millis(3_000), DELAY, &service());
-        assert_eq!((pushes.due(Millis(3_499), DELAY).len(), pushes.due(Millis(3_500), DELAY).len()), (0, 1));
+    fn delayed_push_is_superseded_by_the_next_change() {
+        let mut pushes = PushScheduler::default();
+        pushes.schedule_all_delayed(Millis(0), DELAY, &service());
+        assert_eq!(pushes.take_due(Millis(499), DELAY).len(), 0);
+        pushes.schedule_all(Millis(499), DELAY, &service());
+        assert_eq!(
+            (pushes.take_due(Millis(499), DELAY).len(), pushes.take_due(Millis(2_000), DELAY).len()),
+            (1, 0)
+        );
+        pushes.schedule_all(Millis(3_000), DELAY, &service());
+        pushes.schedule_all_delayed(Millis(3_000), DELAY, &service());
+        assert_eq!(
+            (pushes.take_due(Millis(3_499), DELAY).len(), pushes.take_due(Millis(3_500), DELAY).len()),
+            (0, 1)
+        );
     }
 }

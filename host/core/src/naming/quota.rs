@@ -60,9 +60,9 @@ impl Default for Quotas {
 
 /// A request would exceed a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many {what}: the limit is {limit}. Use fewer, or raise the setting naming.{setting}")]
+#[error("too many {field}: the limit is {limit}. Use fewer, or raise the setting naming.{setting}")]
 pub struct QuotaExceeded {
-    what: &'static str,
+    field: &'static str,
     setting: &'static str,
     limit: usize,
 }
@@ -72,10 +72,10 @@ impl QuotaExceeded {
     pub(super) fn check(
         wanted: usize,
         limit: usize,
-        what: &'static str,
+        field: &'static str,
         setting: &'static str,
     ) -> Result<(), Self> {
-        if wanted > limit { Err(Self { what, setting, limit }) } else { Ok(()) }
+        if wanted > limit { Err(Self { field, setting, limit }) } else { Ok(()) }
     }
 }
 

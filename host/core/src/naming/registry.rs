@@ -1,13 +1,13 @@
 //! Publications and subscriptions, indexed by service and by client.
 
-use super::draft::{Draft, Overlays, seen};
+use super::draft::{ListDraft, Overlays, with_overlay};
 use super::effect::{Subscription, TargetId};
-use super::published::Published;
+use super::last_known::LastKnownInstances;
+use super::published::PublishedInstances;
 use super::quota::{Resource, Usage, UsageTable};
-use super::remembered::Remembered;
-use super::services::Services;
+use super::service_set::ServiceSet;
 use super::snapshot::ServiceSnapshot;
-use crate::ids::{ByService, ClientId, ServiceKey};
+use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
@@ -20,9 +20,9 @@ use std::sync::Arc;
 
 /// How this node learned of a client's last activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Heard {
+pub(super) enum ContactSource {
     /// The client contacted this node.
-    Here = 0,
+    Direct = 0,
     /// The client contacted another member.
     Relayed = 1,
     /// Assumed when this node became the client's owner.
@@ -31,33 +31,33 @@ pub(super) enum Heard {
 
 /// Time and source of a client's last activity, packed into one word to save 8 bytes per instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Sign(u64);
+pub(super) struct LastContact(u64);
 
-impl Sign {
+impl LastContact {
     const BITS: u32 = 2;
 
-    pub(super) fn new(at: Millis, heard: Heard) -> Self {
-        Self(at.0 << Self::BITS | heard as u64)
+    pub(super) fn new(at: Millis, source: ContactSource) -> Self {
+        Self(at.0 << Self::BITS | source as u64)
     }
 
     pub(super) fn at(self) -> Millis {
         Millis(self.0 >> Self::BITS)
     }
 
-    pub(super) fn heard(self) -> Heard {
+    pub(super) fn source(self) -> ContactSource {
         match self.0 % (1 << Self::BITS) {
-            0 => Heard::Here,
-            1 => Heard::Relayed,
-            _ => Heard::Assumed,
+            0 => ContactSource::Direct,
+            1 => ContactSource::Relayed,
+            _ => ContactSource::Assumed,
         }
     }
 }
 
 /// An optional time, 8 bytes smaller than `Option<Millis>`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Alarm(Option<NonZeroU64>);
+pub(super) struct OptionalDeadline(Option<NonZeroU64>);
 
-impl Alarm {
+impl OptionalDeadline {
     pub(super) fn at(time: Millis) -> Self {
         Self(NonZeroU64::new(time.0.saturating_add(1)))
     }
@@ -70,11 +70,11 @@ impl Alarm {
 /// One client's instances in one service.
 #[derive(Clone, Debug)]
 pub(super) struct Publication {
-    pub instances: Published,
+    pub instances: PublishedInstances,
     /// Last registration or heartbeat.
-    pub beat: Sign,
+    pub beat: LastContact,
     /// Deadline of the current heartbeat timer; other timers of this publication are stale.
-    pub beat_due: Alarm,
+    pub beat_due: OptionalDeadline,
     /// Its health-check target.
     pub target: Option<TargetId>,
     /// Of several publications of one instance, the one with the highest precedence is listed. In a cluster
@@ -85,17 +85,24 @@ pub(super) struct Publication {
 }
 
 /// The inputs of a publication's heartbeat timer.
-pub(super) struct Pulse {
+pub(super) struct HeartbeatState {
     pub instance: Arc<Instance>,
     /// Last registration or heartbeat.
     pub last: Millis,
-    pub armed: Alarm,
+    pub armed: OptionalDeadline,
 }
 
 impl Publication {
     pub(super) fn new(now: Millis, instances: Vec<Arc<Instance>>) -> Self {
-        let (instances, beat) = (instances.into(), Sign::new(now, Heard::Here));
-        Self { instances, beat, beat_due: Alarm::default(), target: None, precedence: 0, usage: None }
+        let (instances, beat) = (instances.into(), LastContact::new(now, ContactSource::Direct));
+        Self {
+            instances,
+            beat,
+            beat_due: OptionalDeadline::default(),
+            target: None,
+            precedence: 0,
+            usage: None,
+        }
     }
 
     /// Returns the number of instances that it is charged as. An empty batch takes memory, too.
@@ -104,13 +111,17 @@ impl Publication {
     }
 
     /// Returns the inputs of the heartbeat timer, or `None` without an instance.
-    pub(super) fn pulse(&self) -> Option<Pulse> {
-        Some(Pulse { instance: self.instances.first()?.clone(), last: self.beat.at(), armed: self.beat_due })
+    pub(super) fn heartbeat_state(&self) -> Option<HeartbeatState> {
+        Some(HeartbeatState {
+            instance: self.instances.first()?.clone(),
+            last: self.beat.at(),
+            armed: self.beat_due,
+        })
     }
 
     /// Records direct contact.
-    pub(super) fn hear(&mut self, now: Millis) {
-        self.beat = Sign::new(now, Heard::Here);
+    pub(super) fn touch(&mut self, now: Millis) {
+        self.beat = LastContact::new(now, ContactSource::Direct);
     }
 
     /// Returns the key by which the publications of one instance are sorted; the first is listed.
@@ -118,13 +129,13 @@ impl Publication {
         (Reverse(self.precedence), client)
     }
 
-    pub(super) fn is(&self, healthy: bool) -> bool {
+    pub(super) fn all_have_health(&self, healthy: bool) -> bool {
         self.instances.iter().all(|instance| instance.healthy == healthy)
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Service {
+pub(super) struct ServiceEntry {
     pub ephemeral: bool,
     pub publications: HashMap<ClientId, Publication>,
     pub empty_since: Option<Millis>,
@@ -132,10 +143,10 @@ pub(super) struct Service {
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
     /// `None` if the next list must be rebuilt.
-    draft: Option<Draft>,
+    draft: Option<ListDraft>,
 }
 
-impl Service {
+impl ServiceEntry {
     /// Returns the publications sorted by client, in the same order on every member.
     pub(super) fn sorted(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
         let mut all: Vec<_> = self.publications.iter().collect();
@@ -162,18 +173,23 @@ impl Service {
     }
 
     /// Replaces a client's instances in the draft.
-    fn follow(&mut self, gone: &[Arc<Instance>], new: &[Arc<Instance>], overlays: Option<&Overlays>) {
-        self.draft.take_if(|draft| !draft.follow(gone, new, overlays));
+    fn update_draft(
+        &mut self,
+        removed: &[Arc<Instance>],
+        new: &[Arc<Instance>],
+        overlays: Option<&Overlays>,
+    ) {
+        self.draft.take_if(|draft| !draft.apply_change(removed, new, overlays));
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Client {
+pub(super) struct ClientEntry {
     /// The source is [`ContactSource::Direct`] once the client has ever contacted this node.
-    pub seen: Sign,
+    pub last_contact: LastContact,
     /// Deadline of the current idle timer; other timers of this client are stale.
-    pub idle_due: Alarm,
-    pub services: Services,
+    pub idle_due: OptionalDeadline,
+    pub services: ServiceSet,
     /// Boxed and optional, because few publishers subscribe.
     #[expect(clippy::box_collection, reason = "without the box each client would have the size of a map")]
     subscriptions: Option<Box<BTreeMap<ServiceKey, ChargedSubscription>>>,
@@ -186,10 +202,10 @@ struct ChargedSubscription {
     usage: Option<Arc<Usage>>,
 }
 
-impl Client {
+impl ClientEntry {
     /// Records direct contact.
-    pub(super) fn hear(&mut self, now: Millis) {
-        self.seen = Sign::new(now, Heard::Here);
+    pub(super) fn touch(&mut self, now: Millis) {
+        self.last_contact = LastContact::new(now, ContactSource::Direct);
     }
 
     pub(super) fn subscriptions(&self) -> impl Iterator<Item = &Arc<Subscription>> {
@@ -224,23 +240,23 @@ impl Client {
     }
 
     /// Returns whether the client has no publications and no subscriptions.
-    pub(super) fn has_nothing(&self) -> bool {
+    pub(super) fn is_unused(&self) -> bool {
         self.services.is_empty() && self.subscriptions.is_none()
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Registry {
-    pub services: ByService<Service>,
-    pub clients: HashMap<ClientId, Client>,
-    pub subscribers: ByService<BTreeMap<ClientId, Arc<Subscription>>>,
+    pub services: ServiceMap<ServiceEntry>,
+    pub clients: HashMap<ClientId, ClientEntry>,
+    pub subscribers: ServiceMap<BTreeMap<ClientId, Arc<Subscription>>>,
     /// Stored metadata, including that of services that were removed from memory.
-    pub metadata: ByService<Arc<ServiceMetadata>>,
-    pub overlays: ByService<Overlays>,
+    pub metadata: ServiceMap<Arc<ServiceMetadata>>,
+    pub overlays: ServiceMap<Overlays>,
     /// Services without publishers.
     pub empty: HashSet<ServiceKey>,
     /// Instances from before the restart that are listed without being registered.
-    pub remembered: Remembered,
+    pub last_known: LastKnownInstances,
     /// What counts against the quotas.
     pub usage: UsageTable,
 }
@@ -255,17 +271,17 @@ fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
 /// nor a copy from another member frees it.
 fn replace_publication(entry: Entry<'_, ClientId, Publication>, mut new: Publication) -> Option<Publication> {
     let mut charged = 0;
-    if let Entry::Occupied(former) = &entry
-        && let Some(usage) = &former.get().usage
+    if let Entry::Occupied(previous) = &entry
+        && let Some(usage) = &previous.get().usage
     {
-        charged = former.get().weight();
+        charged = previous.get().weight();
         new.usage = Some(usage.clone());
     }
     if let Some(usage) = &new.usage {
         usage.adjust(Resource::Instances, charged, new.weight());
     }
     match entry {
-        Entry::Occupied(mut former) => Some(former.insert(new)),
+        Entry::Occupied(mut previous) => Some(previous.insert(new)),
         Entry::Vacant(empty) => {
             empty.insert(new);
             None
@@ -275,12 +291,12 @@ fn replace_publication(entry: Entry<'_, ClientId, Publication>, mut new: Publica
 
 impl Registry {
     /// Returns the service, creating it if needed.
-    pub(super) fn service(&mut self, now: Millis, key: &ServiceKey, ephemeral: bool) -> &mut Service {
+    pub(super) fn service(&mut self, now: Millis, key: &ServiceKey, ephemeral: bool) -> &mut ServiceEntry {
         if !self.services.contains_key(key) {
             self.empty.insert(key.clone());
             self.usage.namespace_mut(key.namespace()).services += 1;
         }
-        self.services.entry(key.clone()).or_insert_with(|| Service {
+        self.services.entry(key.clone()).or_insert_with(|| ServiceEntry {
             ephemeral,
             publications: HashMap::new(),
             empty_since: Some(now),
@@ -291,37 +307,37 @@ impl Registry {
     }
 
     /// Returns the stored copy of `key`, so that clients share one allocation.
-    pub(super) fn own(&self, key: &ServiceKey) -> ServiceKey {
-        let service = self.services.get_key_value(key).map(|(own, _)| own);
-        let own = service.or_else(|| self.subscribers.get_key_value(key).map(|(own, _)| own));
-        own.unwrap_or(key).clone()
+    pub(super) fn intern(&self, key: &ServiceKey) -> ServiceKey {
+        let service = self.services.get_key_value(key).map(|(interned, _)| interned);
+        let interned = service.or_else(|| self.subscribers.get_key_value(key).map(|(interned, _)| interned));
+        interned.unwrap_or(key).clone()
     }
 
     /// Forces a rebuild of the service's list, after its overlays or last-known instances changed.
-    pub(super) fn review(&mut self, key: &ServiceKey) {
+    pub(super) fn invalidate_draft(&mut self, key: &ServiceKey) {
         if let Some(service) = self.services.get_mut(key) {
             service.draft = None;
         }
     }
 
     /// Returns the client, creating it if needed, and whether it is new. Updates its time of last contact.
-    pub(super) fn client(&mut self, now: Millis, id: &ClientId) -> (&mut Client, bool) {
+    pub(super) fn client(&mut self, now: Millis, id: &ClientId) -> (&mut ClientEntry, bool) {
         let mut new = false;
         let client = self.clients.entry(id.clone()).or_insert_with(|| {
             new = true;
-            Client {
-                seen: Sign::new(now, Heard::Relayed),
-                idle_due: Alarm::default(),
-                services: Services::default(),
+            ClientEntry {
+                last_contact: LastContact::new(now, ContactSource::Relayed),
+                idle_due: OptionalDeadline::default(),
+                services: ServiceSet::default(),
                 subscriptions: None,
             }
         });
-        client.seen = Sign::new(now, client.seen.heard());
+        client.last_contact = LastContact::new(now, client.last_contact.source());
         (client, new)
     }
 
     /// Shrinks the maps that are mostly unused.
-    pub(super) fn give_back(&mut self) {
+    pub(super) fn shrink_to_fit(&mut self) {
         self.usage.prune();
         shrink(&mut self.clients);
         shrink(&mut self.services);
@@ -336,12 +352,12 @@ impl Registry {
         key: &ServiceKey,
         ephemeral: bool,
         mut publication: Publication,
-    ) -> Option<Pulse> {
-        let was_remembered = self.remembered.has(key);
-        let twins = if ephemeral {
-            self.remembered.returned(id, key, &publication.instances)
+    ) -> Option<HeartbeatState> {
+        let had_last_known = self.last_known.contains_service(key);
+        let replaced = if ephemeral {
+            self.last_known.remove_registered(id, key, &publication.instances)
         } else {
-            self.remembered.drop_service(key);
+            self.last_known.drop_service(key);
             Vec::new()
         };
         if self.service(now, key, ephemeral).empty_since.take().is_some() {
@@ -349,38 +365,42 @@ impl Registry {
         }
         let (service, overlays) = (self.services.get_mut(key)?, self.overlays.get(key));
         // Last-known instances are not listed in a persistent service.
-        service.draft.take_if(|_| was_remembered && !ephemeral);
+        service.draft.take_if(|_| had_last_known && !ephemeral);
         service.ever_published = true;
         let other = service.publications.values().next().and_then(|other| other.instances.first());
         if let Some(other) = other {
-            publication.instances.iter_mut().filter_map(Arc::get_mut).for_each(|new| new.share(other));
+            publication
+                .instances
+                .iter_mut()
+                .filter_map(Arc::get_mut)
+                .for_each(|new| new.share_allocations(other));
         }
-        let (new, pulse) = (publication.instances.clone(), publication.pulse());
-        let former = replace_publication(service.publications.entry(id.clone()), publication);
-        if former.is_none() && !id.is_ephemeral() {
+        let (new, heartbeat_state) = (publication.instances.clone(), publication.heartbeat_state());
+        let previous = replace_publication(service.publications.entry(id.clone()), publication);
+        if previous.is_none() && !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances += 1;
         }
-        service.follow(&twins, &[], overlays);
-        service.follow(former.as_ref().map_or(&[], |former| &former.instances), &new, overlays);
+        service.update_draft(&replaced, &[], overlays);
+        service.update_draft(previous.as_ref().map_or(&[], |previous| &previous.instances), &new, overlays);
         let (client, is_new) = self.client(now, id);
-        if is_new || former.is_none() {
+        if is_new || previous.is_none() {
             client.services.insert(key);
         }
-        pulse
+        heartbeat_state
     }
 
     /// Removes a publication.
     pub(super) fn unpublish(&mut self, now: Millis, id: &ClientId, key: &ServiceKey) -> Option<Publication> {
         let service = self.services.get_mut(key)?;
-        let former = service.publications.remove(id)?;
-        if let Some(usage) = &former.usage {
-            usage.adjust(Resource::Instances, former.weight(), 0);
+        let previous = service.publications.remove(id)?;
+        if let Some(usage) = &previous.usage {
+            usage.adjust(Resource::Instances, previous.weight(), 0);
         }
         if !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances -= 1;
         }
         shrink(&mut service.publications);
-        service.follow(&former.instances, &[], self.overlays.get(key));
+        service.update_draft(&previous.instances, &[], self.overlays.get(key));
         if service.publications.is_empty() {
             service.empty_since = Some(now);
             self.empty.insert(key.clone());
@@ -388,21 +408,23 @@ impl Registry {
         if let Some(client) = self.clients.get_mut(id) {
             client.services.remove(key);
         }
-        Some(former)
+        Some(previous)
     }
 
     /// Sets the health of all instances of a publication, and returns whether anything changed.
-    pub(super) fn turn(&mut self, id: &ClientId, key: &ServiceKey, healthy: bool) -> bool {
+    pub(super) fn set_health(&mut self, id: &ClientId, key: &ServiceKey, healthy: bool) -> bool {
         let Some(service) = self.services.get_mut(key) else { return false };
-        let Some(publication) = service.publications.get_mut(id).filter(|known| !known.is(healthy)) else {
+        let Some(publication) =
+            service.publications.get_mut(id).filter(|known| !known.all_have_health(healthy))
+        else {
             return false;
         };
-        let former = publication.instances.clone();
+        let previous = publication.instances.clone();
         for instance in publication.instances.iter_mut().filter(|one| one.healthy != healthy) {
             Arc::make_mut(instance).healthy = healthy;
         }
         let new = publication.instances.clone();
-        service.follow(&former, &new, self.overlays.get(key));
+        service.update_draft(&previous, &new, self.overlays.get(key));
         true
     }
 
@@ -420,31 +442,34 @@ impl Registry {
     }
 
     /// Returns `instance` with its overlay applied.
-    pub(super) fn seen(&self, key: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
-        seen(self.overlays.get(key), instance)
+    pub(super) fn with_overlay(&self, key: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
+        with_overlay(self.overlays.get(key), instance)
     }
 
     /// Returns the overlays whose instance was added (`true`) or removed since the last call, or `None` if
     /// that is unknown.
-    pub(super) fn moved(&mut self, key: &ServiceKey) -> Option<BTreeMap<String, bool>> {
-        Some(std::mem::take(&mut self.services.get_mut(key)?.draft.as_mut()?.moved))
+    pub(super) fn take_overlay_presence(&mut self, key: &ServiceKey) -> Option<BTreeMap<String, bool>> {
+        Some(std::mem::take(&mut self.services.get_mut(key)?.draft.as_mut()?.overlay_presence))
     }
 
     /// Builds a snapshot of a service, with overlays and last-known instances.
     pub(super) fn snapshot(&mut self, key: &ServiceKey, revision: u64) -> Option<Arc<ServiceSnapshot>> {
-        let of = |draft: &Draft, ephemeral| {
+        let snapshot_of = |draft: &ListDraft, ephemeral| {
             let (metadata, instances) = (self.metadata.get(key).cloned(), draft.instances.clone());
             Arc::new(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances })
         };
-        let (remembered, overlays) = (self.remembered.of(key), self.overlays.get(key));
+        let (last_known, overlays) = (self.last_known.instances(key), self.overlays.get(key));
         let Some(service) = self.services.get_mut(key) else {
-            return self.remembered.has(key).then(|| of(&Draft::of(remembered, overlays), true));
+            return self
+                .last_known
+                .contains_service(key)
+                .then(|| snapshot_of(&ListDraft::build(last_known, overlays), true));
         };
         let draft = service.draft.take().unwrap_or_else(|| {
             let published = service.newest_first().flat_map(|(_, known)| known.instances.iter());
-            Draft::of(published.chain(remembered.filter(|_| service.ephemeral)), overlays)
+            ListDraft::build(published.chain(last_known.filter(|_| service.ephemeral)), overlays)
         });
-        service.snapshot = Some(of(&draft, service.ephemeral));
+        service.snapshot = Some(snapshot_of(&draft, service.ephemeral));
         service.draft = Some(draft);
         service.snapshot.clone()
     }
@@ -455,11 +480,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sign_keeps_when_and_how() {
-        for heard in [Heard::Here, Heard::Relayed, Heard::Assumed] {
+    fn last_contact_round_trips() {
+        for source in [ContactSource::Direct, ContactSource::Relayed, ContactSource::Assumed] {
             for at in [Millis(0), Millis(7), Millis(1 << 52)] {
-                let sign = Sign::new(at, heard);
-                assert_eq!((sign.at(), sign.heard()), (at, heard));
+                let sign = LastContact::new(at, source);
+                assert_eq!((sign.at(), sign.source()), (at, source));
             }
         }
     }

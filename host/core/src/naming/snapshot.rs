@@ -1,6 +1,6 @@
 //! Immutable snapshots of a service, and queries on them.
 
-use super::instances::Instances;
+use super::instances::InstanceList;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::service::ServiceMetadata;
@@ -20,7 +20,7 @@ pub struct ServiceSnapshot {
     /// Stored metadata. Without it, the selector and the protection threshold do not apply (N111).
     pub metadata: Option<Arc<ServiceMetadata>>,
     /// The instances with overlays applied and their actual health.
-    pub instances: Instances,
+    pub instances: InstanceList,
 }
 
 /// When the protection threshold applies.
@@ -38,7 +38,7 @@ pub enum Protection {
 
 /// Parameters of an instance query.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Query<'a> {
+pub struct InstanceQuery<'a> {
     /// Comma-separated service clusters; empty means all.
     pub clusters: &'a str,
     /// Exclude unhealthy instances.
@@ -51,7 +51,7 @@ pub struct Query<'a> {
 
 /// The result of a query.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Selected {
+pub struct QueryResult {
     /// The instances, in snapshot order.
     pub instances: Vec<Arc<Instance>>,
     /// Whether all must be reported as healthy because too few are (`reachProtectionThreshold`).
@@ -60,9 +60,9 @@ pub struct Selected {
 
 /// The step of a query that excludes an instance. Source of the order: Nacos `ServiceUtil`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Step {
+pub enum ExclusionStep {
     /// It is in another service cluster.
-    Clusters,
+    ClusterFilter,
     /// An operator or its client disabled it.
     Disabled,
     /// Only healthy instances were requested.
@@ -71,66 +71,66 @@ pub enum Step {
 
 /// The evaluation of a protection threshold.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Threshold {
+pub struct ThresholdCheck {
     /// The service's threshold, 0 to 1.
     pub threshold: f32,
     /// Number of healthy instances.
     pub healthy: usize,
     /// Number of instances that were not excluded.
-    pub of: usize,
+    pub total: usize,
     /// Whether all must be reported as healthy.
     pub reached: bool,
 }
 
 /// Explains the result of a query.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Judged {
+pub struct QueryTrace {
     /// For each instance of the snapshot, the step that excluded it, if any.
-    pub left_out: Vec<Option<Step>>,
+    pub exclusions: Vec<Option<ExclusionStep>>,
     /// The protection threshold, if it was evaluated.
-    pub threshold: Option<Threshold>,
+    pub threshold: Option<ThresholdCheck>,
 }
 
-impl Query<'_> {
+impl InstanceQuery<'_> {
     /// The only place that decides whether an instance is listed.
-    fn leaves_out(&self, clusters: &Clusters<'_>, instance: &Instance) -> Option<Step> {
-        if !clusters.contain(&instance.cluster) {
-            return Some(Step::Clusters);
+    fn excludes(&self, clusters: &ClusterFilter<'_>, instance: &Instance) -> Option<ExclusionStep> {
+        if !clusters.contains(&instance.cluster) {
+            return Some(ExclusionStep::ClusterFilter);
         }
         if self.enabled_only && !instance.enabled {
-            return Some(Step::Disabled);
+            return Some(ExclusionStep::Disabled);
         }
-        (self.healthy_only && !instance.healthy).then_some(Step::Unhealthy)
+        (self.healthy_only && !instance.healthy).then_some(ExclusionStep::Unhealthy)
     }
 }
 
 impl ServiceSnapshot {
     /// Returns the snapshot of an unknown service.
     pub fn empty(key: ServiceKey, revision: u64) -> Self {
-        Self { key, ephemeral: true, revision, metadata: None, instances: Instances::default() }
+        Self { key, ephemeral: true, revision, metadata: None, instances: InstanceList::default() }
     }
 
     /// Returns the instances that match `query`.
-    pub fn select(&self, query: &Query<'_>) -> Selected {
-        let clusters = Clusters::parse(query.clusters);
-        let keep = |i: &&Arc<Instance>| query.leaves_out(&clusters, i).is_none();
+    pub fn select(&self, query: &InstanceQuery<'_>) -> QueryResult {
+        let clusters = ClusterFilter::parse(query.clusters);
+        let keep = |i: &&Arc<Instance>| query.excludes(&clusters, i).is_none();
         let instances: Vec<_> = self.instances.iter().filter(keep).cloned().collect();
         let protected = self.threshold(&instances, query.protection).is_some_and(|t| t.reached);
-        Selected { instances, protected }
+        QueryResult { instances, protected }
     }
 
     /// Explains the result of [`Self::select`], using the same rules.
-    pub fn judge(&self, query: &Query<'_>) -> Judged {
-        let clusters = Clusters::parse(query.clusters);
-        let left_out: Vec<_> = self.instances.iter().map(|i| query.leaves_out(&clusters, i)).collect();
-        let stay = self.instances.iter().zip(&left_out).filter(|(_, step)| step.is_none());
-        let instances: Vec<_> = stay.map(|(instance, _)| instance.clone()).collect();
-        Judged { threshold: self.threshold(&instances, query.protection), left_out }
+    pub fn trace(&self, query: &InstanceQuery<'_>) -> QueryTrace {
+        let clusters = ClusterFilter::parse(query.clusters);
+        let exclusions: Vec<_> = self.instances.iter().map(|i| query.excludes(&clusters, i)).collect();
+        let included = self.instances.iter().zip(&exclusions).filter(|(_, step)| step.is_none());
+        let instances: Vec<_> = included.map(|(instance, _)| instance.clone()).collect();
+        QueryTrace { threshold: self.threshold(&instances, query.protection), exclusions }
     }
 
     /// Evaluates the protection threshold. Returns `None` without stored metadata (N111), without instances
     /// (N113), or if protection is off.
-    fn threshold(&self, instances: &[Arc<Instance>], mode: Protection) -> Option<Threshold> {
+    fn threshold(&self, instances: &[Arc<Instance>], mode: Protection) -> Option<ThresholdCheck> {
         let metadata = self.metadata.as_ref()?;
         if instances.is_empty() || mode == Protection::Off {
             return None;
@@ -144,7 +144,7 @@ impl ServiceSnapshot {
             Protection::Strict => threshold > 0.0 && ratio < threshold,
             Protection::Off => false,
         };
-        Some(Threshold { threshold, healthy, of: instances.len(), reached })
+        Some(ThresholdCheck { threshold, healthy, total: instances.len(), reached })
     }
 
     /// Returns the number of instances in each service cluster.
@@ -168,12 +168,12 @@ impl ServiceSnapshot {
 }
 
 /// A parsed `clusters` parameter.
-enum Clusters<'a> {
+enum ClusterFilter<'a> {
     All,
     Named(Vec<&'a str>),
 }
 
-impl<'a> Clusters<'a> {
+impl<'a> ClusterFilter<'a> {
     fn parse(list: &'a str) -> Self {
         if list.trim().is_empty() {
             return Self::All;
@@ -181,7 +181,7 @@ impl<'a> Clusters<'a> {
         Self::Named(list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect())
     }
 
-    fn contain(&self, cluster: &str) -> bool {
+    fn contains(&self, cluster: &str) -> bool {
         match self {
             Self::All => true,
             Self::Named(names) => names.contains(&cluster),
@@ -213,54 +213,64 @@ mod tests {
         }
     }
 
-    fn ask(snapshot: &ServiceSnapshot, query: Query<'_>) -> (Vec<u16>, bool) {
+    fn run_query(snapshot: &ServiceSnapshot, query: InstanceQuery<'_>) -> (Vec<u16>, bool) {
         let selected = snapshot.select(&query);
         (selected.instances.iter().map(|i| i.port).collect(), selected.protected)
     }
 
-    const ENABLED: Query<'static> =
-        Query { clusters: "", healthy_only: false, enabled_only: true, protection: Protection::Nacos };
+    const ENABLED: InstanceQuery<'static> = InstanceQuery {
+        clusters: "",
+        healthy_only: false,
+        enabled_only: true,
+        protection: Protection::Nacos,
+    };
 
     #[test]
-    fn n108_n109_equality_reaches_the_threshold_and_more_health_does_not() {
+    fn n108_n109_protection_applies_at_the_threshold_but_not_above() {
         assert_eq!(
-            ask(&snapshot(Some(0.5), &[(1, "A", true, true), (2, "A", false, true)]), ENABLED),
+            run_query(&snapshot(Some(0.5), &[(1, "A", true, true), (2, "A", false, true)]), ENABLED),
             (vec![1, 2], true)
         );
         let two_of_three = [(1, "A", true, true), (2, "A", true, true), (3, "A", false, true)];
-        assert_eq!(ask(&snapshot(Some(0.5), &two_of_three), ENABLED), (vec![1, 2, 3], false));
+        assert_eq!(run_query(&snapshot(Some(0.5), &two_of_three), ENABLED), (vec![1, 2, 3], false));
     }
 
     #[test]
     fn n110_n111_n112_n113_threshold_zero_protects_only_with_stored_metadata() {
-        let sick = [(1, "A", false, true)];
-        assert!(ask(&snapshot(Some(0.0), &sick), ENABLED).1);
-        assert!(ask(&snapshot(Some(-1.0), &sick), ENABLED).1);
-        assert!(!ask(&snapshot(None, &sick), ENABLED).1);
-        assert!(!ask(&snapshot(Some(0.0), &[]), ENABLED).1);
+        let unhealthy = [(1, "A", false, true)];
+        assert!(run_query(&snapshot(Some(0.0), &unhealthy), ENABLED).1);
+        assert!(run_query(&snapshot(Some(-1.0), &unhealthy), ENABLED).1);
+        assert!(!run_query(&snapshot(None, &unhealthy), ENABLED).1);
+        assert!(!run_query(&snapshot(Some(0.0), &[]), ENABLED).1);
     }
 
     #[test]
     fn n114_healthy_only_never_returns_protected_ones_below_threshold_one() {
         let half = [(1, "A", true, true), (2, "A", false, true)];
-        let query = Query { healthy_only: true, ..ENABLED };
-        assert_eq!(ask(&snapshot(Some(0.5), &half), query), (vec![1], false));
-        assert_eq!(ask(&snapshot(Some(1.0), &half), query), (vec![1], true));
+        let query = InstanceQuery { healthy_only: true, ..ENABLED };
+        assert_eq!(run_query(&snapshot(Some(0.5), &half), query), (vec![1], false));
+        assert_eq!(run_query(&snapshot(Some(1.0), &half), query), (vec![1], true));
     }
 
     #[test]
-    fn n115_n116_clusters_and_disabled_hosts_leave_before_protection_counts() {
+    fn n115_n116_cluster_and_disabled_filters_apply_before_protection() {
         let hosts = [(1, "A", true, true), (2, "B", false, true), (3, "A", false, false)];
-        assert_eq!(ask(&snapshot(Some(0.5), &hosts), Query { clusters: "A", ..ENABLED }), (vec![1], false));
-        assert_eq!(ask(&snapshot(Some(0.5), &hosts), Query { clusters: "B", ..ENABLED }), (vec![2], true));
+        assert_eq!(
+            run_query(&snapshot(Some(0.5), &hosts), InstanceQuery { clusters: "A", ..ENABLED }),
+            (vec![1], false)
+        );
+        assert_eq!(
+            run_query(&snapshot(Some(0.5), &hosts), InstanceQuery { clusters: "B", ..ENABLED }),
+            (vec![2], true)
+        );
     }
 
     #[test]
     fn n078_n079_clusters_are_a_list_of_exact_names() {
         let hosts = [(1, "A", true, true), (2, "B", true, true), (3, "C", true, true)];
-        let of = |clusters| ask(&snapshot(None, &hosts), Query { clusters, ..ENABLED }).0;
+        let ports_of = |clusters| run_query(&snapshot(None, &hosts), InstanceQuery { clusters, ..ENABLED }).0;
         assert_eq!(
-            (of("A,B"), of(""), of("a"), of(" A , C ")),
+            (ports_of("A,B"), ports_of(""), ports_of("a"), ports_of(" A , C ")),
             (vec![1, 2], vec![1, 2, 3], vec![], vec![1, 3])
         );
     }
@@ -268,10 +278,13 @@ mod tests {
     #[test]
     fn strict_protection_needs_a_threshold_and_being_below_it() {
         let half = [(1, "A", true, true), (2, "A", false, true)];
-        let strict = Query { protection: Protection::Strict, ..ENABLED };
-        assert!(!ask(&snapshot(Some(0.5), &half), strict).1);
-        assert!(ask(&snapshot(Some(0.6), &half), strict).1);
-        assert!(!ask(&snapshot(Some(0.0), &[(1, "A", false, true)]), strict).1);
-        assert!(!ask(&snapshot(Some(0.6), &half), Query { protection: Protection::Off, ..ENABLED }).1);
+        let strict = InstanceQuery { protection: Protection::Strict, ..ENABLED };
+        assert!(!run_query(&snapshot(Some(0.5), &half), strict).1);
+        assert!(run_query(&snapshot(Some(0.6), &half), strict).1);
+        assert!(!run_query(&snapshot(Some(0.0), &[(1, "A", false, true)]), strict).1);
+        assert!(
+            !run_query(&snapshot(Some(0.6), &half), InstanceQuery { protection: Protection::Off, ..ENABLED })
+                .1
+        );
     }
 }

@@ -1,60 +1,60 @@
 //! Tests of the naming state in virtual time.
 
 use super::*;
-use crate::cluster::{NodeId, View};
-use crate::health::{Layer, Rule, Rules};
+use crate::cluster::{MemberView, NodeId};
+use crate::health::{CheckOverrides, CheckRule, CheckRules};
 use crate::instance::{KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, Metadata};
 use crate::persist::{Command, MemoryRows};
 use crate::plugin::{Outcome, Verdict};
 use crate::service::ServiceMetadata;
 use arcstr::ArcStr;
 
+mod denied_targets;
 mod ephemeral_checks;
 mod flapping;
-mod off_limits;
+mod last_known;
+mod parked;
 mod precedence;
 mod quotas;
-mod remembered;
-mod resting;
 mod warnings;
 
 /// A naming state with its rows and recorded effects.
-struct Node {
+struct TestNode {
     naming: Naming,
     rows: MemoryRows,
     now: Millis,
     pushes: Vec<(Millis, Vec<u16>, usize)>,
     probes: Vec<(Millis, ProbeJob)>,
-    asked: Vec<(TargetId, Vec<NodeId>)>,
+    opinion_requests: Vec<(TargetId, Vec<NodeId>)>,
     published: BTreeMap<ServiceKey, Arc<ServiceSnapshot>>,
 }
 
-impl Node {
-    fn new(options: Options) -> Self {
+impl TestNode {
+    fn new(options: NamingOptions) -> Self {
         Self {
             naming: Naming::new(options),
             rows: MemoryRows::default(),
             now: Millis(0),
             pushes: vec![],
             probes: vec![],
-            asked: vec![],
+            opinion_requests: vec![],
             published: BTreeMap::new(),
         }
     }
 
     /// Runs one step and executes its effects. Proposals commit at once.
     fn step<T>(&mut self, step: impl FnOnce(&mut Naming, Millis) -> T) -> T {
-        let answer = step(&mut self.naming, self.now);
+        let result = step(&mut self.naming, self.now);
         loop {
-            let effects = self.naming.effects(self.now);
+            let effects = self.naming.take_effects(self.now);
             if effects.is_empty() {
-                return answer;
+                return result;
             }
-            effects.into_iter().for_each(|effect| self.carry_out(effect));
+            effects.into_iter().for_each(|effect| self.execute(effect));
         }
     }
 
-    fn carry_out(&mut self, effect: Effect) {
+    fn execute(&mut self, effect: Effect) {
         match effect {
             Effect::Publish(snapshot) => {
                 self.published.insert(snapshot.key.clone(), snapshot);
@@ -67,7 +67,7 @@ impl Node {
                 self.pushes.push((self.now, ports, to.len()));
             }
             Effect::Probe(job) => self.probes.push((self.now, *job)),
-            Effect::Ask { job, members } => self.asked.push((job.id, members)),
+            Effect::RequestOpinions { job, members } => self.opinion_requests.push((job.id, members)),
             Effect::Propose { command, .. } => self.commit(&command),
             Effect::Switches(_)
             | Effect::Plugin(..)
@@ -79,7 +79,7 @@ impl Node {
 
     fn commit(&mut self, command: &Command) {
         for change in self.rows.run(command).1 {
-            self.naming.committed(self.now, change);
+            self.naming.apply_committed(self.now, change);
         }
     }
 
@@ -108,8 +108,9 @@ impl Node {
         self.propose(Command::RegisterInstance { service: web(), instance });
     }
 
-    fn beat(&mut self, port: u16, full: Option<Instance>) -> BeatReply {
-        self.step(|naming, now| naming.beat(now, &web(), Beat { ip: IP.into(), port, full })).unwrap()
+    fn beat(&mut self, port: u16, full: Option<Instance>) -> HeartbeatReply {
+        self.step(|naming, now| naming.beat(now, &web(), Heartbeat { ip: IP.into(), port, instance: full }))
+            .unwrap()
     }
 
     fn subscribe(&mut self, clusters: &str) {
@@ -126,15 +127,17 @@ impl Node {
         self.step(|naming, now| naming.subscribe(now, subscription));
     }
 
-    fn shown(&self) -> Vec<(u16, bool)> {
+    fn listed(&self) -> Vec<(u16, bool)> {
         let snapshot = self.published.get(&web());
         snapshot.map(|s| s.instances.iter().map(|i| (i.port, i.healthy)).collect()).unwrap_or_default()
     }
 
     fn report(&mut self, outcome: Outcome) {
         let (_, job) = self.probes.pop().expect("a check was started");
-        let verdict = Verdict::of_host(outcome, "test", "");
-        self.step(|naming, now| naming.probed(now, job.id, Report { verdict, took: Millis(1) }));
+        let verdict = Verdict::from_host(outcome, "test", "");
+        self.step(|naming, now| {
+            naming.complete_probe(now, job.id, ProbeReport { verdict, duration: Millis(1) })
+        });
     }
 }
 
@@ -153,8 +156,8 @@ fn with(port: u16, pairs: &[(&str, &str)]) -> Instance {
     Instance { metadata, ..at(port) }
 }
 
-fn node() -> Node {
-    Node::new(Options::default())
+fn node() -> TestNode {
+    TestNode::new(NamingOptions::default())
 }
 
 fn persistent(port: u16) -> Instance {
@@ -192,37 +195,37 @@ fn n096_n097_silence_makes_unhealthy_after_15_s_and_removes_after_30() {
     let mut node = node();
     node.register(at(80));
     node.run_to(15_000);
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     node.run_to(15_011);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
     node.run_to(30_000);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
     node.run_to(30_011);
-    assert_eq!(node.shown(), []);
+    assert_eq!(node.listed(), []);
 }
 
 #[test]
-fn n100_a_beat_heals_at_once_and_pushes() {
+fn n100_heartbeat_restores_health_and_triggers_a_push() {
     let mut node = node();
     node.register(at(80));
     node.subscribe("");
     node.run_to(16_000);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
     node.pushes.clear();
     assert!(node.beat(80, None).known);
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     node.run_to(16_500);
     assert_eq!(node.pushes, [(Millis(16_000), vec![80], 1)]);
 }
 
 #[test]
-fn beats_keep_an_instance_for_ever() {
+fn heartbeats_keep_an_instance_alive() {
     let mut node = node();
     node.register(at(80));
     for beat in 1..100 {
         node.run_to(beat * 5_000);
         assert!(node.beat(80, None).known);
-        assert_eq!(node.shown(), [(80, true)]);
+        assert_eq!(node.listed(), [(80, true)]);
     }
 }
 
@@ -232,9 +235,9 @@ fn n098_timing_keys_change_the_times_of_one_instance() {
     node.register(with(80, &[(KEY_BEAT_TIMEOUT, "1000"), (KEY_DELETE_TIMEOUT, "2000")]));
     node.register(at(81));
     node.run_to(1_011);
-    assert_eq!(node.shown(), [(80, false), (81, true)]);
+    assert_eq!(node.listed(), [(80, false), (81, true)]);
     node.run_to(2_011);
-    assert_eq!(node.shown(), [(81, true)]);
+    assert_eq!(node.listed(), [(81, true)]);
 }
 
 #[test]
@@ -245,20 +248,20 @@ fn n099_timing_keys_of_the_overlay_come_first() {
     let overlay = Some(Overlay { metadata, ..Overlay::default() });
     node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
     node.run_to(1_011);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
 }
 
 #[test]
 fn n101_instances_stay_when_expiry_is_off() {
-    let mut node = Node::new(Options { expire_instance: false, ..Options::default() });
+    let mut node = TestNode::new(NamingOptions { expire_instance: false, ..NamingOptions::default() });
     node.register(at(80));
     node.run_to(100_000);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
     node.beat(80, None);
     node.run_to(110_000);
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     node.run_to(120_000);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
 }
 
 #[test]
@@ -268,19 +271,19 @@ fn n102_nothing_happens_while_checks_are_switched_off() {
     node.step(|naming, now| naming.override_switches(now, switches));
     node.register(at(80));
     node.run_to(60_000);
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     node.step(|naming, now| naming.override_switches(now, Switches::default()));
     node.run_to(66_000);
-    assert_eq!(node.shown(), []);
+    assert_eq!(node.listed(), []);
 }
 
 #[test]
 fn n089_n090_an_unknown_instance_is_registered_by_a_full_beat_only() {
     let mut node = node();
-    assert_eq!(node.beat(80, None), BeatReply { known: false, interval: Millis(5_000) });
-    assert_eq!(node.shown(), []);
+    assert_eq!(node.beat(80, None), HeartbeatReply { known: false, interval: Millis(5_000) });
+    assert_eq!(node.listed(), []);
     assert!(node.beat(80, Some(at(80))).known);
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
 }
 
 #[test]
@@ -299,8 +302,8 @@ fn n104_a_beat_changes_neither_weight_nor_metadata() {
     let mut node = node();
     node.register(Instance { weight: 3.0, ..at(80) });
     node.beat(80, Some(Instance { weight: 9.0, ..with(80, &[("a", "b")]) }));
-    let shown = &node.published[&web()].instances[0];
-    assert_eq!((shown.weight, shown.metadata.iter().count()), (3.0, 0));
+    let listed = &node.published[&web()].instances[0];
+    assert_eq!((listed.weight, listed.metadata.iter().count()), (3.0, 0));
 }
 
 #[test]
@@ -352,16 +355,16 @@ fn n259_n260_a_change_is_pushed_at_once_and_those_inside_the_delay_together() {
 }
 
 #[test]
-fn what_instances_say_alike_is_kept_once() {
+fn equal_metadata_is_shared_between_instances() {
     let mut node = node();
     for port in 80..83 {
         node.register(with(port, &[("version", if port == 82 { "2" } else { "1" })]));
     }
-    let shown = &node.published[&web()].instances;
-    let kept_at = |at: usize| shown[at].metadata.get("version").unwrap().as_ptr();
-    assert_eq!(kept_at(0), kept_at(1));
-    assert!(ArcStr::ptr_eq(&shown[0].cluster, &shown[2].cluster));
-    assert_eq!(shown[2].metadata.get("version"), Some("2"));
+    let listed = &node.published[&web()].instances;
+    let pointer_at = |at: usize| listed[at].metadata.get("version").unwrap().as_ptr();
+    assert_eq!(pointer_at(0), pointer_at(1));
+    assert!(ArcStr::ptr_eq(&listed[0].cluster, &listed[2].cluster));
+    assert_eq!(listed[2].metadata.get("version"), Some("2"));
 }
 
 #[test]
@@ -377,7 +380,7 @@ fn n261_a_steady_stream_of_changes_cannot_postpone_pushes() {
 }
 
 #[test]
-fn a_first_subscription_is_answered_with_a_push_to_that_subscriber() {
+fn first_subscription_triggers_a_push_to_that_subscriber() {
     let mut node = node();
     node.register(at(80));
     node.run_to(5_000);
@@ -388,7 +391,7 @@ fn a_first_subscription_is_answered_with_a_push_to_that_subscriber() {
 }
 
 #[test]
-fn an_empty_list_is_not_pushed_before_anybody_has_registered() {
+fn empty_list_is_not_pushed_before_the_first_registration() {
     let mut node = node();
     node.propose(Command::CreateService { service: web(), metadata: ServiceMetadata::default() });
     node.subscribe("");
@@ -402,7 +405,7 @@ fn an_empty_list_is_not_pushed_before_anybody_has_registered() {
 }
 
 #[test]
-fn after_the_hold_subscribers_of_a_service_without_providers_are_told_once() {
+fn held_empty_list_is_pushed_once_after_the_hold() {
     let mut node = node();
     node.subscribe("");
     node.run_to(59_900);
@@ -439,7 +442,7 @@ fn n202_nothing_is_pushed_while_pushes_are_off() {
 }
 
 #[test]
-fn n201_n106_a_subscriber_that_is_silent_for_30_s_is_forgotten() {
+fn n201_n106_subscriber_expires_after_30_s_idle() {
     let mut node = node();
     node.subscribe("");
     node.run_to(20_000);
@@ -451,7 +454,7 @@ fn n201_n106_a_subscriber_that_is_silent_for_30_s_is_forgotten() {
 }
 
 #[test]
-fn a_client_that_goes_and_comes_back_leaves_nothing_behind() {
+fn returning_client_does_not_leak_timers() {
     let mut node = node();
     node.register(at(81));
     let mut timers = Vec::new();
@@ -462,20 +465,20 @@ fn a_client_that_goes_and_comes_back_leaves_nothing_behind() {
             node.run_to(round * 35_000 + (beat + 1) * 5_000);
             assert!(node.beat(81, None).known);
         }
-        assert_eq!((node.shown().len(), node.naming.counters().clients), (1, 1));
+        assert_eq!((node.listed().len(), node.naming.counters().clients), (1, 1));
     }
     // Timers from the last 180 s are still pending.
     assert!(timers.iter().all(|timers| *timers <= 10), "{timers:?}");
 }
 
 #[test]
-fn n107_a_client_silent_for_180_s_goes_with_its_publications() {
+fn n107_client_and_publications_expire_after_180_s_idle() {
     let mut node = node();
     node.register(with(80, &[(KEY_DELETE_TIMEOUT, "1000000")]));
     node.run_to(179_000);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
     node.run_to(180_020);
-    assert_eq!(node.shown(), []);
+    assert_eq!(node.listed(), []);
     assert_eq!(node.naming.counters().clients, 0);
 }
 
@@ -488,12 +491,12 @@ fn n068_n069_an_overlay_survives_registration_and_deregistration() {
     node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 80, true), &web()));
     node.run_to(30_000);
     node.register(at(80));
-    let shown = node.published[&web()].instances[0].clone();
-    assert_eq!((shown.weight, shown.enabled), (5.0, false));
+    let listed = node.published[&web()].instances[0].clone();
+    assert_eq!((listed.weight, listed.enabled), (5.0, false));
 }
 
 #[test]
-fn n086_n087_an_overlay_goes_60_s_after_its_instance_and_not_before() {
+fn n086_n087_overlay_expires_60_s_after_its_instance() {
     let mut node = node();
     node.register(at(80));
     let overlay = Some(Overlay { weight: Some(5.0), ..Overlay::default() });
@@ -522,7 +525,7 @@ fn n087_an_overlay_stays_when_the_return_of_its_instance_is_pushed_at_once() {
 }
 
 #[test]
-fn n147_n148_an_empty_service_goes_after_60_s_and_its_metadata_60_s_later() {
+fn n147_n148_empty_service_expires_after_60_s_and_metadata_60_s_later() {
     let mut node = node();
     node.propose(Command::CreateService { service: web(), metadata: ServiceMetadata::default() });
     node.run_to(59_000);
@@ -553,27 +556,27 @@ fn n126_identical_hosts_of_two_clients_appear_once() {
     node.register(at(80));
     let connection = ClientId::Connection("1_10.0.0.9_1".into());
     node.step(|naming, now| naming.register(now, &connection, &web(), at(80))).unwrap();
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     node.step(|naming, now| naming.disconnect(now, &connection));
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
 }
 
 #[test]
-fn n103_an_instance_of_a_connection_needs_no_beats_and_goes_with_it() {
+fn n103_instance_of_a_connection_needs_no_heartbeats_and_ends_with_it() {
     let mut node = node();
     let connection = ClientId::Connection("1_10.0.0.9_1".into());
     node.step(|naming, now| naming.register(now, &connection, &web(), at(80))).unwrap();
     node.run_to(600_000);
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     node.step(|naming, now| naming.disconnect(now, &connection));
-    assert_eq!(node.shown(), []);
+    assert_eq!(node.listed(), []);
 }
 
 #[test]
 fn n287_the_first_check_comes_after_2_to_7_s() {
     let mut firsts = vec![];
     for seed in 0..200 {
-        let mut node = Node::new(Options { seed, ..Options::default() });
+        let mut node = TestNode::new(NamingOptions { seed, ..NamingOptions::default() });
         node.register_persistent(persistent(80));
         node.run_to(8_000);
         firsts.push(node.probes[0].0.0);
@@ -583,7 +586,7 @@ fn n287_the_first_check_comes_after_2_to_7_s() {
     assert!(early > 120, "biased to the low end: {early} of 200 in the first half");
 }
 
-fn until_probe(node: &mut Node) -> u64 {
+fn run_until_probe(node: &mut TestNode) -> u64 {
     let start = node.now.0;
     for step in 1..100_000 {
         node.run_to(start + step * 10);
@@ -595,103 +598,106 @@ fn until_probe(node: &mut Node) -> u64 {
 }
 
 #[test]
-fn n283_n285_n301_a_refused_target_turns_at_once_and_needs_three_passes_to_return() {
+fn n283_n285_n301_refused_target_fails_at_once_and_recovers_after_three_passes() {
     let mut node = node();
     node.register_persistent(persistent(80));
-    until_probe(&mut node);
+    run_until_probe(&mut node);
     node.report(Outcome::FailedNow);
-    assert_eq!(node.shown(), [(80, false)]);
+    assert_eq!(node.listed(), [(80, false)]);
     for passes in 1..=3 {
-        until_probe(&mut node);
+        run_until_probe(&mut node);
         node.report(Outcome::Passed);
-        assert_eq!(node.shown(), [(80, passes == 3)]);
+        assert_eq!(node.listed(), [(80, passes == 3)]);
     }
     let Some(Row::Instance(row)) = node.rows.0.values().next() else { unreachable!() };
     assert!(row.healthy, "the transition was stored");
 }
 
 #[test]
-fn inconclusive_checks_never_turn_an_instance() {
+fn inconclusive_checks_never_change_health() {
     let mut node = node();
     node.register_persistent(persistent(80));
     for _ in 0..20 {
-        until_probe(&mut node);
+        run_until_probe(&mut node);
         node.report(Outcome::Inconclusive);
     }
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     let explained = node.naming.explain(node.now, &web(), IP, 80).unwrap();
     assert_eq!(explained.probe.unwrap().inconclusive, 20);
 }
 
 /// Returns a member of three that checks one instance and asks both others for a second opinion.
-fn careful() -> Node {
-    careful_with(Layer::default())
+fn node_with_second_opinions() -> TestNode {
+    node_with_second_opinions_and(CheckOverrides::default())
 }
 
-fn careful_with(layer: Layer) -> Node {
-    let layer = Layer { fall: Some(2), second_opinions: Some(2), ..layer };
-    let rules = Rules::new(vec![Rule { layer, ..Rule::default() }]);
-    let mut node = Node::new(Options { rules, ..Options::default() });
+fn node_with_second_opinions_and(layer: CheckOverrides) -> TestNode {
+    let layer = CheckOverrides { fall: Some(2), second_opinions: Some(2), ..layer };
+    let rules = CheckRules::new(vec![CheckRule { overrides: layer, ..CheckRule::default() }]);
+    let mut node = TestNode::new(NamingOptions { rules, ..NamingOptions::default() });
     node.naming.join(NodeId(1));
     let others = [NodeId(2), NodeId(3)].map(|id| (id, true)).into();
-    node.step(|naming, now| naming.set_view(now, View { others }));
-    let own = |port: &u16| node.naming.judges(&ClientId::address(IP, *port, false));
-    let port = (80..).find(own).unwrap();
+    node.step(|naming, now| naming.set_view(now, MemberView { others }));
+    let is_owned = |port: &u16| node.naming.owns(&ClientId::address(IP, *port, false));
+    let port = (80..).find(is_owned).unwrap();
     node.register_persistent(persistent(port));
     node
 }
 
-fn fails_twice(node: &mut Node) {
+fn fail_twice(node: &mut TestNode) {
     for _ in 0..2 {
-        until_probe(node);
+        run_until_probe(node);
         node.report(Outcome::Failed);
     }
 }
 
 #[test]
-fn others_are_asked_before_an_instance_is_unhealthy_and_can_save_it() {
-    let mut node = careful();
-    fails_twice(&mut node);
-    assert!(node.shown()[0].1, "not confirmed yet");
-    let (id, members) = node.asked.pop().unwrap();
+fn second_opinions_can_overrule_a_failure() {
+    let mut node = node_with_second_opinions();
+    fail_twice(&mut node);
+    assert!(node.listed()[0].1, "not confirmed yet");
+    let (id, members) = node.opinion_requests.pop().unwrap();
     assert_eq!(members.iter().copied().collect::<BTreeSet<_>>(), [NodeId(2), NodeId(3)].into());
-    fails_twice(&mut node);
-    assert!(node.asked.is_empty(), "only one request is pending at a time");
-    node.step(|naming, _| naming.opinions(id, &[Outcome::Passed, Outcome::Inconclusive]));
-    assert!(node.shown()[0].1);
-    let port = node.shown()[0].0;
-    assert_eq!(node.naming.explain(node.now, &web(), IP, port).unwrap().probe.unwrap().contested, 1);
+    fail_twice(&mut node);
+    assert!(node.opinion_requests.is_empty(), "only one request is pending at a time");
+    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Passed, Outcome::Inconclusive]));
+    assert!(node.listed()[0].1);
+    let port = node.listed()[0].0;
+    assert_eq!(
+        node.naming.explain(node.now, &web(), IP, port).unwrap().probe.unwrap().unconfirmed_failures,
+        1
+    );
 
-    fails_twice(&mut node);
-    let (id, _) = node.asked.pop().unwrap();
-    node.step(|naming, _| naming.opinions(id, &[Outcome::Passed, Outcome::Failed]));
-    assert!(!node.shown()[0].1, "two of three see it fail");
-    node.step(|naming, _| naming.opinions(id, &[Outcome::Failed]));
+    fail_twice(&mut node);
+    let (id, _) = node.opinion_requests.pop().unwrap();
+    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Passed, Outcome::Failed]));
+    assert!(!node.listed()[0].1, "two of three see it fail");
+    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Failed]));
     (0..3).for_each(|_| {
-        until_probe(&mut node);
+        run_until_probe(&mut node);
         node.report(Outcome::Passed);
     });
-    assert!(node.shown()[0].1, "recovery needs no confirmation");
+    assert!(node.listed()[0].1, "recovery needs no confirmation");
 }
 
 #[test]
-fn a_question_that_gets_lost_is_asked_again_and_a_node_without_others_decides_alone() {
-    let mut node = careful();
-    fails_twice(&mut node);
-    let (lost, _) = node.asked.pop().unwrap();
+fn lost_opinion_request_is_retried_and_isolated_node_decides_alone() {
+    let mut node = node_with_second_opinions();
+    fail_twice(&mut node);
+    let (lost, _) = node.opinion_requests.pop().unwrap();
     node.run_to(node.now.0 + 11_000);
     node.probes.truncate(1);
     node.report(Outcome::Failed);
-    fails_twice(&mut node);
-    assert_eq!(node.asked.len(), 1);
-    assert_eq!(node.asked[0].0, lost);
+    fail_twice(&mut node);
+    assert_eq!(node.opinion_requests.len(), 1);
+    assert_eq!(node.opinion_requests[0].0, lost);
 
-    let mut alone = careful();
+    let mut isolated = node_with_second_opinions();
     let others = [NodeId(2), NodeId(3)].map(|id| (id, false)).into();
-    alone.step(|naming, now| naming.set_view(now, View { others }));
-    fails_twice(&mut alone);
-    assert!(alone.asked.is_empty());
-    assert!(!alone.shown()[0].1);
+    isolated.step(|naming, now| naming.set_view(now, MemberView { others }));
+    fail_twice(&mut isolated);
+    assert!(isolated.opinion_requests.is_empty());
+    assert!(!isolated.listed()[0].1);
 }
 
 #[test]
@@ -727,7 +733,7 @@ fn n150_n297_the_checked_port_is_the_clusters_but_mysql_uses_the_instances() {
         };
         let cluster = "DEFAULT".to_owned();
         node.propose(Command::UpdateCluster { service: web(), ephemeral: false, cluster, settings });
-        until_probe(&mut node);
+        run_until_probe(&mut node);
         assert_eq!(node.probes[0].1.target.port, port, "{kind}");
     }
 }
@@ -746,9 +752,9 @@ fn a_target_is_never_checked_twice_at_a_time() {
 }
 
 #[test]
-fn overload_makes_checks_late_and_fails_nobody() {
+fn overload_delays_checks_without_failing_them() {
     let limits = ProbeLimits { node: 2, host: 32 };
-    let mut node = Node::new(Options { probe_limits: limits, ..Options::default() });
+    let mut node = TestNode::new(NamingOptions { probe_limits: limits, ..NamingOptions::default() });
     (0..20).for_each(|port| node.register_persistent(persistent(port)));
     node.run_to(20_000);
     assert_eq!(node.probes.len(), 2);
@@ -759,13 +765,13 @@ fn overload_makes_checks_late_and_fails_nobody() {
     let counters = node.naming.counters();
     assert_eq!((counters.checks_waiting, counters.checks_running), (0, 2));
     assert!(node.probes.last().is_some_and(|(_, job)| job.lateness > Millis(1_000)), "{:?}", node.probes);
-    assert!(node.shown().iter().all(|(_, healthy)| *healthy));
+    assert!(node.listed().iter().all(|(_, healthy)| *healthy));
 }
 
 #[test]
 fn one_host_cannot_take_all_checks() {
     let limits = ProbeLimits { node: 100, host: 3 };
-    let mut node = Node::new(Options { probe_limits: limits, ..Options::default() });
+    let mut node = TestNode::new(NamingOptions { probe_limits: limits, ..NamingOptions::default() });
     (0..10).for_each(|port| node.register_persistent(persistent(port)));
     node.register_persistent(Instance { ip: "10.0.0.6".into(), ..persistent(80) });
     node.run_to(10_000);
@@ -778,11 +784,11 @@ fn one_host_cannot_take_all_checks() {
 fn a_result_for_an_instance_that_is_gone_changes_nothing() {
     let mut node = node();
     node.register_persistent(persistent(80));
-    until_probe(&mut node);
+    run_until_probe(&mut node);
     node.propose(Command::DeregisterInstance { service: web(), address: at(80).address() });
     node.register_persistent(persistent(81));
     node.report(Outcome::FailedNow);
-    assert_eq!(node.shown(), [(81, true)]);
+    assert_eq!(node.listed(), [(81, true)]);
     assert_eq!(node.naming.counters().checks_running, 0);
 }
 
@@ -791,7 +797,7 @@ fn n064_deleting_the_ephemeral_client_leaves_a_persistent_instance() {
     let mut node = node();
     node.register_persistent(persistent(80));
     node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 80, true), &web()));
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
 }
 
 #[test]
@@ -809,7 +815,7 @@ fn n130_n131_only_an_empty_known_service_can_be_deleted() {
 }
 
 #[test]
-fn a_rebuilt_state_shows_what_the_old_one_showed() {
+fn state_rebuilt_from_rows_equals_the_original() {
     let mut node = node();
     node.register_persistent(persistent(80));
     node.register_persistent(Instance { weight: 2.0, ..persistent(81) });
@@ -822,11 +828,11 @@ fn a_rebuilt_state_shows_what_the_old_one_showed() {
         metadata: Metadata::new(),
         selector: crate::service::Selector::None,
     });
-    let mut again = Node::new(Options::default());
+    let mut rebuilt = TestNode::new(NamingOptions::default());
     for (key, row) in node.rows.0.clone() {
-        again.step(|naming, now| naming.committed(now, Change { key, row: Some(row) }));
+        rebuilt.step(|naming, now| naming.apply_committed(now, RowChange { key, row: Some(row) }));
     }
-    let (old, new) = (&node.published[&web()], &again.published[&web()]);
+    let (old, new) = (&node.published[&web()], &rebuilt.published[&web()]);
     assert_eq!(
         (&old.instances, &old.metadata, old.ephemeral),
         (&new.instances, &new.metadata, new.ephemeral)

@@ -1,20 +1,20 @@
 //! Read-only views of the naming state for operators.
 
-use super::registry::Heard;
+use super::registry::ContactSource;
 use super::{Naming, ProbeState, Subscription};
 use crate::cluster::NodeId;
-use crate::health::{Origin, Profile};
+use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::time::Millis;
 use std::sync::Arc;
 
 /// Maximum number of services in [`NamingCounters::warned`].
-const WARNED: usize = 1_000;
+const MAX_WARNED_SERVICES: usize = 1_000;
 
 /// Statistics of the naming state.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Counters {
+pub struct NamingCounters {
     /// Services.
     pub services: usize,
     /// Registered instances.
@@ -48,7 +48,7 @@ pub struct Counters {
     /// Services whose empty list is currently held back.
     pub held_services: usize,
     /// Last-known instances that have not registered again.
-    pub remembered: usize,
+    pub last_known: usize,
 }
 
 /// An instance with its publisher.
@@ -64,21 +64,21 @@ pub struct PublisherView {
 
 /// Explains the health of an instance.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Explanation {
+pub struct HealthExplanation {
     /// The instance with its overlay applied.
     pub instance: Arc<Instance>,
     /// The effective checker; `None` for an ephemeral instance that is not checked.
     pub checker: Option<String>,
     /// Parameters of the check.
-    pub profile: Profile,
+    pub profile: CheckProfile,
     /// The origin of each parameter.
-    pub origins: Vec<Origin>,
+    pub origins: Vec<ParamOrigin>,
     /// State of the check.
     pub probe: Option<ProbeState>,
     /// Whether this node probes the instance or tracks its heartbeats. Other members' state is not included.
-    pub judged_here: bool,
+    pub is_responsible: bool,
     /// The responsible member, if it is another one. Unknown for connections.
-    pub judged_by: Option<NodeId>,
+    pub responsible_member: Option<NodeId>,
     /// Time since the last heartbeat or registration.
     pub silent: Millis,
     /// Time of this explanation.
@@ -87,8 +87,8 @@ pub struct Explanation {
 
 impl Naming {
     /// Returns the statistics of this node.
-    pub fn counters(&self) -> Counters {
-        let mut counters = Counters {
+    pub fn counters(&self) -> NamingCounters {
+        let mut counters = NamingCounters {
             services: self.registry.services.len(),
             instances: self.instance_count(),
             subscriptions: self.registry.subscribers.values().map(std::collections::BTreeMap::len).sum(),
@@ -96,14 +96,14 @@ impl Naming {
             targets: self.probes.len(),
             checks_running: self.probes.running(),
             checks_waiting: self.probes.waiting(),
-            damped: self.probes.held,
-            damped_total: self.probes.holds,
-            warned: self.probes.warned.first(WARNED),
+            damped: self.probes.suppressed,
+            damped_total: self.probes.suppressions,
+            warned: self.probes.warned.first(MAX_WARNED_SERVICES),
             checks_overlapped: self.probes.overlaps,
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
-            remembered: self.registry.remembered.count(),
-            ..Counters::default()
+            last_known: self.registry.last_known.count(),
+            ..NamingCounters::default()
         };
         for id in self.registry.clients.keys() {
             match id {
@@ -138,8 +138,8 @@ impl Naming {
     fn is_responsible_for(&self, id: &ClientId) -> bool {
         let Some(client) = self.registry.clients.get(id) else { return false };
         match id {
-            ClientId::Address { .. } if !client.services.is_empty() => self.judges(id),
-            _ => self.distro.is_none() || client.seen.heard() == Heard::Here,
+            ClientId::Address { .. } if !client.services.is_empty() => self.owns(id),
+            _ => self.distro.is_none() || client.last_contact.source() == ContactSource::Direct,
         }
     }
 
@@ -166,7 +166,7 @@ impl Naming {
 
     /// Returns the time of a client's last activity, if the client exists.
     pub fn last_seen(&self, client: &ClientId) -> Option<Millis> {
-        self.registry.clients.get(client).map(|client| client.seen.at())
+        self.registry.clients.get(client).map(|client| client.last_contact.at())
     }
 
     /// Returns a client's instances, if the client exists.
@@ -176,7 +176,7 @@ impl Naming {
             let publication =
                 self.registry.services.get(key).and_then(|service| service.publications.get(id));
             let instances = publication.map_or(&[][..], |publication| &publication.instances);
-            instances.iter().map(|instance| view(id, key, instance))
+            instances.iter().map(|instance| publisher_view(id, key, instance))
         });
         Some(views.collect())
     }
@@ -189,7 +189,10 @@ impl Naming {
     /// Returns the instances of a service with their publishers.
     pub fn publishers(&self, service: &ServiceKey) -> Vec<PublisherView> {
         let Some(known) = self.registry.services.get(service) else { return Vec::new() };
-        known.sorted().flat_map(|(id, p)| p.instances.iter().map(|i| view(id, service, i))).collect()
+        known
+            .sorted()
+            .flat_map(|(id, p)| p.instances.iter().map(|i| publisher_view(id, service, i)))
+            .collect()
     }
 
     /// Returns the subscriptions to a service.
@@ -198,25 +201,31 @@ impl Naming {
     }
 
     /// Explains the health of the instance at `ip:port`, if it exists.
-    pub fn explain(&self, now: Millis, service: &ServiceKey, ip: &str, port: u16) -> Option<Explanation> {
+    pub fn explain(
+        &self,
+        now: Millis,
+        service: &ServiceKey,
+        ip: &str,
+        port: u16,
+    ) -> Option<HealthExplanation> {
         let publications = &self.registry.services.get(service)?.publications;
         let here = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
         let found = publications.iter().filter(|(_, p)| p.instances.iter().any(here));
         let (client, publication) = found.min_by_key(|(client, one)| one.rank(client))?;
-        let instance = self.registry.seen(service, publication.instances.iter().find(|i| here(i))?);
+        let instance = self.registry.with_overlay(service, publication.instances.iter().find(|i| here(i))?);
         let (profile, origins) = self.explain_profile(service, &instance.cluster);
         let settings = self.cluster_settings(service, &instance.cluster);
-        let (judged_here, judge) = match publication.target {
-            Some(_) => (self.checks(client), self.checked_by(client)),
+        let (is_responsible, responsible) = match publication.target {
+            Some(_) => (self.is_checking_member(client), self.checking_member(client)),
             None => (self.is_responsible_for(client), self.owner_of(client)),
         };
-        Some(Explanation {
+        Some(HealthExplanation {
             checker: (!instance.ephemeral || publication.target.is_some()).then_some(settings.checker.kind),
             profile,
             origins,
             probe: publication.target.and_then(|id| self.probes.get(id)).map(|probe| probe.state.clone()),
-            judged_here,
-            judged_by: judge.filter(|_| !judged_here),
+            is_responsible,
+            responsible_member: responsible.filter(|_| !is_responsible),
             silent: now.since(publication.beat.at()),
             at: now,
             instance,
@@ -224,6 +233,6 @@ impl Naming {
     }
 }
 
-fn view(client: &ClientId, service: &ServiceKey, instance: &Arc<Instance>) -> PublisherView {
+fn publisher_view(client: &ClientId, service: &ServiceKey, instance: &Arc<Instance>) -> PublisherView {
     PublisherView { client: client.clone(), service: service.clone(), instance: instance.clone() }
 }

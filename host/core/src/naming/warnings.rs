@@ -1,7 +1,7 @@
 //! Check warnings: logged when they begin and end, and published as metadata if the service opts in.
 
 use super::effect::TargetId;
-use super::{Check, Naming};
+use super::{Naming, ResolvedCheck};
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, KEY_WARNING, KEY_WARNINGS, Metadata};
 use crate::persist::MetadataEdit;
@@ -11,9 +11,9 @@ use std::collections::btree_map::Entry;
 
 /// Number of targets with a warning, for each service that has any.
 #[derive(Debug, Default)]
-pub(super) struct Warned(BTreeMap<ServiceKey, usize>);
+pub(super) struct WarningCounts(BTreeMap<ServiceKey, usize>);
 
-impl Warned {
+impl WarningCounts {
     pub(super) fn change(&mut self, service: ServiceKey, is_warned: bool) {
         match self.0.entry(service) {
             Entry::Vacant(none) if is_warned => drop(none.insert(1)),
@@ -25,8 +25,8 @@ impl Warned {
     }
 
     /// Returns the counts of at most `max` services.
-    pub(super) fn first(&self, most: usize) -> Vec<(ServiceKey, usize)> {
-        self.0.iter().take(most).map(|(service, count)| (service.clone(), *count)).collect()
+    pub(super) fn first(&self, max: usize) -> Vec<(ServiceKey, usize)> {
+        self.0.iter().take(max).map(|(service, count)| (service.clone(), *count)).collect()
     }
 }
 
@@ -39,24 +39,24 @@ impl Naming {
     }
 
     /// Updates the warning state from a local verdict.
-    pub(super) fn warn(
+    pub(super) fn track_warning(
         &mut self,
         id: TargetId,
         instance: &Instance,
         service: &ServiceKey,
         verdict: &Verdict,
-        check: &Check,
+        check: &ResolvedCheck,
     ) {
         let Verdict { outcome, code, message, .. } = verdict;
         let address = || instance.address();
-        match self.probes.conclude(id, *outcome, check.profile.rise) {
+        match self.probes.update_warning(id, *outcome, check.profile.rise) {
             Some(true) => {
                 tracing::warn!(%service, address = address(), code, reason = message, "health check passed with a warning");
             }
             Some(false) => tracing::info!(%service, address = address(), "health check warning cleared"),
             None => {}
         }
-        let is_warned = self.probes.get(id).is_some_and(|probe| probe.warned > 0);
+        let is_warned = self.probes.get(id).is_some_and(|probe| probe.warning_countdown > 0);
         match outcome {
             Outcome::Warning => self.show_warning(service, instance, Some(code)),
             Outcome::Passed | Outcome::Failed | Outcome::FailedNow if !is_warned => {
@@ -68,17 +68,17 @@ impl Naming {
 
     /// Publishes or clears a warning's code. A second code does not replace the first.
     pub(super) fn show_warning(&mut self, service: &ServiceKey, instance: &Instance, code: Option<&str>) {
-        let is_asked_for = || {
+        let is_enabled = || {
             let metadata = self.registry.metadata.get(service);
             metadata.and_then(|all| all.metadata.get(KEY_WARNINGS)).is_some_and(|value| value == "true")
         };
-        let code = code.filter(|_| is_asked_for());
+        let code = code.filter(|_| is_enabled());
         let is_shown = self.shows_warning(service, instance);
         let edit = match code {
             Some(code) if !is_shown => MetadataEdit::Put(Metadata::from([(KEY_WARNING.into(), code.into())])),
             None if is_shown => MetadataEdit::Remove(vec![KEY_WARNING.into()]),
             _ => return,
         };
-        self.found.entry((service.clone(), edit)).or_default().push((instance.metadata_id(), None));
+        self.findings.entry((service.clone(), edit)).or_default().push((instance.metadata_id(), None));
     }
 }

@@ -1,7 +1,7 @@
 //! Applies commands to users, roles and API keys.
 
-use super::{Change, Reply, Row, RowKey, Rows, put, remove};
-use crate::access::{ADMINISTRATOR, AccessKey, AccessRow, Act, Role, User};
+use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
+use crate::access::{ADMINISTRATOR, AccessCommand, AccessKey, AccessRow, Role, User};
 use std::collections::BTreeMap;
 
 fn key(key: AccessKey) -> RowKey {
@@ -9,17 +9,17 @@ fn key(key: AccessKey) -> RowKey {
 }
 
 /// Buffers changes on top of the stored rows.
-struct Draft<'r, R> {
+struct AccessTransaction<'r, R> {
     rows: &'r R,
     changed: BTreeMap<AccessKey, Option<AccessRow>>,
 }
 
-impl<R: Rows> Draft<'_, R> {
-    fn get(&self, of: &AccessKey) -> Result<Option<AccessRow>, R::Error> {
-        if let Some(changed) = self.changed.get(of) {
+impl<R: Rows> AccessTransaction<'_, R> {
+    fn get(&self, row_key: &AccessKey) -> Result<Option<AccessRow>, R::Error> {
+        if let Some(changed) = self.changed.get(row_key) {
             return Ok(changed.clone());
         }
-        Ok(match self.rows.get(&key(of.clone()))? {
+        Ok(match self.rows.get(&key(row_key.clone()))? {
             Some(Row::Access(row)) => Some(*row),
             _ => None,
         })
@@ -49,19 +49,19 @@ impl<R: Rows> Draft<'_, R> {
         self.changed.insert(AccessKey::Role(name.to_owned()), row);
     }
 
-    fn bind(&mut self, role: &str, name: &str, mut user: User) -> Result<(), R::Error> {
-        let mut bound = self.role(role)?;
-        bound.users.insert(name.to_owned());
+    fn assign_role(&mut self, role: &str, name: &str, mut user: User) -> Result<(), R::Error> {
+        let mut assigned = self.role(role)?;
+        assigned.users.insert(name.to_owned());
         user.roles.insert(role.to_owned());
-        self.put_role(role, bound);
+        self.put_role(role, assigned);
         self.put_user(name, user);
         Ok(())
     }
 
-    fn unbind(&mut self, role: &str, name: &str) -> Result<(), R::Error> {
-        let mut bound = self.role(role)?;
-        bound.users.remove(name);
-        self.put_role(role, bound);
+    fn unassign_role(&mut self, role: &str, name: &str) -> Result<(), R::Error> {
+        let mut assigned = self.role(role)?;
+        assigned.users.remove(name);
+        self.put_role(role, assigned);
         if let Some(mut user) = self.user(name)? {
             user.roles.remove(role);
             self.put_user(name, user);
@@ -69,19 +69,19 @@ impl<R: Rows> Draft<'_, R> {
         Ok(())
     }
 
-    fn act(&mut self, act: &Act) -> Result<Reply, R::Error> {
+    fn apply(&mut self, act: &AccessCommand) -> Result<Reply, R::Error> {
         match act {
-            Act::Begin { tokens, policy } => {
-                for (of, row) in [
+            AccessCommand::Initialize { token_secret: tokens, policy } => {
+                for (row_key, row) in [
                     (AccessKey::Policy, AccessRow::Policy(*policy)),
-                    (AccessKey::Tokens, AccessRow::Tokens(tokens.clone())),
+                    (AccessKey::TokenSecret, AccessRow::TokenSecret(tokens.clone())),
                 ] {
-                    if self.get(&of)?.is_none() {
-                        self.changed.insert(of, Some(row));
+                    if self.get(&row_key)?.is_none() {
+                        self.changed.insert(row_key, Some(row));
                     }
                 }
             }
-            Act::CreateUser { name, user } => {
+            AccessCommand::CreateUser { name, user } => {
                 if user.is_administrator() && !self.role(ADMINISTRATOR)?.users.is_empty() {
                     return Ok(Reply::Forbidden);
                 }
@@ -91,44 +91,44 @@ impl<R: Rows> Draft<'_, R> {
                 let roles = user.roles.clone();
                 self.put_user(name, user.clone());
                 for role in roles {
-                    self.bind(&role, name, user.clone())?;
+                    self.assign_role(&role, name, user.clone())?;
                 }
             }
-            Act::SetPassword { name, password, epoch } => {
+            AccessCommand::SetPassword { name, password, epoch } => {
                 let Some(user) = self.user(name)? else { return Ok(Reply::Missing) };
                 self.put_user(name, User { password: password.clone(), epoch: *epoch, ..user });
             }
-            Act::DeleteUser { name } => {
+            AccessCommand::DeleteUser { name } => {
                 let Some(user) = self.user(name)? else { return Ok(Reply::Missing) };
                 if user.is_administrator() {
                     return Ok(Reply::Forbidden);
                 }
                 for role in &user.roles {
-                    self.unbind(role, name)?;
+                    self.unassign_role(role, name)?;
                 }
                 self.changed.insert(AccessKey::User(name.clone()), None);
             }
-            Act::Bind { role, user: name } => {
+            AccessCommand::AssignRole { role, user: name } => {
                 let Some(user) = self.user(name)? else { return Ok(Reply::Missing) };
                 if user.roles.contains(role) {
                     return Ok(Reply::Exists);
                 }
-                self.bind(role, name, user)?;
+                self.assign_role(role, name, user)?;
             }
-            Act::Unbind { role, user } => {
-                let bound = self.role(role)?.users;
-                let gone: Vec<String> = match user {
-                    Some(user) => bound.get(user).cloned().into_iter().collect(),
-                    None => bound.iter().cloned().collect(),
+            AccessCommand::UnassignRole { role, user } => {
+                let assigned = self.role(role)?.users;
+                let removed: Vec<String> = match user {
+                    Some(user) => assigned.get(user).cloned().into_iter().collect(),
+                    None => assigned.iter().cloned().collect(),
                 };
-                if role == ADMINISTRATOR && !gone.is_empty() && gone.len() == bound.len() {
+                if role == ADMINISTRATOR && !removed.is_empty() && removed.len() == assigned.len() {
                     return Ok(Reply::Forbidden);
                 }
-                for name in gone {
-                    self.unbind(role, &name)?;
+                for name in removed {
+                    self.unassign_role(role, &name)?;
                 }
             }
-            Act::Allow { role, permission } => {
+            AccessCommand::Grant { role, permission } => {
                 let mut allowed = self.role(role)?;
                 if allowed.users.is_empty() {
                     return Ok(Reply::Missing);
@@ -136,26 +136,26 @@ impl<R: Rows> Draft<'_, R> {
                 allowed.permissions.insert(permission.clone());
                 self.put_role(role, allowed);
             }
-            Act::Deny { role, permission } => {
+            AccessCommand::Revoke { role, permission } => {
                 let mut denied = self.role(role)?;
                 if !denied.permissions.remove(permission) {
                     return Ok(Reply::Missing);
                 }
                 self.put_role(role, denied);
             }
-            Act::CreateKey { name, key } => {
-                let of = AccessKey::Key(name.clone());
-                if self.get(&of)?.is_some() {
+            AccessCommand::CreateKey { name, key } => {
+                let row_key = AccessKey::Key(name.clone());
+                if self.get(&row_key)?.is_some() {
                     return Ok(Reply::Exists);
                 }
-                self.changed.insert(of, Some(AccessRow::Key(key.clone())));
+                self.changed.insert(row_key, Some(AccessRow::Key(key.clone())));
             }
-            Act::DeleteKey { name } => {
-                let of = AccessKey::Key(name.clone());
-                if self.get(&of)?.is_none() {
+            AccessCommand::DeleteKey { name } => {
+                let row_key = AccessKey::Key(name.clone());
+                if self.get(&row_key)?.is_none() {
                     return Ok(Reply::Missing);
                 }
-                self.changed.insert(of, None);
+                self.changed.insert(row_key, None);
             }
         }
         Ok(Reply::Done)
@@ -166,41 +166,41 @@ impl<R: Rows> Draft<'_, R> {
 ///
 /// # Errors
 /// Fails if `rows` cannot be read.
-pub(super) fn run<R: Rows>(rows: &R, act: &Act) -> Result<(Reply, Vec<Change>), R::Error> {
-    let mut draft = Draft { rows, changed: BTreeMap::new() };
-    let reply = draft.act(act)?;
+pub(super) fn run<R: Rows>(rows: &R, act: &AccessCommand) -> Result<(Reply, Vec<RowChange>), R::Error> {
+    let mut transaction = AccessTransaction { rows, changed: BTreeMap::new() };
+    let reply = transaction.apply(act)?;
     if reply != Reply::Done {
         return Ok((reply, Vec::new()));
     }
-    let change = |(of, row): (AccessKey, Option<AccessRow>)| match row {
-        Some(row) => put(key(of), Row::Access(Box::new(row))),
-        None => remove(key(of)),
+    let change = |(row_key, row): (AccessKey, Option<AccessRow>)| match row {
+        Some(row) => put(key(row_key), Row::Access(Box::new(row))),
+        None => remove(key(row_key)),
     };
-    Ok((reply, draft.changed.into_iter().map(change).collect()))
+    Ok((reply, transaction.changed.into_iter().map(change).collect()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::{Hidden, Permission, Policy};
+    use crate::access::{AuthPolicy, Permission, RedactedString};
     use crate::persist::{Command, MemoryRows};
     use crate::time::Millis;
 
     fn user(roles: &[&str]) -> User {
         User {
-            password: Hidden("h".into()),
+            password: RedactedString("h".into()),
             epoch: 1,
             roles: roles.iter().map(|role| (*role).to_owned()).collect(),
             created: Millis(1),
         }
     }
 
-    fn act(rows: &mut MemoryRows, act: Act) -> Reply {
+    fn act(rows: &mut MemoryRows, act: AccessCommand) -> Reply {
         rows.run(&Command::Access(Box::new(act))).0
     }
 
     fn create(rows: &mut MemoryRows, name: &str, roles: &[&str]) -> Reply {
-        act(rows, Act::CreateUser { name: name.into(), user: user(roles) })
+        act(rows, AccessCommand::CreateUser { name: name.into(), user: user(roles) })
     }
 
     fn role(rows: &MemoryRows, name: &str) -> Option<Role> {
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a037_there_is_one_first_administrator() {
+    fn a037_only_one_administrator_can_be_bootstrapped() {
         let mut rows = MemoryRows::default();
         assert_eq!(create(&mut rows, "nacos", &[ADMINISTRATOR]), Reply::Done);
         assert_eq!(create(&mut rows, "other", &[ADMINISTRATOR]), Reply::Forbidden);
@@ -223,43 +223,53 @@ mod tests {
     }
 
     #[test]
-    fn a030_a031_the_last_administrator_stays() {
+    fn a030_a031_last_administrator_cannot_be_removed() {
         let mut rows = MemoryRows::default();
         create(&mut rows, "nacos", &[ADMINISTRATOR]);
         create(&mut rows, "dana", &[]);
-        let unbind =
-            |user: Option<&str>| Act::Unbind { role: ADMINISTRATOR.into(), user: user.map(Into::into) };
-        assert_eq!(act(&mut rows, Act::DeleteUser { name: "nacos".into() }), Reply::Forbidden);
-        assert_eq!(act(&mut rows, unbind(None)), Reply::Forbidden);
+        let unassign_role = |user: Option<&str>| AccessCommand::UnassignRole {
+            role: ADMINISTRATOR.into(),
+            user: user.map(Into::into),
+        };
+        assert_eq!(act(&mut rows, AccessCommand::DeleteUser { name: "nacos".into() }), Reply::Forbidden);
+        assert_eq!(act(&mut rows, unassign_role(None)), Reply::Forbidden);
         assert_eq!(
-            act(&mut rows, Act::Bind { role: ADMINISTRATOR.into(), user: "dana".into() }),
+            act(&mut rows, AccessCommand::AssignRole { role: ADMINISTRATOR.into(), user: "dana".into() }),
             Reply::Done
         );
-        assert_eq!(act(&mut rows, unbind(Some("nacos"))), Reply::Done);
-        assert_eq!(act(&mut rows, unbind(Some("dana"))), Reply::Forbidden);
-        assert_eq!(act(&mut rows, Act::DeleteUser { name: "nacos".into() }), Reply::Done);
+        assert_eq!(act(&mut rows, unassign_role(Some("nacos"))), Reply::Done);
+        assert_eq!(act(&mut rows, unassign_role(Some("dana"))), Reply::Forbidden);
+        assert_eq!(act(&mut rows, AccessCommand::DeleteUser { name: "nacos".into() }), Reply::Done);
     }
 
     #[test]
-    fn a033_a_role_is_there_while_somebody_has_it() {
+    fn a033_role_exists_only_while_it_has_users() {
         let mut rows = MemoryRows::default();
         create(&mut rows, "dana", &[]);
-        let allow = || Act::Allow { role: "r".into(), permission: Permission::new("dev:*:*", "r").unwrap() };
+        let allow = || AccessCommand::Grant {
+            role: "r".into(),
+            permission: Permission::new("dev:*:*", "r").unwrap(),
+        };
         assert_eq!(act(&mut rows, allow()), Reply::Missing);
-        let bind = || Act::Bind { role: "r".into(), user: "dana".into() };
-        assert_eq!((act(&mut rows, bind()), act(&mut rows, bind())), (Reply::Done, Reply::Exists));
+        let assign_role = || AccessCommand::AssignRole { role: "r".into(), user: "dana".into() };
+        assert_eq!(
+            (act(&mut rows, assign_role()), act(&mut rows, assign_role())),
+            (Reply::Done, Reply::Exists)
+        );
         assert_eq!(act(&mut rows, allow()), Reply::Done);
         assert_eq!(role(&rows, "r").unwrap().permissions.len(), 1);
-        assert_eq!(act(&mut rows, Act::DeleteUser { name: "dana".into() }), Reply::Done);
+        assert_eq!(act(&mut rows, AccessCommand::DeleteUser { name: "dana".into() }), Reply::Done);
         assert_eq!(role(&rows, "r"), None);
         assert_eq!(rows, MemoryRows::default());
     }
 
     #[test]
-    fn what_a_group_began_with_stays() {
+    fn initialize_keeps_existing_rows() {
         let mut rows = MemoryRows::default();
-        let begin =
-            |tokens: &str, login| Act::Begin { tokens: Hidden(tokens.into()), policy: Policy { login } };
+        let begin = |tokens: &str, login| AccessCommand::Initialize {
+            token_secret: RedactedString(tokens.into()),
+            policy: AuthPolicy { login_required: login },
+        };
         act(&mut rows, begin("a", true));
         let first = rows.clone();
         assert_eq!(act(&mut rows, begin("b", false)), Reply::Done);
@@ -267,8 +277,8 @@ mod tests {
     }
 
     #[test]
-    fn no_secret_is_in_a_debug_text() {
-        let act = Act::CreateUser { name: "dana".into(), user: user(&[]) };
+    fn debug_output_redacts_secrets() {
+        let act = AccessCommand::CreateUser { name: "dana".into(), user: user(&[]) };
         assert!(format!("{act:?}").contains("password: hidden"));
     }
 }

@@ -1,44 +1,44 @@
 //! Writes audit log entries and describes row changes for them.
 
-use super::{Change, Command, Reply, Row, RowKey, Rows, apply, put, remove};
-use crate::access::{AccessKey, AccessRow, MachineKey, Role};
-use crate::audit::{Altered, Book, Ends, Entry, Field, LONGEST};
+use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply, put, remove};
+use crate::access::{AccessKey, AccessRow, ApiKey, Role};
+use crate::audit::{AuditEntry, AuditLogKind, AuditRange, FieldChange, MAX_VALUE_CHARS, ResourceChange};
 use crate::config::Config;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of entries per log. The oldest are evicted.
-const KEPT: u64 = 50_000;
-const MOST_ROWS: usize = 20;
-const MOST_FIELDS: usize = 20;
+const MAX_ENTRIES: u64 = 50_000;
+const MAX_ROWS_PER_ENTRY: usize = 20;
+const MAX_FIELDS_PER_ROW: usize = 20;
 /// Maximum length in bytes of the permissions, users or roles that one field lists as added or removed.
 const MAX_LIST_DIFF_BYTES: usize = 16 * 1024;
 /// Fields whose values are redacted. A checker's settings may contain a password.
-const SECRET: [&str; 6] = ["password", "digest", "epoch", "settings", "tokens", "secret"];
-const HIDDEN: &str = "(hidden)";
+const SECRET_FIELDS: [&str; 6] = ["password", "digest", "epoch", "settings", "tokens", "secret"];
+const REDACTED: &str = "(hidden)";
 
 /// A command with its audit log entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Recorded {
+pub struct AuditedCommand {
     /// The entry.
-    pub entry: Entry,
+    pub entry: AuditEntry,
     /// `None` to write only the entry.
     pub command: Option<Command>,
 }
 
-pub(super) const fn entry_of(book: Book, number: u64) -> RowKey {
-    match book {
-        Book::Changes => RowKey::Audit(number),
-        Book::Health => RowKey::Turn(number),
+pub(super) const fn entry_key(log: AuditLogKind, number: u64) -> RowKey {
+    match log {
+        AuditLogKind::Changes => RowKey::Audit(number),
+        AuditLogKind::Health => RowKey::HealthTransition(number),
     }
 }
 
-/// Returns the key of the row that holds the [`Ends`] of `book`.
-pub const fn ends_of(book: Book) -> RowKey {
-    match book {
-        Book::Changes => RowKey::AuditEnds,
-        Book::Health => RowKey::TurnEnds,
+/// Returns the key of the row that holds the [`AuditRange`] of `book`.
+pub const fn range_key(log: AuditLogKind) -> RowKey {
+    match log {
+        AuditLogKind::Changes => RowKey::AuditRange,
+        AuditLogKind::Health => RowKey::HealthTransitionRange,
     }
 }
 
@@ -49,61 +49,66 @@ pub const fn ends_of(book: Book) -> RowKey {
 /// Fails if `rows` cannot be read.
 pub(super) fn run<R: Rows>(
     rows: &R,
-    recorded: &Recorded,
-    book: Book,
-) -> Result<(Reply, Vec<Change>), R::Error> {
+    audited: &AuditedCommand,
+    log: AuditLogKind,
+) -> Result<(Reply, Vec<RowChange>), R::Error> {
     let mut changes = Vec::new();
-    if let Some(command) = &recorded.command {
+    if let Some(command) = &audited.command {
         let (reply, done) = apply(rows, command)?;
         if reply != Reply::Done || done.is_empty() {
             return Ok((reply, done));
         }
         changes = done;
     }
-    let mut ends = match rows.get(&ends_of(book))? {
-        Some(Row::AuditEnds(ends)) => ends,
-        _ => Ends::default(),
+    let mut range = match rows.get(&range_key(log))? {
+        Some(Row::AuditRange(range)) => range,
+        _ => AuditRange::default(),
     };
-    let entries = match book {
-        Book::Changes => vec![recorded.entry.clone()],
-        Book::Health => one_by_one(&recorded.entry),
+    let entries = match log {
+        AuditLogKind::Changes => vec![audited.entry.clone()],
+        AuditLogKind::Health => split_entry(&audited.entry),
     };
     for entry in entries {
-        changes.push(put(entry_of(book, ends.next), Row::Audit(Box::new(entry))));
-        ends.next += 1;
+        changes.push(put(entry_key(log, range.next), Row::Audit(Box::new(entry))));
+        range.next += 1;
         // Evicts two only after a release has lowered the limit.
         for _ in 0..2 {
-            if ends.next - ends.first > KEPT {
-                changes.push(remove(entry_of(book, ends.first)));
-                ends.first += 1;
+            if range.next - range.first > MAX_ENTRIES {
+                changes.push(remove(entry_key(log, range.first)));
+                range.first += 1;
             }
         }
     }
-    changes.push(put(ends_of(book), Row::AuditEnds(ends)));
+    changes.push(put(range_key(log), Row::AuditRange(range)));
     Ok((Reply::Done, changes))
 }
 
-fn one_by_one(entry: &Entry) -> Vec<Entry> {
-    let one = |altered: &Altered| Entry { altered: vec![altered.clone()], ..entry.clone() };
-    entry.altered.iter().map(one).collect()
+fn split_entry(entry: &AuditEntry) -> Vec<AuditEntry> {
+    let one = |altered: &ResourceChange| AuditEntry { changes: vec![altered.clone()], ..entry.clone() };
+    entry.changes.iter().map(one).collect()
 }
 
 /// Describes what `command` would change, for the audit log. Also returns the number of omitted rows.
 ///
 /// # Errors
 /// Fails if `rows` cannot be read.
-pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<Altered>, u32), R::Error> {
+pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<ResourceChange>, u32), R::Error> {
     let (_, changes) = apply(rows, command)?;
     let named = || changes.iter().filter_map(|change| Some((name(&change.key)?, change)));
     let mut altered = Vec::new();
-    for (what, Change { key, row }) in named().take(MOST_ROWS) {
+    for (resource, RowChange { key, row }) in named().take(MAX_ROWS_PER_ENTRY) {
         let before = rows.get(key)?;
-        let fields = different(&fields(before.as_ref()), &fields(row.as_ref()));
+        let fields = diff_fields(&fields(before.as_ref()), &fields(row.as_ref()));
         let fields =
             fields.into_iter().flat_map(|field| itemized(field, before.as_ref(), row.as_ref())).collect();
-        altered.push(Altered { what: what.into(), was: before.is_some(), is: row.is_some(), fields });
+        altered.push(ResourceChange {
+            resource: resource.into(),
+            existed: before.is_some(),
+            exists: row.is_some(),
+            fields,
+        });
     }
-    Ok((altered, u32::try_from(named().count().saturating_sub(MOST_ROWS)).unwrap_or(u32::MAX)))
+    Ok((altered, u32::try_from(named().count().saturating_sub(MAX_ROWS_PER_ENTRY)).unwrap_or(u32::MAX)))
 }
 
 /// Returns the display name of a row, or `None` for an auxiliary row.
@@ -119,21 +124,21 @@ fn name(key: &RowKey) -> Option<String> {
         RowKey::Namespace(id) => format!("namespace {id}"),
         RowKey::Quota(scope) => format!("quota of {scope}"),
         RowKey::Access(AccessKey::Policy) => "who administers".into(),
-        RowKey::Access(AccessKey::Tokens) => "what tokens are signed with".into(),
+        RowKey::Access(AccessKey::TokenSecret) => "what tokens are signed with".into(),
         RowKey::Access(AccessKey::User(name)) => format!("user {name}"),
         RowKey::Access(AccessKey::Role(name)) => format!("role {name}"),
         RowKey::Access(AccessKey::Key(name)) => format!("key {name}"),
-        RowKey::ConfigText(..)
-        | RowKey::Past(..)
-        | RowKey::PastText(_)
-        | RowKey::PastPlace(_)
+        RowKey::ConfigContent(..)
+        | RowKey::History(..)
+        | RowKey::HistoryContent(_)
+        | RowKey::HistoryLocator(_)
         | RowKey::ConfigCounters
         | RowKey::Upload(_)
         | RowKey::Chunk(..)
         | RowKey::Audit(_)
-        | RowKey::AuditEnds
-        | RowKey::Turn(_)
-        | RowKey::TurnEnds => return None,
+        | RowKey::AuditRange
+        | RowKey::HealthTransition(_)
+        | RowKey::HealthTransitionRange => return None,
     })
 }
 
@@ -143,7 +148,7 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
     let text = match row {
         None | Some(Row::Text(_)) => return all,
         Some(Row::Access(row)) => match &**row {
-            AccessRow::Tokens(_) => return all,
+            AccessRow::TokenSecret(_) => return all,
             row => serde_json::to_string(row),
         },
         Some(Row::Config(config)) => {
@@ -161,50 +166,50 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
 }
 
 fn collect(path: String, value: &Value, into: &mut BTreeMap<String, String>) {
-    let below = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+    let child_path = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
     match value {
         Value::Null => {}
         Value::Object(fields) => {
-            fields.iter().for_each(|(name, value)| collect(below(name), value, into));
+            fields.iter().for_each(|(name, value)| collect(child_path(name), value, into));
         }
         Value::Array(items) => {
-            let texts: Vec<String> = items.iter().map(plain).collect();
+            let texts: Vec<String> = items.iter().map(format_value).collect();
             into.insert(path, texts.join(", "));
         }
         value => {
-            into.insert(path, plain(value));
+            into.insert(path, format_value(value));
         }
     }
 }
 
-fn plain(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        Value::Object(fields) => fields.values().rev().map(plain).collect::<Vec<_>>().join(" "),
+        Value::Object(fields) => fields.values().rev().map(format_value).collect::<Vec<_>>().join(" "),
         other => other.to_string(),
     }
 }
 
 fn is_secret(path: &str) -> bool {
-    path.split('.').any(|part| SECRET.iter().any(|secret| part.eq_ignore_ascii_case(secret)))
+    path.split('.').any(|part| SECRET_FIELDS.iter().any(|secret| part.eq_ignore_ascii_case(secret)))
 }
 
-fn different(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<Field> {
+fn diff_fields(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<FieldChange> {
     let names = before.keys().chain(after.keys().filter(|name| !before.contains_key(*name)));
     let changed = names.filter(|name| before.get(*name) != after.get(*name));
-    let shown = |name: &str, value: Option<&String>| -> Box<str> {
+    let display = |name: &str, value: Option<&String>| -> Box<str> {
         match value {
             None => "".into(),
-            Some(_) if is_secret(name) => HIDDEN.into(),
-            Some(value) => value.chars().take(LONGEST).collect::<String>().into(),
+            Some(_) if is_secret(name) => REDACTED.into(),
+            Some(value) => value.chars().take(MAX_VALUE_CHARS).collect::<String>().into(),
         }
     };
-    let field = |name: &String| Field {
-        name: name.chars().take(LONGEST).collect::<String>().into(),
-        before: shown(name, before.get(name)),
-        after: shown(name, after.get(name)),
+    let field = |name: &String| FieldChange {
+        name: name.chars().take(MAX_VALUE_CHARS).collect::<String>().into(),
+        before: display(name, before.get(name)),
+        after: display(name, after.get(name)),
     };
-    changed.take(MOST_FIELDS).map(field).collect()
+    changed.take(MAX_FIELDS_PER_ROW).map(field).collect()
 }
 
 /// Returns the items of the list `name` of a user, role or key.
@@ -214,7 +219,7 @@ fn access_list(row: Option<&Row>, name: &str) -> BTreeSet<String> {
         (AccessRow::User(user), "roles") => user.roles.clone(),
         (AccessRow::Role(role), "users") => role.users.clone(),
         (
-            AccessRow::Role(Role { permissions, .. }) | AccessRow::Key(MachineKey { permissions, .. }),
+            AccessRow::Role(Role { permissions, .. }) | AccessRow::Key(ApiKey { permissions, .. }),
             "permissions",
         ) => permissions.iter().map(ToString::to_string).collect(),
         _ => BTreeSet::new(),
@@ -222,14 +227,15 @@ fn access_list(row: Option<&Row>, name: &str) -> BTreeSet<String> {
 }
 
 /// Replaces a truncated list of permissions, users or roles by the fields `NAME.added` and `NAME.removed`.
-fn itemized(field: Field, before: Option<&Row>, after: Option<&Row>) -> Vec<Field> {
-    let is_truncated = [&field.before, &field.after].iter().any(|value| value.chars().count() >= LONGEST);
+fn itemized(field: FieldChange, before: Option<&Row>, after: Option<&Row>) -> Vec<FieldChange> {
+    let is_truncated =
+        [&field.before, &field.after].iter().any(|value| value.chars().count() >= MAX_VALUE_CHARS);
     let (before, after) = (access_list(before, &field.name), access_list(after, &field.name));
     if !is_truncated || before == after {
         return vec![field];
     }
     let changes = [("added", after.difference(&before)), ("removed", before.difference(&after))];
-    let fields = changes.into_iter().map(|(change, items)| Field {
+    let fields = changes.into_iter().map(|(change, items)| FieldChange {
         name: format!("{}.{change}", field.name).into(),
         before: "".into(),
         after: join_bounded(items).into(),
@@ -252,76 +258,77 @@ fn join_bounded<'a>(mut items: impl Iterator<Item = &'a String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::{Act, Hidden, User};
-    use crate::audit::{By, turned};
+    use crate::access::{AccessCommand, RedactedString, User};
+    use crate::audit::{AuditActor, health_transition};
     use crate::ids::ServiceKey;
     use crate::persist::MemoryRows;
     use crate::time::Millis;
 
-    fn entry() -> Entry {
-        let by = By { name: Some("dana".into()), from: "127.0.0.1".into() };
-        Entry { at: Millis(1), by, note: "".into(), altered: Vec::new(), more: 0 }
+    fn entry() -> AuditEntry {
+        let by = AuditActor { name: Some("dana".into()), from: "127.0.0.1".into() };
+        AuditEntry { at: Millis(1), actor: by, note: "".into(), changes: Vec::new(), omitted: 0 }
     }
 
     fn create(name: &str) -> Command {
         let user = User {
-            password: Hidden("marker-of-a-hash".into()),
+            password: RedactedString("marker-of-a-hash".into()),
             epoch: 7,
             roles: ["readers".to_owned()].into(),
             created: Millis(1),
         };
-        Command::Access(Box::new(Act::CreateUser { name: name.into(), user }))
+        Command::Access(Box::new(AccessCommand::CreateUser { name: name.into(), user }))
     }
 
-    fn recorded(command: Command) -> Command {
-        Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(command) }))
+    fn audited(command: Command) -> Command {
+        Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(command) }))
     }
 
     #[test]
-    fn a_change_and_its_entry_are_one_and_a_refusal_has_none() {
+    fn entry_is_written_only_if_the_command_succeeds() {
         let mut rows = MemoryRows::default();
-        assert_eq!(rows.run(&recorded(create("lee"))).0, Reply::Done);
-        assert_eq!(rows.run(&recorded(create("lee"))).0, Reply::Exists);
-        let ends = rows.0.get(&RowKey::AuditEnds).cloned();
-        assert_eq!(ends, Some(Row::AuditEnds(Ends { first: 0, next: 1 })));
+        assert_eq!(rows.run(&audited(create("lee"))).0, Reply::Done);
+        assert_eq!(rows.run(&audited(create("lee"))).0, Reply::Exists);
+        let range = rows.0.get(&RowKey::AuditRange).cloned();
+        assert_eq!(range, Some(Row::AuditRange(AuditRange { first: 0, next: 1 })));
         assert_eq!(rows.0.get(&RowKey::Audit(0)), Some(&Row::Audit(Box::new(entry()))));
     }
 
     #[test]
-    fn an_entry_says_what_changed_and_no_secret() {
+    fn entry_lists_changes_and_redacts_secrets() {
         let rows = MemoryRows::default();
-        let Ok((altered, more)) = describe(&rows, &create("lee"));
-        let user = altered.iter().find(|altered| &*altered.what == "user lee").unwrap();
-        assert_eq!((user.was, user.is, more), (false, true, 0));
+        let Ok((altered, omitted)) = describe(&rows, &create("lee"));
+        let user = altered.iter().find(|altered| &*altered.resource == "user lee").unwrap();
+        assert_eq!((user.existed, user.exists, omitted), (false, true, 0));
         let roles = user.fields.iter().find(|field| &*field.name == "roles").unwrap();
         assert_eq!((&*roles.before, &*roles.after), ("", "readers"));
         assert!(!serde_json::to_string(&altered).unwrap().contains("marker"), "{altered:?}");
     }
 
     #[test]
-    fn each_turn_of_health_has_an_entry_of_its_own_and_pushes_out_no_change() {
+    fn health_transitions_get_separate_entries_in_their_own_log() {
         let service = ServiceKey::new("", "", "web");
-        let altered = |port: u16| turned(&service, &format!("127.0.0.1:{port}"), false, "tcp.refused");
-        let entry = Entry { altered: vec![altered(1), altered(2)], ..entry() };
+        let altered =
+            |port: u16| health_transition(&service, &format!("127.0.0.1:{port}"), false, "tcp.refused");
+        let entry = AuditEntry { changes: vec![altered(1), altered(2)], ..entry() };
         let mut rows = MemoryRows::default();
-        rows.run(&recorded(create("lee")));
+        rows.run(&audited(create("lee")));
         let command = Some(create("kim"));
-        rows.run(&Command::Turned(Box::new(Recorded { entry: entry.clone(), command })));
+        rows.run(&Command::AuditedHealth(Box::new(AuditedCommand { entry: entry.clone(), command })));
         for number in 0..2 {
-            let altered = vec![entry.altered[usize::try_from(number).unwrap()].clone()];
-            let expected = Row::Audit(Box::new(Entry { altered, ..entry.clone() }));
-            assert_eq!(rows.0.get(&RowKey::Turn(number)), Some(&expected));
+            let altered = vec![entry.changes[usize::try_from(number).unwrap()].clone()];
+            let expected = Row::Audit(Box::new(AuditEntry { changes: altered, ..entry.clone() }));
+            assert_eq!(rows.0.get(&RowKey::HealthTransition(number)), Some(&expected));
         }
-        assert_eq!(rows.0.get(&RowKey::AuditEnds), Some(&Row::AuditEnds(Ends { first: 0, next: 1 })));
+        assert_eq!(rows.0.get(&RowKey::AuditRange), Some(&Row::AuditRange(AuditRange { first: 0, next: 1 })));
     }
 
     #[test]
-    fn the_record_is_bounded() {
+    fn audit_log_is_bounded() {
         let mut rows = MemoryRows::default();
-        let note = Command::Recorded(Box::new(Recorded { entry: entry(), command: None }));
-        rows.0.insert(RowKey::AuditEnds, Row::AuditEnds(Ends { first: 0, next: KEPT }));
+        let note = Command::Audited(Box::new(AuditedCommand { entry: entry(), command: None }));
+        rows.0.insert(RowKey::AuditRange, Row::AuditRange(AuditRange { first: 0, next: MAX_ENTRIES }));
         rows.0.insert(RowKey::Audit(0), Row::Audit(Box::new(entry())));
         rows.run(&note);
-        assert!(!rows.0.contains_key(&RowKey::Audit(0)) && rows.0.contains_key(&RowKey::Audit(KEPT)));
+        assert!(!rows.0.contains_key(&RowKey::Audit(0)) && rows.0.contains_key(&RowKey::Audit(MAX_ENTRIES)));
     }
 }

@@ -3,9 +3,9 @@
 //! Appending an entry evicts the oldest one beyond 50,000. That rule cannot change, because members of all releases must apply it
 //! alike. So the leader trims the log before it gets that long. It selects the entries and names them in the command.
 
-use super::audit::{ends_of, entry_of};
-use super::{Change, Row, Rows, put, remove};
-use crate::audit::{Book, Ends, Entry};
+use super::audit::{entry_key, range_key};
+use super::{Row, RowChange, Rows, put, remove};
+use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
@@ -13,27 +13,28 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditTrim {
     /// The log.
-    pub book: Book,
+    #[serde(rename = "book")]
+    pub log: AuditLogKind,
     /// Numbers of the entries.
     pub numbers: Vec<u64>,
-    /// The new [`Ends::first`].
+    /// The new [`AuditRange::first`].
     pub first: u64,
 }
 
 impl AuditTrim {
     /// Applying a trim twice changes nothing more.
-    pub(super) fn changes<R: Rows>(&self, rows: &R) -> Result<Vec<Change>, R::Error> {
-        let Some(Row::AuditEnds(ends)) = rows.get(&ends_of(self.book))? else { return Ok(Vec::new()) };
-        let ends = Ends { first: self.first.max(ends.first).min(ends.next), ..ends };
-        let removed = self.numbers.iter().map(|number| remove(entry_of(self.book, *number)));
-        Ok(removed.chain([put(ends_of(self.book), Row::AuditEnds(ends))]).collect())
+    pub(super) fn changes<R: Rows>(&self, rows: &R) -> Result<Vec<RowChange>, R::Error> {
+        let Some(Row::AuditRange(ends)) = rows.get(&range_key(self.log))? else { return Ok(Vec::new()) };
+        let ends = AuditRange { first: self.first.max(ends.first).min(ends.next), ..ends };
+        let removed = self.numbers.iter().map(|number| remove(entry_key(self.log, *number)));
+        Ok(removed.chain([put(range_key(self.log), Row::AuditRange(ends))]).collect())
     }
 }
 
 /// The entries of an audit log, by whom they count against.
 #[derive(Debug)]
 pub struct AuditUsage {
-    book: Book,
+    log: AuditLogKind,
     /// Numbers of each owner's entries, oldest first.
     owners: BTreeMap<String, VecDeque<u64>>,
     count: u64,
@@ -42,13 +43,13 @@ pub struct AuditUsage {
 
 impl AuditUsage {
     /// Creates an empty one.
-    pub const fn new(book: Book) -> Self {
-        Self { book, owners: BTreeMap::new(), count: 0, next: 0 }
+    pub const fn new(book: AuditLogKind) -> Self {
+        Self { log: book, owners: BTreeMap::new(), count: 0, next: 0 }
     }
 
     /// Counts an entry that is older than all that were counted before.
-    pub fn add_older(&mut self, number: u64, entry: &Entry) {
-        self.owners.entry(owner(self.book, entry).to_owned()).or_default().push_front(number);
+    pub fn add_older(&mut self, number: u64, entry: &AuditEntry) {
+        self.owners.entry(owner(self.log, entry).to_owned()).or_default().push_front(number);
         self.count += 1;
         self.next = self.next.max(number + 1);
     }
@@ -65,38 +66,47 @@ impl AuditUsage {
             numbers.extend(entries.pop_front());
             heaviest.extend(rank(entries));
         }
-        AuditTrim { book: self.book, numbers, first: self.next.saturating_sub(self.count.min(keep)) }
+        AuditTrim { log: self.log, numbers, first: self.next.saturating_sub(self.count.min(keep)) }
     }
 }
 
 /// A change counts against its user, or its address if it is anonymous. A health transition counts against its service.
-fn owner(book: Book, entry: &Entry) -> &str {
-    let service = || Some(entry.altered.first()?.what.split_once(" of ")?.1);
+fn owner(book: AuditLogKind, entry: &AuditEntry) -> &str {
+    let service = || Some(entry.changes.first()?.resource.split_once(" of ")?.1);
     match book {
-        Book::Changes => entry.by.name.as_deref().unwrap_or(&entry.by.from),
-        Book::Health => service().unwrap_or_default(),
+        AuditLogKind::Changes => entry.actor.name.as_deref().unwrap_or(&entry.actor.from),
+        AuditLogKind::Health => service().unwrap_or_default(),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::{By, turned};
+    use crate::audit::{AuditActor, health_transition};
     use crate::ids::ServiceKey;
     use crate::time::Millis;
 
-    fn trim(book: Book, owners: &str, keep: u64) -> (Vec<u64>, u64) {
+    fn trim(book: AuditLogKind, owners: &str, keep: u64) -> (Vec<u64>, u64) {
         let mut usage = AuditUsage::new(book);
         for (number, owner) in owners.char_indices().rev() {
             let name = owner.to_string();
             let by = match book {
-                Book::Changes if owner.is_ascii_digit() => By { name: None, from: name.as_str().into() },
-                Book::Changes => By { name: Some(name.as_str().into()), from: "1".into() },
-                Book::Health => By::default(),
+                AuditLogKind::Changes if owner.is_ascii_digit() => {
+                    AuditActor { name: None, from: name.as_str().into() }
+                }
+                AuditLogKind::Changes => AuditActor { name: Some(name.as_str().into()), from: "1".into() },
+                AuditLogKind::Health => AuditActor::default(),
             };
-            let altered =
-                vec![turned(&ServiceKey::new("", "", &name), &format!("127.0.0.1:{number}"), true, "")];
-            usage.add_older(number as u64, &Entry { at: Millis(1), by, note: "".into(), altered, more: 0 });
+            let altered = vec![health_transition(
+                &ServiceKey::new("", "", &name),
+                &format!("127.0.0.1:{number}"),
+                true,
+                "",
+            )];
+            usage.add_older(
+                number as u64,
+                &AuditEntry { at: Millis(1), actor: by, note: "".into(), changes: altered, omitted: 0 },
+            );
         }
         let AuditTrim { numbers, first, .. } = usage.trim_to(keep);
         (numbers, first)
@@ -104,7 +114,7 @@ mod tests {
 
     #[test]
     fn the_oldest_entries_of_the_heaviest_owner_go_first() {
-        for book in [Book::Changes, Book::Health] {
+        for book in [AuditLogKind::Changes, AuditLogKind::Health] {
             assert_eq!(trim(book, "abbcbbb", 4), (vec![1, 2, 4], 3));
             assert_eq!(trim(book, "a2111", 3), (vec![2, 3], 2));
             assert_eq!(trim(book, "abcabc", 3), (vec![0, 1, 2], 3));

@@ -1,6 +1,6 @@
 //! In-memory rows.
 
-use super::{Change, Command, Reply, Row, RowKey, Rows, apply};
+use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply};
 use crate::config::ConfigKey;
 use crate::ids::ServiceKey;
 use std::collections::BTreeMap;
@@ -11,9 +11,9 @@ pub struct MemoryRows(pub BTreeMap<RowKey, Row>);
 
 impl MemoryRows {
     /// Applies `command` and stores its changes.
-    pub fn run(&mut self, command: &Command) -> (Reply, Vec<Change>) {
+    pub fn run(&mut self, command: &Command) -> (Reply, Vec<RowChange>) {
         let Ok((reply, changes)) = apply(self, command);
-        for Change { key, row } in changes.clone() {
+        for RowChange { key, row } in changes.clone() {
             match row {
                 Some(row) => self.0.insert(key, row),
                 None => self.0.remove(&key),
@@ -31,22 +31,22 @@ impl Rows for MemoryRows {
     }
 
     fn instances_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, Self::Error> {
-        let of = |key: &&RowKey| matches!(key, RowKey::Instance(s, _) if s == service);
-        Ok(self.0.keys().filter(of).cloned().collect())
+        let belongs = |key: &&RowKey| matches!(key, RowKey::Instance(s, _) if s == service);
+        Ok(self.0.keys().filter(belongs).cloned().collect())
     }
 
     fn overlays_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, Self::Error> {
-        let of = |key: &&RowKey| matches!(key, RowKey::Overlay(s, _) if s == service);
-        Ok(self.0.keys().filter(of).cloned().collect())
+        let belongs = |key: &&RowKey| matches!(key, RowKey::Overlay(s, _) if s == service);
+        Ok(self.0.keys().filter(belongs).cloned().collect())
     }
 
-    fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, Self::Error> {
-        let all = RowKey::PastPlace(0)..=RowKey::PastPlace(u64::MAX);
-        Ok(self.0.range(all).map(|(key, _)| key.clone()).take(most).collect())
+    fn oldest_history(&self, max: usize) -> Result<Vec<RowKey>, Self::Error> {
+        let all = RowKey::HistoryLocator(0)..=RowKey::HistoryLocator(u64::MAX);
+        Ok(self.0.range(all).map(|(key, _)| key.clone()).take(max).collect())
     }
 
-    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, Self::Error> {
-        let all = RowKey::Past(config.clone(), 0)..=RowKey::Past(config.clone(), u64::MAX);
-        Ok(self.0.range(all).map(|(key, _)| key.clone()).take(most).collect())
+    fn history_of(&self, config: &ConfigKey, max: usize) -> Result<Vec<RowKey>, Self::Error> {
+        let all = RowKey::History(config.clone(), 0)..=RowKey::History(config.clone(), u64::MAX);
+        Ok(self.0.range(all).map(|(key, _)| key.clone()).take(max).collect())
     }
 }

@@ -9,28 +9,28 @@ mod access;
 mod audit;
 mod audit_trim;
 mod config;
+mod history;
 mod memory;
 mod naming;
 pub mod outcome;
-mod past;
 mod pieces;
 mod upload;
 
-pub use audit::{Recorded, describe, ends_of};
+pub use audit::{AuditedCommand, describe, range_key};
 pub use audit_trim::{AuditTrim, AuditUsage};
 pub use memory::MemoryRows;
-pub use upload::{CHUNK_PAGE, Chunks, MAX_INLINE, Upload, UploadAct, split};
+pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, split};
 
-use crate::access::{AccessKey, AccessRow, Act as AccessAct};
-use crate::audit::{Book, Ends, Entry};
+use crate::access::{AccessCommand as AccessAct, AccessKey, AccessRow};
+use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::config::{
-    Appended, Config, ConfigKey, Counters, Edit, HistoryTrim, Namespace, NamespaceAct, Past, PastPlace,
-    Quota, Scope,
+    AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigKey, HistoryLocator, HistoryRecord,
+    HistoryTrim, Namespace, NamespaceOp, Quota, QuotaScope,
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::plugin::PluginKind;
-use crate::rollout::{Act, Wanted};
+use crate::rollout::{DesiredPlugin, PluginOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
 use serde::{Deserialize, Serialize};
@@ -54,13 +54,17 @@ pub enum RowKey {
     /// A configuration, without its content.
     Config(ConfigKey),
     /// Content of a configuration, by gray version name (empty for the formal version).
-    ConfigText(ConfigKey, String),
+    #[serde(rename = "ConfigText")]
+    ConfigContent(ConfigKey, String),
     /// A history record, by configuration and id.
-    Past(ConfigKey, u64),
+    #[serde(rename = "Past")]
+    History(ConfigKey, u64),
     /// Content of a history record.
-    PastText(u64),
+    #[serde(rename = "PastText")]
+    HistoryContent(u64),
     /// Locator of a history record, or the appended record itself.
-    PastPlace(u64),
+    #[serde(rename = "PastPlace")]
+    HistoryLocator(u64),
     /// Configuration counters; one row.
     ConfigCounters,
     /// A namespace that was declared, by its id.
@@ -70,13 +74,16 @@ pub enum RowKey {
     /// An audit log entry, by number.
     Audit(u64),
     /// Range of retained audit log entries; one row.
-    AuditEnds,
+    #[serde(rename = "AuditEnds")]
+    AuditRange,
     /// A health transition entry, by number.
-    Turn(u64),
+    #[serde(rename = "Turn")]
+    HealthTransition(u64),
     /// Range of retained health transition entries; one row.
-    TurnEnds,
+    #[serde(rename = "TurnEnds")]
+    HealthTransitionRange,
     /// A configuration quota.
-    Quota(Scope),
+    Quota(QuotaScope),
     /// An upload that is under way, by its id.
     Upload(u64),
     /// A chunk of large content: id of its upload, and its number.
@@ -87,11 +94,11 @@ pub enum RowKey {
 pub type Labels = BTreeMap<String, BTreeMap<String, String>>;
 
 /// Maximum number of networks with labels.
-pub const MOST_NETWORKS: usize = 1_024;
+pub const MAX_LABELLED_NETWORKS: usize = 1_024;
 
 /// The subsystem that is notified of a row's changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
+pub enum RowFamily {
     /// Services, instances, switches, plugins.
     Naming,
     /// Configurations and namespaces.
@@ -104,26 +111,28 @@ pub enum Family {
 
 impl RowKey {
     /// Returns the subsystem that owns the row.
-    pub const fn family(&self) -> Family {
+    pub const fn family(&self) -> RowFamily {
         match self {
             Self::Labels
             | Self::Switches
             | Self::Service(_)
             | Self::Instance(..)
             | Self::Overlay(..)
-            | Self::Plugin(..) => Family::Naming,
+            | Self::Plugin(..) => RowFamily::Naming,
             Self::Config(_)
-            | Self::ConfigText(..)
-            | Self::Past(..)
-            | Self::PastText(_)
-            | Self::PastPlace(_)
+            | Self::ConfigContent(..)
+            | Self::History(..)
+            | Self::HistoryContent(_)
+            | Self::HistoryLocator(_)
             | Self::ConfigCounters
             | Self::Namespace(_)
             | Self::Quota(_)
             | Self::Upload(_)
-            | Self::Chunk(..) => Family::Config,
-            Self::Access(_) => Family::Access,
-            Self::Audit(_) | Self::AuditEnds | Self::Turn(_) | Self::TurnEnds => Family::Audit,
+            | Self::Chunk(..) => RowFamily::Config,
+            Self::Access(_) => RowFamily::Access,
+            Self::Audit(_) | Self::AuditRange | Self::HealthTransition(_) | Self::HealthTransitionRange => {
+                RowFamily::Audit
+            }
         }
     }
 }
@@ -142,54 +151,57 @@ pub enum Row {
     /// In [`RowKey::Overlay`].
     Overlay(Overlay),
     /// In [`RowKey::Plugin`].
-    Plugin(Box<Wanted>),
+    Plugin(Box<DesiredPlugin>),
     /// In [`RowKey::Config`].
     Config(Box<Config>),
-    /// In [`RowKey::ConfigText`], [`RowKey::PastText`] and [`RowKey::Chunk`].
+    /// In [`RowKey::ConfigContent`], [`RowKey::HistoryContent`] and [`RowKey::Chunk`].
     Text(String),
-    /// In [`RowKey::ConfigText`] and [`RowKey::PastText`], for large content.
-    Chunked(Chunks),
+    /// In [`RowKey::ConfigContent`] and [`RowKey::HistoryContent`], for large content.
+    Chunked(ChunksRef),
     /// In [`RowKey::Upload`].
-    Upload(Upload),
-    /// In [`RowKey::Past`].
-    Past(Box<Past>),
-    /// In [`RowKey::PastPlace`].
-    PastPlace(PastPlace),
-    /// In [`RowKey::PastPlace`], where there is no [`RowKey::Past`] of that number.
-    Appended(Box<Appended>),
+    Upload(PendingUpload),
+    /// In [`RowKey::History`].
+    #[serde(rename = "Past")]
+    History(Box<HistoryRecord>),
+    /// In [`RowKey::HistoryLocator`].
+    #[serde(rename = "PastPlace")]
+    HistoryLocator(HistoryLocator),
+    /// In [`RowKey::HistoryLocator`], where there is no [`RowKey::History`] of that number.
+    Appended(Box<AppendedHistory>),
     /// In [`RowKey::ConfigCounters`].
-    ConfigCounters(Counters),
+    ConfigCounters(ConfigCounters),
     /// In [`RowKey::Namespace`].
     Namespace(Namespace),
     /// In [`RowKey::Access`].
     Access(Box<AccessRow>),
-    /// In [`RowKey::Audit`] and [`RowKey::Turn`].
-    Audit(Box<Entry>),
-    /// In [`RowKey::AuditEnds`] and [`RowKey::TurnEnds`].
-    AuditEnds(Ends),
+    /// In [`RowKey::Audit`] and [`RowKey::HealthTransition`].
+    Audit(Box<AuditEntry>),
+    /// In [`RowKey::AuditRange`] and [`RowKey::HealthTransitionRange`].
+    #[serde(rename = "AuditEnds")]
+    AuditRange(AuditRange),
     /// In [`RowKey::Quota`].
     Quota(Quota),
 }
 
 /// A row that is written, or removed when `row` is none.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Change {
+pub struct RowChange {
     /// Key of the row.
     pub key: RowKey,
     /// Its new content.
     pub row: Option<Row>,
 }
 
-impl Change {
+impl RowChange {
     /// Shares equal fields with `before` to save memory. Adjacent rows are mostly instances of one service.
-    pub fn share(&mut self, before: &Self) {
+    pub fn share_allocations(&mut self, before: &Self) {
         if let (RowKey::Instance(service, _), RowKey::Instance(other, _)) = (&mut self.key, &before.key)
             && service == other
         {
             *service = other.clone();
         }
         if let (Some(Row::Instance(instance)), Some(Row::Instance(other))) = (&mut self.row, &before.row) {
-            instance.share(other);
+            instance.share_allocations(other);
         }
     }
 }
@@ -214,7 +226,8 @@ pub enum Command {
     /// Applies confirmed health transitions of persistent instances, skipping removed ones (N352).
     SetHealth {
         /// The transitions.
-        flips: Vec<HealthFlip>,
+        #[serde(rename = "flips")]
+        transitions: Vec<HealthTransition>,
     },
     /// Creates service metadata; refused when there is some already.
     CreateService {
@@ -297,16 +310,18 @@ pub enum Command {
         /// Plugin name.
         name: String,
         /// The operation.
-        act: Act,
+        act: PluginOp,
     },
     /// Changes a configuration.
-    Config(Box<Edit>),
+    Config(Box<ConfigEdit>),
     /// Changes a configuration with an operation that requires command level 2.
-    LaterConfig(Box<Edit>),
+    #[serde(rename = "LaterConfig")]
+    ConfigV2(Box<ConfigEdit>),
     /// Stages a piece of large content for a later [`Command::ConfigV2`], overwriting the previous one.
     Piece {
         /// Staging slot.
-        place: String,
+        #[serde(rename = "place")]
+        slot: String,
         /// Zero-based index.
         number: u32,
         /// The upload's nonce followed by the content.
@@ -317,12 +332,13 @@ pub enum Command {
         /// Its id.
         id: String,
         /// The operation.
-        act: NamespaceAct,
+        act: NamespaceOp,
     },
     /// Changes a user, role or API key.
     Access(Box<AccessAct>),
     /// A command with an audit log entry.
-    Recorded(Box<Recorded>),
+    #[serde(rename = "Recorded")]
+    Audited(Box<AuditedCommand>),
     /// Sets the labels that push filters see for subscribers in a network; `None` removes them.
     SetLabels {
         /// Such as `10.1.0.0/16`.
@@ -331,20 +347,22 @@ pub enum Command {
         labels: Option<BTreeMap<String, String>>,
     },
     /// A command that changes instance health, with one audit entry per transition.
-    Turned(Box<Recorded>),
+    #[serde(rename = "Turned")]
+    AuditedHealth(Box<AuditedCommand>),
     /// Sets a configuration quota; `None` removes it.
     SetQuota {
         /// Scope of the quota.
-        scope: Scope,
+        scope: QuotaScope,
         /// New limits.
         quota: Option<Quota>,
     },
     /// Enables storing most history records as [`Appended`].
-    AppendPast,
+    #[serde(rename = "AppendPast")]
+    EnableHistoryAppend,
     /// A step of an upload of large content.
-    Upload(UploadAct),
+    Upload(UploadOp),
     /// [`Command::Config`] with an operation that requires chunk support.
-    ChunkedConfig(Box<Edit>),
+    ChunkedConfig(Box<ConfigEdit>),
     /// Removes the oldest history records of some configurations.
     TrimHistory(Vec<HistoryTrim>),
     /// Removes entries of the heaviest users from an audit log.
@@ -357,10 +375,10 @@ impl Command {
     pub const fn level(&self) -> u32 {
         match self {
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
-            Self::AppendPast => 5,
-            Self::Turned(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
-            Self::Access(_) | Self::Recorded(_) => 3,
-            Self::LaterConfig(_) | Self::Piece { .. } => 2,
+            Self::EnableHistoryAppend => 5,
+            Self::AuditedHealth(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
+            Self::Access(_) | Self::Audited(_) => 3,
+            Self::ConfigV2(_) | Self::Piece { .. } => 2,
             Self::Config(_) | Self::Namespace { .. } => 1,
             _ => 0,
         }
@@ -368,11 +386,11 @@ impl Command {
 }
 
 /// The highest level of a command that this release can apply.
-pub const LEVEL: u32 = 6;
+pub const MAX_COMMAND_LEVEL: u32 = 6;
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct HealthFlip {
+pub struct HealthTransition {
     /// The service.
     pub service: ServiceKey,
     /// `ip:port`
@@ -405,7 +423,8 @@ pub enum Reply {
     /// The limit on gray versions or labelled networks is reached.
     TooMany,
     /// Staged or uploaded content is incomplete.
-    Torn,
+    #[serde(rename = "Torn")]
+    IncompleteUpload,
     /// The resource does not exist.
     Missing,
     /// It would remove the last administrator, or bootstrap a second one.
@@ -439,20 +458,20 @@ pub trait Rows {
     ///
     /// # Errors
     /// Fails if the store cannot be read.
-    fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, Self::Error>;
+    fn oldest_history(&self, limit: usize) -> Result<Vec<RowKey>, Self::Error>;
 
     /// Returns the keys of the first `limit` [`RowKey::History`] rows of `config`.
     ///
     /// # Errors
     /// Fails if the store cannot be read.
-    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, Self::Error>;
+    fn history_of(&self, config: &ConfigKey, limit: usize) -> Result<Vec<RowKey>, Self::Error>;
 }
 
 /// Computes the reply and the row changes for `command`. Each key is changed at most once.
 ///
 /// # Errors
 /// Fails if `rows` cannot be read.
-pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>), R::Error> {
+pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChange>), R::Error> {
     let changes = match command {
         Command::RegisterInstance { service, instance } => {
             let key = RowKey::Instance(service.clone(), instance.address());
@@ -462,14 +481,14 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>
             let key = RowKey::Instance(service.clone(), address.clone());
             rows.get(&key)?.map(|_| remove(key)).into_iter().collect()
         }
-        Command::SetHealth { flips } => naming::flipped(rows, flips)?,
+        Command::SetHealth { transitions } => naming::set_health(rows, transitions)?,
         Command::CreateService { service, metadata } => {
-            return naming::service_created(rows, service, metadata);
+            return naming::create_service(rows, service, metadata);
         }
         Command::UpdateService { service, ephemeral, protect_threshold, metadata, selector } => {
-            naming::service_updated(rows, (service, *ephemeral), *protect_threshold, metadata, selector)?
+            naming::update_service(rows, (service, *ephemeral), *protect_threshold, metadata, selector)?
         }
-        Command::DeleteService { service } => return naming::service_deleted(rows, service),
+        Command::DeleteService { service } => return naming::delete_service(rows, service),
         Command::UpdateCluster { service, ephemeral, cluster, settings } => {
             let mut row = naming::service_row(rows, service, *ephemeral)?;
             row.clusters.insert(cluster.clone(), settings.clone());
@@ -483,19 +502,19 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>
             }
         }
         Command::PatchOverlay { service, metadata_id, enabled, weight, metadata } => {
-            naming::overlay_patched(rows, (service, metadata_id), *enabled, *weight, metadata.as_ref())?
+            naming::patch_overlay(rows, (service, metadata_id), *enabled, *weight, metadata.as_ref())?
         }
         Command::BatchMetadata { service, metadata_ids, edit } => {
-            naming::edited(rows, service, metadata_ids, edit)?
+            naming::edit_metadata(rows, service, metadata_ids, edit)?
         }
-        Command::SetSwitch { entry, value } => naming::switched(rows, entry, value)?,
-        Command::Plugin { kind, name, act } => naming::plugin(rows, (*kind, name), act)?,
-        Command::SetLabels { network, labels } => return naming::labelled(rows, network, labels.as_ref()),
-        Command::Config(edit) | Command::LaterConfig(edit) | Command::ChunkedConfig(edit) => {
+        Command::SetSwitch { entry, value } => naming::set_switch(rows, entry, value)?,
+        Command::Plugin { kind, name, act } => naming::update_plugin(rows, (*kind, name), act)?,
+        Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
+        Command::Config(edit) | Command::ConfigV2(edit) | Command::ChunkedConfig(edit) => {
             return config::edit(rows, edit);
         }
         Command::Upload(act) => return upload::run(rows, act),
-        Command::Piece { place, number, text } => {
+        Command::Piece { slot: place, number, text } => {
             vec![put(pieces::row(place, *number), Row::Text(text.clone()))]
         }
         Command::Namespace { id, act } => return config::namespace(rows, id, act),
@@ -506,20 +525,20 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>
                 None => rows.get(&key)?.map(|_| remove(key)).into_iter().collect(),
             }
         }
-        Command::TrimHistory(trims) => past::trim(rows, trims)?,
+        Command::TrimHistory(trims) => history::trim(rows, trims)?,
         Command::TrimAudit(trim) => trim.changes(rows)?,
-        Command::AppendPast => past::append(rows)?,
+        Command::EnableHistoryAppend => history::enable_append(rows)?,
         Command::Access(act) => return access::run(rows, act),
-        Command::Recorded(recorded) => return audit::run(rows, recorded, Book::Changes),
-        Command::Turned(recorded) => return audit::run(rows, recorded, Book::Health),
+        Command::Audited(recorded) => return audit::run(rows, recorded, AuditLogKind::Changes),
+        Command::AuditedHealth(recorded) => return audit::run(rows, recorded, AuditLogKind::Health),
     };
     Ok((Reply::Done, changes))
 }
 
-pub(crate) fn put(key: RowKey, row: Row) -> Change {
-    Change { key, row: Some(row) }
+pub(crate) fn put(key: RowKey, row: Row) -> RowChange {
+    RowChange { key, row: Some(row) }
 }
 
-pub(crate) fn remove(key: RowKey) -> Change {
-    Change { key, row: None }
+pub(crate) fn remove(key: RowKey) -> RowChange {
+    RowChange { key, row: None }
 }

@@ -1,18 +1,21 @@
 //! Applies commands to services, instances, switches, plugins and labels.
 
-use super::{Change, HealthFlip, Labels, MOST_NETWORKS, MetadataEdit, Reply, Row, RowKey, Rows, put, remove};
+use super::{
+    HealthTransition, Labels, MAX_LABELLED_NETWORKS, MetadataEdit, Reply, Row, RowChange, RowKey, Rows, put,
+    remove,
+};
 use crate::ids::ServiceKey;
 use crate::instance::{Metadata, Overlay};
 use crate::plugin::PluginKind;
-use crate::rollout::{self, Act};
+use crate::rollout::{self, PluginOp};
 use crate::service::{Selector, ServiceMetadata};
 use std::collections::BTreeMap;
 
-pub(super) fn service_created<R: Rows>(
+pub(super) fn create_service<R: Rows>(
     rows: &R,
     service: &ServiceKey,
     metadata: &ServiceMetadata,
-) -> Result<(Reply, Vec<Change>), R::Error> {
+) -> Result<(Reply, Vec<RowChange>), R::Error> {
     let key = RowKey::Service(service.clone());
     if rows.get(&key)?.is_some() {
         return Ok((Reply::Exists, Vec::new()));
@@ -20,13 +23,13 @@ pub(super) fn service_created<R: Rows>(
     Ok((Reply::Done, vec![put(key, Row::Service(metadata.clone()))]))
 }
 
-pub(super) fn service_updated<R: Rows>(
+pub(super) fn update_service<R: Rows>(
     rows: &R,
     (service, ephemeral): (&ServiceKey, bool),
     protect_threshold: f32,
     metadata: &Metadata,
     selector: &Selector,
-) -> Result<Vec<Change>, R::Error> {
+) -> Result<Vec<RowChange>, R::Error> {
     let mut row = service_row(rows, service, ephemeral)?;
     row.protect_threshold = protect_threshold;
     row.metadata.clone_from(metadata);
@@ -34,10 +37,10 @@ pub(super) fn service_updated<R: Rows>(
     Ok(vec![put(RowKey::Service(service.clone()), Row::Service(row))])
 }
 
-pub(super) fn service_deleted<R: Rows>(
+pub(super) fn delete_service<R: Rows>(
     rows: &R,
     service: &ServiceKey,
-) -> Result<(Reply, Vec<Change>), R::Error> {
+) -> Result<(Reply, Vec<RowChange>), R::Error> {
     if !rows.instances_of(service)?.is_empty() {
         return Ok((Reply::NotEmpty, Vec::new()));
     }
@@ -46,13 +49,13 @@ pub(super) fn service_deleted<R: Rows>(
     Ok((Reply::Done, row.into_iter().chain(rows.overlays_of(service)?).map(remove).collect()))
 }
 
-pub(super) fn overlay_patched<R: Rows>(
+pub(super) fn patch_overlay<R: Rows>(
     rows: &R,
     (service, id): (&ServiceKey, &str),
     enabled: Option<bool>,
     weight: Option<f64>,
     metadata: Option<&Metadata>,
-) -> Result<Vec<Change>, R::Error> {
+) -> Result<Vec<RowChange>, R::Error> {
     let (key, mut overlay) = overlay_row(rows, service, id)?;
     overlay.enabled = enabled.or(overlay.enabled);
     overlay.weight = weight.or(overlay.weight);
@@ -62,11 +65,11 @@ pub(super) fn overlay_patched<R: Rows>(
     Ok(vec![put(key, Row::Overlay(overlay))])
 }
 
-pub(super) fn plugin<R: Rows>(
+pub(super) fn update_plugin<R: Rows>(
     rows: &R,
     (kind, name): (PluginKind, &str),
-    act: &Act,
-) -> Result<Vec<Change>, R::Error> {
+    act: &PluginOp,
+) -> Result<Vec<RowChange>, R::Error> {
     let key = RowKey::Plugin(kind, name.to_owned());
     let row = match rows.get(&key)? {
         Some(Row::Plugin(row)) => Some(row),
@@ -76,43 +79,46 @@ pub(super) fn plugin<R: Rows>(
     Ok(new.map(|new| put(key, Row::Plugin(Box::new(new)))).into_iter().collect())
 }
 
-pub(super) fn labelled<R: Rows>(
+pub(super) fn set_labels<R: Rows>(
     rows: &R,
     network: &str,
     labels: Option<&BTreeMap<String, String>>,
-) -> Result<(Reply, Vec<Change>), R::Error> {
+) -> Result<(Reply, Vec<RowChange>), R::Error> {
     let mut all = match rows.get(&RowKey::Labels)? {
         Some(Row::Labels(all)) => all,
         _ => Labels::new(),
     };
-    let had = all.remove(network);
+    let previous = all.remove(network);
     match labels {
-        Some(_) if all.len() >= MOST_NETWORKS => return Ok((Reply::TooMany, Vec::new())),
+        Some(_) if all.len() >= MAX_LABELLED_NETWORKS => return Ok((Reply::TooMany, Vec::new())),
         Some(labels) => drop(all.insert(network.to_owned(), labels.clone())),
-        None if had.is_none() => return Ok((Reply::Missing, Vec::new())),
+        None if previous.is_none() => return Ok((Reply::Missing, Vec::new())),
         None => {}
     }
     Ok((Reply::Done, vec![put(RowKey::Labels, Row::Labels(all))]))
 }
 
-pub(super) fn flipped<R: Rows>(rows: &R, flips: &[HealthFlip]) -> Result<Vec<Change>, R::Error> {
+pub(super) fn set_health<R: Rows>(
+    rows: &R,
+    transitions: &[HealthTransition],
+) -> Result<Vec<RowChange>, R::Error> {
     let mut changes = BTreeMap::new();
-    for flip in flips {
-        let key = RowKey::Instance(flip.service.clone(), flip.address.clone());
+    for transition in transitions {
+        let key = RowKey::Instance(transition.service.clone(), transition.address.clone());
         if let Some(Row::Instance(mut instance)) = rows.get(&key)? {
-            instance.healthy = flip.healthy;
+            instance.healthy = transition.healthy;
             changes.insert(key, Row::Instance(instance));
         }
     }
     Ok(changes.into_iter().map(|(key, row)| put(key, row)).collect())
 }
 
-pub(super) fn edited<R: Rows>(
+pub(super) fn edit_metadata<R: Rows>(
     rows: &R,
     service: &ServiceKey,
     metadata_ids: &[String],
     edit: &MetadataEdit,
-) -> Result<Vec<Change>, R::Error> {
+) -> Result<Vec<RowChange>, R::Error> {
     let mut changes = BTreeMap::new();
     for id in metadata_ids {
         let (key, mut overlay) = overlay_row(rows, service, id)?;
@@ -121,8 +127,8 @@ pub(super) fn edited<R: Rows>(
                 overlay.metadata = overlay.metadata.iter().chain(pairs.iter()).collect()
             }
             MetadataEdit::Remove(keys) => {
-                let stays = |(key, _): &(&str, &str)| keys.iter().all(|gone| gone != key);
-                overlay.metadata = overlay.metadata.iter().filter(stays).collect();
+                let is_retained = |(key, _): &(&str, &str)| keys.iter().all(|removed| removed != key);
+                overlay.metadata = overlay.metadata.iter().filter(is_retained).collect();
             }
         }
         changes.insert(key, Row::Overlay(overlay));
@@ -130,7 +136,7 @@ pub(super) fn edited<R: Rows>(
     Ok(changes.into_iter().map(|(key, row)| put(key, row)).collect())
 }
 
-pub(super) fn switched<R: Rows>(rows: &R, entry: &str, value: &str) -> Result<Vec<Change>, R::Error> {
+pub(super) fn set_switch<R: Rows>(rows: &R, entry: &str, value: &str) -> Result<Vec<RowChange>, R::Error> {
     let mut switches = match rows.get(&RowKey::Switches)? {
         Some(Row::Switches(switches)) => switches,
         _ => Box::default(),
@@ -177,18 +183,22 @@ mod tests {
         rows.run(&Command::RegisterInstance { service: service(), instance });
     }
 
-    fn flip(healthy: bool) -> Command {
+    fn transition(healthy: bool) -> Command {
         Command::SetHealth {
-            flips: vec![HealthFlip { service: service(), address: "10.0.0.5:3306".into(), healthy }],
+            transitions: vec![HealthTransition {
+                service: service(),
+                address: "10.0.0.5:3306".into(),
+                healthy,
+            }],
         }
     }
 
     #[test]
-    fn n352_a_health_flip_of_an_instance_that_is_gone_is_ignored() {
+    fn n352_health_transition_of_a_removed_instance_is_ignored() {
         let mut rows = MemoryRows::default();
-        assert_eq!(rows.run(&flip(false)), (Reply::Done, vec![]));
+        assert_eq!(rows.run(&transition(false)), (Reply::Done, vec![]));
         register(&mut rows);
-        assert_eq!(rows.run(&flip(false)).1.len(), 1);
+        assert_eq!(rows.run(&transition(false)).1.len(), 1);
     }
 
     #[test]
@@ -223,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn n070_a_patch_leaves_what_it_does_not_name() {
+    fn n070_patch_keeps_omitted_fields() {
         let mut rows = MemoryRows::default();
         let id = "10.0.0.5:3306:DEFAULT";
         let patch = |enabled, weight, metadata| Command::PatchOverlay {

@@ -112,7 +112,7 @@ mod tests {
 
     const REPLIES: [Reply; 8] = {
         use Reply::*;
-        [Done, Exists, NotEmpty, Conflict, TooMany, Torn, Missing, Forbidden]
+        [Done, Exists, NotEmpty, Conflict, TooMany, IncompleteUpload, Missing, Forbidden]
     };
 
     #[test]

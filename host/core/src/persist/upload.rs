@@ -1,13 +1,13 @@
 //! Large content is uploaded in chunks, each a write of its own, and stays in them.
 //!
 //! Other writes go between the chunks, and each chunk fills one page of the data file. Publishing, replacing or deleting the content
-//! then writes only a reference to them, [`Chunks`], so that the history costs no second copy.
+//! then writes only a reference to them, [`ChunksRef`], so that the history costs no second copy.
 //!
 //! One row owns the chunks: first the content row of the configuration, then the history record that is written when that content
 //! is replaced or deleted. The record of a configuration's creation only shares them. It is older than that of the owner, and
 //! records are removed oldest first, so no reference outlives its chunks.
 
-use super::{Change, Reply, Row, RowKey, Rows, pieces, put, remove};
+use super::{Reply, Row, RowChange, RowKey, Rows, pieces, put, remove};
 use serde::{Deserialize, Serialize};
 
 /// Bytes of the largest content that is stored in one row.
@@ -17,9 +17,9 @@ pub const CHUNK_PAGE: usize = 128 << 10;
 /// Bytes of a chunk as JSON. The rest of its page is for keys, checksums, and small neighbours that fill up to 4 KiB.
 const MAX_CHUNK_JSON: usize = CHUNK_PAGE - (5 << 10);
 
-/// A step of an upload. [`Act::Commit`](crate::config::Act::Commit) ends one that has succeeded.
+/// A step of an upload. [`Act::CommitUpload`](crate::config::Act::Commit) ends one that has succeeded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum UploadAct {
+pub enum UploadOp {
     /// Announces content of more than [`MAX_INLINE`] bytes.
     Begin {
         /// Random upload id.
@@ -29,7 +29,7 @@ pub enum UploadAct {
         /// Bytes of the content.
         bytes: u64,
     },
-    /// Stores a chunk; [`Reply::Torn`] if the upload is over.
+    /// Stores a chunk; [`Reply::IncompleteUpload`] if the upload is over.
     Chunk {
         /// Upload id.
         id: u64,
@@ -46,7 +46,8 @@ pub enum UploadAct {
     /// Removes what a [`Command::Piece`](super::Command::Piece) has left.
     DropPiece {
         /// Staging slot.
-        place: String,
+        #[serde(rename = "place")]
+        slot: String,
         /// Index of the piece.
         number: u32,
     },
@@ -54,7 +55,7 @@ pub enum UploadAct {
 
 /// An upload that is neither committed nor aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Upload {
+pub struct PendingUpload {
     /// How many chunks were announced.
     pub chunks: u32,
     /// Number of chunks received.
@@ -65,7 +66,7 @@ pub struct Upload {
 
 /// A reference to content in chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Chunks {
+pub struct ChunksRef {
     /// Id of the upload that wrote them.
     pub upload: u64,
     /// Number of chunks.
@@ -74,7 +75,7 @@ pub struct Chunks {
     pub shared: bool,
 }
 
-impl Chunks {
+impl ChunksRef {
     /// Returns the content, or none if a chunk is missing. `get` reads a row.
     ///
     /// # Errors
@@ -88,15 +89,15 @@ impl Chunks {
         Ok(Some(content))
     }
 
-    fn removal(self) -> impl Iterator<Item = Change> {
+    fn removal(self) -> impl Iterator<Item = RowChange> {
         (0..self.count).map(move |number| remove(RowKey::Chunk(self.upload, number)))
     }
 }
 
-impl Upload {
+impl PendingUpload {
     /// The reference to its chunks, for their owner.
-    pub(super) const fn reference(self, id: u64) -> Chunks {
-        Chunks { upload: id, count: self.chunks, shared: false }
+    pub(super) const fn reference(self, id: u64) -> ChunksRef {
+        ChunksRef { upload: id, count: self.chunks, shared: false }
     }
 }
 
@@ -121,18 +122,21 @@ pub fn split(content: &str) -> Vec<&str> {
 }
 
 /// Computes the reply and the row changes for `act`.
-pub(super) fn run<R: Rows>(rows: &R, act: &UploadAct) -> Result<(Reply, Vec<Change>), R::Error> {
+pub(super) fn run<R: Rows>(rows: &R, act: &UploadOp) -> Result<(Reply, Vec<RowChange>), R::Error> {
     Ok(match *act {
-        UploadAct::Begin { id, chunks, bytes } => {
+        UploadOp::Begin { id, chunks, bytes } => {
             let is_used = pending(rows, id)?.is_some() || rows.get(&RowKey::Chunk(id, 0))?.is_some();
             if is_used || bytes <= MAX_INLINE as u64 {
-                return Ok((Reply::Torn, Vec::new()));
+                return Ok((Reply::IncompleteUpload, Vec::new()));
             }
-            (Reply::Done, vec![put(RowKey::Upload(id), Row::Upload(Upload { chunks, received: 0, bytes }))])
+            (
+                Reply::Done,
+                vec![put(RowKey::Upload(id), Row::Upload(PendingUpload { chunks, received: 0, bytes }))],
+            )
         }
-        UploadAct::Chunk { id, number, ref text } => {
+        UploadOp::Chunk { id, number, ref text } => {
             let Some(mut upload) = pending(rows, id)?.filter(|upload| number < upload.chunks) else {
-                return Ok((Reply::Torn, Vec::new()));
+                return Ok((Reply::IncompleteUpload, Vec::new()));
             };
             let key = RowKey::Chunk(id, number);
             upload.received += u32::from(rows.get(&key)?.is_none());
@@ -141,17 +145,17 @@ pub(super) fn run<R: Rows>(rows: &R, act: &UploadAct) -> Result<(Reply, Vec<Chan
                 vec![put(key, Row::Text(text.clone())), put(RowKey::Upload(id), Row::Upload(upload))],
             )
         }
-        UploadAct::Abort { id } => {
+        UploadOp::Abort { id } => {
             (Reply::Done, pending(rows, id)?.map(|upload| abort(id, upload)).unwrap_or_default())
         }
-        UploadAct::DropPiece { ref place, number } => {
-            let key = pieces::row(place, number);
+        UploadOp::DropPiece { ref slot, number } => {
+            let key = pieces::row(slot, number);
             (Reply::Done, rows.get(&key)?.map(|_| remove(key)).into_iter().collect())
         }
     })
 }
 
-pub(super) fn pending<R: Rows>(rows: &R, id: u64) -> Result<Option<Upload>, R::Error> {
+pub(super) fn pending<R: Rows>(rows: &R, id: u64) -> Result<Option<PendingUpload>, R::Error> {
     Ok(match rows.get(&RowKey::Upload(id))? {
         Some(Row::Upload(upload)) => Some(upload),
         _ => None,
@@ -159,12 +163,12 @@ pub(super) fn pending<R: Rows>(rows: &R, id: u64) -> Result<Option<Upload>, R::E
 }
 
 /// The changes that remove an upload with its chunks.
-pub(super) fn abort(id: u64, upload: Upload) -> Vec<Change> {
+pub(super) fn abort(id: u64, upload: PendingUpload) -> Vec<RowChange> {
     upload.reference(id).removal().chain([remove(RowKey::Upload(id))]).collect()
 }
 
 /// The changes that remove the content row `key`, of `bytes` bytes, with the chunks that it owns.
-pub(super) fn remove_content<R: Rows>(rows: &R, key: RowKey, bytes: u64) -> Result<Vec<Change>, R::Error> {
+pub(super) fn remove_content<R: Rows>(rows: &R, key: RowKey, bytes: u64) -> Result<Vec<RowChange>, R::Error> {
     let mut changes = Vec::new();
     if bytes > MAX_INLINE as u64
         && let Some(Row::Chunked(chunks)) = rows.get(&key)?

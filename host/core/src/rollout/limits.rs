@@ -1,14 +1,14 @@
 //! Thresholds that a candidate must meet.
 
-use super::{Reason, Seen, Stage};
+use super::{RollbackReason, RolloutStage, RolloutStats};
 use crate::time::Millis;
 
 /// Minimum number of calls for a meaningful p99.
-const LATENCY_RUNS: u64 = 100;
+const MIN_LATENCY_SAMPLES: u64 = 100;
 
 /// Thresholds that a candidate must meet. Shares are in permille.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct RolloutLimits {
     /// Share of probes that the candidate also runs in shadow.
     pub shadow_share: u16,
     /// Minimum number of compared verdicts in shadow.
@@ -22,20 +22,20 @@ pub struct Limits {
     /// Minimum duration of canary.
     pub canary_time: Millis,
     /// Maximum share of mismatched verdicts. Some are expected: a target can change between two probes.
-    pub mismatches: u16,
+    pub max_mismatches: u16,
     /// Maximum share of failed calls.
-    pub faults: u16,
+    pub max_faults: u16,
     /// Maximum ratio of the candidate's p99 latency to the active version's.
-    pub slowdown: u16,
+    pub max_slowdown: u16,
     /// Latency increase that is always allowed, because small differences are noise.
-    pub slack: Millis,
+    pub latency_slack: Millis,
     /// Time without progress after which the rollout is reported as stalled or the canary share grows.
-    pub patience: Millis,
+    pub stall_timeout: Millis,
     /// Period after activation in which a failing version is rolled back automatically.
     pub probation: Millis,
 }
 
-impl Default for Limits {
+impl Default for RolloutLimits {
     fn default() -> Self {
         Self {
             shadow_share: 500,
@@ -44,56 +44,56 @@ impl Default for Limits {
             canary_share: 100,
             canary_runs: 50,
             canary_time: Millis::from_secs(60),
-            mismatches: 20,
-            faults: 0,
-            slowdown: 3,
-            slack: Millis(100),
-            patience: Millis::from_secs(60),
+            max_mismatches: 20,
+            max_faults: 0,
+            max_slowdown: 3,
+            latency_slack: Millis(100),
+            stall_timeout: Millis::from_secs(60),
             probation: Millis::from_secs(60),
         }
     }
 }
 
-impl Limits {
+impl RolloutLimits {
     /// Returns the first violated limit.
-    pub(super) fn broken(&self, stage: Stage, seen: &Seen) -> Option<Reason> {
-        let enough = match stage {
-            Stage::Canary { .. } => self.canary_runs,
+    pub(super) fn violation(&self, stage: RolloutStage, stats: &RolloutStats) -> Option<RollbackReason> {
+        let min_runs = match stage {
+            RolloutStage::Canary { .. } => self.canary_runs,
             _ => self.shadow_runs,
         };
-        let fooled = || seen.fooled.then_some(Reason::Fooled);
-        self.faulty(seen, enough)
-            .or_else(fooled)
+        let missed_fault = || stats.missed_fault.then_some(RollbackReason::MissedFault);
+        self.fault_violation(stats, min_runs)
+            .or_else(missed_fault)
             .or_else(|| {
-                let compared = seen.compared();
-                let differ = above(seen.disagreed, compared.max(enough), self.mismatches);
-                differ.then_some(Reason::Mismatch { disagreed: seen.disagreed, compared })
+                let compared = stats.compared();
+                let differ = exceeds_share(stats.disagreed, compared.max(min_runs), self.max_mismatches);
+                differ.then_some(RollbackReason::Mismatch { disagreed: stats.disagreed, compared })
             })
-            .or_else(|| self.slow(seen))
+            .or_else(|| self.latency_violation(stats))
     }
 
-    fn faulty(&self, seen: &Seen, enough: u64) -> Option<Reason> {
-        let runs = seen.runs();
-        let Seen { traps, deadlines, faults, .. } = *seen;
-        if !above(seen.failures(), runs.max(enough), self.faults) {
+    fn fault_violation(&self, stats: &RolloutStats, min_runs: u64) -> Option<RollbackReason> {
+        let runs = stats.runs();
+        let RolloutStats { traps, timeouts: deadlines, faults, .. } = *stats;
+        if !exceeds_share(stats.failures(), runs.max(min_runs), self.max_faults) {
             return None;
         }
         Some(match (traps, deadlines) {
-            (0, 0) => Reason::Faults { faults, runs },
-            (0, _) => Reason::Deadlines { deadlines, runs },
-            _ => Reason::Traps { traps, runs },
+            (0, 0) => RollbackReason::Faults { faults, runs },
+            (0, _) => RollbackReason::Timeouts { timeouts: deadlines, runs },
+            _ => RollbackReason::Traps { traps, runs },
         })
     }
 
-    fn slow(&self, seen: &Seen) -> Option<Reason> {
-        let Seen { p99_us, active_p99_us, .. } = *seen;
-        let most = active_p99_us.saturating_mul(self.slowdown.into());
-        let most = most.max(active_p99_us.saturating_add(self.slack.0.saturating_mul(1000)));
-        let known = seen.answers >= LATENCY_RUNS && active_p99_us > 0;
-        (known && p99_us > most).then_some(Reason::Latency { p99_us, active_p99_us })
+    fn latency_violation(&self, stats: &RolloutStats) -> Option<RollbackReason> {
+        let RolloutStats { p99_us, active_p99_us, .. } = *stats;
+        let max = active_p99_us.saturating_mul(self.max_slowdown.into());
+        let max = max.max(active_p99_us.saturating_add(self.latency_slack.0.saturating_mul(1000)));
+        let has_enough_samples = stats.responses >= MIN_LATENCY_SAMPLES && active_p99_us > 0;
+        (has_enough_samples && p99_us > max).then_some(RollbackReason::Latency { p99_us, active_p99_us })
     }
 }
 
-fn above(count: u64, of: u64, permille: u16) -> bool {
-    count.saturating_mul(1000) > of.saturating_mul(permille.into())
+fn exceeds_share(count: u64, total: u64, permille: u16) -> bool {
+    count.saturating_mul(1000) > total.saturating_mul(permille.into())
 }

@@ -6,23 +6,24 @@
 //! failures apply only if the active version agrees. A faulty candidate is thus detected before it can change
 //! an instance's health.
 
-mod judge;
+mod desired;
 mod limits;
 mod reason;
-mod wanted;
+mod verdict;
 
-pub use judge::{Effect, Worth, in_share, settled, worth};
-pub use limits::Limits;
-pub use reason::Reason;
-pub use wanted::{
-    Act, Bound, Coming, Digests, Granted, MAX_BOUND, MAX_GRANTED, Push, Wanted, Withdrawn, act, may_activate,
+pub use desired::{
+    CandidateVersion, ClusterGrants, DesiredPlugin, FilterBinding, MAX_BINDINGS, MAX_GRANTS, PluginDigests,
+    PluginOp, Promotion, RolledBackVersion, act, may_activate,
 };
+pub use limits::RolloutLimits;
+pub use reason::RollbackReason;
+pub use verdict::{VerdictEffect, VerdictTrust, in_share, verdict_trust, verdicts_agree};
 
 use crate::time::Millis;
 
 /// The stage of a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum RolloutStage {
     /// Its files were received.
     Received,
     /// Its digest and signature are valid.
@@ -48,9 +49,9 @@ pub enum Stage {
     RolledBack,
 }
 
-impl Stage {
+impl RolloutStage {
     /// Returns the name used in the API, metrics and the CLI.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Received => "received",
             Self::Verified => "verified",
@@ -66,14 +67,14 @@ impl Stage {
     }
 
     /// Returns whether the candidate is called and its statistics are evaluated in this stage.
-    pub const fn is_watched(self) -> bool {
+    pub const fn is_monitored(self) -> bool {
         matches!(self, Self::Shadow | Self::Canary { .. } | Self::Ready | Self::Probation)
     }
 }
 
 /// How a candidate is tested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub enum TrialMode {
     /// A health check in use: shadow, then canary.
     OnTargets,
     /// Nothing to compare: another kind of plugin, or an unused health check.
@@ -82,18 +83,18 @@ pub enum Trial {
 
 /// Determines which nodes must approve an activation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Company {
+pub enum RolloutMode {
     /// Only this node.
-    Alone,
+    Standalone,
     /// All members.
-    Members,
+    Cluster,
 }
 
 /// Statistics of the current stage. Excludes calls for which both versions failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct RolloutStats {
     /// Calls that returned a verdict.
-    pub answers: u64,
+    pub responses: u64,
     /// Comparisons in which both verdicts had the same effect.
     pub agreed: u64,
     /// Comparisons in which the effects differed.
@@ -101,28 +102,28 @@ pub struct Seen {
     /// Calls that trapped.
     pub traps: u64,
     /// Calls that exceeded the time or CPU limit.
-    pub deadlines: u64,
+    pub timeouts: u64,
     /// Calls that failed for another reason attributable to the candidate.
     pub faults: u64,
     /// The candidate passed a target despite an injected fault.
-    pub fooled: bool,
+    pub missed_fault: bool,
     /// The candidate passed targets, but has not been tested with an injected fault yet.
-    pub unshown: bool,
+    pub fault_injection_pending: bool,
     /// The candidate's p99 latency in microseconds.
     pub p99_us: u64,
     /// The active version's p99 latency over the same period.
     pub active_p99_us: u64,
 }
 
-impl Seen {
+impl RolloutStats {
     /// All calls of the candidate.
     pub const fn runs(&self) -> u64 {
-        self.answers + self.failures()
+        self.responses + self.failures()
     }
 
     /// Returns the number of failed calls.
     pub const fn failures(&self) -> u64 {
-        self.traps + self.deadlines + self.faults
+        self.traps + self.timeouts + self.faults
     }
 
     /// Calls whose effects could be compared.
@@ -133,169 +134,171 @@ impl Seen {
 
 /// The next step for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub enum RolloutDecision {
     /// Do nothing.
     Stay,
     /// Enter this stage and reset the statistics.
-    Enter(Stage),
+    Enter(RolloutStage),
     /// Report the candidate as ready; the cluster decides on activation.
     Ready,
     /// Activate the candidate and keep the previous version.
     Activate,
     /// Discard the candidate, restoring the previous version if it was already active.
-    RollBack(Reason),
+    RollBack(RollbackReason),
     /// End probation. The previous version is kept only for a manual rollback.
-    Settle,
+    Finalize,
 }
 
 /// Why a candidate cannot be promoted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotNow {
+pub enum PromoteError {
     /// Its settings have not been validated.
     #[error("it has not been validated yet; wait until it reaches the shadow stage")]
     NotValidated,
     /// It is active.
     #[error("it is the active version already")]
-    IsActive,
+    AlreadyActive,
     /// It was rolled back.
     #[error("it was rolled back; install it again")]
-    IsOver,
+    RolledBack,
 }
 
 /// The rollout of one candidate.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rollout {
-    limits: Limits,
-    company: Company,
-    trial: Trial,
+    limits: RolloutLimits,
+    mode: RolloutMode,
+    trial: TrialMode,
     /// Whether it became ready through actual calls or an operator's promotion.
-    tried: bool,
-    stage: Stage,
-    left: Stage,
-    entered: Millis,
+    exercised: bool,
+    stage: RolloutStage,
+    previous_stage: RolloutStage,
+    entered_at: Millis,
     /// Time and count of the latest progress.
-    moved: (Millis, u64),
-    quiet: bool,
-    reason: Option<Reason>,
+    last_progress: (Millis, u64),
+    stalled: bool,
+    reason: Option<RollbackReason>,
 }
 
 impl Rollout {
     /// Starts the rollout of a newly received candidate.
-    pub fn new(now: Millis, limits: Limits, company: Company) -> Self {
-        let stage = Stage::Received;
+    pub fn new(now: Millis, limits: RolloutLimits, mode: RolloutMode) -> Self {
+        let stage = RolloutStage::Received;
         Self {
             limits,
-            company,
-            trial: Trial::None,
-            tried: false,
+            mode,
+            trial: TrialMode::None,
+            exercised: false,
             stage,
-            left: stage,
-            entered: now,
-            moved: (now, 0),
-            quiet: false,
+            previous_stage: stage,
+            entered_at: now,
+            last_progress: (now, 0),
+            stalled: false,
             reason: None,
         }
     }
 
     /// Returns the current stage.
-    pub const fn stage(&self) -> Stage {
+    pub const fn stage(&self) -> RolloutStage {
         self.stage
     }
 
     /// Returns the previous stage. After a rollback, this is the stage that failed.
-    pub const fn left(&self) -> Stage {
-        self.left
+    pub const fn previous_stage(&self) -> RolloutStage {
+        self.previous_stage
     }
 
     /// Returns when the current stage began.
-    pub const fn entered(&self) -> Millis {
-        self.entered
+    pub const fn entered_at(&self) -> Millis {
+        self.entered_at
     }
 
     /// Returns the reason for the rollback, if any.
-    pub const fn reason(&self) -> Option<&Reason> {
+    pub const fn reason(&self) -> Option<&RollbackReason> {
         self.reason.as_ref()
     }
 
     /// Returns whether the rollout is stalled for lack of probes.
-    pub const fn is_quiet(&self) -> bool {
-        self.quiet
+    pub const fn is_stalled(&self) -> bool {
+        self.stalled
     }
 
     /// Returns `Some` if the candidate is ready on this node, with whether it was exercised.
     pub fn ready(&self) -> Option<bool> {
-        (self.stage == Stage::Ready).then_some(self.tried)
+        (self.stage == RolloutStage::Ready).then_some(self.exercised)
     }
 
     /// Returns the thresholds of this rollout.
-    pub const fn limits(&self) -> &Limits {
+    pub const fn limits(&self) -> &RolloutLimits {
         &self.limits
     }
 
     /// Records a completed preparation step: `Verified` or `Compiled`.
-    pub fn prepared(&mut self, now: Millis, step: Stage) {
+    pub fn prepared(&mut self, now: Millis, step: RolloutStage) {
         self.enter(now, step);
     }
 
     /// Records that the candidate accepts all settings in use. With nothing to compare, it becomes active or
     /// ready immediately.
-    pub fn validated(&mut self, now: Millis, trial: Trial) -> Decision {
+    pub fn validated(&mut self, now: Millis, trial: TrialMode) -> RolloutDecision {
         self.trial = trial;
         match trial {
-            Trial::OnTargets => self.go(now, Stage::Shadow),
-            Trial::None => self.passed(now, true),
+            TrialMode::OnTargets => self.advance(now, RolloutStage::Shadow),
+            TrialMode::None => self.pass(now, true),
         }
     }
 
     /// Rolls back after a failed preparation step.
-    pub fn refused(&mut self, now: Millis, why: String) -> Decision {
-        self.roll_back(now, Reason::Refused(why))
+    pub fn reject(&mut self, now: Millis, reason: String) -> RolloutDecision {
+        self.roll_back(now, RollbackReason::Rejected(reason))
     }
 
     /// Evaluates the statistics of the current stage.
-    pub fn observe(&mut self, now: Millis, seen: &Seen) -> Decision {
-        if !self.stage.is_watched() {
-            return Decision::Stay;
+    pub fn observe(&mut self, now: Millis, stats: &RolloutStats) -> RolloutDecision {
+        if !self.stage.is_monitored() {
+            return RolloutDecision::Stay;
         }
-        if let Some(reason) = self.limits.broken(self.stage, seen) {
+        if let Some(reason) = self.limits.violation(self.stage, stats) {
             return self.roll_back(now, reason);
         }
         let progress = match self.stage {
             // Only verdicts compared with the active version count as progress.
-            Stage::Shadow | Stage::Ready => seen.compared(),
-            _ => seen.runs(),
+            RolloutStage::Shadow | RolloutStage::Ready => stats.compared(),
+            _ => stats.runs(),
         };
-        if progress > self.moved.1 {
-            (self.moved, self.quiet) = ((now, progress), false);
+        if progress > self.last_progress.1 {
+            (self.last_progress, self.stalled) = ((now, progress), false);
         }
-        let past = |time: Millis| now.since(self.entered) >= time;
+        let has_elapsed = |time: Millis| now.since(self.entered_at) >= time;
         match self.stage {
-            Stage::Shadow
-                if progress >= self.limits.shadow_runs && past(self.limits.shadow_time) && !seen.unshown =>
+            RolloutStage::Shadow
+                if progress >= self.limits.shadow_runs
+                    && has_elapsed(self.limits.shadow_time)
+                    && !stats.fault_injection_pending =>
             {
-                self.go(now, Stage::Canary { share: self.limits.canary_share })
+                self.advance(now, RolloutStage::Canary { share: self.limits.canary_share })
             }
-            Stage::Canary { .. }
-                if seen.answers >= self.limits.canary_runs && past(self.limits.canary_time) =>
+            RolloutStage::Canary { .. }
+                if stats.responses >= self.limits.canary_runs && has_elapsed(self.limits.canary_time) =>
             {
-                self.passed(now, true)
+                self.pass(now, true)
             }
-            Stage::Probation if past(self.limits.probation) => {
-                self.enter(now, Stage::Active);
-                Decision::Settle
+            RolloutStage::Probation if has_elapsed(self.limits.probation) => {
+                self.enter(now, RolloutStage::Active);
+                RolloutDecision::Finalize
             }
-            Stage::Shadow | Stage::Canary { .. } => self.waited(now),
+            RolloutStage::Shadow | RolloutStage::Canary { .. } => self.check_stall(now),
             // It has targets after all, so test it as on any other member.
-            Stage::Ready if !self.tried && progress > 0 => self.go(now, Stage::Shadow),
-            _ => Decision::Stay,
+            RolloutStage::Ready if !self.exercised && progress > 0 => self.advance(now, RolloutStage::Shadow),
+            _ => RolloutDecision::Stay,
         }
     }
 
     /// Activates a ready candidate once all members have approved it.
-    pub fn agreed(&mut self, now: Millis) -> Decision {
+    pub fn on_cluster_ready(&mut self, now: Millis) -> RolloutDecision {
         match self.stage {
-            Stage::Ready => self.activate(now),
-            _ => Decision::Stay,
+            RolloutStage::Ready => self.activate(now),
+            _ => RolloutDecision::Stay,
         }
     }
 
@@ -303,76 +306,79 @@ impl Rollout {
     ///
     /// # Errors
     /// Returns [`PromoteError`], and changes nothing, if the current stage cannot be skipped.
-    pub fn promote(&mut self, now: Millis, to_the_end: bool) -> Result<Decision, NotNow> {
+    pub fn promote(&mut self, now: Millis, skip_canary: bool) -> Result<RolloutDecision, PromoteError> {
         match self.stage {
-            Stage::Shadow if !to_the_end => {
-                Ok(self.go(now, Stage::Canary { share: self.limits.canary_share }))
+            RolloutStage::Shadow if !skip_canary => {
+                Ok(self.advance(now, RolloutStage::Canary { share: self.limits.canary_share }))
             }
-            Stage::Shadow | Stage::Canary { .. } | Stage::Ready => Ok(self.passed(now, true)),
-            Stage::Probation | Stage::Active => Err(NotNow::IsActive),
-            Stage::RolledBack => Err(NotNow::IsOver),
-            Stage::Received | Stage::Verified | Stage::Compiled | Stage::Validated => {
-                Err(NotNow::NotValidated)
+            RolloutStage::Shadow | RolloutStage::Canary { .. } | RolloutStage::Ready => {
+                Ok(self.pass(now, true))
             }
+            RolloutStage::Probation | RolloutStage::Active => Err(PromoteError::AlreadyActive),
+            RolloutStage::RolledBack => Err(PromoteError::RolledBack),
+            RolloutStage::Received
+            | RolloutStage::Verified
+            | RolloutStage::Compiled
+            | RolloutStage::Validated => Err(PromoteError::NotValidated),
         }
     }
 
     /// Rolls back at an operator's request.
-    pub fn withdraw(&mut self, now: Millis) -> Decision {
-        self.roll_back(now, Reason::Operator)
+    pub fn cancel(&mut self, now: Millis) -> RolloutDecision {
+        self.roll_back(now, RollbackReason::Operator)
     }
 
     /// Handles a lack of progress. A canary without targets gets a larger share, and a member without targets
     /// defers to the others; otherwise the rollout is marked as stalled. Time alone never activates a
     /// version.
-    fn waited(&mut self, now: Millis) -> Decision {
-        if now.since(self.moved.0) < self.limits.patience {
-            return Decision::Stay;
+    fn check_stall(&mut self, now: Millis) -> RolloutDecision {
+        if now.since(self.last_progress.0) < self.limits.stall_timeout {
+            return RolloutDecision::Stay;
         }
         match self.stage {
-            Stage::Canary { share } if self.moved.1 == 0 && share < 1000 => {
-                self.go(now, Stage::Canary { share: share.saturating_mul(3).clamp(1, 1000) })
+            RolloutStage::Canary { share } if self.last_progress.1 == 0 && share < 1000 => {
+                self.advance(now, RolloutStage::Canary { share: share.saturating_mul(3).clamp(1, 1000) })
             }
-            stage if self.moved.1 == 0 && self.company == Company::Members => {
-                self.passed(now, stage != Stage::Shadow)
+            stage if self.last_progress.1 == 0 && self.mode == RolloutMode::Cluster => {
+                self.pass(now, stage != RolloutStage::Shadow)
             }
             _ => {
-                self.quiet = true;
-                Decision::Stay
+                self.stalled = true;
+                RolloutDecision::Stay
             }
         }
     }
 
-    fn passed(&mut self, now: Millis, tried: bool) -> Decision {
-        match self.company {
-            Company::Alone => self.activate(now),
-            Company::Members => {
-                self.enter(now, Stage::Ready);
-                self.tried = tried;
-                Decision::Ready
+    fn pass(&mut self, now: Millis, exercised: bool) -> RolloutDecision {
+        match self.mode {
+            RolloutMode::Standalone => self.activate(now),
+            RolloutMode::Cluster => {
+                self.enter(now, RolloutStage::Ready);
+                self.exercised = exercised;
+                RolloutDecision::Ready
             }
         }
     }
 
-    fn activate(&mut self, now: Millis) -> Decision {
-        self.enter(now, Stage::Probation);
-        Decision::Activate
+    fn activate(&mut self, now: Millis) -> RolloutDecision {
+        self.enter(now, RolloutStage::Probation);
+        RolloutDecision::Activate
     }
 
-    fn go(&mut self, now: Millis, stage: Stage) -> Decision {
+    fn advance(&mut self, now: Millis, stage: RolloutStage) -> RolloutDecision {
         self.enter(now, stage);
-        Decision::Enter(stage)
+        RolloutDecision::Enter(stage)
     }
 
-    fn roll_back(&mut self, now: Millis, reason: Reason) -> Decision {
-        self.enter(now, Stage::RolledBack);
+    fn roll_back(&mut self, now: Millis, reason: RollbackReason) -> RolloutDecision {
+        self.enter(now, RolloutStage::RolledBack);
         self.reason = Some(reason.clone());
-        Decision::RollBack(reason)
+        RolloutDecision::RollBack(reason)
     }
 
-    fn enter(&mut self, now: Millis, stage: Stage) {
-        self.left = std::mem::replace(&mut self.stage, stage);
-        (self.entered, self.moved, self.quiet) = (now, (now, 0), false);
+    fn enter(&mut self, now: Millis, stage: RolloutStage) {
+        self.previous_stage = std::mem::replace(&mut self.stage, stage);
+        (self.entered_at, self.last_progress, self.stalled) = (now, (now, 0), false);
     }
 }
 

@@ -2,10 +2,10 @@
 
 /// Why a candidate was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Reason {
+pub enum RollbackReason {
     /// A preparation step failed.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// It trapped.
     #[error("trapped in {traps} of {runs} calls")]
     Traps {
@@ -15,10 +15,10 @@ pub enum Reason {
         runs: u64,
     },
     /// It exceeded the time or CPU limit.
-    #[error("timed out in {deadlines} of {runs} calls")]
-    Deadlines {
+    #[error("timed out in {timeouts} of {runs} calls")]
+    Timeouts {
         /// Number of timeouts.
-        deadlines: u64,
+        timeouts: u64,
         /// Total calls.
         runs: u64,
     },
@@ -40,7 +40,7 @@ pub enum Reason {
     },
     /// It passed a target despite an injected fault.
     #[error("passed a target that had an injected fault")]
-    Fooled,
+    MissedFault,
     /// It is slow.
     #[error("p99 latency was {p99_us} us, against {active_p99_us} us for the active version")]
     Latency {
@@ -53,39 +53,39 @@ pub enum Reason {
     #[error("an operator rolled it back")]
     Operator,
     /// It failed on another member.
-    #[error("member {node}: {why}")]
+    #[error("member {node}: {reason}")]
     Member {
         /// Its id.
         node: u64,
         /// That member's reason.
-        why: String,
+        reason: String,
     },
     /// Another version was installed during the rollout.
     #[error("another version was installed")]
     Replaced,
 }
 
-impl Reason {
+impl RollbackReason {
     /// All metric label values.
-    pub const WORDS: [&'static str; 10] = [
+    pub const LABELS: [&'static str; 10] = [
         "refused", "trap", "deadline", "fault", "mismatch", "latency", "operator", "replaced", "member",
         "fooled",
     ];
 
     /// Returns the name used in metrics and the API.
-    pub const fn word(&self) -> &'static str {
-        let at = match self {
-            Self::Refused(_) => 0,
+    pub const fn as_str(&self) -> &'static str {
+        let index = match self {
+            Self::Rejected(_) => 0,
             Self::Traps { .. } => 1,
-            Self::Deadlines { .. } => 2,
+            Self::Timeouts { .. } => 2,
             Self::Faults { .. } => 3,
             Self::Mismatch { .. } => 4,
             Self::Latency { .. } => 5,
             Self::Operator => 6,
             Self::Replaced => 7,
             Self::Member { .. } => 8,
-            Self::Fooled => 9,
+            Self::MissedFault => 9,
         };
-        Self::WORDS[at]
+        Self::LABELS[index]
     }
 }

@@ -1,10 +1,10 @@
 //! Two nodes whose messages a test delivers, delays or drops.
 
-use muster_core::cluster::{Message, NodeId, View};
+use muster_core::cluster::{DistroMessage, MemberView, NodeId};
 use muster_core::naming::{
-    Beat, CLIENT_EXPIRY, Effect, Naming, RECONNECT_GRACE, ServiceSnapshot, Subscription,
+    CLIENT_EXPIRY, Effect, Heartbeat, Naming, RECONNECT_GRACE, ServiceSnapshot, Subscription,
 };
-use muster_core::persist::{Change, Row, RowKey};
+use muster_core::persist::{Row, RowChange, RowKey};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,11 +14,11 @@ const IDS: [NodeId; 2] = [NodeId(1), NodeId(2)];
 struct Pair {
     now: Millis,
     /// How long each node was stalled.
-    still: [Millis; 2],
+    stalled: [Millis; 2],
     nodes: [Naming; 2],
     lists: [BTreeMap<ServiceKey, Arc<ServiceSnapshot>>; 2],
     /// Messages in flight with their sender, in order.
-    wire: VecDeque<(usize, Message)>,
+    wire: VecDeque<(usize, DistroMessage)>,
 }
 
 fn orders() -> ServiceKey {
@@ -29,7 +29,7 @@ impl Pair {
     fn new() -> Self {
         let mut pair = Self {
             now: Millis(1_700_000_000_000),
-            still: [Millis(0); 2],
+            stalled: [Millis(0); 2],
             nodes: [Naming::default(), Naming::default()],
             lists: Default::default(),
             wire: VecDeque::new(),
@@ -38,21 +38,21 @@ impl Pair {
             pair.nodes[node].join(id);
             pair.step(node, |naming, now| naming.load(now));
         }
-        pair.see(0, true);
-        pair.see(1, true);
+        pair.set_peer_serving(0, true);
+        pair.set_peer_serving(1, true);
         pair
     }
 
-    fn see(&mut self, node: usize, serves: bool) {
-        let view = View { others: BTreeMap::from([(IDS[1 - node], serves)]) };
+    fn set_peer_serving(&mut self, node: usize, serves: bool) {
+        let view = MemberView { others: BTreeMap::from([(IDS[1 - node], serves)]) };
         self.step(node, |naming, now| naming.set_view(now, view));
     }
 
     fn step<T>(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis) -> T) -> T {
-        let lived = self.now - self.still[node];
-        self.nodes[node].set_date(lived, self.now);
-        let answer = work(&mut self.nodes[node], lived);
-        for effect in self.nodes[node].effects(lived) {
+        let uptime = self.now - self.stalled[node];
+        self.nodes[node].set_wall_time(uptime, self.now);
+        let result = work(&mut self.nodes[node], uptime);
+        for effect in self.nodes[node].take_effects(uptime) {
             match effect {
                 Effect::Publish(snapshot) => {
                     self.lists[node].insert(snapshot.key.clone(), snapshot);
@@ -62,11 +62,11 @@ impl Pair {
                 _ => {}
             }
         }
-        answer
+        result
     }
 
     /// Delivers messages until none is left, dropping those for which `lost` returns `true`.
-    fn deliver(&mut self, lost: impl Fn(usize, &Message) -> bool) {
+    fn deliver(&mut self, lost: impl Fn(usize, &DistroMessage) -> bool) {
         for _ in 0..1_000 {
             let Some((from, message)) = self.wire.pop_front() else { return };
             if !lost(from, &message) {
@@ -81,7 +81,7 @@ impl Pair {
     }
 
     /// Time passes, second by second; messages arrive unless `lost`.
-    fn pass(&mut self, seconds: u64, lost: impl Fn(usize, &Message) -> bool) {
+    fn advance(&mut self, seconds: u64, lost: impl Fn(usize, &DistroMessage) -> bool) {
         for _ in 0..seconds {
             self.now = self.now + Millis::from_secs(1);
             for node in 0..2 {
@@ -103,7 +103,7 @@ impl Pair {
     }
 
     fn beat(&mut self, node: usize, port: u16) -> bool {
-        let beat = Beat { ip: "10.0.0.5".into(), port, full: None };
+        let beat = Heartbeat { ip: "10.0.0.5".into(), port, instance: None };
         self.step(node, |naming, now| naming.beat(now, &orders(), beat)).unwrap().known
     }
 
@@ -120,12 +120,12 @@ impl Pair {
         list.map(|list| list.instances.iter().map(|i| (i.port, i.healthy)).collect()).unwrap_or_default()
     }
 
-    fn both(&self, wanted: &[(u16, bool)]) {
-        assert_eq!([self.listed(0), self.listed(1)], [wanted, wanted]);
+    fn assert_both(&self, expected: &[(u16, bool)]) {
+        assert_eq!([self.listed(0), self.listed(1)], [expected, expected]);
     }
 
     /// Returns a port whose client `node` owns.
-    fn judged_by(&self, node: usize) -> u16 {
+    fn port_owned_by(&self, node: usize) -> u16 {
         let ring = IDS.into_iter().collect();
         let owner = |port: &u16| muster_core::cluster::owner::owner(&ring, &format!("10.0.0.5:{port}"));
         (8_000..9_000).find(|port| owner(port) == Some(IDS[node])).unwrap()
@@ -137,12 +137,12 @@ fn n329_a_change_is_sent_in_the_step_that_makes_it() {
     let mut pair = Pair::new();
     pair.settle();
     pair.register(0, 8_080);
-    assert!(matches!(pair.wire.front(), Some((0, Message::Sync { .. }))));
+    assert!(matches!(pair.wire.front(), Some((0, DistroMessage::Sync { .. }))));
     pair.settle();
-    pair.both(&[(8_080, true)]);
+    pair.assert_both(&[(8_080, true)]);
     pair.deregister(1, 8_080);
     pair.settle();
-    pair.both(&[]);
+    pair.assert_both(&[]);
 }
 
 #[test]
@@ -154,24 +154,24 @@ fn a_registration_overtakes_a_deregistration_that_has_not_arrived() {
     pair.now = pair.now + Millis(2);
     pair.register(1, 8_080); // Unchanged for this node, which has not received the deregistration.
     pair.settle();
-    pair.both(&[(8_080, true)]);
+    pair.assert_both(&[(8_080, true)]);
 }
 
 #[test]
-fn a_node_that_stood_still_for_a_weekend_takes_part_again() {
+fn node_stalled_for_days_replicates_again() {
     let mut pair = Pair::new();
     pair.settle();
-    pair.still[1] = Millis::from_secs(60 * 3600);
-    pair.now = pair.now + pair.still[1];
+    pair.stalled[1] = Millis::from_secs(60 * 3600);
+    pair.now = pair.now + pair.stalled[1];
     pair.register(0, 8_080);
     pair.settle();
-    pair.both(&[(8_080, true)]);
+    pair.assert_both(&[(8_080, true)]);
     pair.now = pair.now + Millis::from_secs(2);
     pair.deregister(0, 8_080);
     pair.now = pair.now + Millis(2);
     pair.register(1, 8_080); // The later write, although this node has run for less time.
     pair.settle();
-    pair.both(&[(8_080, true)]);
+    pair.assert_both(&[(8_080, true)]);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_deregistration_overtakes_a_registration_that_has_not_arrived() {
     pair.now = pair.now + Millis(2);
     pair.deregister(1, 8_080);
     pair.settle();
-    pair.both(&[]);
+    pair.assert_both(&[]);
 }
 
 #[test]
@@ -196,93 +196,93 @@ fn a_late_message_does_not_bring_back_what_was_removed() {
     pair.settle();
     pair.wire.extend(late);
     pair.settle();
-    pair.both(&[]);
+    pair.assert_both(&[]);
 }
 
 #[test]
-fn beats_that_another_node_hears_reach_the_one_that_judges() {
+fn heartbeats_are_forwarded_to_the_owner() {
     let mut pair = Pair::new();
-    let port = pair.judged_by(0);
+    let port = pair.port_owned_by(0);
     pair.register(1, port);
     pair.settle();
     for _ in 0..20 {
         assert!(pair.beat(1, port));
-        pair.pass(5, |_, _| false);
-        pair.both(&[(port, true)]);
+        pair.advance(5, |_, _| false);
+        pair.assert_both(&[(port, true)]);
     }
     let objections = pair.nodes[1].distro_counters().unwrap().objections;
     assert_eq!(objections, 0, "the owner received the heartbeats in time");
-    pair.pass(40, |_, _| false);
-    pair.both(&[]);
+    pair.advance(40, |_, _| false);
+    pair.assert_both(&[]);
 }
 
 #[test]
-fn a_node_that_hears_a_client_objects_when_another_calls_it_silent() {
+fn node_that_receives_heartbeats_overrides_an_expiry() {
     let mut pair = Pair::new();
-    let port = pair.judged_by(0);
+    let port = pair.port_owned_by(0);
     pair.register(1, port);
     pair.settle();
     for _ in 0..20 {
         assert!(pair.beat(1, port));
-        pair.pass(5, |_, message| matches!(message, Message::Renew { .. }));
-        pair.both(&[(port, true)]);
+        pair.advance(5, |_, message| matches!(message, DistroMessage::Renew { .. }));
+        pair.assert_both(&[(port, true)]);
     }
     assert!(pair.nodes[1].distro_counters().unwrap().objections > 0);
 }
 
 #[test]
-fn what_a_node_finds_out_does_not_outdo_a_deregistration_that_has_not_arrived() {
+fn timeout_does_not_override_a_deregistration_in_flight() {
     let mut pair = Pair::new();
-    let port = pair.judged_by(0);
+    let port = pair.port_owned_by(0);
     pair.register(1, port);
     pair.settle();
-    pair.pass(14, |_, _| false);
+    pair.advance(14, |_, _| false);
     pair.deregister(1, port);
-    let under_way = std::mem::take(&mut pair.wire);
+    let in_flight = std::mem::take(&mut pair.wire);
     pair.now = pair.now + Millis::from_secs(2);
     pair.step(0, |naming, now| naming.tick(now));
     assert_eq!(pair.listed(0), [(port, false)], "the owner has received nothing");
     pair.settle();
-    pair.wire.extend(under_way);
+    pair.wire.extend(in_flight);
     pair.settle();
-    pair.both(&[]);
+    pair.assert_both(&[]);
 }
 
 #[test]
-fn a_new_judge_gives_clients_their_full_time() {
+fn new_owner_restarts_the_timeouts() {
     let mut pair = Pair::new();
-    let port = pair.judged_by(0);
+    let port = pair.port_owned_by(0);
     pair.register(0, port);
     pair.settle();
     for _ in 0..12 {
         pair.beat(0, port);
-        pair.pass(5, |_, _| false);
+        pair.advance(5, |_, _| false);
     }
     // The owner is down, and the other node has seen no heartbeat for a minute.
-    pair.see(1, false);
-    pair.pass(14, |_, _| true);
+    pair.set_peer_serving(1, false);
+    pair.advance(14, |_, _| true);
     assert_eq!(pair.listed(1), [(port, true)]);
-    pair.pass(3, |_, _| true);
+    pair.advance(3, |_, _| true);
     assert_eq!(pair.listed(1), [(port, false)]);
-    pair.pass(15, |_, _| true);
+    pair.advance(15, |_, _| true);
     assert_eq!(pair.listed(1), []);
 }
 
 #[test]
-fn a_judge_that_hands_a_client_over_says_how_long_it_was_silent() {
+fn handover_includes_the_age_of_the_last_heartbeat() {
     let mut pair = Pair::new();
-    let port = pair.judged_by(1);
-    pair.see(0, false); // It owns all clients now.
-    pair.see(1, false);
+    let port = pair.port_owned_by(1);
+    pair.set_peer_serving(0, false); // It owns all clients now.
+    pair.set_peer_serving(1, false);
     pair.register(0, port);
     pair.deliver(|_, _| false);
-    pair.pass(12, |_, _| false);
-    pair.both(&[(port, true)]);
-    pair.see(1, true);
-    pair.see(0, true);
+    pair.advance(12, |_, _| false);
+    pair.assert_both(&[(port, true)]);
+    pair.set_peer_serving(1, true);
+    pair.set_peer_serving(0, true);
     pair.settle();
-    pair.pass(4, |_, _| false);
-    pair.both(&[(port, false)]);
+    pair.advance(4, |_, _| false);
+    pair.assert_both(&[(port, false)]);
 }
 
 #[test]
@@ -294,7 +294,7 @@ fn n336_a_node_that_starts_has_all_data_before_it_serves() {
     pair.deliver(|_, _| true);
     pair.nodes[1] = Naming::default();
     pair.nodes[1].join(IDS[1]);
-    pair.see(1, true);
+    pair.set_peer_serving(1, true);
     pair.step(1, |naming, now| naming.load(now));
     assert!(!pair.nodes[1].is_loaded());
     pair.settle();
@@ -303,7 +303,7 @@ fn n336_a_node_that_starts_has_all_data_before_it_serves() {
 }
 
 #[test]
-fn what_was_lost_is_found_by_a_verify_with_one_small_message() {
+fn anti_entropy_repairs_lost_records() {
     let mut pair = Pair::new();
     pair.settle();
     for port in 0..700 {
@@ -315,17 +315,18 @@ fn what_was_lost_is_found_by_a_verify_with_one_small_message() {
     pair.nodes[1].join(IDS[1]);
     pair.lists[1].clear();
     pair.step(1, |naming, now| naming.load(now));
-    pair.see(1, true);
+    pair.set_peer_serving(1, true);
     for _ in 0..2 {
         for port in 0..700 {
             pair.beat(0, port);
         }
-        pair.pass(5, |_, _| false);
+        pair.advance(5, |_, _| false);
     }
     assert_eq!(pair.listed(1).len(), 700);
     pair.now = pair.now + Millis::from_secs(5);
     pair.step(0, |naming, now| naming.tick(now));
-    let verifies: Vec<_> = pair.wire.iter().filter(|(_, m)| matches!(m, Message::Verify { .. })).collect();
+    let verifies: Vec<_> =
+        pair.wire.iter().filter(|(_, m)| matches!(m, DistroMessage::Verify { .. })).collect();
     assert_eq!(verifies.len(), 1);
     assert!(serde_json::to_string(&verifies[0].1).unwrap().len() < 200);
 }
@@ -335,41 +336,43 @@ fn n339_connections_of_a_node_that_is_gone_are_forgotten_after_three_minutes() {
     let mut pair = Pair::new();
     pair.connect(0, "1_10.0.1.1_9000");
     pair.settle();
-    pair.both(&[(9_000, true)]);
-    pair.see(1, false);
-    pair.pass(CLIENT_EXPIRY.0 / 1_000 - 6, |_, _| true);
+    pair.assert_both(&[(9_000, true)]);
+    pair.set_peer_serving(1, false);
+    pair.advance(CLIENT_EXPIRY.0 / 1_000 - 6, |_, _| true);
     assert_eq!(pair.listed(1), [(9_000, true)]);
-    pair.pass(12, |_, _| true);
+    pair.advance(12, |_, _| true);
     assert_eq!(pair.listed(1), []);
     // It was only partitioned, and restores its connection's instance.
-    pair.see(1, true);
-    pair.pass(10, |_, _| false);
-    pair.both(&[(9_000, true)]);
+    pair.set_peer_serving(1, true);
+    pair.advance(10, |_, _| false);
+    pair.assert_both(&[(9_000, true)]);
 }
 
 #[test]
-fn connections_of_a_former_life_stay_until_their_clients_had_time_to_come_back() {
+fn connections_from_before_a_restart_stay_for_the_reconnect_grace() {
     let mut pair = Pair::new();
     pair.connect(0, "1_10.0.1.1_9000");
     pair.settle();
     pair.nodes[0] = Naming::default();
     pair.nodes[0].join(IDS[0]);
     pair.lists[0].clear();
-    pair.see(0, true);
+    pair.set_peer_serving(0, true);
     pair.step(0, |naming, now| naming.load(now));
     pair.settle();
-    pair.both(&[(9_000, true)]);
-    pair.pass(RECONNECT_GRACE.0 / 1_000 + 6, |_, _| false);
-    pair.both(&[]);
+    pair.assert_both(&[(9_000, true)]);
+    pair.advance(RECONNECT_GRACE.0 / 1_000 + 6, |_, _| false);
+    pair.assert_both(&[]);
 }
 
 #[test]
-fn n337_n338_persistent_instances_and_subscriptions_do_not_travel() {
+fn n337_n338_persistent_instances_and_subscriptions_are_not_replicated() {
     let mut pair = Pair::new();
     pair.settle();
     let instance = Instance { ephemeral: false, ..Instance::new("10.0.0.7", 80) };
     let key = RowKey::Instance(ServiceKey::new("", "", "db"), "10.0.0.7:80".into());
-    pair.step(0, |naming, now| naming.committed(now, Change { key, row: Some(Row::Instance(instance)) }));
+    pair.step(0, |naming, now| {
+        naming.apply_committed(now, RowChange { key, row: Some(Row::Instance(instance)) })
+    });
     let subscription = Subscription {
         client: ClientId::Connection("1_10.0.1.1_9000".into()),
         login: None,

@@ -1,7 +1,7 @@
 //! Three nodes in scripted scenarios: clients that fail over, and a link that breaks.
 
-use muster_core::cluster::{Message, NodeId, View, owner};
-use muster_core::naming::{Beat, Effect, Naming};
+use muster_core::cluster::{DistroMessage, MemberView, NodeId, owner};
+use muster_core::naming::{Effect, Heartbeat, Naming};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -44,7 +44,7 @@ impl Trio {
         (0..3).for_each(|node| trio.nodes[node].join(IDS[node]));
         trio.update_views();
         (0..3).for_each(|node| trio.step(node, Naming::load));
-        trio.pass(40);
+        trio.advance(40);
         trio
     }
 
@@ -53,7 +53,7 @@ impl Trio {
         let mut wire = VecDeque::new();
         self.run(node, &mut wire, work);
         while let Some((from, to, message)) = wire.pop_front() {
-            self.inquiries += usize::from(matches!(message, Message::Renew { inquiry: Some(_), .. }));
+            self.inquiries += usize::from(matches!(message, DistroMessage::Renew { inquiry: Some(_), .. }));
             if !self.broken.contains(&(from, to)) {
                 self.run(to, &mut wire, |naming, now| naming.receive(now, IDS[from], message));
             }
@@ -63,12 +63,12 @@ impl Trio {
     fn run(
         &mut self,
         node: usize,
-        wire: &mut VecDeque<(usize, usize, Message)>,
+        wire: &mut VecDeque<(usize, usize, DistroMessage)>,
         work: impl FnOnce(&mut Naming, Millis),
     ) {
         let now = if node == 0 { self.now + self.skew } else { self.now };
         work(&mut self.nodes[node], now);
-        for effect in self.nodes[node].effects(now) {
+        for effect in self.nodes[node].take_effects(now) {
             match effect {
                 Effect::Publish(snapshot) => {
                     let healthy = snapshot.instances.iter().filter(|one| one.healthy);
@@ -80,7 +80,7 @@ impl Trio {
         }
     }
 
-    fn pass(&mut self, seconds: u64) {
+    fn advance(&mut self, seconds: u64) {
         for _ in 0..seconds * 10 {
             self.now = self.now + Millis(100);
             (0..3).for_each(|node| self.step(node, Naming::tick));
@@ -100,7 +100,7 @@ impl Trio {
     fn update_views(&mut self) {
         for node in 0..3 {
             let others = (0..3).filter(|other| *other != node);
-            let view = View {
+            let view = MemberView {
                 others: others.map(|other| (IDS[other], !self.broken.contains(&(node, other)))).collect(),
             };
             self.step(node, |naming, now| naming.set_view(now, view));
@@ -109,7 +109,7 @@ impl Trio {
 
     fn announce_shutdown_of_first(&mut self) {
         self.step(0, |naming, _| naming.begin_shutdown());
-        (1..3).for_each(|node| self.step(node, |naming, now| naming.member_shuts_down(now, IDS[0])));
+        (1..3).for_each(|node| self.step(node, |naming, now| naming.handle_member_shutdown(now, IDS[0])));
     }
 
     fn restart_first(&mut self) {
@@ -132,25 +132,25 @@ impl Trio {
     }
 
     fn beat(&mut self, node: usize, port: u16) {
-        let beat = Beat { ip: IP.into(), port, full: None };
+        let beat = Heartbeat { ip: IP.into(), port, instance: None };
         self.step(node, |naming, now| assert!(naming.beat(now, &orders(), beat).unwrap().known));
     }
 
     #[track_caller]
-    fn assert_lists(&self, nodes: std::ops::Range<usize>, wanted: &[(u16, u8)]) {
+    fn assert_lists(&self, nodes: std::ops::Range<usize>, expected: &[(u16, u8)]) {
         for node in nodes {
-            assert_eq!(self.lists[node].last().cloned().unwrap_or_default(), wanted, "node {node}");
+            assert_eq!(self.lists[node].last().cloned().unwrap_or_default(), expected, "node {node}");
         }
     }
 
     /// Asserts that no node publishes another list than `wanted` during `work`.
     #[track_caller]
-    fn assert_unchanged(&mut self, wanted: &[(u16, u8)], work: impl FnOnce(&mut Self)) {
-        self.assert_lists(0..3, wanted);
+    fn assert_unchanged(&mut self, expected: &[(u16, u8)], work: impl FnOnce(&mut Self)) {
+        self.assert_lists(0..3, expected);
         let before = self.lists.each_ref().map(Vec::len);
         work(self);
         for (node, lists) in self.lists.iter().enumerate() {
-            assert!(lists[before[node]..].iter().all(|list| list == wanted), "node {node}: {lists:?}");
+            assert!(lists[before[node]..].iter().all(|list| list == expected), "node {node}: {lists:?}");
         }
     }
 }
@@ -186,7 +186,7 @@ fn a_registration_after_a_failover_replaces_the_stale_copy() {
         let mut trio = after_outage(outage, &[(80, 1)]);
         trio.register(1, &connection("b", 2), &[(80, 2)]);
         trio.assert_lists(1..3, &[(80, 2)]);
-        trio.pass(4);
+        trio.advance(4);
         trio.step(1, |naming, now| naming.disconnect(now, &connection("b", 2)));
         trio.assert_lists(1..3, &[]);
     }
@@ -198,7 +198,7 @@ fn a_deregistration_after_a_failover_removes_the_stale_copy() {
         for (outage, seconds) in OUTAGES {
             let mut trio = after_outage(outage, &[(80, 1)]);
             trio.deregister(1, &client, 80);
-            trio.pass(seconds);
+            trio.advance(seconds);
             trio.assert_lists(1..3, &[]);
         }
     }
@@ -206,11 +206,11 @@ fn a_deregistration_after_a_failover_removes_the_stale_copy() {
 
 #[test]
 fn a_part_of_a_batch_replaces_the_whole_only_from_the_same_host() {
-    for (host, wanted) in [("a", &[(80, 2)][..]), ("b", &[(80, 2), (81, 1)])] {
+    for (host, expected) in [("a", &[(80, 2)][..]), ("b", &[(80, 2), (81, 1)])] {
         let mut trio = after_outage(Trio::isolate_first, &[(80, 1), (81, 1)]);
         trio.register(1, &connection(host, 2), &[(80, 2)]);
-        trio.pass(4);
-        trio.assert_lists(1..3, wanted);
+        trio.advance(4);
+        trio.assert_lists(1..3, expected);
     }
 }
 
@@ -219,11 +219,11 @@ fn a_live_connection_takes_precedence_over_a_newer_one_whose_member_is_down() {
     let mut trio = Trio::new();
     trio.register(1, &connection("a", 1), &[(80, 1)]);
     trio.register(0, &connection("b", 2), &[(80, 2)]);
-    trio.pass(10);
+    trio.advance(10);
     trio.assert_lists(0..3, &[(80, 2)]);
     trio.isolate_first();
     trio.update_views();
-    trio.pass(9);
+    trio.advance(9);
     trio.assert_lists(1..3, &[(80, 1)]);
 }
 
@@ -235,9 +235,9 @@ fn a_second_live_connection_keeps_its_registration() {
     trio.assert_lists(0..3, &[(80, 2)]);
     trio.register(0, &connection("a", 1), &[(80, 1)]);
     trio.assert_unchanged(&[(80, 1)], |trio| {
-        trio.pass(10);
+        trio.advance(10);
         trio.deregister(1, &connection("a", 2), 80);
-        trio.pass(10);
+        trio.advance(10);
     });
 }
 
@@ -248,9 +248,9 @@ fn the_timeout_of_an_older_registration_does_not_make_it_the_newest() {
     trio.register(0, &ClientId::address(IP, 80, true), &[(80, 1)]);
     trio.register(1, &connection("a", 1), &[(80, 2)]);
     trio.assert_unchanged(&[(80, 2)], |trio| {
-        trio.pass(20);
+        trio.advance(20);
         trio.beat(2, 80);
-        trio.pass(40);
+        trio.advance(40);
     });
 }
 
@@ -259,9 +259,9 @@ fn copies_of_a_member_that_shut_down_stay_for_the_reconnect_grace() {
     let mut trio = after_outage(Trio::announce_shutdown_of_first, &[(80, 1)]);
     trio.isolate_first();
     trio.update_views();
-    trio.pass(29);
+    trio.advance(29);
     trio.assert_lists(1..3, &[(80, 1)]);
-    trio.pass(7);
+    trio.advance(7);
     trio.assert_lists(1..3, &[]);
 }
 
@@ -271,11 +271,11 @@ fn a_member_that_returns_within_the_grace_gives_its_clients_a_new_one() {
     trio.isolate_first();
     trio.update_views();
     trio.assert_unchanged(&[(80, 1)], |trio| {
-        trio.pass(28);
+        trio.advance(28);
         trio.restart_first();
-        trio.pass(29);
+        trio.advance(29);
     });
-    trio.pass(7);
+    trio.advance(7);
     trio.assert_lists(0..3, &[]);
 }
 
@@ -292,7 +292,7 @@ fn connections_behind_a_broken_link_do_not_expire() {
     trio.assert_unchanged(&list, |trio| {
         trio.cut(0, 2);
         trio.update_views();
-        trio.pass(400);
+        trio.advance(400);
     });
 }
 
@@ -302,7 +302,7 @@ fn the_first_registration_of_a_member_crosses_a_broken_link() {
     trio.cut(0, 2);
     trio.update_views();
     trio.register(0, &connection("a", 1), &[(80, 1)]);
-    trio.pass(6);
+    trio.advance(6);
     trio.assert_lists(0..3, &[(80, 1)]);
 }
 
@@ -310,15 +310,15 @@ fn the_first_registration_of_a_member_crosses_a_broken_link() {
 fn heartbeats_count_across_a_broken_link_and_silence_still_does() {
     let mut trio = Trio::new();
     let list: List = (8_000..8_030).map(|port| (port, 1)).collect();
-    let judges = list.iter().filter_map(|(port, _)| owner::owner(&IDS.into(), &format!("{IP}:{port}")));
-    assert_eq!(judges.collect::<BTreeSet<_>>().len(), 3);
+    let owners = list.iter().filter_map(|(port, _)| owner::owner(&IDS.into(), &format!("{IP}:{port}")));
+    assert_eq!(owners.collect::<BTreeSet<_>>().len(), 3);
     for one in &list {
         trio.register(usize::from(one.0 % 3), &ClientId::address(IP, one.0, true), &[*one]);
     }
     let beat_for_a_minute = |trio: &mut Trio| {
         for _ in 0..12 {
             list.iter().for_each(|(port, _)| trio.beat(usize::from(port % 3), *port));
-            trio.pass(5);
+            trio.advance(5);
         }
     };
     trio.assert_unchanged(&list, |trio| {
@@ -328,9 +328,9 @@ fn heartbeats_count_across_a_broken_link_and_silence_still_does() {
         beat_for_a_minute(trio);
         trio.update_views();
         beat_for_a_minute(trio);
-        trio.pass(9);
+        trio.advance(9);
     });
     // Two seconds to the timeout, and a round of digests to carry it across the link.
-    trio.pass(2 + 5);
+    trio.advance(2 + 5);
     trio.assert_lists(0..3, &[]);
 }

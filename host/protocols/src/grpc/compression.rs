@@ -1,6 +1,6 @@
 //! Decompresses requests. Responses are never compressed. Source: gRPC's `doc/compression.md`.
 
-use crate::held::Share;
+use crate::budget::BufferReservation;
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
 use http::HeaderMap;
@@ -38,7 +38,11 @@ pub(super) fn unsupported() -> Status {
 }
 
 /// Decompresses a message of at most `limit` bytes, which count towards `share`.
-pub(super) async fn gunzip(compressed: &[u8], limit: usize, share: &Share) -> Result<Bytes, Status> {
+pub(super) async fn gunzip(
+    compressed: &[u8],
+    limit: usize,
+    share: &BufferReservation,
+) -> Result<Bytes, Status> {
     let (mut decoder, mut message) = (MultiGzDecoder::new(compressed), Vec::new());
     loop {
         let read = decoder.by_ref().take(STEP).read_to_end(&mut message);
@@ -49,7 +53,7 @@ pub(super) async fn gunzip(compressed: &[u8], limit: usize, share: &Share) -> Re
                 "the decompressed message is longer than {limit} bytes"
             )));
         }
-        if !share.take(read) {
+        if !share.reserve(read) {
             return Err(Status::resource_exhausted(
                 "this node holds too many bytes of requests, try again later",
             ));
@@ -64,7 +68,7 @@ pub(super) async fn gunzip(compressed: &[u8], limit: usize, share: &Share) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::held::Held;
+    use crate::budget::BufferBudget;
     use flate2::Compression;
     use std::sync::Arc;
     use tonic::Code;
@@ -77,7 +81,7 @@ mod tests {
             .read_to_end(&mut compressed)
             .unwrap();
         let run = async |input: &[u8], limit, held| {
-            let share = Share::of(&Arc::new(Held::up_to(held)));
+            let share = BufferReservation::new(&Arc::new(BufferBudget::new(held)));
             gunzip(input, limit, &share).await.map(|message| message.len()).map_err(|status| status.code())
         };
         assert_eq!(run(&compressed, SIZE, SIZE).await, Ok(SIZE));

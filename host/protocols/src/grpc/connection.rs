@@ -6,8 +6,8 @@
 mod outbox;
 mod session;
 
-pub(super) use outbox::{Message, Outgoing, Sent};
-pub use outbox::{Place, Question};
+pub(super) use outbox::{InflightRequest, OutgoingMessage, QueuedMessage};
+pub use outbox::{PushKey, ServerRequest};
 
 use arcstr::ArcStr;
 use muster_core::Millis;
@@ -24,25 +24,25 @@ use tokio_util::sync::CancellationToken;
 
 /// Maximum time for which a client may read none of its pending messages. Source: Nacos
 /// `NacosRuntimeConnectionEjector` (pushes blocked for more than 300 s).
-pub(super) const BLOCKED: Millis = Millis::from_secs(300);
+pub(super) const STALL_TIMEOUT: Millis = Millis::from_secs(300);
 /// Maximum stored length of each string in a client's setup.
-const LONGEST_WORD: usize = 256;
+const MAX_LABEL_CHARS: usize = 256;
 /// Maximum number of stored labels per client.
-pub(super) const MOST_LABELS: usize = 16;
+pub(super) const MAX_LABELS: usize = 16;
 
 /// The port that accepted a connection, which determines the allowed requests. Source: Nacos
 /// `RemoteConstants`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum ConnectionSource {
     /// The client port.
     Sdk,
     /// The member port.
     Cluster,
 }
 
-impl Source {
+impl ConnectionSource {
     /// Returns the name that Nacos uses.
-    pub(super) const fn word(self) -> &'static str {
+    pub(super) const fn as_str(self) -> &'static str {
         match self {
             Self::Sdk => "sdk",
             Self::Cluster => "cluster",
@@ -52,7 +52,7 @@ impl Source {
 
 /// Client details from the setup request.
 #[derive(Clone, Debug, Default)]
-pub struct Setup {
+pub struct ClientInfo {
     /// Client name and version, such as `Nacos-Java-Client:v2.4.2`.
     pub agent: ArcStr,
     /// Application name.
@@ -66,8 +66,8 @@ pub struct Setup {
 }
 
 /// Truncates a client-supplied string.
-pub(super) fn word(text: &str) -> ArcStr {
-    let end = text.char_indices().nth(LONGEST_WORD).map_or(text.len(), |(at, _)| at);
+pub(super) fn truncate_label(text: &str) -> ArcStr {
+    let end = text.char_indices().nth(MAX_LABEL_CHARS).map_or(text.len(), |(at, _)| at);
     text[..end].into()
 }
 
@@ -81,16 +81,16 @@ pub struct Connection {
     /// The peer's IP address as a string.
     pub ip: ArcStr,
     /// The port that accepted it.
-    pub source: Source,
+    pub source: ConnectionSource,
     /// Time of acceptance.
     pub since: Millis,
     /// Whether it uses TLS.
     pub tls: AtomicBool,
-    setup: SetOnce<Setup>,
+    setup: SetOnce<ClientInfo>,
     streaming: AtomicBool,
     active: AtomicU64,
     detecting: AtomicBool,
-    untaken: AtomicU32,
+    push_failures: AtomicU32,
     outbox: Mutex<Outbox>,
     /// The login of its latest authenticated request.
     pub(super) session: Session,
@@ -100,7 +100,7 @@ pub struct Connection {
 
 impl Connection {
     /// Creates a connection accepted at `now`.
-    pub(super) fn new(now: Millis, remote: SocketAddr, source: Source) -> Self {
+    pub(super) fn new(now: Millis, remote: SocketAddr, source: ConnectionSource) -> Self {
         let ip = remote.ip().to_canonical();
         Self {
             id: format!("{}_{ip}_{}", now.0, remote.port()).into(),
@@ -111,7 +111,7 @@ impl Connection {
             tls: AtomicBool::new(false),
             setup: SetOnce::new(),
             streaming: AtomicBool::new(false),
-            untaken: AtomicU32::new(0),
+            push_failures: AtomicU32::new(0),
             active: AtomicU64::new(now.0),
             detecting: AtomicBool::new(false),
             outbox: Mutex::default(),
@@ -121,7 +121,7 @@ impl Connection {
     }
 
     /// Returns the client's details, or `None` before setup.
-    pub fn setup(&self) -> Option<&Setup> {
+    pub fn setup(&self) -> Option<&ClientInfo> {
         self.setup.get()
     }
 
@@ -131,11 +131,11 @@ impl Connection {
     }
 
     /// Stores the setup and returns `true`, unless there already is one (N218).
-    pub(super) fn register(&self, setup: Setup) -> bool {
+    pub(super) fn register(&self, setup: ClientInfo) -> bool {
         self.setup.set(setup).is_ok()
     }
 
-    pub(super) async fn set_up(&self) {
+    pub(super) async fn wait_for_setup(&self) {
         self.setup.wait().await;
     }
 
@@ -150,17 +150,17 @@ impl Connection {
     }
 
     /// Records a failed push and returns the number of consecutive failures.
-    pub fn not_taken(&self) -> u32 {
-        self.untaken.fetch_add(1, Ordering::Relaxed).saturating_add(1)
+    pub fn record_push_failure(&self) -> u32 {
+        self.push_failures.fetch_add(1, Ordering::Relaxed).saturating_add(1)
     }
 
     /// Resets the number of consecutive failures.
-    pub fn taken(&self) {
-        self.untaken.store(0, Ordering::Relaxed);
+    pub fn reset_push_failures(&self) {
+        self.push_failures.store(0, Ordering::Relaxed);
     }
 
     /// Records activity at `now`.
-    pub(super) fn seen(&self, now: Millis) {
+    pub(super) fn touch(&self, now: Millis) {
         self.active.fetch_max(now.0, Ordering::Relaxed);
     }
 
@@ -186,8 +186,8 @@ impl Connection {
     }
 
     /// Whether it may still be told of what is there: its login may have ended, or its permission been revoked.
-    pub fn may_hear_of<'p>(&self, place: impl Into<access::Place<'p>>) -> bool {
-        self.session.may_receive(&place.into())
+    pub fn may_read<'p>(&self, resource: impl Into<access::ResourceRef<'p>>) -> bool {
+        self.session.may_receive(&resource.into())
     }
 
     fn outbox(&self) -> MutexGuard<'_, Outbox> {
@@ -195,39 +195,42 @@ impl Connection {
     }
 
     /// Queues a message, or closes the connection if the queue is full.
-    pub(super) fn send(&self, now: Millis, message: Message) {
+    pub(super) fn send(&self, now: Millis, message: QueuedMessage) {
         if !self.outbox().send(now, message) {
-            tracing::warn!(connection = &*self.id, "closing connection: the client is not reading its messages");
+            tracing::warn!(
+                connection = &*self.id,
+                "closing connection: the client is not reading its messages"
+            );
             self.close.cancel();
         }
     }
 
     /// Queues a request that the client must acknowledge.
-    pub fn ask(&self, now: Millis, question: Arc<dyn Question>) {
-        self.send(now, Message::Asked(question));
+    pub fn send_request(&self, now: Millis, request: Arc<dyn ServerRequest>) {
+        self.send(now, QueuedMessage::Request(request));
     }
 
     /// Starts a liveness detection. Returns `false` if one is already in progress.
-    pub(super) fn detects(&self) -> bool {
+    pub(super) fn start_detection(&self) -> bool {
         !self.detecting.swap(true, Ordering::Relaxed)
     }
 
     /// Queues a push, replacing any pending one with the same key. `since` is the time of the change that it
     /// reports.
-    pub fn push(&self, now: Millis, place: Place, question: Arc<dyn Question>, since: Millis) {
-        self.outbox().push(now, place, question, since);
+    pub fn push(&self, now: Millis, key: PushKey, request: Arc<dyn ServerRequest>, since: Millis) {
+        self.outbox().push(now, key, request, since);
     }
 
     /// Returns the next message, `Some(None)` once closed, or `None` after registering `waker`.
-    pub(super) fn next(&self, now: impl Fn() -> Millis, waker: &Waker) -> Option<Option<Outgoing>> {
+    pub(super) fn next(&self, now: impl Fn() -> Millis, waker: &Waker) -> Option<Option<OutgoingMessage>> {
         let mut outbox = self.outbox();
         loop {
             match outbox.next(&now, waker) {
                 // Queued before the login ended, or a retry.
-                Some(Some(Outgoing::Asked(id, question)))
-                    if question.needs_login() && self.session.withholds() =>
+                Some(Some(OutgoingMessage::Request(id, request)))
+                    if request.needs_login() && self.session.withholds() =>
                 {
-                    outbox.acknowledged(id);
+                    outbox.acknowledge(id);
                 }
                 next => return next,
             }
@@ -235,38 +238,38 @@ impl Connection {
     }
 
     /// Allows the next liveness detection.
-    pub(super) fn detected(&self) {
+    pub(super) fn finish_detection(&self) {
         self.detecting.store(false, Ordering::Relaxed);
     }
 
     /// Completes the request `id`. Returns `None` if it is not pending (N229).
-    pub(super) fn acknowledged(&self, id: u64) -> Option<Sent> {
-        self.outbox().acknowledged(id)
+    pub(super) fn acknowledge(&self, id: u64) -> Option<InflightRequest> {
+        self.outbox().acknowledge(id)
     }
 
     /// Removes and returns the requests that were not acknowledged within `timeout`.
-    pub(super) fn overdue(&self, now: Millis, patience: Millis) -> Vec<Sent> {
-        self.outbox().overdue(now, patience)
+    pub(super) fn take_overdue(&self, now: Millis, timeout: Millis) -> Vec<InflightRequest> {
+        self.outbox().take_overdue(now, timeout)
     }
 
     /// Returns whether any message is waiting to be sent.
-    pub(super) fn has_news(&self) -> bool {
-        self.outbox().blocked().is_some()
+    pub(super) fn has_pending(&self) -> bool {
+        self.outbox().blocked_since().is_some()
     }
 
     /// Returns whether the client has read none of its pending messages for too long.
-    pub(super) fn is_stuck(&self, now: Millis) -> bool {
-        self.outbox().blocked().is_some_and(|since| now.since(since) > BLOCKED)
+    pub(super) fn is_stalled(&self, now: Millis) -> bool {
+        self.outbox().blocked_since().is_some_and(|since| now.since(since) > STALL_TIMEOUT)
     }
 
     /// Returns whether the connection is closed or closing.
-    pub fn is_over(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.close.is_cancelled()
     }
 
     /// Ends the stream and discards pending messages.
-    pub(super) fn shut(&self) {
-        self.outbox().shut();
+    pub(super) fn close_outbox(&self) {
+        self.outbox().close();
     }
 }
 

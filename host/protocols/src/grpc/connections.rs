@@ -1,6 +1,6 @@
 //! Registry of the node's connections, with counts per client address.
 
-use super::Options;
+use super::GrpcOptions;
 use super::connection::Connection;
 use crate::by_address::{ByAddress, Ticket};
 use arcstr::ArcStr;
@@ -8,12 +8,12 @@ use dashmap::DashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 #[derive(Debug, Default)]
-pub(super) struct Connections {
+pub(super) struct ConnectionRegistry {
     by_id: DashMap<ArcStr, Arc<Connection>>,
     by_ip: Mutex<ByAddress<Arc<Connection>>>,
 }
 
-impl Connections {
+impl ConnectionRegistry {
     pub(super) fn len(&self) -> usize {
         self.by_id.len()
     }
@@ -24,12 +24,12 @@ impl Connections {
 
     /// Admits a connection, unless it exceeds a limit. If the node is full, the address with the most connections gives up its
     /// newest one, so that established clients keep their instances.
-    pub(super) fn add(&self, connection: &Arc<Connection>, options: &Options) -> Option<Ticket> {
+    pub(super) fn add(&self, connection: &Arc<Connection>, options: &GrpcOptions) -> Option<Ticket> {
         let (mut by_ip, address) = (self.by_ip(), connection.remote.ip());
-        if by_ip.count(address) >= options.connections_per_client {
+        if by_ip.count(address) >= options.max_connections_per_client {
             return None;
         }
-        if by_ip.len() >= options.connections {
+        if by_ip.len() >= options.max_connections {
             let (newest, _) = by_ip.heaviest().next_back().filter(|_| by_ip.is_below_share(address))?;
             let evicted = by_ip.remove(newest)?;
             tracing::warn!(
@@ -58,18 +58,19 @@ impl Connections {
 
 #[cfg(test)]
 mod tests {
-    use super::super::connection::Source;
+    use super::super::connection::ConnectionSource;
     use super::*;
     use muster_core::Millis;
 
     fn connection(address: &str) -> Arc<Connection> {
-        Arc::new(Connection::new(Millis(1), address.parse().unwrap(), Source::Sdk))
+        Arc::new(Connection::new(Millis(1), address.parse().unwrap(), ConnectionSource::Sdk))
     }
 
     #[test]
-    fn connections_are_limited_on_the_node_and_for_each_address() {
-        let options = Options { connections: 3, connections_per_client: 2, ..Options::default() };
-        let all = Connections::default();
+    fn connections_are_limited_per_node_and_per_address() {
+        let options =
+            GrpcOptions { max_connections: 3, max_connections_per_client: 2, ..GrpcOptions::default() };
+        let all = ConnectionRegistry::default();
         let [a, b, c, d] = ["10.0.0.1:1", "[::ffff:10.0.0.1]:2", "10.0.0.1:3", "10.0.0.2:1"].map(connection);
         let [ticket_a, ticket_b] = [&a, &b].map(|connection| all.add(connection, &options).unwrap());
         assert_eq!(all.add(&c, &options), None, "a third of one address");

@@ -12,38 +12,38 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// When the buffer is full, the writer waits for the socket.
-const MOST: usize = 64 << 10;
+const MAX_BUFFERED_BYTES: usize = 64 << 10;
 
-/// A buffering socket. Read and write it through a reference, within [`Corked::drive`].
-pub(super) struct Corked<I: AsyncWrite + Unpin>(Mutex<Inner<I>>);
+/// A buffering socket. Read and write it through a reference, within [`CorkedSocket::drive`].
+pub(super) struct CorkedSocket<I: AsyncWrite + Unpin>(Mutex<CorkedInner<I>>);
 
-struct Inner<I> {
+struct CorkedInner<I> {
     socket: I,
-    held: Vec<u8>,
+    buffer: Vec<u8>,
     /// Number of buffered bytes already written to the socket.
     sent: usize,
 }
 
-impl<I: AsyncWrite + Unpin> Inner<I> {
+impl<I: AsyncWrite + Unpin> CorkedInner<I> {
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.sent < self.held.len() {
-            match ready!(Pin::new(&mut self.socket).poll_write(context, &self.held[self.sent..]))? {
+        while self.sent < self.buffer.len() {
+            match ready!(Pin::new(&mut self.socket).poll_write(context, &self.buffer[self.sent..]))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 sent => self.sent += sent,
             }
         }
-        (self.held, self.sent) = (Vec::new(), 0);
+        (self.buffer, self.sent) = (Vec::new(), 0);
         Pin::new(&mut self.socket).poll_flush(context)
     }
 }
 
-impl<I: AsyncWrite + Unpin> Corked<I> {
+impl<I: AsyncWrite + Unpin> CorkedSocket<I> {
     pub(super) fn new(socket: I) -> Self {
-        Self(Mutex::new(Inner { socket, held: Vec::new(), sent: 0 }))
+        Self(Mutex::new(CorkedInner { socket, buffer: Vec::new(), sent: 0 }))
     }
 
     /// Never contended: only one task uses the socket.
-    fn inner(&self) -> MutexGuard<'_, Inner<I>> {
+    fn inner(&self) -> MutexGuard<'_, CorkedInner<I>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -54,7 +54,7 @@ impl<I: AsyncWrite + Unpin> Corked<I> {
             let _ = self.inner().poll_send(context)?;
             let done = work(context);
             let mut inner = self.inner();
-            let was_full = inner.held.len() == MOST;
+            let was_full = inner.buffer.len() == MAX_BUFFERED_BYTES;
             if inner.poll_send(context)?.is_ready() && was_full {
                 // `work` may be waiting for the space that just became free.
                 context.waker().wake_by_ref();
@@ -65,17 +65,17 @@ impl<I: AsyncWrite + Unpin> Corked<I> {
     }
 }
 
-impl<I: AsyncRead + AsyncWrite + Unpin> AsyncRead for &Corked<I> {
+impl<I: AsyncRead + AsyncWrite + Unpin> AsyncRead for &CorkedSocket<I> {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
+        buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner().socket).poll_read(context, into)
+        Pin::new(&mut self.inner().socket).poll_read(context, buf)
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for &Corked<I> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for &CorkedSocket<I> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
@@ -83,26 +83,29 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for &Corked<I> {
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        pieces: &[IoSlice<'_>],
+        slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut inner = self.inner();
-        if inner.held.len() == MOST && inner.poll_send(context)?.is_pending() && !inner.held.is_empty() {
+        if inner.buffer.len() == MAX_BUFFERED_BYTES
+            && inner.poll_send(context)?.is_pending()
+            && !inner.buffer.is_empty()
+        {
             return Poll::Pending;
         }
-        let held = &mut inner.held;
-        let (before, bytes) = (held.len(), pieces.iter().map(|piece| piece.len()).sum::<usize>());
-        held.reserve_exact((before + bytes).next_power_of_two().min(MOST) - before);
-        for piece in pieces {
-            held.extend_from_slice(&piece[..piece.len().min(MOST - held.len())]);
+        let buffer = &mut inner.buffer;
+        let (before, bytes) = (buffer.len(), slices.iter().map(|piece| piece.len()).sum::<usize>());
+        buffer.reserve_exact((before + bytes).next_power_of_two().min(MAX_BUFFERED_BYTES) - before);
+        for piece in slices {
+            buffer.extend_from_slice(&piece[..piece.len().min(MAX_BUFFERED_BYTES - buffer.len())]);
         }
-        Poll::Ready(Ok(held.len() - before))
+        Poll::Ready(Ok(buffer.len() - before))
     }
 
     fn is_write_vectored(&self) -> bool {
         true
     }
 
-    /// Does nothing, because the library flushes after every frame. [`Corked::drive`] flushes instead.
+    /// Does nothing, because the library flushes after every frame. [`CorkedSocket::drive`] flushes instead.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
@@ -122,8 +125,8 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     #[tokio::test]
-    async fn nothing_goes_out_before_the_writer_rests_and_nothing_is_kept_after() {
-        let socket = Corked::new(Vec::new());
+    async fn writes_are_flushed_when_the_writer_yields_and_the_buffer_is_freed() {
+        let socket = CorkedSocket::new(Vec::new());
         let mut work = pin!(async {
             for piece in ["head", "data", "status"] {
                 (&socket).write_all(piece.as_bytes()).await.unwrap();
@@ -133,36 +136,36 @@ mod tests {
         });
         socket.drive(|context| work.poll_unpin(context)).await.unwrap();
         let inner = socket.inner();
-        assert_eq!((&inner.socket[..], inner.held.capacity()), (&b"headdatastatus"[..], 0));
+        assert_eq!((&inner.socket[..], inner.buffer.capacity()), (&b"headdatastatus"[..], 0));
     }
 
     #[tokio::test]
-    async fn a_slow_reader_holds_the_writer_up_and_gets_everything() {
-        let (near, mut far) = duplex(1_000);
-        let (socket, mut read) = (Corked::new(near), Vec::new());
-        let all: Vec<u8> = (0..=250).cycle().take(5 * MOST + 7).collect();
+    async fn slow_reader_applies_backpressure_and_receives_everything() {
+        let (server, mut client) = duplex(1_000);
+        let (socket, mut read) = (CorkedSocket::new(server), Vec::new());
+        let all: Vec<u8> = (0..=250).cycle().take(5 * MAX_BUFFERED_BYTES + 7).collect();
         let mut work = pin!(async {
             (&socket).write_all(&all).await.unwrap();
             (&socket).shutdown().await.unwrap();
         });
         let mut writing = pin!(socket.drive(|context| work.poll_unpin(context)));
         assert!(writing.as_mut().now_or_never().is_none());
-        assert_eq!(socket.inner().held.capacity(), MOST);
-        tokio::try_join!(writing, far.read_to_end(&mut read)).unwrap();
+        assert_eq!(socket.inner().buffer.capacity(), MAX_BUFFERED_BYTES);
+        tokio::try_join!(writing, client.read_to_end(&mut read)).unwrap();
         assert!(read == all);
     }
 
     #[tokio::test]
-    async fn the_rest_of_a_short_answer_is_sent_when_the_client_has_room() {
-        let (near, mut far) = duplex(1);
-        let (socket, mut got) = (Corked::new(near), [0; 4]);
+    async fn partial_write_resumes_when_the_socket_is_writable() {
+        let (server, mut client) = duplex(1);
+        let (socket, mut got) = (CorkedSocket::new(server), [0; 4]);
         let mut work = pin!(async {
             (&socket).write_all(b"long").await.unwrap();
             tokio::time::sleep(std::time::Duration::from_secs(30)).await;
         });
         tokio::select! {
             _ = socket.drive(|context| work.poll_unpin(context)) => {}
-            _ = far.read_exact(&mut got) => {}
+            _ = client.read_exact(&mut got) => {}
         }
         assert_eq!(&got, b"long");
     }

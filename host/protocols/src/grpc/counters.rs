@@ -1,7 +1,7 @@
 //! Connection and push metrics.
 
 use muster_base::histogram::DurationHistogram;
-use muster_base::tally::Tallied;
+use muster_base::request_stats::RequestStatsSnapshot;
 use muster_core::Millis;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -28,18 +28,18 @@ pub struct GrpcCounters {
     /// Clients that were asked to reconnect to another member.
     pub resets: u64,
     /// Bytes of requests currently being received or handled.
-    pub held_bytes: u64,
+    pub buffered_bytes: u64,
 }
 
 /// Metric labels of request outcomes.
 pub const OUTCOMES: [&str; 3] = ["answered", "refused", "failed"];
 
 /// Statistics for one type of unary request, by [`OUTCOMES`].
-pub type Requests = Tallied<{ OUTCOMES.len() }>;
+pub type GrpcRequestStats = RequestStatsSnapshot<{ OUTCOMES.len() }>;
 
 /// Live connection and push counters.
 #[derive(Debug)]
-pub struct Counts {
+pub struct GrpcMetrics {
     failed: AtomicU64,
     dropped: AtomicU64,
     pub(super) refused: AtomicU64,
@@ -48,7 +48,7 @@ pub struct Counts {
     latency: DurationHistogram,
 }
 
-impl Default for Counts {
+impl Default for GrpcMetrics {
     fn default() -> Self {
         Self {
             failed: AtomicU64::default(),
@@ -61,10 +61,10 @@ impl Default for Counts {
     }
 }
 
-impl Counts {
+impl GrpcMetrics {
     /// Records a failed push, which is retried.
     pub fn failed(&self) {
-        one_more(&self.failed);
+        increment(&self.failed);
     }
 
     /// Records pushes dropped because too many were pending.
@@ -73,8 +73,8 @@ impl Counts {
     }
 
     /// Records an acknowledged push and the time since its change.
-    pub fn acknowledged(&self, after: Millis) {
-        self.latency.observe(Duration::from_millis(after.0));
+    pub fn record_ack(&self, latency: Millis) {
+        self.latency.observe(Duration::from_millis(latency.0));
     }
 
     /// Returns the times from a change to the acknowledgement of its push.
@@ -82,7 +82,7 @@ impl Counts {
         &self.latency
     }
 
-    pub(super) fn read(&self) -> GrpcCounters {
+    pub(super) fn snapshot(&self) -> GrpcCounters {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         GrpcCounters {
             acknowledged: self.latency.count(),
@@ -96,7 +96,7 @@ impl Counts {
     }
 }
 
-pub(super) fn one_more(count: &AtomicU64) {
+pub(super) fn increment(count: &AtomicU64) {
     count.fetch_add(1, Ordering::Relaxed);
 }
 
@@ -105,10 +105,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn acknowledgements_are_counted_by_how_long_they_took() {
-        let counts = Counts::default();
-        [10, 11, 20_000].into_iter().for_each(|after| counts.acknowledged(Millis(after)));
-        assert_eq!(counts.read().acknowledged, 3);
-        assert_eq!(counts.latency().percentile(50), Duration::from_millis(50));
+    fn acknowledgements_are_recorded_with_their_latency() {
+        let metrics = GrpcMetrics::default();
+        [10, 11, 20_000].into_iter().for_each(|latency| metrics.record_ack(Millis(latency)));
+        assert_eq!(metrics.snapshot().acknowledged, 3);
+        assert_eq!(metrics.latency().percentile(50), Duration::from_millis(50));
     }
 }

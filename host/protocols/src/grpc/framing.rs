@@ -4,10 +4,10 @@
 //! until they write them, and idle connections need no buffers. Source: gRPC over HTTP/2,
 //! `PROTOCOL-HTTP2.md`.
 
-use super::answer::Answer;
 use super::compression::{self, Encoding};
 use super::payload::Payload;
-use crate::held::Share;
+use super::response::UnaryResponse;
+use crate::budget::BufferReservation;
 use bytes::{Buf, Bytes, BytesMut};
 use h2::SendStream;
 use h2::server::SendResponse;
@@ -20,7 +20,7 @@ use std::pin::Pin;
 use tonic::Status;
 
 /// Length of the message prefix: a compression flag and a length.
-const PREFIX: usize = 5;
+const PREFIX_LEN: usize = 5;
 /// Maximum encoded size of the metadata of a payload (type, headers and client address), in bytes.
 const MAX_METADATA_BYTES: usize = 64 << 10;
 /// Field number of the metadata in a payload.
@@ -30,24 +30,24 @@ const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// Reads the messages of a request.
 #[derive(Debug)]
-pub(super) struct Up<B> {
+pub(super) struct MessageReader<B> {
     body: B,
     /// The start of an incomplete message.
     partial: BytesMut,
     limit: usize,
     encoding: Encoding,
     /// Accounts for decompressed bytes.
-    share: Share,
+    reservation: BufferReservation,
 }
 
-impl<B: HttpBody<Data = Bytes> + Unpin> Up<B>
+impl<B: HttpBody<Data = Bytes> + Unpin> MessageReader<B>
 where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     /// Creates a reader that accepts messages of at most `limit` bytes.
-    pub(super) fn new(request: http::Request<B>, limit: usize, share: Share) -> Self {
+    pub(super) fn new(request: http::Request<B>, limit: usize, share: BufferReservation) -> Self {
         let encoding = Encoding::of(request.headers());
-        Self { body: request.into_body(), partial: BytesMut::new(), limit, encoding, share }
+        Self { body: request.into_body(), partial: BytesMut::new(), limit, encoding, reservation: share }
     }
 
     /// The next message; none when there is no other. Cancelling it may lose a compressed message.
@@ -58,21 +58,21 @@ where
         loop {
             let mut partial = std::mem::take(&mut self.partial);
             if let Some(length) = self.length(&partial)?
-                && partial.len() >= PREFIX + length
+                && partial.len() >= PREFIX_LEN + length
             {
-                let message = partial.split_to(PREFIX + length).freeze();
+                let message = partial.split_to(PREFIX_LEN + length).freeze();
                 self.partial = partial;
                 return self.unpack(message).await.map(Some);
             }
             self.partial = partial;
             let Some(data) = self.data().await? else {
-                let cut_off = !self.partial.is_empty();
-                return if cut_off { Err(Status::internal("truncated message")) } else { Ok(None) };
+                let truncated = !self.partial.is_empty();
+                return if truncated { Err(Status::internal("truncated message")) } else { Ok(None) };
             };
             // Fast path: decode in place if the frame holds exactly one message.
             if self.partial.is_empty()
                 && let Some(length) = self.length(&data)?
-                && data.len() == PREFIX + length
+                && data.len() == PREFIX_LEN + length
             {
                 return self.unpack(data).await.map(Some);
             }
@@ -83,8 +83,8 @@ where
     /// Reads the only message of a unary call.
     ///
     /// # Errors
-    /// Fails like [`Up::next`], or if there is not exactly one message.
-    pub(super) async fn only(&mut self) -> Result<Payload, Status> {
+    /// Fails like [`MessageReader::next`], or if there is not exactly one message.
+    pub(super) async fn single(&mut self) -> Result<Payload, Status> {
         let message = self.next().await?.ok_or_else(|| Status::internal("a unary call without a message"))?;
         let ended = self.partial.is_empty() && self.body.is_end_stream();
         if !ended && self.next().await?.is_some() {
@@ -96,17 +96,17 @@ where
     /// Decodes a complete message with its prefix.
     async fn unpack(&mut self, mut message: Bytes) -> Result<Payload, Status> {
         let is_compressed = message.first() == Some(&1);
-        message.advance(PREFIX);
+        message.advance(PREFIX_LEN);
         if is_compressed {
             // Boxed, so that an idle stream keeps no room for the decoder.
-            message = Box::pin(compression::gunzip(&message, self.limit, &self.share)).await?;
+            message = Box::pin(compression::gunzip(&message, self.limit, &self.reservation)).await?;
         }
-        decoded(message)
+        decode_payload(message)
     }
 
     /// Returns the length of the message at `start`, or `None` if its prefix is incomplete.
     fn length(&self, start: &[u8]) -> Result<Option<usize>, Status> {
-        let Some([flag, length @ ..]) = start.first_chunk::<PREFIX>() else { return Ok(None) };
+        let Some([flag, length @ ..]) = start.first_chunk::<PREFIX_LEN>() else { return Ok(None) };
         match (flag, self.encoding) {
             (0, _) | (1, Encoding::Gzip) => {}
             (1, Encoding::Unsupported) => return Err(compression::unsupported()),
@@ -139,7 +139,7 @@ where
     }
 }
 
-fn decoded(message: Bytes) -> Result<Payload, Status> {
+fn decode_payload(message: Bytes) -> Result<Payload, Status> {
     let invalid = |error| Status::internal(format!("invalid payload: {error}"));
     // Checked before decoding: a map of small headers takes many times its encoded size.
     if message.len() > MAX_METADATA_BYTES && metadata_bytes(&message).map_err(invalid)? > MAX_METADATA_BYTES {
@@ -164,23 +164,23 @@ fn metadata_bytes(mut message: &[u8]) -> Result<usize, DecodeError> {
 }
 
 /// Sends the response headers.
-pub(super) fn begin(respond: &mut SendResponse<Bytes>) -> Result<SendStream<Bytes>, h2::Error> {
+pub(super) fn send_headers(respond: &mut SendResponse<Bytes>) -> Result<SendStream<Bytes>, h2::Error> {
     let mut response = Response::new(());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     respond.send_response(response, false)
 }
 
 /// Sends the trailers of a successful response.
-pub(super) fn end(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
+pub(super) fn send_trailers(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
     stream.send_trailers(HeaderMap::from_iter([(STATUS, HeaderValue::from_static("0"))]))
 }
 
 /// Sends a complete response: one message or an error status.
-pub(super) fn reply(respond: &mut SendResponse<Bytes>, answer: Result<Answer, Status>) {
-    let sent = match answer {
-        Ok(message) => begin(respond).and_then(|mut stream| {
-            message.pieces().try_for_each(|piece| stream.send_data(piece, false))?;
-            end(&mut stream)
+pub(super) fn reply(respond: &mut SendResponse<Bytes>, result: Result<UnaryResponse, Status>) {
+    let sent = match result {
+        Ok(message) => send_headers(respond).and_then(|mut stream| {
+            message.into_chunks().try_for_each(|piece| stream.send_data(piece, false))?;
+            send_trailers(&mut stream)
         }),
         Err(status) => respond.send_response(status.into_http(), true).map(drop),
     };
@@ -199,30 +199,34 @@ mod tests {
 
     type Piece = Result<Frame<Bytes>, Infallible>;
 
-    fn up(
+    fn reader(
         pieces: &[&[u8]],
         encoding: Option<&str>,
-    ) -> Up<impl HttpBody<Data = Bytes, Error = Infallible> + Unpin + use<>> {
+    ) -> MessageReader<impl HttpBody<Data = Bytes, Error = Infallible> + Unpin + use<>> {
         let frames: Vec<Piece> =
             pieces.iter().map(|piece| Ok(Frame::data(Bytes::copy_from_slice(piece)))).collect();
         let mut request = http::Request::new(StreamBody::new(futures_util::stream::iter(frames)));
         if let Some(encoding) = encoding {
             request.headers_mut().insert("grpc-encoding", encoding.parse().unwrap());
         }
-        Up::new(request, 100, Share::of(&std::sync::Arc::new(crate::held::Held::up_to(100))))
+        MessageReader::new(
+            request,
+            100,
+            BufferReservation::new(&std::sync::Arc::new(crate::budget::BufferBudget::new(100))),
+        )
     }
 
     async fn code(pieces: &[&[u8]], encoding: Option<&str>) -> Code {
-        up(pieces, encoding).next().await.unwrap_err().code()
+        reader(pieces, encoding).next().await.unwrap_err().code()
     }
 
     #[tokio::test]
-    async fn messages_are_read_however_they_are_cut() {
+    async fn messages_are_reassembled_across_frames() {
         let one = Payload::new("A", "{}").framed();
         let two = Payload::new("B", r#"{"long":"text"}"#).framed();
         let all = [&one[..], &two[..]].concat();
         for cut in 0..all.len() {
-            let mut up = up(&[&all[..cut], &all[cut..]], None);
+            let mut up = reader(&[&all[..cut], &all[cut..]], None);
             let mut next = async || up.next().await.unwrap().map(|payload| payload.kind().to_owned());
             assert_eq!(
                 (next().await.as_deref(), next().await.as_deref()),
@@ -234,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_message_has_a_status() {
+    async fn malformed_messages_map_to_status_codes() {
         assert_eq!(code(&[b"\0\0\0\0\x65"], None).await, Code::ResourceExhausted);
         assert_eq!(code(&[b"\0\xff\xff\xff\xff"], None).await, Code::ResourceExhausted);
         assert_eq!(code(&[b"\x01\0\0\0\0"], None).await, Code::Internal);
@@ -243,7 +247,7 @@ mod tests {
         assert_eq!(code(&[b"\0\0"], None).await, Code::Internal);
         assert_eq!(code(&[b"\0\0\0\0\x04", b"ab"], None).await, Code::Internal);
         assert_eq!(code(&[b"\0\0\0\0\x02\xff\xff"], None).await, Code::Internal);
-        assert!(up(&[], None).next().await.unwrap().is_none());
+        assert!(reader(&[], None).next().await.unwrap().is_none());
     }
 
     #[test]
@@ -255,16 +259,16 @@ mod tests {
         };
         let half = with_header(MAX_METADATA_BYTES / 2);
         for too_large in [with_header(MAX_METADATA_BYTES), half.repeat(2)] {
-            assert_eq!(decoded(too_large.into()).unwrap_err().code(), Code::ResourceExhausted);
+            assert_eq!(decode_payload(too_large.into()).unwrap_err().code(), Code::ResourceExhausted);
         }
-        assert_eq!(decoded(half.into()).unwrap().kind(), "A");
+        assert_eq!(decode_payload(half.into()).unwrap().kind(), "A");
     }
 
     #[tokio::test]
     async fn a_unary_call_has_one_message() {
         let one = Payload::new("A", "{}").framed();
-        assert_eq!(up(&[&one], None).only().await.unwrap().kind(), "A");
-        assert_eq!(up(&[&one, &one], None).only().await.unwrap_err().code(), Code::Internal);
-        assert_eq!(up(&[], None).only().await.unwrap_err().code(), Code::Internal);
+        assert_eq!(reader(&[&one], None).single().await.unwrap().kind(), "A");
+        assert_eq!(reader(&[&one, &one], None).single().await.unwrap_err().code(), Code::Internal);
+        assert_eq!(reader(&[], None).single().await.unwrap_err().code(), Code::Internal);
     }
 }

@@ -8,7 +8,7 @@ use std::fmt;
 
 /// Deserializes a string. Numbers and booleans are converted, and null is empty.
 pub fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    deserializer.deserialize_any(Text)
+    deserializer.deserialize_any(StringVisitor)
 }
 
 /// Deserializes an integer. Strings are parsed, fractions are truncated, and null is 0.
@@ -17,22 +17,22 @@ pub fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error
         clippy::cast_possible_truncation,
         reason = "the cast saturates, and ports and pages are validated afterwards"
     )]
-    deserializer.deserialize_any(Number).map(|number| number.unwrap_or_default() as i64)
+    deserializer.deserialize_any(NumberVisitor).map(|number| number.unwrap_or_default() as i64)
 }
 
 /// Deserializes a weight. Null is 1.
 pub fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
-    deserializer.deserialize_any(Number).map(|number| number.unwrap_or(1.0))
+    deserializer.deserialize_any(NumberVisitor).map(|number| number.unwrap_or(1.0))
 }
 
 /// Deserializes a boolean. Null is `false`.
 pub fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    deserializer.deserialize_any(Flag).map(Option::unwrap_or_default)
+    deserializer.deserialize_any(BoolVisitor).map(Option::unwrap_or_default)
 }
 
 /// Deserializes a boolean. Null is `true`.
 pub fn yes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    deserializer.deserialize_any(Flag).map(|flag| flag.unwrap_or(true))
+    deserializer.deserialize_any(BoolVisitor).map(|flag| flag.unwrap_or(true))
 }
 
 /// Deserializes a string map. A null map or value is empty.
@@ -42,14 +42,14 @@ pub fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Metadata, D::
     #[derive(Deserialize)]
     struct All(#[serde(deserialize_with = "all")] Metadata);
     fn all<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Metadata, D::Error> {
-        Metadata::read(deserializer, |One(value)| Some(value))
+        Metadata::deserialize_with(deserializer, |One(value)| Some(value))
     }
     Ok(Option::deserialize(deserializer)?.map(|All(all)| all).unwrap_or_default())
 }
 
-struct Text;
+struct StringVisitor;
 
-impl<'de> Visitor<'de> for Text {
+impl<'de> Visitor<'de> for StringVisitor {
     type Value = String;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -85,10 +85,10 @@ impl<'de> Visitor<'de> for Text {
     }
 }
 
-struct Number;
+struct NumberVisitor;
 
 #[allow(clippy::cast_precision_loss, reason = "ports, pages and weights are small")]
-impl Visitor<'_> for Number {
+impl Visitor<'_> for NumberVisitor {
     type Value = Option<f64>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -119,9 +119,9 @@ impl Visitor<'_> for Number {
     }
 }
 
-struct Flag;
+struct BoolVisitor;
 
-impl Visitor<'_> for Flag {
+impl Visitor<'_> for BoolVisitor {
     type Value = Option<bool>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -174,21 +174,21 @@ mod tests {
     }
 
     #[test]
-    fn nulls_count_as_left_out() {
+    fn nulls_are_treated_as_absent() {
         let all = read(["null"; 6]).unwrap();
         let texts = Metadata::new();
         assert_eq!(all, All { text: String::new(), whole: 0, weight: 1.0, flag: false, yes: true, texts });
     }
 
     #[test]
-    fn numbers_and_truth_values_may_be_written_as_text() {
+    fn numbers_and_booleans_may_be_strings() {
         let all = read(["7", "\"8080\"", "\"0.5\"", "\"True\"", "\"false\"", r#"{"a":1,"b":null}"#]).unwrap();
         let texts = Metadata::from([("a".into(), "1".into()), ("b".into(), String::new())]);
         assert_eq!(all, All { text: "7".into(), whole: 8080, weight: 0.5, flag: true, yes: false, texts });
     }
 
     #[test]
-    fn what_is_neither_is_an_error() {
+    fn other_types_are_rejected() {
         let good = ["\"\"", "0", "0", "false", "false", "{}"];
         read(good).unwrap();
         for (at, bad) in

@@ -2,10 +2,10 @@
 //!
 //! Source: Nacos `ServerLoaderController`, `ConnectionManager.loadCount`.
 
-use super::Server;
-use super::connection::{Connection, Question, Source};
-use super::counters::one_more;
-use super::payload::asked;
+use super::GrpcServer;
+use super::connection::{Connection, ConnectionSource, ServerRequest};
+use super::counters::increment;
+use super::payload::encode_server_request;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::Serialize;
@@ -16,12 +16,12 @@ use std::sync::atomic::Ordering;
 
 /// The server to which a client is redirected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Elsewhere {
+struct RedirectTarget {
     ip: String,
     port: String,
 }
 
-impl Elsewhere {
+impl RedirectTarget {
     /// Parses `ip:port`.
     fn parse(text: &str) -> Option<Self> {
         let (ip, port) = text.trim().rsplit_once(':')?;
@@ -32,7 +32,7 @@ impl Elsewhere {
 
 /// `ConnectResetRequest`: asks a client to reconnect to the given server, or to any other.
 #[derive(Debug)]
-struct Reset(Option<Elsewhere>);
+struct ResetRequest(Option<RedirectTarget>);
 
 /// The fields specific to a reset request.
 #[derive(Serialize)]
@@ -45,45 +45,51 @@ struct ResetBody<'a> {
     connection_id: &'a str,
 }
 
-impl Question for Reset {
+impl ServerRequest for ResetRequest {
     fn needs_login(&self) -> bool {
         false
     }
 
-    fn framed(&self, id: u64, to: &Connection) -> (Bytes, Bytes) {
+    fn encode(&self, id: u64, to: &Connection) -> (Bytes, Bytes) {
         let (server_ip, server_port) = self.0.as_ref().map(|to| (&*to.ip, &*to.port)).unzip();
         let body = ResetBody { server_ip, server_port, connection_id: &to.id };
-        (asked("ConnectResetRequest", "internal", id, &body), Bytes::new())
+        (encode_server_request("ConnectResetRequest", "internal", id, &body), Bytes::new())
     }
 
-    fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
-        tracing::info!(connection = &*by.id, "closing connection: the reset request was not acknowledged");
-        by.close.cancel();
+    fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
+        tracing::info!(
+            connection = &*connection.id,
+            "closing connection: the reset request was not acknowledged"
+        );
+        connection.close.cancel();
         Box::pin(std::future::ready(()))
     }
 }
 
 /// Connection counts of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Loaded {
+pub struct ConnectionCounts {
     /// Client connections that have completed setup.
     pub clients: usize,
     /// All connections.
-    pub all: usize,
+    pub total: usize,
 }
 
-impl Server {
+impl GrpcServer {
     /// Returns the connection counts.
-    pub fn loaded(&self) -> Loaded {
+    pub fn connection_counts(&self) -> ConnectionCounts {
         let all = self.connections.all();
-        Loaded { clients: all.iter().filter(|connection| is_client(connection)).count(), all: all.len() }
+        ConnectionCounts {
+            clients: all.iter().filter(|connection| is_client(connection)).count(),
+            total: all.len(),
+        }
     }
 
     /// Returns all clients by connection id, in Nacos's format.
-    pub fn loaded_connections(&self) -> BTreeMap<String, Value> {
+    pub fn client_connections(&self) -> BTreeMap<String, Value> {
         let all = self.connections.all();
         let clients = all.iter().filter(|connection| is_client(connection));
-        clients.map(|connection| (connection.id.to_string(), shown(connection))).collect()
+        clients.map(|connection| (connection.id.to_string(), connection_view(connection))).collect()
     }
 
     /// Asks one client to reconnect to `redirect` (`ip:port`) or to any other server. Returns whether the
@@ -106,12 +112,12 @@ impl Server {
 
     /// Asks one client to reconnect for each `ip:port` in `targets`; returns how many were asked.
     pub fn redirect<'a>(&self, targets: impl Iterator<Item = &'a str>) -> usize {
-        let mut asked = 0;
+        let mut redirected = 0;
         for (connection, target) in self.clients_newest_first().iter().zip(targets) {
             self.reset(connection, Some(target));
-            asked += 1;
+            redirected += 1;
         }
-        asked
+        redirected
     }
 
     /// Returns the clients in the order in which they are moved: the newest has the least to redo.
@@ -123,17 +129,17 @@ impl Server {
     }
 
     fn reset(&self, connection: &Arc<Connection>, redirect: Option<&str>) {
-        one_more(&self.counts.resets);
-        let to = redirect.and_then(Elsewhere::parse);
-        connection.ask(self.clock.now(), Arc::new(Reset(to)));
+        increment(&self.metrics.resets);
+        let to = redirect.and_then(RedirectTarget::parse);
+        connection.send_request(self.clock.now(), Arc::new(ResetRequest(to)));
     }
 }
 
 fn is_client(connection: &Connection) -> bool {
-    connection.source == Source::Sdk && connection.setup().is_some()
+    connection.source == ConnectionSource::Sdk && connection.setup().is_some()
 }
 
-fn shown(connection: &Connection) -> Value {
+fn connection_view(connection: &Connection) -> Value {
     let setup = connection.setup().cloned().unwrap_or_default();
     json!({
         "connected": !connection.close.is_cancelled(),
@@ -150,9 +156,9 @@ fn shown(connection: &Connection) -> Value {
             "createTime": connection.since,
             "lastActiveTime": connection.last_active(),
             "tlsProtected": connection.tls.load(Ordering::Relaxed),
-            "labels": { "source": connection.source.word(), "module": &*setup.module },
-            "sdkSource": connection.source == Source::Sdk,
-            "clusterSource": connection.source == Source::Cluster,
+            "labels": { "source": connection.source.as_str(), "module": &*setup.module },
+            "sdkSource": connection.source == ConnectionSource::Sdk,
+            "clusterSource": connection.source == ConnectionSource::Cluster,
         },
     })
 }
@@ -162,9 +168,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_whole() {
-        let there = Elsewhere { ip: "10.0.0.2".into(), port: "8848".into() };
-        assert_eq!(Elsewhere::parse(" 10.0.0.2:8848"), Some(there));
-        assert!(["", ":1", "a", "a:b", "a:70000"].iter().all(|text| Elsewhere::parse(text).is_none()));
+    fn redirect_target_needs_host_and_port() {
+        let target = RedirectTarget { ip: "10.0.0.2".into(), port: "8848".into() };
+        assert_eq!(RedirectTarget::parse(" 10.0.0.2:8848"), Some(target));
+        assert!(["", ":1", "a", "a:b", "a:70000"].iter().all(|text| RedirectTarget::parse(text).is_none()));
     }
 }

@@ -65,12 +65,12 @@ impl Ack {
 
 /// A body without fields of its own.
 #[derive(Serialize)]
-pub struct Empty {}
+pub struct EmptyBody {}
 
 /// A successful response with additional fields.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Reply<T: Serialize> {
+pub(super) struct SuccessBody<T: Serialize> {
     result_code: i32,
     error_code: i32,
     #[serde(flatten)]
@@ -78,15 +78,15 @@ pub(super) struct Reply<T: Serialize> {
     success: bool,
 }
 
-impl<T: Serialize> Reply<T> {
-    pub(super) const fn of(rest: T) -> Self {
+impl<T: Serialize> SuccessBody<T> {
+    pub(super) const fn new(rest: T) -> Self {
         Self { result_code: codes::SUCCESS, error_code: 0, rest, success: true }
     }
 }
 
 /// A failure: `ErrorResponse`, or the request's own response type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct GrpcFailure {
     /// `resultCode`
     pub result_code: i32,
     /// `errorCode`
@@ -104,7 +104,7 @@ struct FailureBody<'a> {
     success: bool,
 }
 
-impl Failure {
+impl GrpcFailure {
     /// Creates a failure with `resultCode` 500, as used before a handler is called.
     pub fn fixed(error_code: i32, message: impl Into<String>) -> Self {
         Self { result_code: codes::FAIL, error_code, message: message.into() }
@@ -135,13 +135,13 @@ mod tests {
 
     #[test]
     fn n227_failures_have_the_documented_forms() {
-        let text = |failure: &Failure| {
+        let text = |failure: &GrpcFailure| {
             String::from_utf8(failure.payload("ErrorResponse").body.unwrap().value.to_vec()).unwrap()
         };
         assert_eq!(
-            text(&Failure::fixed(codes::UNREGISTERED, "Connection is unregistered.")),
+            text(&GrpcFailure::fixed(codes::UNREGISTERED, "Connection is unregistered.")),
             r#"{"resultCode":500,"errorCode":301,"message":"Connection is unregistered.","success":false}"#
         );
-        assert_eq!(Failure::unchecked(400, &"no").message, "errCode: 400, errMsg: no ");
+        assert_eq!(GrpcFailure::unchecked(400, &"no").message, "errCode: 400, errMsg: no ");
     }
 }

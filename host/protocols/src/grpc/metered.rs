@@ -1,6 +1,6 @@
 //! Request bodies that are charged to the node's budget for buffered requests.
 
-use crate::held::Share;
+use crate::budget::BufferReservation;
 use bytes::Bytes;
 use h2::RecvStream;
 use http_body::{Body, Frame};
@@ -10,18 +10,18 @@ use tonic::Status;
 
 /// A request body that reserves each chunk as it arrives.
 #[derive(Debug)]
-pub(super) struct Metered {
+pub(super) struct MeteredBody {
     inner: RecvStream,
-    share: Share,
+    reservation: BufferReservation,
 }
 
-impl Metered {
-    pub(super) fn new(inner: RecvStream, share: Share) -> Self {
-        Self { inner, share }
+impl MeteredBody {
+    pub(super) fn new(inner: RecvStream, reservation: BufferReservation) -> Self {
+        Self { inner, reservation }
     }
 }
 
-impl Body for Metered {
+impl Body for MeteredBody {
     type Data = Bytes;
     type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -31,7 +31,7 @@ impl Body for Metered {
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let Some(data) = ready!(self.inner.poll_data(context)?) else { return Poll::Ready(None) };
         self.inner.flow_control().release_capacity(data.len())?;
-        if !self.share.take(data.len()) {
+        if !self.reservation.reserve(data.len()) {
             let text = "this node's request buffers are full, try again later";
             return Poll::Ready(Some(Err(Status::resource_exhausted(text).into())));
         }

@@ -1,10 +1,10 @@
 //! The gRPC front end without sockets, for fuzz targets and tests. Messages are passed as bytes.
 
-use super::Server;
-use super::connection::{Connection, Source};
+use super::GrpcServer;
+use super::connection::{Connection, ConnectionSource};
 use super::payload::Payload;
 use super::requests;
-use super::stream::framed;
+use super::stream::encode_outgoing;
 use crate::by_address::Ticket;
 use prost::{DecodeError, Message};
 use std::net::SocketAddr;
@@ -12,28 +12,28 @@ use std::sync::Arc;
 use std::task::Waker;
 
 /// A connection without a transport.
-pub struct Offline {
-    server: Arc<Server>,
+pub struct OfflineConnection {
+    server: Arc<GrpcServer>,
     connection: Arc<Connection>,
     ticket: Ticket,
 }
 
-impl std::fmt::Debug for Offline {
+impl std::fmt::Debug for OfflineConnection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("OfflineConnection").finish_non_exhaustive()
     }
 }
 
-impl Drop for Offline {
+impl Drop for OfflineConnection {
     fn drop(&mut self) {
         self.server.connections.remove(&self.connection, self.ticket);
     }
 }
 
-impl Offline {
+impl OfflineConnection {
     /// Opens a connection from `remote`. Returns `None` if a limit is reached.
-    pub fn new(server: Arc<Server>, remote: SocketAddr) -> Option<Self> {
-        let connection = Arc::new(Connection::new(server.clock.now(), remote, Source::Sdk));
+    pub fn new(server: Arc<GrpcServer>, remote: SocketAddr) -> Option<Self> {
+        let connection = Arc::new(Connection::new(server.clock.now(), remote, ConnectionSource::Sdk));
         server.connections.add(&connection, &server.options).map(|ticket| Self { server, connection, ticket })
     }
 
@@ -43,27 +43,27 @@ impl Offline {
     /// Fails if `message` is not a valid payload, which the transport would reject.
     pub async fn unary(&self, message: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let request = <Payload as Message>::decode(message)?;
-        let answer = requests::answer(&self.server, &self.connection, &request).await;
+        let response = requests::handle_unary(&self.server, &self.connection, &request).await;
         // Strip the message prefix.
-        Ok(answer.pieces().flatten().skip(5).collect())
+        Ok(response.into_chunks().flatten().skip(5).collect())
     }
 
     /// Handles a message from the client's stream.
     ///
     /// # Errors
-    /// See [`Offline::unary`].
+    /// See [`OfflineConnection::unary`].
     pub async fn stream(&self, message: &[u8]) -> Result<(), DecodeError> {
         let payload = <Payload as Message>::decode(message)?;
-        self.server.take(&self.connection, &payload).await;
+        self.server.handle_message(&self.connection, &payload).await;
         Ok(())
     }
 
     /// Returns the next pending message for the stream.
-    pub fn sent(&self) -> Option<Vec<u8>> {
+    pub fn next_outgoing(&self) -> Option<Vec<u8>> {
         let next = self.connection.next(|| self.server.clock.now(), Waker::noop())??;
-        let (own, rest) = framed(&self.connection, next);
+        let (head, rest) = encode_outgoing(&self.connection, next);
         // Strip the message prefix.
-        Some([own.get(5..).unwrap_or_default(), &rest].concat())
+        Some([head.get(5..).unwrap_or_default(), &rest].concat())
     }
 
     /// Returns whether the node has closed the connection.
@@ -76,7 +76,7 @@ impl Offline {
 ///
 /// # Errors
 /// Fails if `message` is not a valid payload.
-pub fn reencoded(message: &[u8]) -> Result<Vec<u8>, DecodeError> {
+pub fn reencode(message: &[u8]) -> Result<Vec<u8>, DecodeError> {
     Ok(<Payload as Message>::decode(message)?.encode_to_vec())
 }
 
@@ -84,6 +84,6 @@ pub fn reencoded(message: &[u8]) -> Result<Vec<u8>, DecodeError> {
 ///
 /// # Errors
 /// Fails if either is not a valid payload.
-pub fn same(one: &[u8], other: &[u8]) -> Result<bool, DecodeError> {
+pub fn same_payload(one: &[u8], other: &[u8]) -> Result<bool, DecodeError> {
     Ok(<Payload as Message>::decode(one)? == <Payload as Message>::decode(other)?)
 }

@@ -61,7 +61,7 @@ impl Payload {
     /// Encodes a server payload with its message prefix.
     pub(super) fn framed(&self) -> Bytes {
         let value = self.body.as_ref().map_or(&[][..], |body| &body.value);
-        let mut message = start(self.kind(), value.len(), value.len());
+        let mut message = encode_prefix(self.kind(), value.len(), value.len());
         message.extend_from_slice(value);
         message.into()
     }
@@ -98,28 +98,28 @@ impl Payload {
 
 /// Encodes a server request from the fields of the object `rest`, adding the mandatory `headers`, `requestId`
 /// and `module` (N228).
-pub fn asked(kind: &str, module: &str, id: u64, rest: &impl Serialize) -> Bytes {
+pub fn encode_server_request(kind: &str, module: &str, id: u64, rest: &impl Serialize) -> Bytes {
     let json = serde_json::to_string(rest).unwrap_or_default();
     let fields = json.strip_prefix('{').and_then(|json| json.strip_suffix('}')).unwrap_or_default();
     let comma = if fields.is_empty() { "" } else { "," };
     let head = r#"{"headers":{},"requestId":""#;
     let body = [head, &id.to_string(), "\"", comma, fields, r#","module":""#, module, "\"}"];
     let length = body.iter().map(|piece| piece.len()).sum();
-    let mut message = start(kind, length, length);
+    let mut message = encode_prefix(kind, length, length);
     body.iter().for_each(|piece| message.extend_from_slice(piece.as_bytes()));
     message.into()
 }
 
 /// Encodes everything that precedes a body of `length` bytes in a framed payload, and reserves
 /// `extra_capacity` further bytes.
-pub fn start(kind: &str, length: usize, more: usize) -> Vec<u8> {
+pub fn encode_prefix(kind: &str, length: usize, extra_capacity: usize) -> Vec<u8> {
     let field = |length: usize| 1 + encoded_len_varint(length as u64) + length;
     let (metadata, body) = (field(kind.len()), field(length));
-    let whole = field(metadata) + field(body);
-    let mut out = Vec::with_capacity(5 + whole - length + more);
+    let total = field(metadata) + field(body);
+    let mut out = Vec::with_capacity(5 + total - length + extra_capacity);
     out.push(0);
     // The prefix cannot express more, and no list that fits into memory is that long.
-    out.extend_from_slice(&u32::try_from(whole).unwrap_or(u32::MAX).to_be_bytes());
+    out.extend_from_slice(&u32::try_from(total).unwrap_or(u32::MAX).to_be_bytes());
     let mut tag = |tag: u8, length: usize, content: &str| {
         out.push(tag);
         encode_varint(length as u64, &mut out);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_in_another_charset_is_called_so() {
+    fn non_utf8_body_is_reported_as_such() {
         let decode = |body: &'static [u8]| Payload::new("T", body).decode::<serde_json::Value>();
         let error = decode(b"{\"owner\":\"\xD5\xC5\"}").unwrap_err().to_string();
         assert_eq!(error, "it is not UTF-8 text");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn n203_frames_are_what_the_codec_makes() {
+    fn n203_frames_match_the_protobuf_encoding() {
         for length in [1, 2, 100, 127, 128, 10_000, 20_000, 3_000_000] {
             let payload = Payload::new("NotifySubscriberRequest", vec![b'x'; length]);
             let framed = payload.framed();
@@ -172,7 +172,7 @@ mod tests {
                 [&[0], &u32::try_from(framed.len() - 5).unwrap().to_be_bytes()[..]].concat()
             );
             assert_eq!(framed[5..], payload.encode_to_vec());
-            assert_eq!(framed.len(), start("NotifySubscriberRequest", length, 0).len() + length);
+            assert_eq!(framed.len(), encode_prefix("NotifySubscriberRequest", length, 0).len() + length);
         }
     }
 

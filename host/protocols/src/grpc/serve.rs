@@ -1,11 +1,11 @@
 //! Accepts gRPC connections, with or without TLS.
 
-use super::Server;
-use super::connection::{Connection, Source};
-use super::counters::one_more;
-use super::transport::Transport;
+use super::GrpcServer;
+use super::connection::{Connection, ConnectionSource};
+use super::counters::increment;
+use super::transport::GrpcTransport;
 use crate::by_address::Ticket;
-use crate::tls::Opened;
+use crate::tls::MaybeTlsStream;
 use futures_util::FutureExt;
 use muster_base::tasks::{TaskResult, Tasks};
 use std::net::SocketAddr;
@@ -15,17 +15,17 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after a failed accept, typically for lack of file descriptors.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// Time for an SDK that was asked to reconnect to register again. Source: Nacos redoes registrations every 3 s.
 const RECONNECT_GRACE: Duration = Duration::from_secs(15);
 
-impl Server {
+impl GrpcServer {
     pub(super) async fn accept(
         self: Arc<Self>,
         listener: TcpListener,
-        source: Source,
+        source: ConnectionSource,
         tasks: Tasks,
         stop: CancellationToken,
     ) -> TaskResult {
@@ -35,19 +35,25 @@ impl Server {
                 () = stop.cancelled() => return Ok(()),
             };
             match accepted {
-                Ok((stream, remote)) => self.begin(stream, remote, source, &tasks),
+                Ok((stream, remote)) => self.spawn_connection(stream, remote, source, &tasks),
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a gRPC connection");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
 
-    fn begin(self: &Arc<Self>, stream: TcpStream, remote: SocketAddr, source: Source, tasks: &Tasks) {
+    fn spawn_connection(
+        self: &Arc<Self>,
+        stream: TcpStream,
+        remote: SocketAddr,
+        source: ConnectionSource,
+        tasks: &Tasks,
+    ) {
         let connection = Arc::new(Connection::new(self.clock.now(), remote, source));
         let Some(ticket) = self.connections.add(&connection, &self.options) else {
-            one_more(&self.counts.refused);
+            increment(&self.metrics.refused);
             tracing::warn!(%remote, "too many gRPC connections; rejecting a new one");
             return;
         };
@@ -55,16 +61,16 @@ impl Server {
         let streams = tasks.clone();
         tasks.spawn("grpc-connection", |stop| async move {
             tokio::select! {
-                () = server.transport(stream, &connection, &streams, &stop) => {}
+                () = server.serve_connection(stream, &connection, &streams, &stop) => {}
                 () = closed_before_stop(&connection, &stop) => {}
             }
-            server.end(&connection, ticket, &stop).await;
+            server.close_connection(&connection, ticket, &stop).await;
             Ok(())
         });
     }
 
     /// Serves one transport until the client ends it, or until it is drained after `stop`.
-    async fn transport(
+    async fn serve_connection(
         self: &Arc<Self>,
         stream: TcpStream,
         connection: &Arc<Connection>,
@@ -77,22 +83,23 @@ impl Server {
         // Box each branch: otherwise the future would be as large as the largest one for the connection's
         // lifetime.
         let opened = match self.tls.get() {
-            None => Ok(Ok(Opened::Plain(stream))),
+            None => Ok(Ok(MaybeTlsStream::Plain(stream))),
             Some(tls) => {
-                let opening = stop.run_until_cancelled(tokio::time::timeout(HANDSHAKE, tls.open(stream)));
+                let opening =
+                    stop.run_until_cancelled(tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, tls.accept(stream)));
                 let Some(opened) = Box::pin(opening).await else { return };
                 opened
             }
         };
-        let transport = Transport::new(self, connection, tasks);
-        let serving = match opened.unwrap_or_else(|late| Err(late.into())) {
-            Ok(Opened::Plain(stream)) => transport.serve(stream, stop).boxed(),
-            Ok(Opened::Encrypted(stream)) => {
+        let transport = GrpcTransport::new(self, connection, tasks);
+        let serving = match opened.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(MaybeTlsStream::Plain(stream)) => transport.serve(stream, stop).boxed(),
+            Ok(MaybeTlsStream::Encrypted(stream)) => {
                 connection.tls.store(true, Ordering::Relaxed);
                 transport.serve(stream, stop).boxed()
             }
             Err(error) => {
-                one_more(&self.counts.handshakes_failed);
+                increment(&self.metrics.handshakes_failed);
                 return tracing::debug!(connection = &*connection.id, %error, "TLS handshake failed");
             }
         };
@@ -102,15 +109,15 @@ impl Server {
     }
 
     /// Cleans up a closed connection and removes its client immediately.
-    async fn end(&self, connection: &Arc<Connection>, ticket: Ticket, stop: &CancellationToken) {
+    async fn close_connection(&self, connection: &Arc<Connection>, ticket: Ticket, stop: &CancellationToken) {
         connection.close.cancel();
-        connection.shut();
+        connection.close_outbox();
         self.connections.remove(connection, ticket);
         if connection.session.is_reconnecting() {
             // The instances stay listed until the SDK has registered them on its new connection.
             stop.run_until_cancelled(tokio::time::sleep(RECONNECT_GRACE)).await;
         }
-        self.goes(connection, stop.is_cancelled()).await;
+        self.on_disconnect(connection, stop.is_cancelled()).await;
     }
 }
 

@@ -1,16 +1,18 @@
 //! The bidirectional stream of a connection: setup, pushes and acknowledgements.
 
-use super::Server;
-use super::connection::{Connection, MOST_LABELS, Message, Outgoing, Setup, Source, word};
-use super::framing::{self, Up};
+use super::GrpcServer;
+use super::connection::{
+    ClientInfo, Connection, ConnectionSource, MAX_LABELS, OutgoingMessage, QueuedMessage, truncate_label,
+};
+use super::framing::{self, MessageReader};
 use super::messages::{Ack, ConnectionSetup};
-use super::metered::Metered;
+use super::metered::MeteredBody;
 use super::payload::Payload;
-use crate::held::Share;
+use crate::budget::BufferReservation;
 use bytes::Bytes;
 use h2::SendStream;
 use muster_base::clock::Clock;
-use muster_base::status::Status as NodeState;
+use muster_base::status::ServerStatus as NodeState;
 use muster_base::tasks::Tasks;
 use muster_core::Millis;
 use std::sync::Arc;
@@ -21,14 +23,14 @@ use tokio::sync::oneshot;
 const SETUP: &str = "ConnectionSetupRequest";
 
 /// The sending half of the stream.
-pub(super) struct Down {
+pub(super) struct StreamWriter {
     stream: SendStream<Bytes>,
     /// The one message waiting for flow-control capacity. All others stay in the outbox, where newer ones can
     /// replace them.
     next: Option<(Bytes, Bytes)>,
 }
 
-impl Down {
+impl StreamWriter {
     pub(super) fn new(stream: SendStream<Bytes>) -> Self {
         Self { stream, next: None }
     }
@@ -45,8 +47,8 @@ impl Down {
                 let Some(next) = connection.next(|| clock.now(), context.waker()) else {
                     return Poll::Pending;
                 };
-                let Some(next) = next else { return Poll::Ready(framing::end(&mut self.stream)) };
-                self.next = Some(framed(connection, next));
+                let Some(next) = next else { return Poll::Ready(framing::send_trailers(&mut self.stream)) };
+                self.next = Some(encode_outgoing(connection, next));
                 self.stream.reserve_capacity(1);
             }
             while self.stream.capacity() == 0 {
@@ -62,21 +64,21 @@ impl Down {
     }
 }
 
-impl Server {
+impl GrpcServer {
     /// Reads the client's messages until its stream ends.
-    pub(super) async fn read(
+    pub(super) async fn read_stream(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
         tasks: &Tasks,
-        mut up: Up<Metered>,
-        share: Share,
+        mut reader: MessageReader<MeteredBody>,
+        reservation: BufferReservation,
     ) {
         loop {
-            match up.next().await {
+            match reader.next().await {
                 Ok(Some(payload)) => {
                     // Boxed to keep the future of an idle connection small.
-                    Box::pin(self.carry_through(connection, tasks, payload)).await;
-                    share.give_back();
+                    Box::pin(self.handle_cancel_safe(connection, tasks, payload)).await;
+                    reservation.release();
                 }
                 Ok(None) => return,
                 Err(status) => {
@@ -88,14 +90,19 @@ impl Server {
     }
 
     /// Handles a message. A setup runs in its own task, so that it completes even if the connection closes.
-    async fn carry_through(self: &Arc<Self>, connection: &Arc<Connection>, tasks: &Tasks, payload: Payload) {
+    async fn handle_cancel_safe(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        tasks: &Tasks,
+        payload: Payload,
+    ) {
         if payload.kind() != SETUP {
-            return self.take(connection, &payload).await;
+            return self.handle_message(connection, &payload).await;
         }
         let (server, connection, (done, ended)) =
             (self.clone(), connection.clone(), oneshot::channel::<()>());
         tasks.spawn("grpc-setup", |_| async move {
-            server.take(&connection, &payload).await;
+            server.handle_message(&connection, &payload).await;
             drop(done);
             Ok(())
         });
@@ -103,13 +110,13 @@ impl Server {
         let _ = ended.await;
     }
 
-    pub(super) async fn take(self: &Arc<Self>, connection: &Arc<Connection>, payload: &Payload) {
+    pub(super) async fn handle_message(self: &Arc<Self>, connection: &Arc<Connection>, payload: &Payload) {
         let kind = payload.kind();
         if kind == SETUP {
-            self.set_up(connection, payload).await;
+            self.handle_setup(connection, payload).await;
         } else if kind.ends_with("Response") {
             match payload.decode::<Ack>() {
-                Ok(ack) => self.answered(connection, &ack).await,
+                Ok(ack) => self.handle_ack(connection, &ack).await,
                 Err(error) => {
                     tracing::debug!(connection = &*connection.id, kind, %error, "failed to decode an acknowledgement")
                 }
@@ -119,7 +126,7 @@ impl Server {
         }
     }
 
-    async fn set_up(self: &Arc<Self>, connection: &Arc<Connection>, payload: &Payload) {
+    async fn handle_setup(self: &Arc<Self>, connection: &Arc<Connection>, payload: &Payload) {
         let setup: ConnectionSetup = match payload.decode() {
             Ok(setup) => setup,
             Err(error) => {
@@ -131,54 +138,58 @@ impl Server {
             return;
         }
         // Members cannot authenticate on this port yet, so all are rejected.
-        if self.status.computed() != NodeState::Up || connection.source == Source::Cluster {
-            tracing::debug!(connection = &*connection.id, source = connection.source.word(), "setup rejected");
+        if self.status.computed() != NodeState::Up || connection.source == ConnectionSource::Cluster {
+            tracing::debug!(
+                connection = &*connection.id,
+                source = connection.source.as_str(),
+                "setup rejected"
+            );
             connection.close.cancel();
             return;
         }
         let label = |name: &str| setup.labels.get(name).unwrap_or_default();
         let others = setup.labels.iter().filter(|(name, _)| !["source", "module"].contains(name));
-        let others = others.take(MOST_LABELS);
-        let said = Setup {
-            agent: word(&setup.client_version),
-            app: word(label("AppName")),
-            tenant: word(&setup.tenant),
-            module: word(label("module")),
-            labels: others.map(|(name, value)| (word(name), word(value))).collect(),
+        let others = others.take(MAX_LABELS);
+        let info = ClientInfo {
+            agent: truncate_label(&setup.client_version),
+            app: truncate_label(label("AppName")),
+            tenant: truncate_label(&setup.tenant),
+            module: truncate_label(label("module")),
+            labels: others.map(|(name, value)| (truncate_label(name), truncate_label(value))).collect(),
         };
         // Notify observers before the first request is accepted.
-        for module in self.modules() {
-            if !module.comes(connection, &said).await {
+        for observer in self.observers() {
+            if !observer.on_connect(connection, &info).await {
                 connection.close.cancel();
                 return;
             }
         }
         let now = self.clock.now();
-        connection.seen(now);
-        connection.register(said);
-        if connection.is_over() {
+        connection.touch(now);
+        connection.register(info);
+        if connection.is_closed() {
             // The connection closed meanwhile, possibly before the observers registered it, so clean up
             // again.
-            return self.goes(connection, false).await;
+            return self.on_disconnect(connection, false).await;
         }
         if setup.ability_table.is_some() {
-            connection.send(now, Message::Plain(Payload::new("SetupAckRequest", self.abilities())));
+            connection.send(now, QueuedMessage::Plain(Payload::new("SetupAckRequest", self.abilities())));
         }
         let setup = connection.setup().map(|setup| &*setup.agent);
         tracing::debug!(connection = &*connection.id, agent = setup, "client connected");
     }
 
-    async fn answered(self: &Arc<Self>, connection: &Arc<Connection>, ack: &Ack) {
+    async fn handle_ack(self: &Arc<Self>, connection: &Arc<Connection>, ack: &Ack) {
         let now = self.clock.now();
-        connection.seen(now);
-        let Some(sent) = ack.request_id.parse().ok().and_then(|id| connection.acknowledged(id)) else {
+        connection.touch(now);
+        let Some(sent) = ack.request_id.parse().ok().and_then(|id| connection.acknowledge(id)) else {
             return;
         };
         if ack.is_success() {
-            sent.question.taken(connection, now.since(sent.since));
+            sent.request.on_ack(connection, now.since(sent.since));
         } else {
             // Retry for this client only.
-            sent.question.not_taken(connection).await;
+            sent.request.on_failure(connection).await;
         }
     }
 
@@ -191,12 +202,12 @@ impl Server {
 }
 
 /// Encodes a message in two parts.
-pub(super) fn framed(connection: &Connection, outgoing: Outgoing) -> (Bytes, Bytes) {
+pub(super) fn encode_outgoing(connection: &Connection, outgoing: OutgoingMessage) -> (Bytes, Bytes) {
     match outgoing {
-        Outgoing::Plain(payload) => (payload.framed(), Bytes::new()),
-        Outgoing::Asked(id, question) => question.framed(id, connection),
+        OutgoingMessage::Plain(payload) => (payload.framed(), Bytes::new()),
+        OutgoingMessage::Request(id, request) => request.encode(id, connection),
     }
 }
 
 /// Maximum time to wait for an acknowledgement. Source: Nacos `PushConfig`.
-pub(super) const ANSWER_PATIENCE: Millis = Millis::from_secs(5);
+pub(super) const ACK_TIMEOUT: Millis = Millis::from_secs(5);

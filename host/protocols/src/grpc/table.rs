@@ -1,32 +1,32 @@
 //! The gRPC dispatch table. Each request type has a body type, a required permission, a handler and a
 //! response type.
 
-use super::answer::Answer;
 use super::connection::Connection;
-use super::counters::{OUTCOMES, Requests};
-use super::messages::{Failure, Reply, codes};
+use super::counters::{GrpcRequestStats, OUTCOMES};
+use super::error::HandlerError;
+use super::messages::{GrpcFailure, SuccessBody, codes};
 use super::payload::Payload;
-use super::refusal::Refusal;
-use crate::access::Denied;
-use crate::around::around;
-use crate::pace::{Pace, Paces};
+use super::response::UnaryResponse;
+use crate::access::AccessDenied;
+use crate::json_splice::splice;
+use crate::rate_limit::{RateLimiter, RateLimits};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::incident::incident;
-use muster_base::tally::Tally;
-use muster_core::access::{Action, Place, Right, Thing, Who};
+use muster_base::request_stats::RequestStats;
+use muster_core::access::{AccessRequirement, Action, Principal, ResourceKind, ResourceRef};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Result of a handler.
-pub type Outcome = Result<Answer, Refusal>;
+pub type GrpcResult = Result<UnaryResponse, HandlerError>;
 /// Future returned by a handler.
-pub type Answering<'a> = BoxFuture<'a, Outcome>;
+pub type GrpcFuture<'a> = BoxFuture<'a, GrpcResult>;
 
 /// The context that a handler receives with the decoded body.
-pub struct Ask<'a, S> {
+pub struct GrpcContext<'a, S> {
     /// The handler's state.
     pub app: &'a S,
     /// The caller's connection.
@@ -34,33 +34,33 @@ pub struct Ask<'a, S> {
     /// The raw request.
     pub request: &'a Payload,
     /// Type name of the response.
-    pub answer: &'static str,
+    pub response_type: &'static str,
     /// The caller, who may be anonymous.
-    pub who: Who,
+    pub principal: Principal,
     /// The permission that the request requires.
-    pub right: Right,
+    pub requirement: AccessRequirement,
 }
 
-impl<S> Ask<'_, S> {
+impl<S> GrpcContext<'_, S> {
     /// Checks that the caller may perform the request's action on `resource`.
     ///
     /// # Errors
     /// Returns `errorCode` 403 otherwise.
-    pub fn allow<'p>(&self, place: impl Into<Place<'p>>) -> Result<(), Refusal> {
-        let action = match self.right {
-            Right::To(action, _) => action,
-            Right::Open | Right::SignedIn => Action::Read,
+    pub fn authorize<'p>(&self, resource: impl Into<ResourceRef<'p>>) -> Result<(), HandlerError> {
+        let action = match self.requirement {
+            AccessRequirement::Permission(action, _) => action,
+            AccessRequirement::Public | AccessRequirement::Authenticated => Action::Read,
         };
-        let place = place.into();
-        if let Some(lockout) = self.who.lockout(action, &place) {
+        let resource = resource.into();
+        if let Some(lockout) = self.principal.lockout(action, &resource) {
             self.connection.preview_lockout(Some(lockout));
         }
-        if self.who.may(action, &place) { Ok(()) } else { Err(Denied::Forbidden.into()) }
+        if self.principal.allows(action, &resource) { Ok(()) } else { Err(AccessDenied::Forbidden.into()) }
     }
 
     /// Builds a successful response with the fields of `rest`.
-    pub fn reply(&self, rest: impl Serialize) -> Answer {
-        Payload::json(self.answer, &Reply::of(rest)).into()
+    pub fn reply(&self, rest: impl Serialize) -> UnaryResponse {
+        Payload::json(self.response_type, &SuccessBody::new(rest)).into()
     }
 
     /// Builds a successful response with the JSON `value` spliced into the empty string `field`, without
@@ -68,15 +68,15 @@ impl<S> Ask<'_, S> {
     ///
     /// # Errors
     /// Returns `errorCode` 500 if `rest` has no such field.
-    pub fn reply_around(&self, rest: impl Serialize, field: &str, value: Bytes) -> Outcome {
-        let failed = |error| Refusal::Own(Failure::fixed(codes::FAIL, incident(&error)));
-        let [head, value, tail] = around(&Reply::of(rest), field, value).map_err(failed)?;
-        Ok(self.encoded(&head, value, tail))
+    pub fn reply_spliced(&self, rest: impl Serialize, field: &str, value: Bytes) -> GrpcResult {
+        let failed = |error| HandlerError::Typed(GrpcFailure::fixed(codes::FAIL, incident(&error)));
+        let [head, value, tail] = splice(&SuccessBody::new(rest), field, value).map_err(failed)?;
+        Ok(self.reply_encoded(&head, value, tail))
     }
 
     /// Builds a response from pre-encoded parts. A large `shared` part is not copied.
-    pub fn encoded(&self, head: &[u8], shared: Bytes, tail: Bytes) -> Answer {
-        Answer::of_pieces(self.answer, head, shared, tail)
+    pub fn reply_encoded(&self, head: &[u8], shared: Bytes, tail: Bytes) -> UnaryResponse {
+        UnaryResponse::from_parts(self.response_type, head, shared, tail)
     }
 }
 
@@ -88,67 +88,73 @@ macro_rules! answers {
     };
 }
 
-type Handler<S, T> = for<'a> fn(Ask<'a, S>, T) -> Answering<'a>;
+type HandlerFn<S, T> = for<'a> fn(GrpcContext<'a, S>, T) -> GrpcFuture<'a>;
 
-trait Answers: Send + Sync {
-    fn answer<'a>(
+trait ErasedHandler: Send + Sync {
+    fn handle<'a>(
         &'a self,
-        from: &'a Arc<Connection>,
+        connection: &'a Arc<Connection>,
         request: &'a Payload,
-        who: Who,
-        row: &Row,
-    ) -> Answering<'a>;
+        principal: Principal,
+        route: &GrpcRoute,
+    ) -> GrpcFuture<'a>;
 }
 
-struct Bound<S, T> {
+struct BoundHandler<S, T> {
     state: Arc<S>,
-    handler: Handler<S, T>,
+    handler: HandlerFn<S, T>,
 }
 
-impl<S: Send + Sync, T: DeserializeOwned + Send + 'static> Answers for Bound<S, T> {
-    fn answer<'a>(
+impl<S: Send + Sync, T: DeserializeOwned + Send + 'static> ErasedHandler for BoundHandler<S, T> {
+    fn handle<'a>(
         &'a self,
-        from: &'a Arc<Connection>,
+        connection: &'a Arc<Connection>,
         request: &'a Payload,
-        who: Who,
-        &Row { answer, right, .. }: &Row,
-    ) -> Answering<'a> {
+        principal: Principal,
+        &GrpcRoute { response_type, requirement, .. }: &GrpcRoute,
+    ) -> GrpcFuture<'a> {
         match request.decode() {
-            Ok(body) => {
-                (self.handler)(Ask { app: &*self.state, connection: from, request, answer, who, right }, body)
-            }
+            Ok(body) => (self.handler)(
+                GrpcContext { app: &*self.state, connection, request, response_type, principal, requirement },
+                body,
+            ),
             Err(error) => Box::pin(std::future::ready(Err(error.into()))),
         }
     }
 }
 
 /// An entry of the table.
-pub(super) struct Row {
+pub(super) struct GrpcRoute {
     /// Type name of the request.
     name: &'static str,
-    pub(super) answer: &'static str,
-    pub(super) right: Right,
-    /// Whether it is rejected until the durable data are loaded; see [`Table::serve_without_data`].
+    pub(super) response_type: &'static str,
+    pub(super) requirement: AccessRequirement,
+    /// Whether it is rejected until the durable data are loaded; see [`GrpcRouteTable::serve_without_data`].
     pub(super) needs_data: bool,
     /// Per-address rate limits.
-    pub(super) paces: Box<[Arc<Pace>]>,
-    handler: Box<dyn Answers>,
-    tally: Tally<{ OUTCOMES.len() }>,
+    pub(super) limiters: Box<[Arc<RateLimiter>]>,
+    handler: Box<dyn ErasedHandler>,
+    stats: RequestStats<{ OUTCOMES.len() }>,
 }
 
-impl Row {
-    pub(super) async fn run(&self, from: &Arc<Connection>, request: &Payload, who: Who) -> Outcome {
-        self.handler.answer(from, request, who, self).await
+impl GrpcRoute {
+    pub(super) async fn run(
+        &self,
+        connection: &Arc<Connection>,
+        request: &Payload,
+        principal: Principal,
+    ) -> GrpcResult {
+        self.handler.handle(connection, request, principal, self).await
     }
 
-    pub(super) fn count(&self, outcome: Ended, took: Duration) {
-        self.tally.add(outcome as usize, took);
+    pub(super) fn record(&self, outcome: OutcomeClass, elapsed: Duration) {
+        self.stats.add(outcome as usize, elapsed);
     }
 }
 
 /// Outcome of a request, as an index into [`OUTCOMES`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ended {
+pub(super) enum OutcomeClass {
     Answered,
     /// A client error.
     Refused,
@@ -156,8 +162,8 @@ pub(super) enum Ended {
     Failed,
 }
 
-impl Ended {
-    pub(super) fn of(failure: &Failure) -> Self {
+impl OutcomeClass {
+    pub(super) fn from_failure(failure: &GrpcFailure) -> Self {
         match failure.error_code {
             codes::FAIL | codes::STARTING | codes::OVER_THRESHOLD => Self::Failed,
             _ => Self::Refused,
@@ -167,105 +173,115 @@ impl Ended {
 
 /// Maps request types to handlers.
 #[derive(Default)]
-pub struct Table {
-    rows: Vec<Row>,
+pub struct GrpcRouteTable {
+    routes: Vec<GrpcRoute>,
     /// Statistics of server checks, which need no authentication.
-    pub(super) checks: Tally<{ OUTCOMES.len() }>,
+    pub(super) checks: RequestStats<{ OUTCOMES.len() }>,
     /// Statistics of types without a handler.
-    pub(super) others: Tally<{ OUTCOMES.len() }>,
+    pub(super) others: RequestStats<{ OUTCOMES.len() }>,
 }
 
-impl Table {
+impl GrpcRouteTable {
     /// Returns a builder for handlers that use `state` and require a permission on `resource_kind`.
-    pub fn of<S>(&mut self, state: &Arc<S>, thing: Thing) -> Rows<'_, S> {
-        Rows { table: self, state: state.clone(), thing }
+    pub fn scope<S>(&mut self, state: &Arc<S>, resource_kind: ResourceKind) -> GrpcRoutes<'_, S> {
+        GrpcRoutes { table: self, state: state.clone(), resource_kind }
     }
 
     /// Serves these request types even while the durable data are not loaded.
     pub fn serve_without_data(&mut self, names: &[&str]) {
-        for row in &mut self.rows {
-            row.needs_data = !names.contains(&row.name);
+        for route in &mut self.routes {
+            route.needs_data = !names.contains(&route.name);
         }
     }
 
     /// Applies rate limits to all request types except public ones.
-    pub fn paced(mut self, paces: &Paces) -> Self {
-        for row in self.rows.iter_mut().filter(|row| row.right != Right::Open) {
-            row.paces = paces.of(&[row.name]);
+    pub fn with_rate_limits(mut self, limits: &RateLimits) -> Self {
+        for route in self.routes.iter_mut().filter(|route| route.requirement != AccessRequirement::Public) {
+            route.limiters = limits.for_api(&[route.name]);
         }
         self
     }
 
-    pub(super) fn row(&self, name: &str) -> Option<&Row> {
-        self.rows.iter().find(|row| row.name == name)
+    pub(super) fn route(&self, name: &str) -> Option<&GrpcRoute> {
+        self.routes.iter().find(|route| route.name == name)
     }
 
     /// Returns every request type with its required permission.
-    pub fn declared(&self) -> impl Iterator<Item = (&'static str, Right)> {
-        self.rows.iter().map(|row| (row.name, row.right))
+    pub fn requirements(&self) -> impl Iterator<Item = (&'static str, AccessRequirement)> {
+        self.routes.iter().map(|route| (route.name, route.requirement))
     }
 
-    pub(super) fn answered(&self) -> Vec<(&'static str, Requests)> {
-        let rows = self.rows.iter().map(|row| (row.name, &row.tally));
-        let all = rows.chain([("ServerCheckRequest", &self.checks), ("other", &self.others)]);
-        all.filter_map(|(name, tally)| Some((name, tally.read()?))).collect()
+    pub(super) fn request_stats(&self) -> Vec<(&'static str, GrpcRequestStats)> {
+        let routes = self.routes.iter().map(|route| (route.name, &route.stats));
+        let all = routes.chain([("ServerCheckRequest", &self.checks), ("other", &self.others)]);
+        all.filter_map(|(name, stats)| Some((name, stats.read()?))).collect()
     }
 }
 
 /// Registers handlers. The method used determines the required permission.
-pub struct Rows<'t, S> {
-    table: &'t mut Table,
+pub struct GrpcRoutes<'t, S> {
+    table: &'t mut GrpcRouteTable,
     state: Arc<S>,
-    thing: Thing,
+    resource_kind: ResourceKind,
 }
 
-impl<S: Send + Sync + 'static> Rows<'_, S> {
+impl<S: Send + Sync + 'static> GrpcRoutes<'_, S> {
     /// Adds a handler that requires read permission. See [`answers!`](crate::answers).
     pub fn read<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,
-        answer: &'static str,
-        handler: Handler<S, T>,
+        response_type: &'static str,
+        handler: HandlerFn<S, T>,
     ) {
-        self.add(Right::To(Action::Read, self.thing), name, answer, handler);
+        self.add(
+            AccessRequirement::Permission(Action::Read, self.resource_kind),
+            name,
+            response_type,
+            handler,
+        );
     }
 
     /// Adds a handler that requires write permission.
     pub fn write<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,
-        answer: &'static str,
-        handler: Handler<S, T>,
+        response_type: &'static str,
+        handler: HandlerFn<S, T>,
     ) {
-        self.add(Right::To(Action::Write, self.thing), name, answer, handler);
+        self.add(
+            AccessRequirement::Permission(Action::Write, self.resource_kind),
+            name,
+            response_type,
+            handler,
+        );
     }
 
     /// Adds a handler that requires no authentication.
-    pub fn open<T: DeserializeOwned + Send + 'static>(
+    pub fn public<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,
-        answer: &'static str,
-        handler: Handler<S, T>,
+        response_type: &'static str,
+        handler: HandlerFn<S, T>,
     ) {
-        self.add(Right::Open, name, answer, handler);
+        self.add(AccessRequirement::Public, name, response_type, handler);
     }
 
     fn add<T: DeserializeOwned + Send + 'static>(
         &mut self,
-        right: Right,
+        requirement: AccessRequirement,
         name: &'static str,
-        answer: &'static str,
-        handler: Handler<S, T>,
+        response_type: &'static str,
+        handler: HandlerFn<S, T>,
     ) {
-        let handler = Box::new(Bound { state: self.state.clone(), handler });
-        self.table.rows.push(Row {
+        let handler = Box::new(BoundHandler { state: self.state.clone(), handler });
+        self.table.routes.push(GrpcRoute {
             name,
-            answer,
-            right,
+            response_type,
+            requirement,
             needs_data: true,
-            paces: Box::default(),
+            limiters: Box::default(),
             handler,
-            tally: Tally::default(),
+            stats: RequestStats::default(),
         });
     }
 }

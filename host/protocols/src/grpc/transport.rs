@@ -4,12 +4,12 @@
 //! which must wake the socket's task. That takes longer than most calls.
 
 use super::connection::Connection;
-use super::corked::Corked;
-use super::framing::{self, Up};
-use super::metered::Metered;
-use super::stream::Down;
-use super::{Server, requests};
-use crate::held::Share;
+use super::corked::CorkedSocket;
+use super::framing::{self, MessageReader};
+use super::metered::MeteredBody;
+use super::stream::StreamWriter;
+use super::{GrpcServer, requests};
+use crate::budget::BufferReservation;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -30,18 +30,18 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// Method of unary requests. Source: Nacos `nacos_grpc_service.proto`.
-const UNARY: &str = "/Request/request";
+const UNARY_PATH: &str = "/Request/request";
 /// Method of the stream. Source: Nacos `nacos_grpc_service.proto`.
-const STREAM: &str = "/BiRequestStream/requestBiStream";
+const STREAM_PATH: &str = "/BiRequestStream/requestBiStream";
 /// Maximum number of concurrent streams. A client has one long-lived stream and a few calls.
-const STREAMS: u32 = 256;
+const MAX_STREAMS: u32 = 256;
 /// Initial flow-control window.
-const WINDOW: u32 = 1 << 20;
-const HEADERS: u32 = 16 << 10;
+const WINDOW_BYTES: u32 = 1 << 20;
+const MAX_HEADER_BYTES: u32 = 16 << 10;
 /// Maximum time from the first byte of a unary request to its response.
-const REQUEST: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Send buffer per stream, in addition to the message being written.
-const SEND_BUFFER: usize = 64 << 10;
+const SEND_BUFFER_BYTES: usize = 64 << 10;
 /// Time that a stopping node gives a client without open calls to read the last responses and acknowledge `GOAWAY`.
 const LINGER: Duration = Duration::from_secs(1);
 
@@ -54,20 +54,24 @@ enum Finished {
 }
 
 /// The in-flight work of one connection.
-pub(super) struct Transport<'a> {
-    server: &'a Arc<Server>,
+pub(super) struct GrpcTransport<'a> {
+    server: &'a Arc<GrpcServer>,
     connection: &'a Arc<Connection>,
     tasks: &'a Tasks,
-    /// Pending calls and the stream reader. Bounded by [`STREAMS`], since each ends with its stream.
+    /// Pending calls and the stream reader. Bounded by [`MAX_STREAMS`], since each ends with its stream.
     calls: FuturesUnordered<BoxFuture<'a, Finished>>,
     /// Number of unary calls among `calls`.
     unary_calls: usize,
-    down: Option<Down>,
+    writer: Option<StreamWriter>,
 }
 
-impl<'a> Transport<'a> {
-    pub(super) fn new(server: &'a Arc<Server>, connection: &'a Arc<Connection>, tasks: &'a Tasks) -> Self {
-        Self { server, connection, tasks, calls: FuturesUnordered::new(), unary_calls: 0, down: None }
+impl<'a> GrpcTransport<'a> {
+    pub(super) fn new(
+        server: &'a Arc<GrpcServer>,
+        connection: &'a Arc<Connection>,
+        tasks: &'a Tasks,
+    ) -> Self {
+        Self { server, connection, tasks, calls: FuturesUnordered::new(), unary_calls: 0, writer: None }
     }
 
     /// Serves until the client ends it, or until it is drained after `stop`.
@@ -79,7 +83,7 @@ impl<'a> Transport<'a> {
         socket: impl AsyncRead + AsyncWrite + Unpin,
         stop: &CancellationToken,
     ) -> Result<(), TaskError> {
-        let socket = Corked::new(socket);
+        let socket = CorkedSocket::new(socket);
         // Boxed, so that the handshake does not enlarge this future permanently.
         let mut handshake = Box::new(builder().handshake(&socket));
         let handshake = socket.drive(move |context| handshake.poll_unpin(context));
@@ -90,14 +94,15 @@ impl<'a> Transport<'a> {
             served = socket.drive(|context| self.poll_serve(&mut http2, context)) => return served?,
             () = stop.cancelled() => {}
         }
-        Box::pin(tokio::time::timeout(self.server.options.grace, self.drain(&socket, &mut http2))).await?
+        Box::pin(tokio::time::timeout(self.server.options.shutdown_timeout, self.drain(&socket, &mut http2)))
+            .await?
     }
 
     /// Sends `GOAWAY`, answers the calls that were accepted, and then ends the stream, which makes SDKs reconnect.
     async fn drain<I: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
-        socket: &Corked<I>,
-        http2: &mut Http2<&Corked<I>>,
+        socket: &CorkedSocket<I>,
+        http2: &mut Http2<&CorkedSocket<I>>,
     ) -> Result<(), TaskError> {
         http2.graceful_shutdown();
         let (mut linger, mut was_busy) = (pin!(tokio::time::sleep(LINGER)), true);
@@ -111,7 +116,7 @@ impl<'a> Transport<'a> {
             }
             if std::mem::take(&mut was_busy) {
                 self.calls.clear();
-                self.connection.shut();
+                self.connection.close_outbox();
                 linger.as_mut().reset(Instant::now() + LINGER);
                 context.waker().wake_by_ref();
             }
@@ -129,7 +134,7 @@ impl<'a> Transport<'a> {
         // h2 wakes its last poller whenever it is given data to send, which would cause a useless poll of
         // this task. So the real waker is registered only after the ready responses are queued. Pushes skip
         // this: their useless poll comes after all other subscribers have been served.
-        let mut accepted = if self.connection.has_news() {
+        let mut accepted = if self.connection.has_pending() {
             Poll::Pending
         } else {
             http2.poll_accept(&mut Context::from_waker(Waker::noop()))?
@@ -152,7 +157,8 @@ impl<'a> Transport<'a> {
         {
             self.unary_calls -= usize::from(matches!(finished, Some(Finished::Unary)));
         }
-        self.down.take_if(|down| down.poll_send(self.connection, &self.server.clock, context).is_ready());
+        self.writer
+            .take_if(|writer| writer.poll_send(self.connection, &self.server.clock, context).is_ready());
     }
 
     fn route(
@@ -161,14 +167,19 @@ impl<'a> Transport<'a> {
         mut respond: SendResponse<Bytes>,
         context: &mut Context<'_>,
     ) {
-        let (share, limit) = (Share::of(&self.server.held), self.server.options.message);
-        let up = |request: Request<_>| {
-            Up::new(request.map(|body| Metered::new(body, share.clone())), limit, share.clone())
+        let (reservation, limit) =
+            (BufferReservation::new(&self.server.budget), self.server.options.max_message_bytes);
+        let reader = |request: Request<_>| {
+            MessageReader::new(
+                request.map(|body| MeteredBody::new(body, reservation.clone())),
+                limit,
+                reservation.clone(),
+            )
         };
-        let refusal = match request.uri().path() {
-            UNARY => {
+        let status = match request.uri().path() {
+            UNARY_PATH => {
                 // A panic is logged and resets only this call's stream.
-                let call = AssertUnwindSafe(call(self.server, self.connection, up(request), respond));
+                let call = AssertUnwindSafe(call(self.server, self.connection, reader(request), respond));
                 let mut call = call.catch_unwind().map(|_| Finished::Unary).boxed();
                 if call.poll_unpin(context).is_pending() {
                     self.calls.push(call);
@@ -176,48 +187,53 @@ impl<'a> Transport<'a> {
                 }
                 return;
             }
-            STREAM if self.connection.open_stream() => {
-                self.down = framing::begin(&mut respond).ok().map(Down::new);
-                return self.read(up(request), share);
+            STREAM_PATH if self.connection.open_stream() => {
+                self.writer = framing::send_headers(&mut respond).ok().map(StreamWriter::new);
+                return self.read(reader(request), reservation);
             }
-            STREAM => Status::already_exists("this connection already has a stream"),
-            _ => Status::unimplemented("unknown method: expected /Request/request or /BiRequestStream/requestBiStream"),
+            STREAM_PATH => Status::already_exists("this connection already has a stream"),
+            _ => Status::unimplemented(
+                "unknown method: expected /Request/request or /BiRequestStream/requestBiStream",
+            ),
         };
-        framing::reply(&mut respond, Err(refusal));
+        framing::reply(&mut respond, Err(status));
     }
 
-    fn read(&self, up: Up<Metered>, share: Share) {
+    fn read(&self, reader: MessageReader<MeteredBody>, reservation: BufferReservation) {
         let Self { server, connection, tasks, .. } = *self;
-        let read = server.read(connection, tasks, up, share);
+        let read = server.read_stream(connection, tasks, reader, reservation);
         self.calls.push(read.map(|()| connection.close.cancel()).map(|()| Finished::Stream).boxed());
     }
 }
 
 fn builder() -> Builder {
     let mut builder = Builder::new();
-    builder.initial_window_size(WINDOW).initial_connection_window_size(WINDOW);
-    builder.max_concurrent_streams(STREAMS).max_header_list_size(HEADERS).max_send_buffer_size(SEND_BUFFER);
+    builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
+    builder
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_header_list_size(MAX_HEADER_BYTES)
+        .max_send_buffer_size(SEND_BUFFER_BYTES);
     // A client resets every call whose deadline passed while this node stalled.
-    builder.max_pending_accept_reset_streams(STREAMS as usize);
+    builder.max_pending_accept_reset_streams(MAX_STREAMS as usize);
     builder
 }
 
 /// Handles a unary call unless the client cancels it. The request counts as buffered until then.
 async fn call(
-    server: &Server,
+    server: &GrpcServer,
     connection: &Arc<Connection>,
-    mut up: Up<Metered>,
+    mut reader: MessageReader<MeteredBody>,
     mut respond: SendResponse<Bytes>,
 ) {
-    let answer = tokio::select! {
+    let result = tokio::select! {
         biased;
-        answer = async { Ok(requests::answer(server, connection, &up.only().await?).await) } => answer,
+        result = async { Ok(requests::handle_unary(server, connection, &reader.single().await?).await) } => result,
         _ = poll_fn(|context| respond.poll_reset(context)) => return,
         // In an async block, so that only a pending call reads the clock.
-        () = async { tokio::time::sleep(REQUEST).await } => {
-            requests::late(server, REQUEST);
+        () = async { tokio::time::sleep(REQUEST_TIMEOUT).await } => {
+            requests::record_timeout(server, REQUEST_TIMEOUT);
             Err(Status::deadline_exceeded("request timed out"))
         }
     };
-    framing::reply(&mut respond, answer);
+    framing::reply(&mut respond, result);
 }

@@ -20,31 +20,32 @@ const IDLE_AFTER: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The requests of one connection.
-pub(super) struct Activity {
+pub(super) struct ConnectionActivity {
     /// Requests so far.
-    pub(super) began: AtomicU64,
+    pub(super) started: AtomicU64,
     /// Requests that are not answered yet. Those that are answered immediately never count.
-    pub(super) open: AtomicU64,
+    pub(super) in_flight: AtomicU64,
     last_used: Mutex<Instant>,
     /// Cancelled when the connection has to make room.
     pub(super) evicted: CancellationToken,
 }
 
-impl Default for Activity {
+impl Default for ConnectionActivity {
     fn default() -> Self {
         let last_used = Mutex::new(Instant::now());
-        Self { began: 0.into(), open: 0.into(), last_used, evicted: CancellationToken::new() }
+        Self { started: 0.into(), in_flight: 0.into(), last_used, evicted: CancellationToken::new() }
     }
 }
 
-impl Activity {
+impl ConnectionActivity {
     /// Notes that a request begins or ends.
     pub(super) fn touch(&self) {
         *lock(&self.last_used) = Instant::now();
     }
 
     fn is_idle(&self, now: Instant) -> bool {
-        self.open.load(Ordering::Relaxed) == 0 && now.duration_since(*lock(&self.last_used)) >= IDLE_AFTER
+        self.in_flight.load(Ordering::Relaxed) == 0
+            && now.duration_since(*lock(&self.last_used)) >= IDLE_AFTER
     }
 }
 
@@ -52,7 +53,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-type Pool = Arc<Mutex<ByAddress<Arc<Activity>>>>;
+type Pool = Arc<Mutex<ByAddress<Arc<ConnectionActivity>>>>;
 
 /// The connections of the HTTP port.
 pub(super) struct Admission {
@@ -64,7 +65,7 @@ pub(super) struct Admission {
 
 /// The place of one connection, until this is dropped.
 pub(super) struct Permit {
-    pub(super) activity: Arc<Activity>,
+    pub(super) activity: Arc<ConnectionActivity>,
     /// Whether the connection is beyond the limit.
     pub(super) is_reserve: bool,
     pool: Pool,
@@ -92,7 +93,7 @@ impl Admission {
             let oldest = connections.heaviest().next().map(|(ticket, _)| ticket);
             evict(&mut connections, oldest);
         }
-        let activity = Arc::new(Activity::default());
+        let activity = Arc::new(ConnectionActivity::default());
         let ticket = connections.insert(address, activity.clone());
         Permit { activity, is_reserve, pool: pool.clone(), ticket }
     }
@@ -116,7 +117,7 @@ impl Admission {
     }
 }
 
-fn evict(connections: &mut ByAddress<Arc<Activity>>, victim: Option<Ticket>) {
+fn evict(connections: &mut ByAddress<Arc<ConnectionActivity>>, victim: Option<Ticket>) {
     if let Some(activity) = victim.and_then(|ticket| connections.remove(ticket)) {
         activity.evicted.cancel();
     }
@@ -140,7 +141,7 @@ mod tests {
     fn an_idle_connection_of_the_heaviest_address_goes_first() {
         let mut admission = Admission::new(4);
         let permits = [2, 1, 1, 1].map(|host| admit(&mut admission, host));
-        permits[1].activity.open.fetch_add(1, Ordering::Relaxed);
+        permits[1].activity.in_flight.fetch_add(1, Ordering::Relaxed);
         let later = Instant::now() + IDLE_AFTER;
         *lock(&permits[2].activity.last_used) = later;
         assert!(!admission.admit([10, 0, 0, 1].into(), later).is_reserve);

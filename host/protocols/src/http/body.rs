@@ -2,13 +2,13 @@
 
 use super::error::ApiError;
 use super::header::header_text;
-use super::params::{MOST, check_charset};
+use super::params::{MAX_PARAMS, check_charset};
 use bytes::Bytes;
 use futures_util::{FutureExt, stream};
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use multer::Multipart;
-use muster_base::text::unmarked;
+use muster_base::text::decode_bom;
 use std::borrow::Cow;
 use std::convert::Infallible;
 
@@ -22,7 +22,7 @@ pub(crate) struct ContentType<'h> {
 
 impl<'h> ContentType<'h> {
     /// Parses the header. A value that is not UTF-8 counts as absent.
-    pub(crate) fn of(headers: &'h HeaderMap) -> Self {
+    pub(crate) fn from_headers(headers: &'h HeaderMap) -> Self {
         let value = header_text(headers, CONTENT_TYPE).unwrap_or_default();
         let (kind, parameters) = value.split_once(';').unwrap_or((value, ""));
         Self { kind: kind.trim(), parameters }
@@ -40,15 +40,15 @@ impl<'h> ContentType<'h> {
     }
 
     /// Returns the type if its body is not searched for parameters.
-    pub(crate) fn other(self) -> Option<&'h str> {
+    pub(crate) fn non_form_type(self) -> Option<&'h str> {
         (!self.is_form() && !self.is_multipart()).then_some(self.kind)
     }
 
     /// Old clients send forms without the proper content type.
     fn is_form(self) -> bool {
-        let begins =
+        let has_prefix =
             |start: &str| self.kind.get(..start.len()).is_some_and(|kind| kind.eq_ignore_ascii_case(start));
-        self.kind.is_empty() || begins("application/x-www-form-urlencoded") || begins("text/")
+        self.kind.is_empty() || has_prefix("application/x-www-form-urlencoded") || has_prefix("text/")
     }
 
     fn is_multipart(self) -> bool {
@@ -57,42 +57,42 @@ impl<'h> ContentType<'h> {
 
     /// Returns the body if it is a URL-encoded form, and an empty slice otherwise.
     pub(crate) fn form(self, body: &[u8]) -> Cow<'_, [u8]> {
-        if self.is_form() { unmarked(body) } else { Cow::Borrowed(&[]) }
+        if self.is_form() { decode_bom(body) } else { Cow::Borrowed(&[]) }
     }
 
     /// Parses a `multipart/form-data` body, with one file if `accepts_file`. Other bodies yield no fields.
     ///
     /// # Errors
     /// Returns 400 for a malformed body, an unexpected file, or a field that is not UTF-8.
-    pub(crate) fn fields(self, body: &Bytes, takes_file: bool) -> Result<Sent, ApiError> {
+    pub(crate) fn fields(self, body: &Bytes, accepts_file: bool) -> Result<MultipartForm, ApiError> {
         if !self.is_multipart() || body.is_empty() {
-            return Ok(Sent::default());
+            return Ok(MultipartForm::default());
         }
         let boundary = self.parameter("boundary").filter(|boundary| !boundary.is_empty());
         let boundary = boundary.ok_or_else(|| malformed("its Content-Type names no boundary"))?;
         // The body is fully buffered, so parsing never waits.
-        let read = fields(body.clone(), boundary, takes_file).now_or_never();
+        let read = fields(body.clone(), boundary, accepts_file).now_or_never();
         read.unwrap_or_else(|| Err(malformed("it is truncated")))
     }
 }
 
-fn malformed(why: impl std::fmt::Display) -> ApiError {
-    ApiError::illegal(format!("the multipart/form-data body is malformed: {why}"))
+fn malformed(reason: impl std::fmt::Display) -> ApiError {
+    ApiError::illegal(format!("the multipart/form-data body is malformed: {reason}"))
 }
 
 /// The fields and file of a multipart form.
 #[derive(Debug, Default)]
-pub(crate) struct Sent {
+pub(crate) struct MultipartForm {
     pub(crate) fields: Vec<(String, String)>,
     pub(crate) file: Option<Bytes>,
 }
 
-async fn fields(body: Bytes, boundary: &str, takes_file: bool) -> Result<Sent, ApiError> {
+async fn fields(body: Bytes, boundary: &str, accepts_file: bool) -> Result<MultipartForm, ApiError> {
     let mut parts = Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
     let (mut fields, mut file) = (Vec::new(), None);
     while let Some(part) = parts.next_field().await.map_err(malformed)? {
         let name = part.name().ok_or_else(|| malformed("a field has no name in UTF-8"))?.to_owned();
-        if part.file_name().is_some() && takes_file && file.is_none() {
+        if part.file_name().is_some() && accepts_file && file.is_none() {
             file = Some(part.bytes().await.map_err(malformed)?);
             continue;
         }
@@ -100,16 +100,16 @@ async fn fields(body: Bytes, boundary: &str, takes_file: bool) -> Result<Sent, A
             let text = format!("Param '{name}' is sent as a file; send its text as an ordinary field");
             return Err(ApiError::illegal(text));
         }
-        if fields.len() == MOST {
-            return Err(ApiError::too_many_params(MOST));
+        if fields.len() == MAX_PARAMS {
+            return Err(ApiError::too_many_params(MAX_PARAMS));
         }
-        let charset = ContentType::of(part.headers()).charset().map(str::to_owned);
+        let charset = ContentType::from_headers(part.headers()).charset().map(str::to_owned);
         let bytes = part.bytes().await.map_err(malformed)?;
         let value = String::from_utf8(bytes.into()).map_err(|_| ApiError::not_utf8(&name))?;
         check_charset(&name, &value, charset.as_deref())?;
         fields.push((name, value));
     }
-    Ok(Sent { fields, file })
+    Ok(MultipartForm { fields, file })
 }
 
 #[cfg(test)]
@@ -124,22 +124,22 @@ mod tests {
     }
 
     #[test]
-    fn a_type_is_read_in_whichever_case_and_quoted_or_not() {
+    fn content_type_ignores_case_and_quotes() {
         let of = |kind| {
             let headers = headers(kind);
-            let kind = ContentType::of(&headers);
+            let kind = ContentType::from_headers(&headers);
             (kind.is_form(), kind.charset().map(str::to_owned))
         };
         assert_eq!(of("application/x-www-form-urlencoded"), (true, None));
         assert_eq!(of("Application/X-WWW-Form-Urlencoded ; Charset=\"GBK\""), (true, Some("GBK".into())));
         assert_eq!(of("text/plain; a=b; charset=utf-8"), (true, Some("utf-8".into())));
         assert_eq!(of("application/json"), (false, None));
-        assert!(ContentType::of(&HeaderMap::new()).is_form());
+        assert!(ContentType::from_headers(&HeaderMap::new()).is_form());
     }
 
     fn read(body: &[u8]) -> Result<Vec<(String, String)>, String> {
         let read = fields(Bytes::copy_from_slice(body), "x-1", false).now_or_never().unwrap();
-        read.map(|sent| sent.fields).map_err(|error| error.text().into_owned())
+        read.map(|form| form.fields).map_err(|error| error.text().into_owned())
     }
 
     fn part(name: &str, value: &[u8]) -> Vec<u8> {
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_form_is_refused_with_the_reason() {
+    fn malformed_form_is_rejected_with_a_reason() {
         let whole = [part("port", b"80"), b"--x-1--\r\n".to_vec()].concat();
         assert_eq!(read(&whole), Ok(vec![("port".into(), "80".into())]));
         for cut in 1..whole.len() - 2 {
@@ -158,10 +158,10 @@ mod tests {
         assert_eq!(read(&gbk).unwrap_err(), ApiError::not_utf8("owner").text());
         let file = String::from_utf8(whole).unwrap().replace("\"port\"", "\"port\"; filename=\"a.txt\"");
         assert!(read(file.as_bytes()).unwrap_err().starts_with("Param 'port' is sent as a file"));
-        let sent =
+        let form =
             fields(Bytes::copy_from_slice(file.as_bytes()), "x-1", true).now_or_never().unwrap().unwrap();
-        assert_eq!((sent.file.as_deref(), sent.fields.len()), (Some(&b"80"[..]), 0));
-        let many = part("a", b"").repeat(MOST + 1);
+        assert_eq!((form.file.as_deref(), form.fields.len()), (Some(&b"80"[..]), 0));
+        let many = part("a", b"").repeat(MAX_PARAMS + 1);
         assert!(read(&many).unwrap_err().contains("more than 1000 parameters"));
     }
 
@@ -169,7 +169,9 @@ mod tests {
     fn a_multipart_form_needs_its_boundary() {
         let body = [part("port", b"80"), b"--x-1--".to_vec()].concat().into();
         let of = |kind| {
-            ContentType::of(&headers(kind)).fields(&body, false).map(|sent| Params::from_iter(sent.fields))
+            ContentType::from_headers(&headers(kind))
+                .fields(&body, false)
+                .map(|form| Params::from_iter(form.fields))
         };
         assert_eq!(of("Multipart/Form-Data; boundary=\"x-1\"").unwrap().get("port"), Some("80"));
         assert!(of("multipart/form-data").unwrap_err().text().contains("names no boundary"));
@@ -178,7 +180,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn fields_are_read_as_they_were_written(
+        fn fields_round_trip(
             pairs in prop::collection::vec(("[a-zA-Z.;= \u{e9}]{1,9}", "[ -~\r\n\u{e9}\u{5f20}]{0,20}"), 0..9),
         ) {
             let mut body: Vec<u8> =
@@ -188,7 +190,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_fields_or_refused(
+        fn arbitrary_bytes_do_not_panic(
             pieces in prop::collection::vec(prop_oneof![
                 Just(b"--x-1".to_vec()), Just(b"\r\n".to_vec()), Just(b"--".to_vec()), Just(b"\r\n\r\n".to_vec()),
                 Just(b"Content-Disposition: form-data; name=".to_vec()), Just(b"\"a\\\"".to_vec()),

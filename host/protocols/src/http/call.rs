@@ -1,18 +1,18 @@
 //! The request type that HTTP handlers receive.
 
-use super::catalog::{RouteCatalog, Version};
+use super::auditor::Auditor;
+use super::catalog::{ApiVersion, RouteCatalog};
 use super::client_address::client_address;
-use super::credentials::{Presented, is_local};
+use super::credentials::{AuthorizationHeader, is_local};
 use super::error::ApiError;
 use super::header::header_text;
-use super::params::{Params, Spelling};
-use super::recorder::Recorder;
-use crate::access::{self, Denied};
+use super::params::{BoolSyntax, Params};
+use crate::access::{self, AccessDenied};
 use bytes::Bytes;
 use http::header::{HeaderMap, HeaderName, USER_AGENT};
 use http::request::Parts;
-use muster_core::access::{Action, Place, Right, Who};
-use muster_core::targets::Targets;
+use muster_core::access::{AccessRequirement, Action, Principal, ResourceRef};
+use muster_core::targets::TargetAllowList;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -22,11 +22,11 @@ use tokio::time::Instant;
 const CLIENT_VERSION: HeaderName = HeaderName::from_static("client-version");
 
 /// A fully read request.
-pub struct Asked<'a> {
+pub struct HttpRequest<'a> {
     /// Authenticates and authorizes callers.
-    pub(super) guard: &'a Arc<dyn Recorder>,
+    pub(super) guard: &'a Arc<dyn Auditor>,
     /// Proxies trusted to report the client's address.
-    pub proxies: &'a Targets,
+    pub proxies: &'a TargetAllowList,
     /// The routes and their statistics.
     pub router: &'a dyn RouteCatalog,
     /// Method, URI and headers.
@@ -42,84 +42,89 @@ pub struct Asked<'a> {
     /// The peer's socket address.
     pub peer: SocketAddr,
     /// The caller, who may be anonymous.
-    pub who: Who,
+    pub principal: Principal,
     /// The permission that the route requires.
-    pub right: Right,
+    pub requirement: AccessRequirement,
     /// The route's API version.
-    pub version: Version,
+    pub version: ApiVersion,
     /// When the request head was read.
-    pub began: Instant,
+    pub started: Instant,
 }
 
 /// A request together with its route's state.
-pub struct Call<'a, S> {
+pub struct HttpCall<'a, S> {
     /// The route's state.
     pub app: &'a S,
-    asked: &'a Asked<'a>,
+    request: &'a HttpRequest<'a>,
 }
 
-impl<'a, S> Call<'a, S> {
-    pub(super) fn new(app: &'a S, asked: &'a Asked<'a>) -> Self {
-        Self { app, asked }
+impl<'a, S> HttpCall<'a, S> {
+    pub(super) fn new(app: &'a S, request: &'a HttpRequest<'a>) -> Self {
+        Self { app, request }
     }
 
     /// Returns the same request with another state.
-    pub fn to<T>(&self, app: &'a T) -> Call<'a, T> {
-        Call { app, asked: self.asked }
+    pub fn with_state<T>(&self, app: &'a T) -> HttpCall<'a, T> {
+        HttpCall { app, request: self.request }
     }
 }
 
-impl<'a, S> Deref for Call<'a, S> {
-    type Target = Asked<'a>;
+impl<'a, S> Deref for HttpCall<'a, S> {
+    type Target = HttpRequest<'a>;
 
-    fn deref(&self) -> &Asked<'a> {
-        self.asked
+    fn deref(&self) -> &HttpRequest<'a> {
+        self.request
     }
 }
 
-impl Asked<'_> {
+impl HttpRequest<'_> {
     /// Checks that the caller may perform the route's action on `resource`.
     ///
     /// # Errors
     /// Returns 403 otherwise.
-    pub fn allow<'p>(&self, place: impl Into<Place<'p>>) -> Result<(), ApiError> {
-        let action = match self.right {
-            Right::To(action, _) => action,
-            Right::Open | Right::SignedIn => Action::Read,
+    pub fn authorize<'p>(&self, resource: impl Into<ResourceRef<'p>>) -> Result<(), ApiError> {
+        let action = match self.requirement {
+            AccessRequirement::Permission(action, _) => action,
+            AccessRequirement::Public | AccessRequirement::Authenticated => Action::Read,
         };
-        self.allow_to(action, place)
+        self.authorize_action(action, resource)
     }
 
     /// Checks that the caller may perform `action` on `resource`.
     ///
     /// # Errors
     /// Returns 403 otherwise.
-    pub fn allow_to<'p>(&self, action: Action, place: impl Into<Place<'p>>) -> Result<(), ApiError> {
-        let place = place.into();
-        if let Some(lockout) = self.who.lockout(action, &place) {
+    pub fn authorize_action<'p>(
+        &self,
+        action: Action,
+        resource: impl Into<ResourceRef<'p>>,
+    ) -> Result<(), ApiError> {
+        let resource = resource.into();
+        if let Some(lockout) = self.principal.lockout(action, &resource) {
             self.guard.report_lockout(self.client_ip(), self.agent(), &lockout);
         }
-        if self.who.may(action, &place) { Ok(()) } else { Err(Denied::Forbidden.into()) }
+        if self.principal.allows(action, &resource) { Ok(()) } else { Err(AccessDenied::Forbidden.into()) }
     }
 
     /// Authenticates the caller of an open route, for a variant of the request that needs `right`.
     ///
     /// # Errors
     /// 403 if the caller lacks the right.
-    pub async fn require(&self, right: Right) -> Result<(), ApiError> {
-        let presented = Presented::of(&self.head.headers);
+    pub async fn require(&self, requirement: AccessRequirement) -> Result<(), ApiError> {
+        let presented = AuthorizationHeader::parse(&self.head.headers);
         let credentials = presented.credentials((self.head, &self.params, self.body), || self.client_ip());
         let preview = |lockout: Option<_>| {
             lockout.inspect(|lockout| self.guard.report_lockout(self.client_ip(), self.agent(), lockout));
         };
-        access::admit(&**self.guard, right, credentials, || is_local(self.head, self.peer), preview).await?;
+        access::admit(&**self.guard, requirement, credentials, || is_local(self.head, self.peer), preview)
+            .await?;
         Ok(())
     }
 
     /// Returns a check of whether the caller may still be notified about a place, for a request that is held.
-    pub fn notification_check(&self) -> impl Fn(&Place<'_>) -> bool + Send + use<> {
-        let (guard, login, address) = (self.guard.clone(), self.who.login.clone(), self.client_ip());
-        move |place| guard.may_receive(login.as_deref(), address, place)
+    pub fn notification_check(&self) -> impl Fn(&ResourceRef<'_>) -> bool + Send + use<> {
+        let (guard, login, address) = (self.guard.clone(), self.principal.login.clone(), self.client_ip());
+        move |resource| guard.may_receive(login.as_deref(), address, resource)
     }
 
     fn client_ip(&self) -> IpAddr {
@@ -127,8 +132,8 @@ impl Asked<'_> {
     }
 
     /// Returns whether the caller may read `resource`, for filtering lists.
-    pub fn sees<'p>(&self, place: impl Into<Place<'p>>) -> bool {
-        self.who.may(Action::Read, &place.into())
+    pub fn may_read<'p>(&self, resource: impl Into<ResourceRef<'p>>) -> bool {
+        self.principal.allows(Action::Read, &resource.into())
     }
 
     /// Returns `User-Agent`, or else `Client-Version`.
@@ -152,15 +157,15 @@ impl Asked<'_> {
     }
 
     /// Returns the boolean syntax of this API version.
-    pub fn spelling(&self) -> Spelling {
+    pub fn bool_syntax(&self) -> BoolSyntax {
         match self.version {
-            Version::V1 => Spelling::Loose,
-            Version::V2 | Version::V3 => Spelling::Strict,
+            ApiVersion::V1 => BoolSyntax::Loose,
+            ApiVersion::V2 | ApiVersion::V3 => BoolSyntax::Strict,
         }
     }
 }
 
-/// See [`Asked::agent`].
+/// See [`HttpRequest::agent`].
 pub fn agent(headers: &HeaderMap) -> &str {
     let text = |name: HeaderName| header_text(headers, name);
     text(USER_AGENT).filter(|agent| !agent.is_empty()).or_else(|| text(CLIENT_VERSION)).unwrap_or_default()

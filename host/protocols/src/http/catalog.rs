@@ -1,24 +1,24 @@
 //! The read-only view of the routes that request handlers get.
 
-use muster_base::tally::Tallied;
-use muster_core::access::Right;
+use muster_base::request_stats::RequestStatsSnapshot;
+use muster_core::access::AccessRequirement;
 
 /// Metric labels of the status classes.
-pub const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
+pub const STATUS_CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
 
 /// Statistics of one route.
-pub struct Answered<'a> {
+pub struct RouteStats<'a> {
     /// The accepted methods.
     pub method: &'static str,
     /// The route's pattern, never a client-supplied path.
     pub route: &'a str,
-    /// Statistics by [`CLASSES`].
-    pub tallied: Tallied<{ CLASSES.len() }>,
+    /// Statistics by [`STATUS_CLASSES`].
+    pub snapshot: RequestStatsSnapshot<{ STATUS_CLASSES.len() }>,
 }
 
 /// Version of the Nacos API. Names, booleans and required parameters differ between versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Version {
+pub enum ApiVersion {
     /// Grouped names and loose booleans.
     V1,
     /// Plain names with a separate group.
@@ -30,8 +30,8 @@ pub enum Version {
 /// Lists the routes of a server and their statistics.
 pub trait RouteCatalog: Sync {
     /// Returns the methods, the path and the required permission of each route.
-    fn declared(&self) -> Box<dyn Iterator<Item = (&'static str, &str, Right)> + '_>;
+    fn declared(&self) -> Box<dyn Iterator<Item = (&'static str, &str, AccessRequirement)> + '_>;
 
     /// Returns the statistics of the routes that have received a request.
-    fn answered(&self) -> Box<dyn Iterator<Item = Answered<'_>> + '_>;
+    fn answered(&self) -> Box<dyn Iterator<Item = RouteStats<'_>> + '_>;
 }

@@ -2,7 +2,7 @@
 
 use http::header::{HeaderMap, HeaderName, HeaderValue, VIA};
 use muster_base::self_connections;
-use muster_core::targets::Targets;
+use muster_core::targets::TargetAllowList;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Once;
 
@@ -13,13 +13,13 @@ const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 ///
 /// Each proxy appends the address of its peer to `X-Forwarded-For`, so the header is read from the right. Everything to the left
 /// of the first untrusted or malformed entry was written by the client. `X-Real-IP` is used if there is no such header.
-pub fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &Targets) -> String {
+pub fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &TargetAllowList) -> String {
     let name = if headers.contains_key(FORWARDED_FOR) { FORWARDED_FOR } else { REAL_IP };
     let lines = headers.get_all(name).into_iter().rev();
     let peer = peer.to_canonical();
     let mut client = peer;
     for entry in lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')) {
-        if proxies.judge(client).is_err() {
+        if proxies.check(client).is_err() {
             if client == peer {
                 warn_of_untrusted_proxy(peer, proxies);
             }
@@ -40,9 +40,9 @@ fn parse_hop(entry: &[u8]) -> Option<IpAddr> {
 }
 
 /// Logs, once per process, the setting that an unlisted load balancer needs.
-fn warn_of_untrusted_proxy(peer: IpAddr, proxies: &Targets) {
+fn warn_of_untrusted_proxy(peer: IpAddr, proxies: &TargetAllowList) {
     static WARNING: Once = Once::new();
-    if WARNING.is_completed() || Targets::private().judge(peer).is_err() {
+    if WARNING.is_completed() || TargetAllowList::private().check(peer).is_err() {
         return;
     }
     WARNING.call_once(|| {
@@ -54,7 +54,7 @@ fn warn_of_untrusted_proxy(peer: IpAddr, proxies: &Targets) {
     });
 }
 
-fn setting_that_trusts(peer: IpAddr, proxies: &Targets) -> String {
+fn setting_that_trusts(peer: IpAddr, proxies: &TargetAllowList) -> String {
     let listed: String = proxies.rules().iter().map(|rule| format!("\"{rule}\", ")).collect();
     format!("http.proxies = [{listed}\"{peer}\"]")
 }
@@ -71,7 +71,7 @@ pub(super) fn mark_as_relayed(headers: &mut HeaderMap) {
 mod tests {
     use super::*;
 
-    fn client(peer: &str, lines: &[(&'static str, &[u8])], proxies: &Targets) -> String {
+    fn client(peer: &str, lines: &[(&'static str, &[u8])], proxies: &TargetAllowList) -> String {
         let line = |(name, value): &(&'static str, &[u8])| {
             (HeaderName::from_static(name), HeaderValue::from_bytes(value).unwrap())
         };
@@ -81,7 +81,8 @@ mod tests {
     #[test]
     fn the_header_is_read_from_the_right_past_trusted_proxies() {
         let proxies =
-            Targets::new(["loopback", "10.9.0.0/16"].map(|rule| rule.parse().unwrap()).into()).unwrap();
+            TargetAllowList::new(["loopback", "10.9.0.0/16"].map(|rule| rule.parse().unwrap()).into())
+                .unwrap();
         for (header, expected) in [
             (&b"10.1.1.1"[..], "10.1.1.1"),
             (b"127.0.0.1, 10.1.1.1", "10.1.1.1"),
@@ -102,7 +103,7 @@ mod tests {
 
     #[test]
     fn all_lines_count_and_x_real_ip_is_the_fallback() {
-        let proxies = Targets::loopback();
+        let proxies = TargetAllowList::loopback();
         let (forged, real) = (("x-forwarded-for", &b"10.2.2.2"[..]), ("x-real-ip", &b"10.3.3.3"[..]));
         assert_eq!(client("::1", &[forged, real, ("x-forwarded-for", b"10.1.1.1")], &proxies), "10.1.1.1");
         assert_eq!(client("::1", &[real], &proxies), "10.3.3.3");
@@ -110,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_private_address_is_not_trusted_by_default() {
-        let proxies = super::super::Settings::default().proxies;
+        let proxies = super::super::FrontendSettings::default().proxies;
         for name in ["x-forwarded-for", "x-real-ip"] {
             assert_eq!(client("10.1.1.1", &[(name, b"127.0.0.1")], &proxies), "10.1.1.1");
         }

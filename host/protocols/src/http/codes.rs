@@ -2,7 +2,7 @@
 
 /// A result code and its fixed message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Code {
+pub struct ResultCode {
     /// The `code` field.
     pub number: u32,
     /// The `message` field.
@@ -13,10 +13,10 @@ macro_rules! codes {
     ($($name:ident = $number:literal, $message:literal;)*) => {
         $(
             #[doc = concat!($message, " (", stringify!($number), ")")]
-            pub const $name: Code = Code { number: $number, message: $message };
+            pub const $name: ResultCode = ResultCode { number: $number, message: $message };
         )*
         #[cfg(test)]
-        const ALL: &[Code] = &[$($name),*];
+        const ALL: &[ResultCode] = &[$($name),*];
     };
 }
 
@@ -90,11 +90,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_code_has_two_meanings() {
+    fn codes_are_unique() {
         let mut numbers: Vec<u32> = ALL.iter().map(|code| code.number).collect();
         numbers.sort_unstable();
         numbers.dedup();
         assert_eq!(numbers.len(), ALL.len());
-        assert_eq!(SERVICE_NOT_EXIST, Code { number: 21008, message: "service not exist" });
+        assert_eq!(SERVICE_NOT_EXIST, ResultCode { number: 21008, message: "service not exist" });
     }
 }

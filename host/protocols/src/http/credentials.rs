@@ -4,7 +4,7 @@
 
 use super::header::header_text;
 use super::params::Params;
-use crate::access::{Credentials, SIGNED, Signed};
+use crate::access::{Credentials, SIGNATURE_SCHEME, SignedRequest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
@@ -18,18 +18,22 @@ static USERNAME: HeaderName = HeaderName::from_static("username");
 static PASSWORD: HeaderName = HeaderName::from_static("password");
 
 /// A parsed `Authorization` header.
-pub(super) struct Presented<'a> {
+pub(super) struct AuthorizationHeader<'a> {
     token: Option<&'a str>,
     signature: Option<&'a str>,
     basic: Option<(String, String)>,
 }
 
-impl<'a> Presented<'a> {
+impl<'a> AuthorizationHeader<'a> {
     /// Ignores unknown schemes.
-    pub(super) fn of(headers: &'a HeaderMap) -> Self {
+    pub(super) fn parse(headers: &'a HeaderMap) -> Self {
         let value = header_text(headers, AUTHORIZATION).unwrap_or_default();
         let after = |scheme: &str| value.strip_prefix(scheme).map(str::trim).filter(|rest| !rest.is_empty());
-        Self { token: after("Bearer "), signature: after(SIGNED), basic: after("Basic ").and_then(basic) }
+        Self {
+            token: after("Bearer "),
+            signature: after(SIGNATURE_SCHEME),
+            basic: after("Basic ").and_then(basic),
+        }
     }
 
     /// Returns the credentials, with Nacos's order of precedence.
@@ -40,12 +44,12 @@ impl<'a> Presented<'a> {
     ) -> Credentials<'a> {
         let header =
             |name: &HeaderName| header_text(&head.headers, name).filter(|value| !value.trim().is_empty());
-        let given = |name: &HeaderName| params.credential(name.as_str()).or_else(|| header(name));
-        let token = self.token.or_else(|| given(&TOKEN).map(str::trim));
-        let login = || given(&USERNAME).map(str::trim).zip(given(&PASSWORD));
+        let lookup = |name: &HeaderName| params.credential(name.as_str()).or_else(|| header(name));
+        let token = self.token.or_else(|| lookup(&TOKEN).map(str::trim));
+        let login = || lookup(&USERNAME).map(str::trim).zip(lookup(&PASSWORD));
         let basic = || self.basic.as_ref().map(|(name, password)| (&**name, &**password));
         let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
-        let signed = Signed { method: head.method.as_str(), target, body };
+        let signed = SignedRequest { method: head.method.as_str(), target, body };
         let login = if token.is_some() { None } else { login().or_else(basic) };
         let signature = self.signature.map(|signature| (signature, signed));
         // The address is needed only for login throttling.
@@ -69,16 +73,17 @@ pub(super) fn is_local(head: &Parts, peer: SocketAddr) -> bool {
     let text = |name| head.headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let host = text(HOST).map(str::to_owned).or_else(|| head.uri.host().map(str::to_owned));
     let origin = text(ORIGIN).map(|origin| origin.parse::<Uri>().ok());
-    let is_of_page = |site: &str| !matches!(site, "none" | "same-origin");
+    let is_cross_origin = |site: &str| !matches!(site, "none" | "same-origin");
     peer.ip().to_canonical().is_loopback()
         && !FORWARDED.iter().any(|name| head.headers.contains_key(*name))
-        && host.is_none_or(|host| is_own(&host))
-        && origin.is_none_or(|origin| origin.is_some_and(|origin| origin.host().is_some_and(is_own)))
-        && !head.headers.get("sec-fetch-site").is_some_and(|site| site.to_str().map_or(true, is_of_page))
+        && host.is_none_or(|host| is_loopback_host(&host))
+        && origin
+            .is_none_or(|origin| origin.is_some_and(|origin| origin.host().is_some_and(is_loopback_host)))
+        && !head.headers.get("sec-fetch-site").is_some_and(|site| site.to_str().map_or(true, is_cross_origin))
 }
 
 /// Returns whether `host`, with an optional port, always denotes this machine.
-fn is_own(host: &str) -> bool {
+fn is_loopback_host(host: &str) -> bool {
     let bare = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.rsplit_once(':').filter(|(name, _)| !name.contains(':')).map_or(host, |(name, _)| name),
@@ -102,14 +107,14 @@ mod tests {
 
     fn found(headers: &[(&str, &str)], query: &str) -> (Option<String>, Option<(String, String)>) {
         let (head, params) = (head(headers), Params::parse(Some(query), b"").unwrap());
-        let presented = Presented::of(&head.headers);
-        let found = presented.credentials((&head, &params, b""), || IpAddr::from([127, 0, 0, 1]));
+        let authorization = AuthorizationHeader::parse(&head.headers);
+        let found = authorization.credentials((&head, &params, b""), || IpAddr::from([127, 0, 0, 1]));
         let login = found.login.map(|(name, password)| (name.to_owned(), password.to_owned()));
         (found.token.map(str::to_owned), login)
     }
 
     #[test]
-    fn a013_a014_a015_credentials_are_found_wherever_clients_put_them() {
+    fn a013_a014_a015_credentials_are_found_in_headers_and_parameters() {
         let token = |text: &str| (Some(text.to_owned()), None);
         assert_eq!(found(&[("authorization", "Bearer t")], ""), token("t"));
         assert_eq!(found(&[], "accessToken=t&username=u&password=p"), token("t"));
@@ -131,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_and_a_proxy_are_not_the_machine_itself() {
+    fn cross_origin_and_proxied_requests_are_not_local() {
         let local = |headers: &[(&str, &str)], peer: &str| is_local(&head(headers), peer.parse().unwrap());
         for host in ["127.0.0.1:8848", "localhost", "LOCALHOST:8848", "[::1]:8848", "127.0.0.9"] {
             assert!(local(&[("host", host)], "127.0.0.1:5000"), "{host}");

@@ -1,16 +1,16 @@
 //! API errors, and their rendering for each API version.
 
-use super::codes::{self, Code};
-use crate::access::Denied;
+use super::codes::{self, ResultCode};
+use crate::access::AccessDenied;
 use http::StatusCode;
 use muster_base::incident::incident;
-use muster_core::validate::ParamProblem;
+use muster_core::validate::InvalidParam;
 use std::borrow::Cow;
 use std::fmt;
 
 /// The format in which an API renders errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Dialect {
+pub enum ErrorFormat {
     /// v1: plain text.
     Text,
     /// v1 core and console: `{"code":200,"message":…,"data":…}`
@@ -23,22 +23,22 @@ pub enum Dialect {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ApiError {
     pub(super) status: StatusCode,
-    pub(super) kind: Kind,
+    pub(super) kind: ApiErrorKind,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Kind {
+pub(super) enum ApiErrorKind {
     /// A missing parameter: its name, its Java type, whether Nacos leaves the check to its framework, and a
     /// hint if it may be in an unparsed body.
-    Missing { name: &'static str, kind: &'static str, framework: bool, elsewhere: String },
+    Missing { name: &'static str, kind: &'static str, framework: bool, hint: String },
     /// A message and the envelope's code.
-    Coded { code: Code, text: Cow<'static, str> },
+    Coded { code: ResultCode, text: Cow<'static, str> },
     /// A parameter validation error, sent as plain text in every format.
-    Bare(String),
+    Plain(String),
     /// A server error. The text becomes the envelope's message.
-    Fault(String),
+    Server(String),
     /// Access is denied.
-    Denied(Denied),
+    Denied(AccessDenied),
 }
 
 impl ApiError {
@@ -54,7 +54,7 @@ impl ApiError {
 
     /// As [`ApiError::missing`], for a parameter of another Java type.
     pub fn missing_kind(name: &'static str, kind: &'static str, framework: bool) -> Self {
-        let kind = Kind::Missing { name, kind, framework, elsewhere: String::new() };
+        let kind = ApiErrorKind::Missing { name, kind, framework, hint: String::new() };
         Self { status: StatusCode::BAD_REQUEST, kind }
     }
 
@@ -70,9 +70,7 @@ impl ApiError {
 
     /// A parameter that is not UTF-8 (400). Other charsets are never guessed.
     pub fn not_utf8(name: &str) -> Self {
-        Self::illegal(format!(
-            "Param '{name}' is not UTF-8 text: send it in UTF-8."
-        ))
+        Self::illegal(format!("Param '{name}' is not UTF-8 text: send it in UTF-8."))
     }
 
     /// A non-ASCII parameter whose declared `charset` is not UTF-8 (400).
@@ -84,15 +82,15 @@ impl ApiError {
     }
 
     /// More than `max` parameters (400).
-    pub fn too_many_params(most: usize) -> Self {
-        Self::illegal(format!("the request has more than {most} parameters"))
+    pub fn too_many_params(max: usize) -> Self {
+        Self::illegal(format!("the request has more than {max} parameters"))
     }
 
     /// If a parameter is missing, adds a hint that a body of type `kind` is not searched for parameters.
     #[must_use]
-    pub fn beside_body_of(mut self, kind: &str) -> Self {
-        if let Kind::Missing { elsewhere, .. } = &mut self.kind {
-            *elsewhere = format!(
+    pub fn with_body_hint(mut self, kind: &str) -> Self {
+        if let ApiErrorKind::Missing { hint, .. } = &mut self.kind {
+            *hint = format!(
                 " (the body is '{kind}', which is not searched for parameters: send \
                  'application/x-www-form-urlencoded')"
             );
@@ -101,33 +99,33 @@ impl ApiError {
     }
 
     /// An error with a specific status and code.
-    pub fn coded(status: StatusCode, code: Code, text: impl Into<Cow<'static, str>>) -> Self {
-        Self { status, kind: Kind::Coded { code, text: text.into() } }
+    pub fn coded(status: StatusCode, code: ResultCode, text: impl Into<Cow<'static, str>>) -> Self {
+        Self { status, kind: ApiErrorKind::Coded { code, text: text.into() } }
     }
 
     /// A bad request (400) with a specific code.
-    pub fn refused(code: Code, text: impl Into<Cow<'static, str>>) -> Self {
+    pub fn bad_request(code: ResultCode, text: impl Into<Cow<'static, str>>) -> Self {
         Self::coded(StatusCode::BAD_REQUEST, code, text)
     }
 
     /// A missing resource (404).
-    pub fn not_found(code: Code, text: impl Into<Cow<'static, str>>) -> Self {
+    pub fn not_found(code: ResultCode, text: impl Into<Cow<'static, str>>) -> Self {
         Self::coded(StatusCode::NOT_FOUND, code, text)
     }
 
     /// A server error (500) whose text the client may see.
-    pub fn fault(error: &impl fmt::Display) -> Self {
-        Self { status: StatusCode::INTERNAL_SERVER_ERROR, kind: Kind::Fault(error.to_string()) }
+    pub fn server_error(error: &impl fmt::Display) -> Self {
+        Self { status: StatusCode::INTERNAL_SERVER_ERROR, kind: ApiErrorKind::Server(error.to_string()) }
     }
 
     /// A server error (500) whose cause is logged. The client gets an incident id.
     pub fn internal(error: &impl fmt::Display) -> Self {
-        Self::fault(&incident(error))
+        Self::server_error(&incident(error))
     }
 
     /// The node is overloaded, stopping or without a quorum (503).
     pub fn unavailable(error: &impl fmt::Display) -> Self {
-        Self { status: StatusCode::SERVICE_UNAVAILABLE, kind: Kind::Fault(error.to_string()) }
+        Self { status: StatusCode::SERVICE_UNAVAILABLE, kind: ApiErrorKind::Server(error.to_string()) }
     }
 
     /// Returns the HTTP status.
@@ -136,47 +134,47 @@ impl ApiError {
     }
 
     /// Returns whether the node, rather than the request, caused the error.
-    pub fn is_fault(&self) -> bool {
-        matches!(self.kind, Kind::Fault(_))
+    pub fn is_server_error(&self) -> bool {
+        matches!(self.kind, ApiErrorKind::Server(_))
     }
 
     /// Returns the message as v1 words it.
     pub fn text(&self) -> Cow<'_, str> {
         match &self.kind {
-            Kind::Missing { name, framework: false, elsewhere, .. } => {
-                format!("Param '{name}' is required.{elsewhere}").into()
+            ApiErrorKind::Missing { name, framework: false, hint, .. } => {
+                format!("Param '{name}' is required.{hint}").into()
             }
-            Kind::Missing { name, framework: true, elsewhere, .. } => {
-                format!("Parameter '{name}' is missing{elsewhere}").into()
+            ApiErrorKind::Missing { name, framework: true, hint, .. } => {
+                format!("Parameter '{name}' is missing{hint}").into()
             }
-            Kind::Coded { text, .. } => text.as_ref().into(),
-            Kind::Bare(text) | Kind::Fault(text) => text.as_str().into(),
-            Kind::Denied(denied) => denied.to_string().into(),
+            ApiErrorKind::Coded { text, .. } => text.as_ref().into(),
+            ApiErrorKind::Plain(text) | ApiErrorKind::Server(text) => text.as_str().into(),
+            ApiErrorKind::Denied(denied) => denied.to_string().into(),
         }
     }
 
     /// Returns the reason if access was denied.
-    pub fn denied(&self) -> Option<Denied> {
+    pub fn denied(&self) -> Option<AccessDenied> {
         match self.kind {
-            Kind::Denied(denied) => Some(denied),
+            ApiErrorKind::Denied(denied) => Some(denied),
             _ => None,
         }
     }
 }
 
-impl From<Denied> for ApiError {
-    fn from(denied: Denied) -> Self {
+impl From<AccessDenied> for ApiError {
+    fn from(denied: AccessDenied) -> Self {
         let status = match denied {
-            Denied::Slowed(_) | Denied::TooOften(_) => StatusCode::TOO_MANY_REQUESTS,
+            AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::FORBIDDEN,
         };
-        Self { status, kind: Kind::Denied(denied) }
+        Self { status, kind: ApiErrorKind::Denied(denied) }
     }
 }
 
-impl From<ParamProblem> for ApiError {
-    fn from(problem: ParamProblem) -> Self {
-        Self { status: StatusCode::BAD_REQUEST, kind: Kind::Bare(problem.to_string()) }
+impl From<InvalidParam> for ApiError {
+    fn from(problem: InvalidParam) -> Self {
+        Self { status: StatusCode::BAD_REQUEST, kind: ApiErrorKind::Plain(problem.to_string()) }
     }
 }
 
@@ -185,51 +183,51 @@ mod tests {
     use super::*;
     use http_body_util::BodyExt;
 
-    async fn body(error: &ApiError, dialect: Dialect) -> String {
-        let bytes = error.render(dialect).into_body().collect().await.unwrap();
+    async fn body(error: &ApiError, format: ErrorFormat) -> String {
+        let bytes = error.render(format).into_body().collect().await.unwrap();
         String::from_utf8(bytes.to_bytes().to_vec()).unwrap()
     }
 
     #[tokio::test]
-    async fn n051_n052_n170_a_missing_parameter_is_named_in_each_dialect() {
+    async fn n051_n052_n170_missing_parameter_is_named_in_each_format() {
         let error = ApiError::missing("ip");
         assert_eq!(error.status(), StatusCode::BAD_REQUEST);
-        assert_eq!(body(&error, Dialect::Text).await, "Param 'ip' is required.");
+        assert_eq!(body(&error, ErrorFormat::Text).await, "Param 'ip' is required.");
         assert_eq!(
-            body(&error, Dialect::Envelope).await,
+            body(&error, ErrorFormat::Envelope).await,
             r#"{"code":10000,"message":"parameter missing","data":"Required parameter 'ip' type String is not present"}"#
         );
         assert_eq!(
-            body(&ApiError::missing_in_framework("entry"), Dialect::Text).await,
+            body(&ApiError::missing_in_framework("entry"), ErrorFormat::Text).await,
             "Parameter 'entry' is missing"
         );
     }
 
     #[tokio::test]
-    async fn a_missing_parameter_may_be_in_a_body_that_is_not_read() {
-        let error = ApiError::missing("ip").beside_body_of("application/json");
-        let text = body(&error, Dialect::Text).await;
+    async fn missing_parameter_hints_at_an_unparsed_body() {
+        let error = ApiError::missing("ip").with_body_hint("application/json");
+        let text = body(&error, ErrorFormat::Text).await;
         assert!(text.starts_with("Param 'ip' is required. (the body is 'application/json'"), "{text}");
-        assert!(body(&error, Dialect::Envelope).await.contains("is not present (the body is"));
+        assert!(body(&error, ErrorFormat::Envelope).await.contains("is not present (the body is"));
         let other = ApiError::illegal("no");
-        assert_eq!(other.clone().beside_body_of("application/json"), other);
+        assert_eq!(other.clone().with_body_hint("application/json"), other);
     }
 
     #[tokio::test]
-    async fn broken_limits_are_bare_text_in_every_dialect() {
-        let error = ApiError::from(ParamProblem::Port);
+    async fn validation_errors_are_plain_text_in_every_format() {
+        let error = ApiError::from(InvalidParam::Port);
         let text = "Param 'port' is illegal, the value should be between 0 and 65535.";
-        assert_eq!(body(&error, Dialect::Text).await, text);
-        assert_eq!(body(&error, Dialect::Envelope).await, text);
+        assert_eq!(body(&error, ErrorFormat::Text).await, text);
+        assert_eq!(body(&error, ErrorFormat::Envelope).await, text);
     }
 
     #[tokio::test]
-    async fn a_fault_puts_its_text_into_the_message() {
-        let error = ApiError::fault(&"no leader");
+    async fn server_error_text_is_the_envelope_message() {
+        let error = ApiError::server_error(&"no leader");
         assert_eq!(
-            body(&error, Dialect::Envelope).await,
+            body(&error, ErrorFormat::Envelope).await,
             r#"{"code":30000,"message":"no leader","data":null}"#
         );
-        assert!(error.is_fault() && !ApiError::missing("x").is_fault());
+        assert!(error.is_server_error() && !ApiError::missing("x").is_server_error());
     }
 }

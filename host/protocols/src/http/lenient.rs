@@ -1,60 +1,64 @@
 //! Lenient JSON scalars for old clients, which mix up numbers and strings.
 
 use super::error::ApiError;
-use muster_core::validate::ParamProblem;
+use muster_core::validate::InvalidParam;
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 use std::fmt;
 
 /// A number or a numeric string.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Number(pub f64);
+pub struct LenientNumber(pub f64);
 
-impl Number {
+impl LenientNumber {
     /// Converts the number to a port.
     ///
     /// # Errors
     /// Fails unless it is an integer from 0 to 65535.
     pub fn as_port(self) -> Result<u16, ApiError> {
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the result is checked below")]
+        #[allow(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the result is checked below"
+        )]
         let port = self.0 as u16;
-        if f64::from(port) == self.0 { Ok(port) } else { Err(ParamProblem::Port.into()) }
+        if f64::from(port) == self.0 { Ok(port) } else { Err(InvalidParam::Port.into()) }
     }
 }
 
 /// A string, or a number or boolean converted to one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Text(pub String);
+pub struct LenientString(pub String);
 
 struct NumberVisitor;
 
 impl Visitor<'_> for NumberVisitor {
-    type Value = Number;
+    type Value = LenientNumber;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a number")
     }
 
     #[allow(clippy::cast_precision_loss, reason = "ports and weights are small")]
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Number, E> {
-        Ok(Number(value as f64))
+    fn visit_u64<E: Error>(self, value: u64) -> Result<LenientNumber, E> {
+        Ok(LenientNumber(value as f64))
     }
 
     #[allow(clippy::cast_precision_loss, reason = "ports and weights are small")]
-    fn visit_i64<E: Error>(self, value: i64) -> Result<Number, E> {
-        Ok(Number(value as f64))
+    fn visit_i64<E: Error>(self, value: i64) -> Result<LenientNumber, E> {
+        Ok(LenientNumber(value as f64))
     }
 
-    fn visit_f64<E: Error>(self, value: f64) -> Result<Number, E> {
-        Ok(Number(value))
+    fn visit_f64<E: Error>(self, value: f64) -> Result<LenientNumber, E> {
+        Ok(LenientNumber(value))
     }
 
-    fn visit_str<E: Error>(self, value: &str) -> Result<Number, E> {
+    fn visit_str<E: Error>(self, value: &str) -> Result<LenientNumber, E> {
         let number = value.trim().parse();
-        number.map(Number).map_err(|_| E::invalid_value(Unexpected::Str(value), &self))
+        number.map(LenientNumber).map_err(|_| E::invalid_value(Unexpected::Str(value), &self))
     }
 }
 
-impl<'de> Deserialize<'de> for Number {
+impl<'de> Deserialize<'de> for LenientNumber {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(NumberVisitor)
     }
@@ -63,34 +67,34 @@ impl<'de> Deserialize<'de> for Number {
 struct TextVisitor;
 
 impl Visitor<'_> for TextVisitor {
-    type Value = Text;
+    type Value = LenientString;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("text")
     }
 
-    fn visit_bool<E: Error>(self, value: bool) -> Result<Text, E> {
-        Ok(Text(value.to_string()))
+    fn visit_bool<E: Error>(self, value: bool) -> Result<LenientString, E> {
+        Ok(LenientString(value.to_string()))
     }
 
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Text, E> {
-        Ok(Text(value.to_string()))
+    fn visit_u64<E: Error>(self, value: u64) -> Result<LenientString, E> {
+        Ok(LenientString(value.to_string()))
     }
 
-    fn visit_i64<E: Error>(self, value: i64) -> Result<Text, E> {
-        Ok(Text(value.to_string()))
+    fn visit_i64<E: Error>(self, value: i64) -> Result<LenientString, E> {
+        Ok(LenientString(value.to_string()))
     }
 
-    fn visit_f64<E: Error>(self, value: f64) -> Result<Text, E> {
-        Ok(Text(value.to_string()))
+    fn visit_f64<E: Error>(self, value: f64) -> Result<LenientString, E> {
+        Ok(LenientString(value.to_string()))
     }
 
-    fn visit_str<E: Error>(self, value: &str) -> Result<Text, E> {
-        Ok(Text(value.to_owned()))
+    fn visit_str<E: Error>(self, value: &str) -> Result<LenientString, E> {
+        Ok(LenientString(value.to_owned()))
     }
 }
 
-impl<'de> Deserialize<'de> for Text {
+impl<'de> Deserialize<'de> for LenientString {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(TextVisitor)
     }
@@ -101,21 +105,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_may_be_text_and_text_may_be_numbers() {
+    fn numbers_and_strings_are_interchangeable() {
         assert_eq!(
-            serde_json::from_str::<Vec<Number>>(r#"[1, "2", 2.5]"#).unwrap(),
-            [1.0, 2.0, 2.5].map(Number)
+            serde_json::from_str::<Vec<LenientNumber>>(r#"[1, "2", 2.5]"#).unwrap(),
+            [1.0, 2.0, 2.5].map(LenientNumber)
         );
-        let text: Vec<Text> = serde_json::from_str(r#"[1, "2", true]"#).unwrap();
-        assert_eq!(text, ["1", "2", "true"].map(|text| Text(text.into())));
-        assert!(serde_json::from_str::<Number>("\"ten\"").is_err());
+        let text: Vec<LenientString> = serde_json::from_str(r#"[1, "2", true]"#).unwrap();
+        assert_eq!(text, ["1", "2", "true"].map(|text| LenientString(text.into())));
+        assert!(serde_json::from_str::<LenientNumber>("\"ten\"").is_err());
     }
 
     #[test]
     fn n044_a_port_is_a_whole_number_in_range() {
         for bad in [-1.0, 65_536.0, 80.5, f64::NAN] {
-            assert!(Number(bad).as_port().is_err(), "{bad}");
+            assert!(LenientNumber(bad).as_port().is_err(), "{bad}");
         }
-        assert_eq!(Number(65_535.0).as_port(), Ok(65_535));
+        assert_eq!(LenientNumber(65_535.0).as_port(), Ok(65_535));
     }
 }

@@ -1,53 +1,53 @@
 //! HTTP front end: filters a request, parses its parameters and calls its route's handler.
 //!
-//! Handlers are registered in a [`Table`], each with its state and required permission.
+//! Handlers are registered in a [`HttpRouteTable`], each with its state and required permission.
 
 mod admission;
-mod bodies;
+mod auditor;
 mod body;
+mod body_reader;
 mod call;
 mod catalog;
 mod client_address;
 pub mod codes;
 mod credentials;
 pub mod error;
-mod front;
+mod frontend;
 mod half_close;
 mod header;
 pub mod lenient;
 mod page;
 pub mod params;
-mod recorder;
 pub mod reply;
 pub mod router;
 mod server;
 mod settings;
 pub mod stream;
 
-pub use bodies::Bodies;
-pub use call::{Asked, Call, agent};
+pub use auditor::{Auditor, Unchanged};
+pub use body_reader::BodyReader;
+pub use call::{HttpCall, HttpRequest, agent};
 pub use client_address::client_address;
-pub use error::{ApiError, Dialect};
-pub use front::{Front, Gate, Otherwise};
+pub use error::{ApiError, ErrorFormat};
+pub use frontend::{FallbackHandler, HttpFrontend, RequestFilter};
 pub use header::header_text;
-pub use page::{Page, page, required_page};
-pub use recorder::{Recorder, Unchanged};
-pub use router::{Answer, Outcome, Router, Routes, Run, Table};
+pub use page::{PageRequest, page, required_page};
+pub use router::{HttpFuture, HttpResult, HttpRouteTable, HttpRoutes, RouteHandler, Router};
 pub use server::serve;
-pub use settings::{Compatibility, Limits, Settings};
+pub use settings::{ApiCompatibility, FrontendSettings, HttpLimits};
 
-/// Creates a [`Run`] from an async function that takes a [`Call`] and any extra arguments.
+/// Creates a [`RouteHandler`] from an async function that takes a [`HttpCall`] and any extra arguments.
 #[macro_export]
 macro_rules! later {
     ($handler:path $(, $more:expr)*) => {
-        $crate::http::Run::Later(|call| Box::pin(async move { $handler(&call $(, $more)*).await }))
+        $crate::http::RouteHandler::Async(|call| Box::pin(async move { $handler(&call $(, $more)*).await }))
     };
 }
 
-/// Creates a [`Run`] that tries a synchronous fast path, and falls back to `later!(handler)`.
+/// Creates a [`RouteHandler`] that tries a synchronous fast path, and falls back to `later!(handler)`.
 #[macro_export]
 macro_rules! soon {
     ($at_once:path, $handler:path) => {
-        $crate::http::Run::Soon($at_once, |call| Box::pin(async move { $handler(&call).await }))
+        $crate::http::RouteHandler::FastPath($at_once, |call| Box::pin(async move { $handler(&call).await }))
     };
 }

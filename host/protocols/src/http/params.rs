@@ -13,7 +13,7 @@ use std::str::FromStr;
 pub struct Params<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 /// Maximum number of parameters per request. Source: `maxParameterCount` of Nacos's servlet container.
-pub const MOST: usize = 1_000;
+pub const MAX_PARAMS: usize = 1_000;
 
 impl FromIterator<(String, String)> for Params<'_> {
     fn from_iter<T: IntoIterator<Item = (String, String)>>(pairs: T) -> Self {
@@ -40,7 +40,7 @@ impl<'a> Params<'a> {
     }
 
     /// Appends `more` to these parameters.
-    pub fn and(mut self, more: Self) -> Self {
+    pub fn chain(mut self, more: Self) -> Self {
         if self.0.is_empty() {
             return more;
         }
@@ -126,8 +126,8 @@ impl<'a> Params<'a> {
     ///
     /// # Errors
     /// Returns 400 if the value is invalid in `syntax`.
-    pub fn flag(&self, name: &str, spelling: Spelling) -> Result<Option<bool>, ApiError> {
-        self.get(name).map(|text| spelling.read(text)).transpose()
+    pub fn flag(&self, name: &str, syntax: BoolSyntax) -> Result<Option<bool>, ApiError> {
+        self.get(name).map(|text| syntax.parse(text)).transpose()
     }
 }
 
@@ -139,9 +139,9 @@ impl<'a> Params<'a> {
 pub fn check_charset(name: &str, value: &str, charset: Option<&str>) -> Result<(), ApiError> {
     let is_utf8 =
         |charset: &str| ["", "utf-8", "utf8"].iter().any(|known| charset.eq_ignore_ascii_case(known));
-    let is_plain = name.is_ascii() && value.is_ascii();
+    let is_ascii = name.is_ascii() && value.is_ascii();
     match charset {
-        Some(charset) if !is_plain && !is_utf8(charset) => Err(ApiError::other_charset(name, charset)),
+        Some(charset) if !is_ascii && !is_utf8(charset) => Err(ApiError::other_charset(name, charset)),
         _ => Ok(()),
     }
 }
@@ -156,7 +156,7 @@ fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Re
         if piece.is_empty() {
             continue;
         }
-        let (name, value) = cut(piece, b'=');
+        let (name, value) = split_at_byte(piece, b'=');
         let (name, value) = if encoded.is_some_and(|at| at < end) {
             let is_in_name = encoded.is_some_and(|at| at < end - value.len());
             encoded = next_encoded(end);
@@ -167,8 +167,8 @@ fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Re
         } else {
             (name.into(), value.into())
         };
-        if pairs.len() == MOST {
-            return Err(ApiError::too_many_params(MOST));
+        if pairs.len() == MAX_PARAMS {
+            return Err(ApiError::too_many_params(MAX_PARAMS));
         }
         pairs.push((name, value));
     }
@@ -176,7 +176,7 @@ fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Re
 }
 
 /// Splits at the first `at`. The pieces are so short that a string search would spend longer on setup.
-fn cut(text: &str, at: u8) -> (&str, &str) {
+fn split_at_byte(text: &str, at: u8) -> (&str, &str) {
     let end = text.bytes().position(|byte| byte == at);
     end.map_or((text, ""), |end| (&text[..end], &text[end + 1..]))
 }
@@ -221,19 +221,19 @@ fn parse<T: FromStr>(text: &str) -> Result<T, ApiError> {
 
 /// Accepted spellings of booleans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Spelling {
+pub enum BoolSyntax {
     /// v1: `true t yes y on` in any case are true, everything else is false. Source: Nacos `ConvertUtils`.
     Loose,
     /// v2 and v3: `true on yes 1`, `false off no 0`, all else is an error. Source: Spring's data binder.
     Strict,
 }
 
-impl Spelling {
+impl BoolSyntax {
     /// Parses a boolean.
     ///
     /// # Errors
     /// Returns 400 if `text` is invalid in this syntax.
-    pub fn read(self, text: &str) -> Result<bool, ApiError> {
+    pub fn parse(self, text: &str) -> Result<bool, ApiError> {
         let is = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
         match self {
             Self::Loose => Ok(is(&["true", "t", "yes", "y", "on"])),
@@ -254,33 +254,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn n056_query_and_form_are_one_and_the_query_comes_first() {
+    fn n056_query_and_form_are_merged_with_the_query_first() {
         let params = Params::parse(Some("a=1&b=%20x+y%20"), b"a=2&c=3").unwrap();
         assert_eq!((params.get("a"), params.get("b"), params.get("c")), (Some("1"), Some("x y"), Some("3")));
     }
 
     #[test]
-    fn plain_and_encoded_pairs_are_read_alike() {
+    fn plain_and_encoded_pairs_are_decoded() {
         for text in ["a=1&b=2", "a=%31&b", "&&=x&a==&%61=+", "a=\u{e9}&b=%C3%A9&c=%2B%zz%", "a;b=1&c=d=e%3Df"]
         {
-            let wanted: Vec<_> = form_urlencoded::parse(text.as_bytes()).collect();
-            assert_eq!(Params::parse(Some(text), b"").unwrap().0, wanted, "{text}");
-            assert_eq!(Params::parse(None, text.as_bytes()).unwrap().0, wanted, "{text}");
+            let expected: Vec<_> = form_urlencoded::parse(text.as_bytes()).collect();
+            assert_eq!(Params::parse(Some(text), b"").unwrap().0, expected, "{text}");
+            assert_eq!(Params::parse(None, text.as_bytes()).unwrap().0, expected, "{text}");
         }
     }
 
     proptest::proptest! {
         #[test]
-        fn any_query_is_read_as_a_browser_would(text in "([a=&+ \u{e9}]|%2B|%26|%C3%A9|%c3%a9|%25|%z|%2z){0,60}(%|%2)?") {
-            let wanted: Vec<_> = form_urlencoded::parse(text.as_bytes()).collect();
+        fn any_query_decodes_like_form_urlencoded(text in "([a=&+ \u{e9}]|%2B|%26|%C3%A9|%c3%a9|%25|%z|%2z){0,60}(%|%2)?") {
+            let expected: Vec<_> = form_urlencoded::parse(text.as_bytes()).collect();
             let params = Params::parse(Some(&text), b"").unwrap();
-            assert!(params.pairs().eq(wanted.iter().map(|(name, value)| (&**name, value.trim()))));
-            assert_eq!(params.0, wanted);
+            assert!(params.pairs().eq(expected.iter().map(|(name, value)| (&**name, value.trim()))));
+            assert_eq!(params.0, expected);
         }
     }
 
     #[test]
-    fn another_charset_is_no_matter_for_ascii() {
+    fn ascii_is_accepted_in_any_charset() {
         let (plain, text) =
             (Params::parse(Some("a=b"), b"").unwrap(), Params::parse(Some("a=%C3%A9"), b"").unwrap());
         for charset in [None, Some("UTF-8"), Some("utf8"), Some("")] {
@@ -302,36 +302,36 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_not_utf8_is_refused_by_name() {
-        let refused = |query, form| Params::parse(query, form).unwrap_err().text().into_owned();
-        let says = "Param 'owner' is not UTF-8 text: send it in UTF-8.";
-        assert_eq!(refused(None, b"a=1&owner=\xD5\xC5\xC8\xFD"), says);
-        assert_eq!(refused(Some("a=1&owner=%D5%C5"), b""), says);
-        assert!(refused(None, b"\xD5\xC5=1").starts_with("Param '\u{fffd}"));
-        assert!(refused(Some(&"a&".repeat(MOST + 1)), b"").contains("more than 1000 parameters"));
+    fn non_utf8_parameter_is_rejected_by_name() {
+        let error_of = |query, form| Params::parse(query, form).unwrap_err().text().into_owned();
+        let expected = "Param 'owner' is not UTF-8 text: send it in UTF-8.";
+        assert_eq!(error_of(None, b"a=1&owner=\xD5\xC5\xC8\xFD"), expected);
+        assert_eq!(error_of(Some("a=1&owner=%D5%C5"), b""), expected);
+        assert!(error_of(None, b"\xD5\xC5=1").starts_with("Param '\u{fffd}"));
+        assert!(error_of(Some(&"a&".repeat(MAX_PARAMS + 1)), b"").contains("more than 1000 parameters"));
     }
 
     #[test]
-    fn a_blank_value_is_as_good_as_none() {
+    fn blank_value_is_treated_as_absent() {
         let params = Params::parse(Some("a=&b=%20"), b"").unwrap();
         assert_eq!((params.get("a"), params.get("b"), params.or("a", "d")), (None, None, "d"));
         assert_eq!(params.required("b"), Err(ApiError::missing("b")));
     }
 
     #[test]
-    fn n057_v1_truth_is_loose_and_v2_truth_is_strict() {
+    fn n057_booleans_are_loose_in_v1_and_strict_in_v2() {
         let params = Params::parse(Some("a=False&b=T&c=perhaps&d=1"), b"").unwrap();
-        let loose = |name| params.flag(name, Spelling::Loose).unwrap();
+        let loose = |name| params.flag(name, BoolSyntax::Loose).unwrap();
         assert_eq!(
             ["a", "b", "c", "d", "e"].map(loose),
             [Some(false), Some(true), Some(false), Some(false), None]
         );
-        assert_eq!(params.flag("d", Spelling::Strict), Ok(Some(true)));
-        assert!(params.flag("c", Spelling::Strict).is_err());
+        assert_eq!(params.flag("d", BoolSyntax::Strict), Ok(Some(true)));
+        assert!(params.flag("c", BoolSyntax::Strict).is_err());
     }
 
     #[test]
-    fn a_bad_number_is_told_in_javas_words() {
+    fn invalid_number_uses_the_java_message() {
         let params = Params::parse(Some("n=ten"), b"").unwrap();
         assert_eq!(params.number::<u16>("n").unwrap_err().text(), "For input string: \"ten\"");
     }

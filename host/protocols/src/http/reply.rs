@@ -1,9 +1,9 @@
 //! HTTP responses, their bodies and JSON envelopes.
 
-use super::codes::{self, Code};
-use super::error::{ApiError, Dialect, Kind};
-use super::stream::{Aborted, Source, Stream, stream};
-use crate::around::around;
+use super::codes::{self, ResultCode};
+use super::error::{ApiError, ApiErrorKind, ErrorFormat};
+use super::stream::{BodyAborted, BodyStream, BodyWriter, stream};
+use crate::json_splice::splice;
 use bytes::Bytes;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
@@ -14,11 +14,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 /// An HTTP response.
-pub type Reply = Response<Body>;
+pub type HttpResponse = Response<ResponseBody>;
 /// Result of a handler.
-pub type Outcome = Result<Reply, ApiError>;
+pub type HttpResult = Result<HttpResponse, ApiError>;
 /// Future returned by an async handler.
-pub type Answer<'a> = Pin<Box<dyn Future<Output = Outcome> + Send + 'a>>;
+pub type HttpFuture<'a> = Pin<Box<dyn Future<Output = HttpResult> + Send + 'a>>;
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain;charset=UTF-8");
 const JSON: HeaderValue = HeaderValue::from_static("application/json;charset=UTF-8");
@@ -27,89 +27,89 @@ const JSON_LINES: HeaderValue = HeaderValue::from_static("application/x-ndjson")
 
 /// Bodies up to this size are copied into one buffer. Above it, another slice in the vectored write is
 /// cheaper than a large allocation.
-const CONTIGUOUS: usize = 1024;
+const MAX_CONTIGUOUS_BYTES: usize = 1024;
 
 /// A response body. Boxed, because a response is moved a dozen times and should be small enough to move
 /// without `memcpy`.
 #[derive(Debug, Default)]
-pub struct Body(Option<Box<Content>>);
+pub struct ResponseBody(Option<Box<BodyKind>>);
 
 #[derive(Debug)]
-enum Content {
+enum BodyKind {
     /// Up to three chunks, so that a large cached list can follow a fresh head without being copied.
-    Pieces([Bytes; 3]),
+    Chunks([Bytes; 3]),
     /// Produced while it is sent.
-    Stream(Stream),
+    Stream(BodyStream),
 }
 
-impl Body {
+impl ResponseBody {
     /// Creates a body of one chunk.
-    pub fn of(bytes: impl Into<Bytes>) -> Self {
-        Self(Some(Box::new(Content::Pieces([bytes.into(), Bytes::new(), Bytes::new()]))))
+    pub fn new(bytes: impl Into<Bytes>) -> Self {
+        Self(Some(Box::new(BodyKind::Chunks([bytes.into(), Bytes::new(), Bytes::new()]))))
     }
 
     /// Creates a body from three parts, which are merged if they are small.
     pub fn parts(mut head: Vec<u8>, middle: Bytes, tail: &'static [u8]) -> Self {
-        if head.len() + middle.len() > CONTIGUOUS {
-            return Self(Some(Box::new(Content::Pieces([head.into(), middle, Bytes::from_static(tail)]))));
+        if head.len() + middle.len() > MAX_CONTIGUOUS_BYTES {
+            return Self(Some(Box::new(BodyKind::Chunks([head.into(), middle, Bytes::from_static(tail)]))));
         }
         head.reserve_exact(middle.len() + tail.len());
         head.extend_from_slice(&middle);
         head.extend_from_slice(tail);
-        Self::of(head)
+        Self::new(head)
     }
 
     /// Creates a streamed body.
-    pub(super) fn streamed(stream: Stream) -> Self {
-        Self(Some(Box::new(Content::Stream(stream))))
+    pub(super) fn streamed(stream: BodyStream) -> Self {
+        Self(Some(Box::new(BodyKind::Stream(stream))))
     }
 
     /// Holds the result of `make_guard` until a streamed body has been sent. Does not call it for other
     /// bodies.
-    pub(super) fn keep<T: Send + 'static>(&mut self, open: impl FnOnce() -> T) {
-        if let Some(Content::Stream(stream)) = self.0.as_deref_mut() {
-            stream.keep(open());
+    pub(super) fn attach_guard<T: Send + 'static>(&mut self, make_guard: impl FnOnce() -> T) {
+        if let Some(BodyKind::Stream(stream)) = self.0.as_deref_mut() {
+            stream.attach_guard(make_guard());
         }
     }
 
     /// Returns the number of unsent bytes, if known.
-    fn left(&self) -> Option<u64> {
+    fn remaining(&self) -> Option<u64> {
         match self.0.as_deref() {
-            Some(Content::Pieces(pieces)) => Some(pieces.iter().map(|piece| piece.len() as u64).sum()),
-            Some(Content::Stream(_)) => None,
+            Some(BodyKind::Chunks(pieces)) => Some(pieces.iter().map(|piece| piece.len() as u64).sum()),
+            Some(BodyKind::Stream(_)) => None,
             None => Some(0),
         }
     }
 }
 
-impl http_body::Body for Body {
+impl http_body::Body for ResponseBody {
     type Data = Bytes;
-    type Error = Aborted;
+    type Error = BodyAborted;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Aborted>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyAborted>>> {
         let next = match self.0.as_deref_mut() {
-            Some(Content::Pieces(pieces)) => {
+            Some(BodyKind::Chunks(pieces)) => {
                 pieces.iter_mut().find(|piece| !piece.is_empty()).map(std::mem::take).map(Ok)
             }
-            Some(Content::Stream(stream)) => ready!(stream.poll_next(context)),
+            Some(BodyKind::Stream(stream)) => ready!(stream.poll_next(context)),
             None => None,
         };
         Poll::Ready(next.map(|piece| piece.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.left() == Some(0)
+        self.remaining() == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.left().map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.remaining().map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }
 
-fn reply(status: StatusCode, kind: HeaderValue, body: Body) -> Reply {
+fn reply(status: StatusCode, kind: HeaderValue, body: ResponseBody) -> HttpResponse {
     let mut reply = Response::new(body);
     *reply.status_mut() = status;
     reply.headers_mut().insert(CONTENT_TYPE, kind);
@@ -117,42 +117,44 @@ fn reply(status: StatusCode, kind: HeaderValue, body: Body) -> Reply {
 }
 
 /// Responds with plain text.
-pub fn text(status: StatusCode, text: impl Into<Bytes>) -> Reply {
-    reply(status, TEXT, Body::of(text))
+pub fn text(status: StatusCode, text: impl Into<Bytes>) -> HttpResponse {
+    reply(status, TEXT, ResponseBody::new(text))
 }
 
 /// Responds with exactly `ok`. Clients compare the whole body.
-pub fn ok() -> Reply {
+pub fn ok() -> HttpResponse {
     text(StatusCode::OK, Bytes::from_static(b"ok"))
 }
 
 /// Responds with a status and no body.
-pub fn empty(status: StatusCode) -> Reply {
-    let mut reply = Response::new(Body::default());
+pub fn empty(status: StatusCode) -> HttpResponse {
+    let mut reply = Response::new(ResponseBody::default());
     *reply.status_mut() = status;
     reply
 }
 
 /// Streams the JSON that `write` produces on a blocking thread. `write` is dropped when it finishes, when the
 /// client disconnects, or after the client has read nothing for a minute.
-pub fn json_while_sent(write: impl FnOnce(&mut Source) -> serde_json::Result<()> + Send + 'static) -> Reply {
-    let (mut source, stream) = stream();
+pub fn json_streamed(
+    write: impl FnOnce(&mut BodyWriter) -> serde_json::Result<()> + Send + 'static,
+) -> HttpResponse {
+    let (mut writer, stream) = stream();
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = write(&mut source).map_err(io::Error::from).and_then(|()| source.finish()) {
+        if let Err(error) = write(&mut writer).map_err(io::Error::from).and_then(|()| writer.finish()) {
             tracing::debug!(%error, "failed to send a complete response");
         }
     });
-    reply(StatusCode::OK, JSON, Body::streamed(stream))
+    reply(StatusCode::OK, JSON, ResponseBody::streamed(stream))
 }
 
 /// Streams newline-delimited JSON.
-pub fn json_lines(stream: Stream) -> Reply {
-    reply(StatusCode::OK, JSON_LINES, Body::streamed(stream))
+pub fn json_lines(stream: BodyStream) -> HttpResponse {
+    reply(StatusCode::OK, JSON_LINES, ResponseBody::streamed(stream))
 }
 
 /// Streams a file download. `name` must not contain quotes.
-pub fn attachment(name: &str, stream: Stream) -> Reply {
-    let mut reply = reply(StatusCode::OK, BYTES, Body::streamed(stream));
+pub fn attachment(name: &str, stream: BodyStream) -> HttpResponse {
+    let mut reply = reply(StatusCode::OK, BYTES, ResponseBody::streamed(stream));
     if let Ok(value) = HeaderValue::try_from(format!("attachment;filename={name}")) {
         reply.headers_mut().insert(CONTENT_DISPOSITION, value);
     }
@@ -160,7 +162,7 @@ pub fn attachment(name: &str, stream: Stream) -> Reply {
 }
 
 /// Responds with pre-encoded JSON.
-pub fn json_body(body: Body) -> Reply {
+pub fn json_body(body: ResponseBody) -> HttpResponse {
     reply(StatusCode::OK, JSON, body)
 }
 
@@ -168,7 +170,7 @@ pub fn json_body(body: Body) -> Reply {
 ///
 /// # Errors
 /// Returns 500 if serialization fails.
-pub fn json<T: Serialize + ?Sized>(value: &T) -> Result<Reply, ApiError> {
+pub fn json<T: Serialize + ?Sized>(value: &T) -> Result<HttpResponse, ApiError> {
     json_with(StatusCode::OK, value)
 }
 
@@ -176,23 +178,23 @@ pub fn json<T: Serialize + ?Sized>(value: &T) -> Result<Reply, ApiError> {
 ///
 /// # Errors
 /// Returns 500 if serialization fails or there is no such field.
-pub fn json_around(frame: &impl Serialize, field: &str, value: Bytes) -> Result<Reply, ApiError> {
-    let pieces = around(frame, field, value).map_err(|error| ApiError::fault(&error))?;
-    Ok(json_body(Body(Some(Box::new(Content::Pieces(pieces))))))
+pub fn json_spliced(frame: &impl Serialize, field: &str, value: Bytes) -> Result<HttpResponse, ApiError> {
+    let pieces = splice(frame, field, value).map_err(|error| ApiError::server_error(&error))?;
+    Ok(json_body(ResponseBody(Some(Box::new(BodyKind::Chunks(pieces))))))
 }
 
 /// Responds with `status` and `value` as JSON.
 ///
 /// # Errors
 /// Returns 500 if serialization fails.
-pub fn json_with<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Result<Reply, ApiError> {
-    let bytes = serde_json::to_vec(value).map_err(|error| ApiError::fault(&error))?;
-    Ok(reply(status, JSON, Body::of(bytes)))
+pub fn json_with<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Result<HttpResponse, ApiError> {
+    let bytes = serde_json::to_vec(value).map_err(|error| ApiError::server_error(&error))?;
+    Ok(reply(status, JSON, ResponseBody::new(bytes)))
 }
 
 /// The error body of Nacos's servlet container. Source: Spring Boot's `DefaultErrorAttributes`.
 #[derive(Serialize)]
-struct Refusal<'a> {
+struct SpringError<'a> {
     status: u16,
     error: &'a str,
     message: &'a str,
@@ -200,9 +202,9 @@ struct Refusal<'a> {
 }
 
 /// Rejects a request in the container's format, which precedes any handler (A-016).
-pub fn refusal(status: StatusCode, message: &str, path: &str) -> Reply {
+pub fn spring_error(status: StatusCode, message: &str, path: &str) -> HttpResponse {
     let error = status.canonical_reason().unwrap_or_default();
-    let body = Refusal { status: status.as_u16(), error, message, path };
+    let body = SpringError { status: status.as_u16(), error, message, path };
     json_with(status, &body).unwrap_or_else(|_| empty(status))
 }
 
@@ -223,7 +225,7 @@ pub fn enveloped(data: impl Serialize) -> impl Serialize {
 ///
 /// # Errors
 /// Returns 500 if serialization fails.
-pub fn data<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
+pub fn data<T: Serialize + ?Sized>(data: &T) -> Result<HttpResponse, ApiError> {
     json(&enveloped(data))
 }
 
@@ -233,20 +235,20 @@ pub fn data<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
 /// Returns 500 if serialization fails.
 pub fn result<T: Serialize + ?Sized>(
     status: StatusCode,
-    code: Code,
+    code: ResultCode,
     message: &str,
     data: &T,
-) -> Result<Reply, ApiError> {
+) -> Result<HttpResponse, ApiError> {
     json_with(status, &Envelope { code: code.number, message, data })
 }
 
 /// Responds with the pre-encoded data `"ok"` in the envelope of v2 and v3.
-pub fn data_ok() -> Reply {
-    json_body(Body::of(Bytes::from_static(br#"{"code":0,"message":"success","data":"ok"}"#)))
+pub fn data_ok() -> HttpResponse {
+    json_body(ResponseBody::new(Bytes::from_static(br#"{"code":0,"message":"success","data":"ok"}"#)))
 }
 
 /// The envelope of v2 and v3 up to its data. Close it with `}`.
-pub const DATA: &[u8] = br#"{"code":0,"message":"success","data":"#;
+pub const DATA_PREFIX: &[u8] = br#"{"code":0,"message":"success","data":"#;
 
 /// The envelope of the v1 core and console APIs. `code` is 200 on success.
 #[derive(Serialize)]
@@ -260,7 +262,7 @@ struct RestResult<'a, T: ?Sized> {
 ///
 /// # Errors
 /// Returns 500 if serialization fails.
-pub fn rest<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
+pub fn rest<T: Serialize + ?Sized>(data: &T) -> Result<HttpResponse, ApiError> {
     json(&RestResult { code: 200, message: None, data: Some(data) })
 }
 
@@ -268,40 +270,42 @@ pub fn rest<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
 ///
 /// # Errors
 /// Returns 500 if serialization fails.
-pub fn rest_failed(code: u16, message: &str) -> Result<Reply, ApiError> {
+pub fn rest_failed(code: u16, message: &str) -> Result<HttpResponse, ApiError> {
     json(&RestResult::<()> { code, message: Some(message), data: None })
 }
 
 impl ApiError {
     /// Renders the response in `format`.
-    pub fn render(&self, dialect: Dialect) -> Reply {
-        let encoded = match dialect {
-            Dialect::Text => Ok(self.as_text()),
-            Dialect::Rest => self.as_rest(),
-            Dialect::Envelope => self.as_envelope(),
+    pub fn render(&self, format: ErrorFormat) -> HttpResponse {
+        let encoded = match format {
+            ErrorFormat::Text => Ok(self.as_text()),
+            ErrorFormat::Rest => self.as_rest(),
+            ErrorFormat::Envelope => self.as_envelope(),
         };
         encoded.unwrap_or_else(|_| self.as_text())
     }
 
-    fn as_text(&self) -> Reply {
+    fn as_text(&self) -> HttpResponse {
         text(self.status, self.text().into_owned())
     }
 
-    fn as_rest(&self) -> Result<Reply, Self> {
+    fn as_rest(&self) -> Result<HttpResponse, Self> {
         let body = serde_json::json!({"code": self.status.as_u16(), "message": self.text(), "data": null});
         json_with(self.status, &body)
     }
 
-    fn as_envelope(&self) -> Result<Reply, Self> {
+    fn as_envelope(&self) -> Result<HttpResponse, Self> {
         match &self.kind {
-            Kind::Missing { name, kind, elsewhere, .. } => {
-                let text = format!("Required parameter '{name}' type {kind} is not present{elsewhere}");
+            ApiErrorKind::Missing { name, kind, hint, .. } => {
+                let text = format!("Required parameter '{name}' type {kind} is not present{hint}");
                 let code = codes::PARAMETER_MISSING;
                 result(self.status, code, code.message, &text)
             }
-            Kind::Coded { code, text } => result(self.status, *code, code.message, text),
-            Kind::Bare(_) | Kind::Denied(_) => Ok(self.as_text()),
-            Kind::Fault(text) => result(self.status, codes::SERVER_ERROR, text, &serde_json::Value::Null),
+            ApiErrorKind::Coded { code, text } => result(self.status, *code, code.message, text),
+            ApiErrorKind::Plain(_) | ApiErrorKind::Denied(_) => Ok(self.as_text()),
+            ApiErrorKind::Server(text) => {
+                result(self.status, codes::SERVER_ERROR, text, &serde_json::Value::Null)
+            }
         }
     }
 }
@@ -311,16 +315,16 @@ mod tests {
     use super::*;
     use http_body_util::BodyExt;
 
-    async fn body_of(reply: Reply) -> String {
+    async fn body_of(reply: HttpResponse) -> String {
         let bytes = reply.into_body().collect().await.unwrap();
         String::from_utf8(bytes.to_bytes().to_vec()).unwrap()
     }
 
     #[tokio::test]
-    async fn a_body_of_several_pieces_arrives_whole_and_announces_its_length() {
-        for long in [1, CONTIGUOUS] {
+    async fn multi_chunk_body_is_complete_and_has_an_exact_length() {
+        for long in [1, MAX_CONTIGUOUS_BYTES] {
             let middle = "m".repeat(long);
-            let body = Body::parts(b"head ".to_vec(), middle.clone().into(), b" tail");
+            let body = ResponseBody::parts(b"head ".to_vec(), middle.clone().into(), b" tail");
             assert_eq!(http_body::Body::size_hint(&body).exact(), Some(long as u64 + 10));
             assert_eq!(body_of(json_body(body)).await, format!("head {middle} tail"));
         }
@@ -330,11 +334,11 @@ mod tests {
     async fn n154_success_is_wrapped_in_the_envelope() {
         assert_eq!(body_of(data(&["x"]).unwrap()).await, r#"{"code":0,"message":"success","data":["x"]}"#);
         assert_eq!(body_of(data("ok").unwrap()).await, body_of(data_ok()).await);
-        assert_eq!([DATA, b"[1]}"].concat(), body_of(data(&[1]).unwrap()).await.as_bytes());
+        assert_eq!([DATA_PREFIX, b"[1]}"].concat(), body_of(data(&[1]).unwrap()).await.as_bytes());
     }
 
     #[tokio::test]
-    async fn n055_ok_is_two_letters_of_plain_text() {
+    async fn n055_ok_is_plain_text() {
         let reply = ok();
         assert_eq!(reply.headers()[CONTENT_TYPE], "text/plain;charset=UTF-8");
         assert_eq!(body_of(reply).await, "ok");

@@ -1,15 +1,15 @@
 //! Maps methods and paths to handlers.
 
-pub use super::catalog::{Answered, CLASSES, RouteCatalog, Version};
-pub use super::reply::{Answer, Outcome};
+pub use super::catalog::{ApiVersion, RouteCatalog, RouteStats, STATUS_CLASSES};
+pub use super::reply::{HttpFuture, HttpResult};
 
-use super::call::{Asked, Call};
-use super::error::{ApiError, Dialect};
-use super::reply::Reply;
-use crate::pace::{Pace, Paces};
+use super::call::{HttpCall, HttpRequest};
+use super::error::{ApiError, ErrorFormat};
+use super::reply::HttpResponse;
+use crate::rate_limit::{RateLimiter, RateLimits};
 use http::{Method, StatusCode};
-use muster_base::tally::Tally;
-use muster_core::access::{Action, Right, Thing};
+use muster_base::request_stats::RequestStats;
+use muster_core::access::{AccessRequirement, Action, ResourceKind};
 use std::collections::HashMap;
 use std::ops::Range;
 use std::pin::Pin;
@@ -17,85 +17,87 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The future response of a long poll.
-pub type Hold = Pin<Box<dyn Future<Output = Reply> + Send>>;
+pub type LongPollFuture = Pin<Box<dyn Future<Output = HttpResponse> + Send>>;
 
 /// A handler for routes with state `S`.
-pub enum Run<S> {
+pub enum RouteHandler<S> {
     /// Reads a published snapshot and never waits.
-    Now(fn(&Call<'_, S>) -> Outcome),
+    Immediate(fn(&HttpCall<'_, S>) -> HttpResult),
     /// Tries the first function, and falls back to the async second one if it returns `None`.
-    Soon(fn(&Call<'_, S>) -> Option<Outcome>, for<'a> fn(Call<'a, S>) -> Answer<'a>),
+    FastPath(fn(&HttpCall<'_, S>) -> Option<HttpResult>, for<'a> fn(HttpCall<'a, S>) -> HttpFuture<'a>),
     /// Waits for an event loop, a plugin or the store. See [`later!`](crate::later).
-    Later(for<'a> fn(Call<'a, S>) -> Answer<'a>),
+    Async(for<'a> fn(HttpCall<'a, S>) -> HttpFuture<'a>),
     /// Waits for an event, with its own timeout. The future owns its data, so the request's buffers are
     /// released meanwhile.
-    Held(fn(&Call<'_, S>) -> Result<Hold, ApiError>),
+    LongPoll(fn(&HttpCall<'_, S>) -> Result<LongPollFuture, ApiError>),
 }
 
 /// The result of invoking a handler.
-pub(super) enum Running<'a> {
-    Done(Outcome),
-    Later(Answer<'a>),
-    Held(Result<Hold, ApiError>),
+pub(super) enum Invocation<'a> {
+    Done(HttpResult),
+    Async(HttpFuture<'a>),
+    LongPoll(Result<LongPollFuture, ApiError>),
 }
 
 /// A handler bound to its state.
-pub(super) trait Handler: Send + Sync {
+pub(super) trait ErasedHandler: Send + Sync {
     /// Returns whether it has no synchronous path.
-    fn waits(&self) -> bool;
+    fn is_async(&self) -> bool;
     /// Runs the synchronous path, if possible.
-    fn at_once(&self, asked: &Asked<'_>) -> Option<Outcome>;
-    fn run<'a>(&'a self, asked: &'a Asked<'a>) -> Running<'a>;
+    fn try_immediate(&self, request: &HttpRequest<'_>) -> Option<HttpResult>;
+    fn run<'a>(&'a self, request: &'a HttpRequest<'a>) -> Invocation<'a>;
 }
 
-struct Bound<S> {
+struct BoundHandler<S> {
     state: Arc<S>,
-    run: Run<S>,
+    run: RouteHandler<S>,
 }
 
-impl<S: Send + Sync + 'static> Handler for Bound<S> {
-    fn waits(&self) -> bool {
-        matches!(self.run, Run::Later(_) | Run::Held(_))
+impl<S: Send + Sync + 'static> ErasedHandler for BoundHandler<S> {
+    fn is_async(&self) -> bool {
+        matches!(self.run, RouteHandler::Async(_) | RouteHandler::LongPoll(_))
     }
 
-    fn at_once(&self, asked: &Asked<'_>) -> Option<Outcome> {
-        let call = Call::new(&*self.state, asked);
+    fn try_immediate(&self, request: &HttpRequest<'_>) -> Option<HttpResult> {
+        let call = HttpCall::new(&*self.state, request);
         match self.run {
-            Run::Now(handler) => Some(handler(&call)),
-            Run::Soon(handler, _) => handler(&call),
-            Run::Later(_) | Run::Held(_) => None,
+            RouteHandler::Immediate(handler) => Some(handler(&call)),
+            RouteHandler::FastPath(handler, _) => handler(&call),
+            RouteHandler::Async(_) | RouteHandler::LongPoll(_) => None,
         }
     }
 
-    fn run<'a>(&'a self, asked: &'a Asked<'a>) -> Running<'a> {
-        let call = Call::new(&*self.state, asked);
+    fn run<'a>(&'a self, request: &'a HttpRequest<'a>) -> Invocation<'a> {
+        let call = HttpCall::new(&*self.state, request);
         match self.run {
-            Run::Now(handler) => Running::Done(handler(&call)),
-            Run::Soon(_, handler) | Run::Later(handler) => Running::Later(handler(call)),
-            Run::Held(handler) => Running::Held(handler(&call)),
+            RouteHandler::Immediate(handler) => Invocation::Done(handler(&call)),
+            RouteHandler::FastPath(_, handler) | RouteHandler::Async(handler) => {
+                Invocation::Async(handler(call))
+            }
+            RouteHandler::LongPoll(handler) => Invocation::LongPoll(handler(&call)),
         }
     }
 }
 
 /// A set of methods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Methods(u8);
+pub struct MethodSet(u8);
 
 /// `GET` and `HEAD`
-pub const GET: Methods = Methods(1);
+pub const GET: MethodSet = MethodSet(1);
 /// `POST`
-pub const POST: Methods = Methods(2);
+pub const POST: MethodSet = MethodSet(2);
 /// `PUT`
-pub const PUT: Methods = Methods(4);
+pub const PUT: MethodSet = MethodSet(4);
 /// `DELETE`
-pub const DELETE: Methods = Methods(8);
+pub const DELETE: MethodSet = MethodSet(8);
 /// `PATCH`
-pub const PATCH: Methods = Methods(16);
+pub const PATCH: MethodSet = MethodSet(16);
 /// All methods above.
-pub const ANY: Methods = Methods(31);
+pub const ANY: MethodSet = MethodSet(31);
 
-impl Methods {
-    fn has(self, method: &Method) -> bool {
+impl MethodSet {
+    fn contains(self, method: &Method) -> bool {
         let one = match *method {
             Method::GET | Method::HEAD => GET,
             Method::POST => POST,
@@ -108,7 +110,7 @@ impl Methods {
     }
 
     /// Returns the metric label.
-    fn word(self) -> &'static str {
+    fn label(self) -> &'static str {
         match self {
             GET => "GET",
             POST => "POST",
@@ -122,20 +124,20 @@ impl Methods {
 
 /// Response statistics by status class.
 #[derive(Debug, Default)]
-pub struct Answers(Tally<{ CLASSES.len() }>);
+pub struct ResponseStats(RequestStats<{ STATUS_CLASSES.len() }>);
 
-impl Answers {
+impl ResponseStats {
     /// Records a response.
-    pub fn count(&self, status: StatusCode, took: Duration) {
-        self.0.add(usize::from(status.as_u16() / 100).saturating_sub(2), took);
+    pub fn record(&self, status: StatusCode, elapsed: Duration) {
+        self.0.add(usize::from(status.as_u16() / 100).saturating_sub(2), elapsed);
     }
 }
 
 /// The setting that disables a legacy API. Source: Nacos 3 `ApiCompatibilityFilter`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Gate {
+pub enum CompatSwitch {
     /// Cannot be disabled.
-    Open,
+    AlwaysOn,
     /// APIs for SDKs.
     Client,
     /// APIs for operators.
@@ -146,148 +148,202 @@ pub enum Gate {
 
 /// Properties shared by a group of routes.
 #[derive(Clone, Copy, Debug)]
-pub struct Family {
+pub struct RouteFamily {
     /// The API version.
-    pub version: Version,
+    pub version: ApiVersion,
     /// How errors are rendered.
-    pub dialect: Dialect,
+    pub error_format: ErrorFormat,
     /// The setting that disables the routes.
-    pub gate: Gate,
+    pub switch: CompatSwitch,
     /// The path to suggest when they are disabled.
-    pub instead: &'static str,
+    pub replacement: &'static str,
     /// Whether the body's declared charset is checked. The Node SDK always declares GBK for configurations
     /// but sends UTF-8 (C-024).
-    pub charset: bool,
+    pub checks_charset: bool,
     /// Whether a form may contain a file. Otherwise a file is rejected with a hint to send it as a field.
-    pub file: bool,
+    pub accepts_file: bool,
 }
 
-impl Family {
+impl RouteFamily {
     /// Creates a family that cannot be disabled.
-    pub const fn new(version: Version, dialect: Dialect) -> Self {
-        Self { version, dialect, gate: Gate::Open, instead: "", charset: true, file: false }
+    pub const fn new(version: ApiVersion, error_format: ErrorFormat) -> Self {
+        Self {
+            version,
+            error_format,
+            switch: CompatSwitch::AlwaysOn,
+            replacement: "",
+            checks_charset: true,
+            accepts_file: false,
+        }
     }
 
     /// Ignores the body's declared charset.
-    pub const fn in_any_charset(self) -> Self {
-        Self { charset: false, ..self }
+    pub const fn ignoring_charset(self) -> Self {
+        Self { checks_charset: false, ..self }
     }
 
     /// Allows a file in forms.
     pub const fn with_file(self) -> Self {
-        Self { file: true, ..self }
+        Self { accepts_file: true, ..self }
     }
 
     /// Sets the setting that disables the routes, and their replacement.
-    pub const fn behind(self, gate: Gate, instead: &'static str) -> Self {
-        Self { gate, instead, ..self }
+    pub const fn with_switch(self, switch: CompatSwitch, replacement: &'static str) -> Self {
+        Self { switch, replacement, ..self }
     }
 
     /// Sets the error format.
-    pub const fn saying(self, dialect: Dialect) -> Self {
-        Self { dialect, ..self }
+    pub const fn with_error_format(self, error_format: ErrorFormat) -> Self {
+        Self { error_format, ..self }
     }
 }
 
 /// An entry of the routing table.
 pub(super) struct Route {
     path: String,
-    methods: Methods,
-    pub right: Right,
+    methods: MethodSet,
+    pub requirement: AccessRequirement,
     /// Whether changes go to the audit log. Routine client traffic does not.
-    pub recorded: bool,
-    /// Whether it is rejected until the durable data are loaded; see [`Table::serve_without_data`].
+    pub audited: bool,
+    /// Whether it is rejected until the durable data are loaded; see [`HttpRouteTable::serve_without_data`].
     pub needs_data: bool,
-    pub family: Family,
-    pub(super) handler: Box<dyn Handler>,
+    pub family: RouteFamily,
+    pub(super) handler: Box<dyn ErasedHandler>,
     /// Per-address rate limits.
-    pub(super) paces: Box<[Arc<Pace>]>,
-    pub answers: Answers,
+    pub(super) limiters: Box<[Arc<RateLimiter>]>,
+    pub stats: ResponseStats,
 }
 
 /// Collects routes.
 #[derive(Default)]
-pub struct Table(Vec<Route>);
+pub struct HttpRouteTable(Vec<Route>);
 
-impl Table {
+impl HttpRouteTable {
     /// Returns a builder for routes that use `state` and require a permission on `resource_kind`.
-    pub fn of<S>(&mut self, state: &Arc<S>, thing: Thing) -> Routes<'_, S> {
-        Routes { table: self, state: state.clone(), thing }
+    pub fn scope<S>(&mut self, state: &Arc<S>, resource_kind: ResourceKind) -> HttpRoutes<'_, S> {
+        HttpRoutes { table: self, state: state.clone(), resource_kind }
     }
 
     /// Serves the routes that `is_exempt` selects, by method, path and requirement, even while the durable
     /// data are not loaded.
-    pub fn serve_without_data(&mut self, is_exempt: impl Fn(&str, &str, Right) -> bool) {
+    pub fn serve_without_data(&mut self, is_exempt: impl Fn(&str, &str, AccessRequirement) -> bool) {
         for route in &mut self.0 {
-            route.needs_data = !is_exempt(route.methods.word(), &route.path, route.right);
+            route.needs_data = !is_exempt(route.methods.label(), &route.path, route.requirement);
         }
     }
 
     /// Builds the router and applies the rate limits.
-    pub fn build(mut self, paces: &Paces) -> Router {
+    pub fn build(mut self, limits: &RateLimits) -> Router {
         for route in &mut self.0 {
-            let one = format!("{} {}", route.methods.word(), route.path);
-            route.paces = paces.of(&[&one, &route.path]);
+            let one = format!("{} {}", route.methods.label(), route.path);
+            route.limiters = limits.for_api(&[&one, &route.path]);
         }
         self.0.sort_by(|a, b| a.path.cmp(&b.path));
         let routes: Vec<_> = self.0.into_iter().map(Arc::new).collect();
-        let beginnings = routes.iter().filter(|route| route.path.ends_with("/*")).cloned().collect();
+        let prefix_routes = routes.iter().filter(|route| route.path.ends_with("/*")).cloned().collect();
         let mut by_path = HashMap::default();
-        for (at, route) in routes.iter().enumerate() {
-            by_path.entry(route.path.clone()).or_insert(at..at).end += 1;
+        for (index, route) in routes.iter().enumerate() {
+            by_path.entry(route.path.clone()).or_insert(index..index).end += 1;
         }
-        Router { routes, by_path, beginnings, unmatched: Answers::default() }
+        Router { routes, by_path, prefix_routes, unmatched: ResponseStats::default() }
     }
 }
 
 /// Registers routes. The method used determines the required permission.
-pub struct Routes<'t, S> {
-    table: &'t mut Table,
+pub struct HttpRoutes<'t, S> {
+    table: &'t mut HttpRouteTable,
     state: Arc<S>,
-    thing: Thing,
+    resource_kind: ResourceKind,
 }
 
-impl<S: Send + Sync + 'static> Routes<'_, S> {
+impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
     /// Returns a builder with the same state for another kind of resource.
-    pub fn on(&mut self, thing: Thing) -> Routes<'_, S> {
-        Routes { table: self.table, state: self.state.clone(), thing }
+    pub fn for_resource(&mut self, resource_kind: ResourceKind) -> HttpRoutes<'_, S> {
+        HttpRoutes { table: self.table, state: self.state.clone(), resource_kind }
     }
 
     /// Adds a route that requires read permission. A path ending in `/*` matches by prefix.
-    pub fn read(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
-        self.add(Right::To(Action::Read, self.thing), family, methods, path.into(), run);
+    pub fn read(
+        &mut self,
+        family: RouteFamily,
+        methods: MethodSet,
+        path: impl Into<String>,
+        run: RouteHandler<S>,
+    ) {
+        self.add(
+            AccessRequirement::Permission(Action::Read, self.resource_kind),
+            family,
+            methods,
+            path.into(),
+            run,
+        );
     }
 
     /// Adds a route that requires write permission.
-    pub fn write(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
-        self.add(Right::To(Action::Write, self.thing), family, methods, path.into(), run);
+    pub fn write(
+        &mut self,
+        family: RouteFamily,
+        methods: MethodSet,
+        path: impl Into<String>,
+        run: RouteHandler<S>,
+    ) {
+        self.add(
+            AccessRequirement::Permission(Action::Write, self.resource_kind),
+            family,
+            methods,
+            path.into(),
+            run,
+        );
     }
 
     /// Adds a route that requires no authentication.
-    pub fn open(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
-        self.add(Right::Open, family, methods, path.into(), run);
+    pub fn public(
+        &mut self,
+        family: RouteFamily,
+        methods: MethodSet,
+        path: impl Into<String>,
+        run: RouteHandler<S>,
+    ) {
+        self.add(AccessRequirement::Public, family, methods, path.into(), run);
     }
 
     /// Adds a route for any authenticated caller.
-    pub fn signed_in(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
-        self.add(Right::SignedIn, family, methods, path.into(), run);
+    pub fn authenticated(
+        &mut self,
+        family: RouteFamily,
+        methods: MethodSet,
+        path: impl Into<String>,
+        run: RouteHandler<S>,
+    ) {
+        self.add(AccessRequirement::Authenticated, family, methods, path.into(), run);
     }
 
-    fn add(&mut self, right: Right, family: Family, methods: Methods, path: String, run: Run<S>) {
-        let handler = Box::new(Bound { state: self.state.clone(), run });
-        let is_of_clients = family.gate == Gate::Client || path.starts_with("/v3/client/");
-        let recorded = !is_of_clients && matches!(right, Right::To(Action::Write, _) | Right::SignedIn);
-        let answers = Answers::default();
+    fn add(
+        &mut self,
+        requirement: AccessRequirement,
+        family: RouteFamily,
+        methods: MethodSet,
+        path: String,
+        run: RouteHandler<S>,
+    ) {
+        let handler = Box::new(BoundHandler { state: self.state.clone(), run });
+        let is_client_api = family.switch == CompatSwitch::Client || path.starts_with("/v3/client/");
+        let audited = !is_client_api
+            && matches!(
+                requirement,
+                AccessRequirement::Permission(Action::Write, _) | AccessRequirement::Authenticated
+            );
+        let stats = ResponseStats::default();
         self.table.0.push(Route {
             path,
             methods,
-            right,
-            recorded,
+            requirement,
+            audited,
             needs_data: true,
             family,
             handler,
-            paces: Box::default(),
-            answers,
+            limiters: Box::default(),
+            stats,
         });
     }
 }
@@ -297,25 +353,25 @@ pub struct Router {
     routes: Vec<Arc<Route>>,
     /// Range of the routes of each path. Clients cannot add keys, so a fast hash is safe.
     by_path: HashMap<String, Range<usize>, foldhash::fast::FixedState>,
-    beginnings: Vec<Arc<Route>>,
+    prefix_routes: Vec<Arc<Route>>,
     /// Statistics of requests that matched no route.
-    pub unmatched: Answers,
+    pub unmatched: ResponseStats,
 }
 
 /// Result of a route lookup.
 #[derive(Clone, Copy)]
-pub(super) enum Found<'a> {
+pub(super) enum RouteMatch<'a> {
     Route(&'a Arc<Route>),
     /// The path exists, but not for this method.
-    OtherMethod(Family),
-    Nothing,
+    WrongMethod(RouteFamily),
+    NotFound,
 }
 
 impl Router {
     /// Finds the route for `method` and `path`, ignoring one trailing slash.
-    pub(super) fn find(&self, method: &Method, path: &str) -> Found<'_> {
+    pub(super) fn find(&self, method: &Method, path: &str) -> RouteMatch<'_> {
         match self.find_exact(method, path) {
-            Found::Nothing => self.find_beginning(method, path),
+            RouteMatch::NotFound => self.find_by_prefix(method, path),
             found => found,
         }
     }
@@ -323,51 +379,53 @@ impl Router {
     /// Returns the methods that `path` has routes for, as the value of an `Allow` header.
     pub(super) fn allowed_methods(&self, path: &str) -> Option<http::HeaderValue> {
         let all = [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::DELETE, Method::PATCH];
-        let allowed = all.iter().filter(|method| matches!(self.find(method, path), Found::Route(_)));
+        let allowed = all.iter().filter(|method| matches!(self.find(method, path), RouteMatch::Route(_)));
         allowed.map(Method::as_str).collect::<Vec<_>>().join(", ").try_into().ok()
     }
 
     /// Searches the few prefix routes linearly.
-    fn find_beginning(&self, method: &Method, path: &str) -> Found<'_> {
-        let begins =
+    fn find_by_prefix(&self, method: &Method, path: &str) -> RouteMatch<'_> {
+        let has_prefix =
             |route: &&Arc<Route>| route.path.strip_suffix('*').is_some_and(|start| path.starts_with(start));
-        let mut same = self.beginnings.iter().filter(begins).peekable();
-        let Some(first) = same.peek() else { return Found::Nothing };
+        let mut candidates = self.prefix_routes.iter().filter(has_prefix).peekable();
+        let Some(first) = candidates.peek() else { return RouteMatch::NotFound };
         let family = first.family;
-        same.find(|route| route.methods.has(method)).map_or(Found::OtherMethod(family), Found::Route)
+        candidates
+            .find(|route| route.methods.contains(method))
+            .map_or(RouteMatch::WrongMethod(family), RouteMatch::Route)
     }
 
-    fn find_exact(&self, method: &Method, path: &str) -> Found<'_> {
+    fn find_exact(&self, method: &Method, path: &str) -> RouteMatch<'_> {
         let path = path.strip_suffix('/').unwrap_or(path);
-        let Some(places) = self.by_path.get(path) else { return Found::Nothing };
-        let mut same = self.routes[places.clone()].iter().peekable();
-        let Some(first) = same.peek() else { return Found::Nothing };
+        let Some(range) = self.by_path.get(path) else { return RouteMatch::NotFound };
+        let mut candidates = self.routes[range.clone()].iter().peekable();
+        let Some(first) = candidates.peek() else { return RouteMatch::NotFound };
         let family = first.family;
-        same.find(|route| route.methods.has(method)).map_or(Found::OtherMethod(family), Found::Route)
+        candidates
+            .find(|route| route.methods.contains(method))
+            .map_or(RouteMatch::WrongMethod(family), RouteMatch::Route)
     }
 
     /// Returns the methods, path and required permission of every route.
-    pub fn declared(&self) -> impl Iterator<Item = (&'static str, &str, Right)> {
-        self.routes.iter().map(|route| (route.methods.word(), &*route.path, route.right))
+    pub fn requirements(&self) -> impl Iterator<Item = (&'static str, &str, AccessRequirement)> {
+        self.routes.iter().map(|route| (route.methods.label(), &*route.path, route.requirement))
     }
 
     /// Returns statistics by route, omitting unused routes.
-    pub fn answered(&self) -> impl Iterator<Item = Answered<'_>> {
-        let all = self.routes.iter().map(|route| (route.methods.word(), &*route.path, &route.answers));
+    pub fn route_stats(&self) -> impl Iterator<Item = RouteStats<'_>> {
+        let all = self.routes.iter().map(|route| (route.methods.label(), &*route.path, &route.stats));
         let all = all.chain([("ANY", "unmatched", &self.unmatched)]);
-        all.filter_map(|(method, route, answers)| {
-            Some(Answered { method, route, tallied: answers.0.read()? })
-        })
+        all.filter_map(|(method, route, stats)| Some(RouteStats { method, route, snapshot: stats.0.read()? }))
     }
 }
 
 impl RouteCatalog for Router {
-    fn declared(&self) -> Box<dyn Iterator<Item = (&'static str, &str, Right)> + '_> {
-        Box::new(Self::declared(self))
+    fn declared(&self) -> Box<dyn Iterator<Item = (&'static str, &str, AccessRequirement)> + '_> {
+        Box::new(Self::requirements(self))
     }
 
-    fn answered(&self) -> Box<dyn Iterator<Item = Answered<'_>> + '_> {
-        Box::new(Self::answered(self))
+    fn answered(&self) -> Box<dyn Iterator<Item = RouteStats<'_>> + '_> {
+        Box::new(Self::route_stats(self))
     }
 }
 
@@ -376,40 +434,40 @@ mod tests {
     use super::super::reply;
     use super::*;
 
-    const FAMILY: Family = Family::new(Version::V1, Dialect::Text);
+    const FAMILY: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text);
 
     fn router() -> Router {
-        let mut table = Table::default();
-        let mut routes = table.of(&Arc::new(()), Thing::Node);
-        let run = || Run::Now(|_| Ok(reply::ok()));
+        let mut table = HttpRouteTable::default();
+        let mut routes = table.scope(&Arc::new(()), ResourceKind::Node);
+        let run = || RouteHandler::Immediate(|_| Ok(reply::ok()));
         routes.write(FAMILY, PUT, "/b", run());
         routes.write(FAMILY, POST, "/b", run());
         routes.read(FAMILY, GET, "/b", run());
-        routes.open(FAMILY, ANY, "/a", run());
+        routes.public(FAMILY, ANY, "/a", run());
         routes.read(FAMILY, GET, "/c/*", run());
-        table.build(&Paces::default())
+        table.build(&RateLimits::default())
     }
 
     fn finds(method: Method, path: &str) -> &'static str {
         match router().find(&method, path) {
-            Found::Route(_) => "route",
-            Found::OtherMethod(_) => "other method",
-            Found::Nothing => "nothing",
+            RouteMatch::Route(_) => "route",
+            RouteMatch::WrongMethod(_) => "other method",
+            RouteMatch::NotFound => "nothing",
         }
     }
 
     #[test]
-    fn answers_are_counted_by_route_and_class() {
+    fn responses_are_counted_by_route_and_status_class() {
         let router = router();
-        let Found::Route(route) = router.find(&Method::POST, "/b/") else { panic!("a route") };
+        let RouteMatch::Route(route) = router.find(&Method::POST, "/b/") else { panic!("a route") };
         let micro = Duration::from_micros(1);
         for status in [200, 204, 503] {
-            route.answers.count(StatusCode::from_u16(status).unwrap(), micro);
+            route.stats.record(StatusCode::from_u16(status).unwrap(), micro);
         }
-        router.unmatched.count(StatusCode::NOT_FOUND, micro);
-        let answered = router.answered().map(|one| (one.method, one.route, one.tallied.outcomes));
-        let answered: Vec<_> = answered.collect();
-        assert_eq!(answered, [("POST", "/b", [2, 0, 0, 1]), ("ANY", "unmatched", [0, 0, 1, 0])]);
+        router.unmatched.record(StatusCode::NOT_FOUND, micro);
+        let stats = router.route_stats().map(|one| (one.method, one.route, one.snapshot.outcomes));
+        let stats: Vec<_> = stats.collect();
+        assert_eq!(stats, [("POST", "/b", [2, 0, 0, 1]), ("ANY", "unmatched", [0, 0, 1, 0])]);
     }
 
     #[test]
@@ -424,10 +482,12 @@ mod tests {
     }
 
     #[test]
-    fn a_route_says_which_right_it_needs() {
+    fn routes_report_their_required_permission() {
         let router = router();
-        let declared: Vec<_> =
-            router.declared().map(|(method, path, right)| (method, path, right.to_string())).collect();
+        let declared: Vec<_> = router
+            .requirements()
+            .map(|(method, path, requirement)| (method, path, requirement.to_string()))
+            .collect();
         assert!(declared.contains(&("GET", "/b", "read node".into())), "{declared:?}");
         assert!(
             declared.contains(&("PUT", "/b", "write node".into()))

@@ -1,12 +1,12 @@
 //! The HTTP accept loop, with connection limits, timeouts and graceful shutdown.
 
-use super::admission::{Activity, Admission, Permit};
+use super::admission::{Admission, ConnectionActivity, Permit};
 use super::client_address::mark_as_relayed;
-use super::error::{ApiError, Dialect};
-use super::front::Front;
+use super::error::{ApiError, ErrorFormat};
+use super::frontend::HttpFrontend;
 use super::half_close::{HalfClose, OwedResponse, OwedResponses};
-use super::reply::Reply;
-use crate::tls::{CurrentTls, Opened};
+use super::reply::HttpResponse;
+use crate::tls::{MaybeTlsStream, ReloadableTls};
 use futures_util::future::{BoxFuture, Either, Ready, ready};
 use http::Request;
 use http::header::{CONNECTION, HeaderValue};
@@ -27,13 +27,13 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 /// Pause after a failed `accept`, which is nearly always a shortage of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Minimum keep-alive time between requests. It must outlast clients that poll every 10 s, send heartbeats
 /// every 5 s or back off to 60 s.
-const IDLE: Duration = Duration::from_secs(75);
-const HANDSHAKE: Duration = Duration::from_secs(10);
+const MIN_IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent requests per HTTP/2 connection.
-const STREAMS: u32 = 256;
+const MAX_STREAMS: u32 = 256;
 /// Maximum size of an HTTP/1 request line with its headers, in bytes. A larger one gets 431.
 const MAX_HEAD_BYTES: usize = 128 << 10;
 /// Maximum size of the headers of an HTTP/2 request, in bytes.
@@ -45,50 +45,50 @@ const MAX_HTTP2_HEADER_BYTES: u32 = 16 << 10;
 /// Never fails; the return type is that of a task.
 pub async fn serve(
     listener: TcpListener,
-    front: Front,
-    tls: CurrentTls,
+    frontend: HttpFrontend,
+    tls: ReloadableTls,
     stop: CancellationToken,
 ) -> TaskResult {
-    let limits = front.settings.limits;
-    let shared = Arc::new((front, builder(limits.head)));
-    let mut admission = Admission::new(limits.connections);
+    let limits = frontend.settings.limits;
+    let shared = Arc::new((frontend, builder(limits.head_timeout)));
+    let mut admission = Admission::new(limits.max_connections);
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             biased;
             () = stop.cancelled() => break,
-            Some(ended) = connections.join_next() => report(ended),
+            Some(ended) = connections.join_next() => log_panic(ended),
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
-                    let accepted = Accepted { stream, peer, permit: admission.admit(peer.ip(), tokio::time::Instant::now()) };
+                    let accepted = AcceptedConnection { stream, peer, permit: admission.admit(peer.ip(), tokio::time::Instant::now()) };
                     connections.spawn(connection(shared.clone(), accepted, tls.clone(), stop.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept an HTTP connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
     drop(listener);
-    drain(connections, limits.grace).await;
+    drain(connections, limits.shutdown_timeout).await;
     Ok(())
 }
 
 /// Waits for connections to finish their requests, and aborts the rest after `shutdown_timeout`.
-async fn drain(mut connections: JoinSet<()>, grace: Duration) {
+async fn drain(mut connections: JoinSet<()>, shutdown_timeout: Duration) {
     let ended = async {
         while let Some(ended) = connections.join_next().await {
-            report(ended);
+            log_panic(ended);
         }
     };
-    if tokio::time::timeout(grace, ended).await.is_err() {
+    if tokio::time::timeout(shutdown_timeout, ended).await.is_err() {
         tracing::warn!(connections = connections.len(), "shutdown timeout expired; aborting open requests");
         connections.shutdown().await;
     }
 }
 
-fn report(ended: Result<(), tokio::task::JoinError>) {
+fn log_panic(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
         tracing::error!(%error, "HTTP connection task failed");
     }
@@ -102,15 +102,15 @@ fn builder(head_timeout: Duration) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
-        .max_concurrent_streams(STREAMS)
-        .max_pending_accept_reset_streams(STREAMS as usize)
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
         .keep_alive_interval(head_timeout)
         .keep_alive_timeout(head_timeout);
     builder
 }
 
-struct Accepted {
+struct AcceptedConnection {
     stream: TcpStream,
     peer: SocketAddr,
     permit: Permit,
@@ -119,7 +119,7 @@ struct Accepted {
 /// The state of one connection that its requests need.
 struct Link {
     peer: SocketAddr,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
     owed: Arc<OwedResponses>,
     /// Whether the connection is beyond the limit.
     is_reserve: bool,
@@ -128,25 +128,25 @@ struct Link {
 }
 
 /// Marks a request as in flight until its response is complete.
-struct Open(Arc<Activity>);
+struct InflightGuard(Arc<ConnectionActivity>);
 
-impl Open {
-    fn new(activity: &Arc<Activity>) -> Self {
-        activity.open.fetch_add(1, Ordering::Relaxed);
+impl InflightGuard {
+    fn new(activity: &Arc<ConnectionActivity>) -> Self {
+        activity.in_flight.fetch_add(1, Ordering::Relaxed);
         Self(activity.clone())
     }
 }
 
-impl Drop for Open {
+impl Drop for InflightGuard {
     fn drop(&mut self) {
         self.0.touch();
-        self.0.open.fetch_sub(1, Ordering::Relaxed);
+        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 /// How long a connection may go without a request.
 #[derive(Clone, Copy)]
-struct Patience {
+struct IdleTimeouts {
     /// From the first byte to the end of the first request head.
     head: Duration,
     /// Between later requests. The effective timeout is up to twice as long.
@@ -154,47 +154,48 @@ struct Patience {
 }
 
 /// Completes on shutdown, or when the connection has been idle for longer than `timeouts` allows.
-async fn quiet(activity: Arc<Activity>, stop: CancellationToken, patience: Patience) {
-    let (mut before, mut period) = (Some(0), patience.head);
+async fn wait_until_idle(activity: Arc<ConnectionActivity>, stop: CancellationToken, timeouts: IdleTimeouts) {
+    let (mut before, mut period) = (Some(0), timeouts.head);
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(period) => {}
         }
-        let began = activity.began.load(Ordering::Relaxed);
-        let open = activity.open.load(Ordering::Relaxed) > 0;
-        if before == Some(began) && !open {
+        let started = activity.started.load(Ordering::Relaxed);
+        let open = activity.in_flight.load(Ordering::Relaxed) > 0;
+        if before == Some(started) && !open {
             return;
         }
-        before = (!open).then_some(began);
-        period = patience.idle;
+        before = (!open).then_some(started);
+        period = timeouts.idle;
     }
 }
 
 /// State shared by all connections.
-type Shared = Arc<(Front, Builder<TokioExecutor>)>;
+type ServerShared = Arc<(HttpFrontend, Builder<TokioExecutor>)>;
 
 /// An immediate or pending response.
-type Responding = Either<Ready<Result<Reply, Infallible>>, BoxFuture<'static, Result<Reply, Infallible>>>;
+type ResponseFuture =
+    Either<Ready<Result<HttpResponse, Infallible>>, BoxFuture<'static, Result<HttpResponse, Infallible>>>;
 
-fn respond(shared: &Shared, link: &Link, mut request: Request<Incoming>) -> Responding {
-    link.activity.began.fetch_add(1, Ordering::Relaxed);
+fn respond(shared: &ServerShared, link: &Link, mut request: Request<Incoming>) -> ResponseFuture {
+    link.activity.started.fetch_add(1, Ordering::Relaxed);
     link.activity.touch();
     if link.is_from_self {
         mark_as_relayed(request.headers_mut());
     }
-    let mut reply = match shared.0.answer(link.peer, request) {
+    let mut reply = match shared.0.try_handle(link.peer, request) {
         Ok(reply) => reply,
         Err(_) if link.is_reserve => {
             let text = "this node has too many connections (http.max-connections), try again later";
-            ApiError::unavailable(&text).render(Dialect::Text)
+            ApiError::unavailable(&text).render(ErrorFormat::Text)
         }
-        Err(waiting) => {
+        Err(pending) => {
             let (shared, open, owed) =
-                (shared.clone(), Open::new(&link.activity), OwedResponse::new(&link.owed));
+                (shared.clone(), InflightGuard::new(&link.activity), OwedResponse::new(&link.owed));
             return Either::Right(Box::pin(async move {
-                let mut reply = shared.0.finish(waiting, &owed).await;
-                reply.body_mut().keep(|| (open, owed));
+                let mut reply = shared.0.finish(pending, &owed).await;
+                reply.body_mut().attach_guard(|| (open, owed));
                 Ok(reply)
             }));
         }
@@ -202,16 +203,21 @@ fn respond(shared: &Shared, link: &Link, mut request: Request<Incoming>) -> Resp
     if link.is_reserve {
         reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
-    reply.body_mut().keep(|| {
+    reply.body_mut().attach_guard(|| {
         let owed = OwedResponse::new(&link.owed);
         owed.set(true);
-        (Open::new(&link.activity), owed)
+        (InflightGuard::new(&link.activity), owed)
     });
     Either::Left(ready(Ok(reply)))
 }
 
-async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: CancellationToken) {
-    let Accepted { stream, peer, permit } = accepted;
+async fn connection(
+    shared: ServerShared,
+    accepted: AcceptedConnection,
+    tls: ReloadableTls,
+    stop: CancellationToken,
+) {
+    let AcceptedConnection { stream, peer, permit } = accepted;
     if let Err(error) = stream.set_nodelay(true) {
         // The peer has already disconnected, which the first read will report.
         tracing::debug!(%peer, %error, "failed to set TCP_NODELAY");
@@ -219,15 +225,15 @@ async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: C
     let evicted = &permit.activity.evicted;
     let mut first_byte = [0];
     // A connection that never sends anything would not reach the head timeout.
-    let spoke = tokio::select! {
-        peeked = tokio::time::timeout(shared.0.settings.limits.head, stream.peek(&mut first_byte)) => {
+    let has_data = tokio::select! {
+        peeked = tokio::time::timeout(shared.0.settings.limits.head_timeout, stream.peek(&mut first_byte)) => {
             matches!(peeked, Ok(Ok(1)))
         }
         () = stop.cancelled() => false,
         () = evicted.cancelled() => false,
     };
     let is_from_self = self_connections::take(peer);
-    if spoke {
+    if has_data {
         let (activity, is_reserve) = (permit.activity.clone(), permit.is_reserve);
         let link = Link { peer, activity, owed: Arc::default(), is_reserve, is_from_self };
         tokio::select! {
@@ -239,38 +245,45 @@ async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: C
 }
 
 /// Negotiates TLS if it is enabled, then serves the requests.
-async fn negotiate(shared: Shared, stream: TcpStream, link: Link, tls: CurrentTls, stop: CancellationToken) {
+async fn negotiate(
+    shared: ServerShared,
+    stream: TcpStream,
+    link: Link,
+    tls: ReloadableTls,
+    stop: CancellationToken,
+) {
     let peer = link.peer;
-    let Some(tls) = tls.get() else { return requests(shared, stream, link, stop).await };
+    let Some(tls) = tls.get() else { return serve_requests(shared, stream, link, stop).await };
     let opened = tokio::select! {
-        opened = tokio::time::timeout(HANDSHAKE, tls.open(stream)) => opened,
+        opened = tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, tls.accept(stream)) => opened,
         () = stop.cancelled() => return,
     };
-    match opened.unwrap_or_else(|late| Err(late.into())) {
-        Ok(Opened::Plain(stream)) => requests(shared, stream, link, stop).await,
-        Ok(Opened::Encrypted(stream)) => Box::pin(requests(shared, stream, link, stop)).await,
+    match opened.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        Ok(MaybeTlsStream::Plain(stream)) => serve_requests(shared, stream, link, stop).await,
+        Ok(MaybeTlsStream::Encrypted(stream)) => Box::pin(serve_requests(shared, stream, link, stop)).await,
         Err(error) => tracing::debug!(%peer, %error, "TLS handshake failed"),
     }
 }
 
 /// Serves the requests of a connection until it closes.
-async fn requests<I>(shared: Shared, io: I, link: Link, stop: CancellationToken)
+async fn serve_requests<I>(shared: ServerShared, io: I, link: Link, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (peer, activity) = (link.peer, link.activity.clone());
     let limits = shared.0.settings.limits;
-    let patience = Patience { head: limits.head, idle: limits.head.max(IDLE) };
-    let (own, io) = (shared.clone(), HalfClose::new(io, link.owed.clone()));
-    let service = service_fn(move |request| respond(&own, &link, request));
+    let timeouts =
+        IdleTimeouts { head: limits.head_timeout, idle: limits.head_timeout.max(MIN_IDLE_TIMEOUT) };
+    let (service_shared, io) = (shared.clone(), HalfClose::new(io, link.owed.clone()));
+    let service = service_fn(move |request| respond(&service_shared, &link, request));
     let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(io), service));
     let served = tokio::select! {
         biased;
         served = serving.as_mut() => served,
-        () = quiet(activity, stop, patience) => {
+        () = wait_until_idle(activity, stop, timeouts) => {
             serving.as_mut().graceful_shutdown();
             // Lets an in-flight response finish, and cuts off an incomplete request head.
-            tokio::time::timeout(limits.grace, serving).await.unwrap_or(Ok(()))
+            tokio::time::timeout(limits.shutdown_timeout, serving).await.unwrap_or(Ok(()))
         }
     };
     if let Err(error) = served {
@@ -282,38 +295,38 @@ where
 mod tests {
     use super::*;
 
-    const SOON: Duration = Duration::from_millis(5);
-    const PATIENCE: Patience = Patience { head: SOON, idle: SOON };
+    const SHORT: Duration = Duration::from_millis(5);
+    const TIMEOUTS: IdleTimeouts = IdleTimeouts { head: SHORT, idle: SHORT };
 
     #[tokio::test]
-    async fn a_connection_is_quiet_once_nothing_is_open_and_nothing_begins() {
-        let activity = Arc::new(Activity::default());
-        activity.began.fetch_add(1, Ordering::Relaxed);
-        let request = Open::new(&activity);
-        let open = quiet(activity.clone(), CancellationToken::new(), PATIENCE);
-        assert!(tokio::time::timeout(SOON * 20, open).await.is_err(), "a request is open");
+    async fn connection_is_idle_only_without_requests_in_flight() {
+        let activity = Arc::new(ConnectionActivity::default());
+        activity.started.fetch_add(1, Ordering::Relaxed);
+        let request = InflightGuard::new(&activity);
+        let open = wait_until_idle(activity.clone(), CancellationToken::new(), TIMEOUTS);
+        assert!(tokio::time::timeout(SHORT * 20, open).await.is_err(), "a request is open");
         drop(request);
-        let answered = quiet(activity.clone(), CancellationToken::new(), PATIENCE);
-        assert!(tokio::time::timeout(Duration::from_secs(10), answered).await.is_ok());
+        let idle = wait_until_idle(activity.clone(), CancellationToken::new(), TIMEOUTS);
+        assert!(tokio::time::timeout(Duration::from_secs(10), idle).await.is_ok());
     }
 
     #[tokio::test]
-    async fn a_first_head_has_less_time_than_the_pause_before_the_next() {
-        let patience = Patience { head: SOON, idle: Duration::from_secs(3600) };
-        let first = quiet(Arc::default(), CancellationToken::new(), patience);
+    async fn first_request_has_a_shorter_timeout_than_later_ones() {
+        let timeouts = IdleTimeouts { head: SHORT, idle: Duration::from_secs(3600) };
+        let first = wait_until_idle(Arc::default(), CancellationToken::new(), timeouts);
         assert!(tokio::time::timeout(Duration::from_secs(10), first).await.is_ok());
-        let later = Activity::default();
-        later.began.store(1, Ordering::Relaxed);
-        let later = quiet(Arc::new(later), CancellationToken::new(), patience);
-        assert!(tokio::time::timeout(SOON * 20, later).await.is_err());
+        let later = ConnectionActivity::default();
+        later.started.store(1, Ordering::Relaxed);
+        let later = wait_until_idle(Arc::new(later), CancellationToken::new(), timeouts);
+        assert!(tokio::time::timeout(SHORT * 20, later).await.is_err());
     }
 
     #[tokio::test]
-    async fn a_stopping_node_does_not_wait_for_quiet() {
+    async fn shutdown_does_not_wait_for_the_idle_timeout() {
         let stop = CancellationToken::new();
         stop.cancel();
         let hour = Duration::from_secs(3600);
-        let ended = quiet(Arc::default(), stop, Patience { head: hour, idle: hour });
+        let ended = wait_until_idle(Arc::default(), stop, IdleTimeouts { head: hour, idle: hour });
         assert!(tokio::time::timeout(Duration::from_secs(10), ended).await.is_ok());
     }
 }

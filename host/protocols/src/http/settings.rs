@@ -1,66 +1,66 @@
 //! Settings of the front end.
 
 use super::codes;
-use super::error::{ApiError, Dialect};
-use super::reply::Reply;
-use super::router::{Family, Gate};
+use super::error::{ApiError, ErrorFormat};
+use super::reply::HttpResponse;
+use super::router::{CompatSwitch, RouteFamily};
 use http::StatusCode;
-use muster_core::targets::Targets;
+use muster_core::targets::TargetAllowList;
 use std::time::Duration;
 
 /// Settings of the HTTP front end.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct FrontendSettings {
     /// Prefix of every path. Either empty, or starts with `/` and does not end with it.
     pub context_path: String,
     /// Paths that are also served without the context path.
-    pub bare: &'static [&'static str],
+    pub root_paths: &'static [&'static str],
     /// Proxies trusted to report the client's address.
-    pub proxies: Targets,
+    pub proxies: TargetAllowList,
     /// Limits on connections and requests.
-    pub limits: Limits,
+    pub limits: HttpLimits,
     /// Which legacy APIs are enabled.
-    pub compatibility: Compatibility,
+    pub compatibility: ApiCompatibility,
 }
 
-impl Default for Settings {
+impl Default for FrontendSettings {
     fn default() -> Self {
         Self {
             context_path: "/nacos".into(),
-            bare: &[],
-            proxies: Targets::loopback(),
-            limits: Limits::default(),
-            compatibility: Compatibility::default(),
+            root_paths: &[],
+            proxies: TargetAllowList::loopback(),
+            limits: HttpLimits::default(),
+            compatibility: ApiCompatibility::default(),
         }
     }
 }
 
 /// Limits on connections and requests.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct HttpLimits {
     /// Maximum size of a request body.
-    pub body: usize,
+    pub max_body_bytes: usize,
     /// Connections at a time; beyond that, the address with the most gives one up.
-    pub connections: usize,
+    pub max_connections: usize,
     /// Timeout for the first request head of a connection. Later requests have the idle timeout.
-    pub head: Duration,
+    pub head_timeout: Duration,
     /// Timeout from a request's head to its response.
-    pub request: Duration,
+    pub request_timeout: Duration,
     /// Replaces the request timeout for file uploads, which may contain many configurations.
-    pub file: Duration,
+    pub upload_timeout: Duration,
     /// Time for open requests to finish on shutdown.
-    pub grace: Duration,
+    pub shutdown_timeout: Duration,
 }
 
-impl Default for Limits {
+impl Default for HttpLimits {
     fn default() -> Self {
         Self {
-            body: 32 << 20,
-            connections: 10_000,
-            head: Duration::from_secs(10),
-            request: Duration::from_secs(30),
-            file: Duration::from_secs(600),
-            grace: Duration::from_secs(10),
+            max_body_bytes: 32 << 20,
+            max_connections: 10_000,
+            head_timeout: Duration::from_secs(10),
+            request_timeout: Duration::from_secs(30),
+            upload_timeout: Duration::from_secs(600),
+            shutdown_timeout: Duration::from_secs(10),
         }
     }
 }
@@ -68,7 +68,7 @@ impl Default for Limits {
 /// Which legacy APIs are enabled. Source: Nacos 3 `nacos.core.api.compatibility.*`; Muster enables all by
 /// default.
 #[derive(Clone, Copy, Debug)]
-pub struct Compatibility {
+pub struct ApiCompatibility {
     /// The v1 and v2 APIs for SDKs.
     pub client: bool,
     /// The v1 and v2 APIs for operators.
@@ -77,42 +77,43 @@ pub struct Compatibility {
     pub console: bool,
 }
 
-impl Default for Compatibility {
+impl Default for ApiCompatibility {
     fn default() -> Self {
         Self { client: true, admin: true, console: true }
     }
 }
 
-impl Compatibility {
+impl ApiCompatibility {
     /// Returns the error response if the settings disable this API (N190).
-    pub(super) fn refusal(self, family: &Family) -> Option<Reply> {
-        let (open, key) = match family.gate {
-            Gate::Open => return None,
-            Gate::Client => (self.client, "client"),
-            Gate::Admin => (self.admin, "admin"),
-            Gate::Console => (self.console, "console"),
+    pub(super) fn disabled_response(self, family: &RouteFamily) -> Option<HttpResponse> {
+        let (enabled, key) = match family.switch {
+            CompatSwitch::AlwaysOn => return None,
+            CompatSwitch::Client => (self.client, "client"),
+            CompatSwitch::Admin => (self.admin, "admin"),
+            CompatSwitch::Console => (self.console, "console"),
         };
-        if open {
+        if enabled {
             return None;
         }
         let text = format!(
             "Current API will be deprecated: it is switched off by the setting compat.{key}, please use {} instead.",
-            family.instead
+            family.replacement
         );
-        Some(ApiError::coded(StatusCode::GONE, codes::API_DEPRECATED, text).render(Dialect::Envelope))
+        Some(ApiError::coded(StatusCode::GONE, codes::API_DEPRECATED, text).render(ErrorFormat::Envelope))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::router::Version;
+    use super::super::router::ApiVersion;
     use super::*;
 
     #[test]
-    fn n190_a_closed_gate_answers_gone() {
-        let family = Family::new(Version::V1, Dialect::Text).behind(Gate::Admin, "/v3/admin/ns");
-        let closed = Compatibility { admin: false, ..Compatibility::default() };
-        assert_eq!(closed.refusal(&family).unwrap().status(), StatusCode::GONE);
-        assert!(Compatibility::default().refusal(&family).is_none());
+    fn n190_disabled_api_returns_gone() {
+        let family = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text)
+            .with_switch(CompatSwitch::Admin, "/v3/admin/ns");
+        let closed = ApiCompatibility { admin: false, ..ApiCompatibility::default() };
+        assert_eq!(closed.disabled_response(&family).unwrap().status(), StatusCode::GONE);
+        assert!(ApiCompatibility::default().disabled_response(&family).is_none());
     }
 }

@@ -1,6 +1,6 @@
 //! Streamed response bodies, written by a blocking thread and read by the connection.
 //!
-//! A body is complete only after [`Source::finish`]. If the writer fails, panics or gives up, the body ends with an error: HTTP/1.1
+//! A body is complete only after [`BodyWriter::finish`]. If the writer fails, panics or gives up, the body ends with an error: HTTP/1.1
 //! closes the connection without the last chunk, and HTTP/2 resets the stream.
 
 use bytes::Bytes;
@@ -12,47 +12,50 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// When this many chunks are pending, the writer blocks.
-const WAITING: usize = 4;
+const MAX_PENDING_CHUNKS: usize = 4;
 /// Maximum time for which a reader may read nothing. The writer's data stay in memory meanwhile.
-const STALLED: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The writer of a response body stopped before the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the response was aborted before its end")]
-pub struct Aborted;
+pub struct BodyAborted;
 
 /// The reading end of a streamed body.
-pub struct Stream {
-    pieces: mpsc::Receiver<Bytes>,
+pub struct BodyStream {
+    chunks: mpsc::Receiver<Bytes>,
     finished: oneshot::Receiver<()>,
     /// How the body ended, once all chunks are read.
-    end: Option<Result<(), Aborted>>,
+    end: Option<Result<(), BodyAborted>>,
     /// Dropped when the body has been sent or is abandoned.
-    open: Option<Box<dyn Send>>,
+    guard: Option<Box<dyn Send>>,
 }
 
-impl fmt::Debug for Stream {
+impl fmt::Debug for BodyStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BodyStream").finish_non_exhaustive()
     }
 }
 
-impl Stream {
-    pub(super) fn keep(&mut self, open: impl Send + 'static) {
-        self.open = Some(Box::new(open));
+impl BodyStream {
+    pub(super) fn attach_guard(&mut self, guard: impl Send + 'static) {
+        self.guard = Some(Box::new(guard));
     }
 
-    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Aborted>>> {
+    pub(super) fn poll_next(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Bytes, BodyAborted>>> {
         if let Some(end) = self.end {
             return Poll::Ready(end.err().map(Err));
         }
-        if let Some(piece) = ready!(self.pieces.poll_recv(context)) {
-            return Poll::Ready(Some(Ok(piece)));
+        if let Some(chunk) = ready!(self.chunks.poll_recv(context)) {
+            return Poll::Ready(Some(Ok(chunk)));
         }
-        self.open = None;
-        let end = self.finished.try_recv().map_err(|_| Aborted);
+        self.guard = None;
+        let end = self.finished.try_recv().map_err(|_| BodyAborted);
         self.end = Some(end);
         if end.is_ok() {
             return Poll::Ready(None);
@@ -63,29 +66,29 @@ impl Stream {
     }
 }
 
-/// The writing end, for use on a blocking thread. Dropping it without [`Source::finish`] aborts the body.
+/// The writing end, for use on a blocking thread. Dropping it without [`BodyWriter::finish`] aborts the body.
 #[derive(Debug)]
-pub struct Source {
-    pieces: mpsc::Sender<Bytes>,
+pub struct BodyWriter {
+    chunks: mpsc::Sender<Bytes>,
     finished: oneshot::Sender<()>,
-    next: Vec<u8>,
+    buffer: Vec<u8>,
     runtime: Handle,
 }
 
 /// Creates both ends of a streamed body. Must be called within a Tokio runtime.
-pub fn stream() -> (Source, Stream) {
-    let (sender, pieces) = mpsc::channel(WAITING);
+pub fn stream() -> (BodyWriter, BodyStream) {
+    let (sender, chunks) = mpsc::channel(MAX_PENDING_CHUNKS);
     let (finish, finished) = oneshot::channel();
-    let source = Source {
-        pieces: sender,
+    let source = BodyWriter {
+        chunks: sender,
         finished: finish,
-        next: Vec::with_capacity(PIECE),
+        buffer: Vec::with_capacity(CHUNK_BYTES),
         runtime: Handle::current(),
     };
-    (source, Stream { pieces, finished, end: None, open: None })
+    (source, BodyStream { chunks, finished, end: None, guard: None })
 }
 
-impl Source {
+impl BodyWriter {
     /// Flushes the body and marks it complete.
     ///
     /// # Errors
@@ -98,25 +101,27 @@ impl Source {
     }
 }
 
-impl Write for Source {
+impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let taken = bytes.len().min(PIECE - self.next.len());
-        self.next.extend_from_slice(&bytes[..taken]);
-        if self.next.len() == PIECE {
+        let accepted = bytes.len().min(CHUNK_BYTES - self.buffer.len());
+        self.buffer.extend_from_slice(&bytes[..accepted]);
+        if self.buffer.len() == CHUNK_BYTES {
             self.flush()?;
         }
-        Ok(taken)
+        Ok(accepted)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if self.next.is_empty() {
+        if self.buffer.is_empty() {
             return Ok(());
         }
-        let piece = std::mem::replace(&mut self.next, Vec::with_capacity(PIECE));
-        match self.runtime.block_on(timeout(STALLED, self.pieces.send(piece.into()))) {
+        let chunk = std::mem::replace(&mut self.buffer, Vec::with_capacity(CHUNK_BYTES));
+        match self.runtime.block_on(timeout(STALL_TIMEOUT, self.chunks.send(chunk.into()))) {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(io::Error::new(ErrorKind::BrokenPipe, "the reader has disconnected")),
-            Err(_) => Err(io::Error::new(ErrorKind::TimedOut, format!("nothing was read for {STALLED:?}"))),
+            Err(_) => {
+                Err(io::Error::new(ErrorKind::TimedOut, format!("nothing was read for {STALL_TIMEOUT:?}")))
+            }
         }
     }
 }
@@ -131,27 +136,27 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[tokio::test]
-    async fn what_is_written_arrives_and_is_open_until_then() {
+    async fn written_bytes_arrive_and_the_guard_is_held_until_then() {
         let (mut source, stream) = stream();
-        let written = vec![7; 10 * PIECE + 3];
+        let written = vec![7; 10 * CHUNK_BYTES + 3];
         let all = written.clone();
         let writer = tokio::task::spawn_blocking(move || {
             all.chunks(1_000).try_for_each(|part| source.write_all(part))?;
             source.finish()
         });
         let mut reply = reply::json_lines(stream);
-        let open = Arc::new(());
-        reply.body_mut().keep(|| Arc::clone(&open));
-        assert_eq!(Arc::strong_count(&open), 2);
+        let guard = Arc::new(());
+        reply.body_mut().attach_guard(|| Arc::clone(&guard));
+        assert_eq!(Arc::strong_count(&guard), 2);
         let read = reply.into_body().collect().await.unwrap();
         assert!(read.to_bytes() == written);
         writer.await.unwrap().unwrap();
-        assert_eq!(Arc::strong_count(&open), 1);
+        assert_eq!(Arc::strong_count(&guard), 1);
     }
 
     /// Returns the bytes that an HTTP/1.1 client receives for `reply`.
-    async fn on_the_wire(reply: reply::Reply) -> String {
-        let (mut client, server) = tokio::io::duplex(PIECE);
+    async fn on_the_wire(reply: reply::HttpResponse) -> String {
+        let (mut client, server) = tokio::io::duplex(CHUNK_BYTES);
         let reply = std::sync::Mutex::new(Some(reply));
         let service = hyper::service::service_fn(|_| {
             std::future::ready(reply.lock().unwrap().take().ok_or("one request only"))
@@ -169,7 +174,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_finished_body_ends_with_the_last_chunk() {
         let reply = |succeeds: bool| {
-            reply::json_while_sent(move |source| {
+            reply::json_streamed(move |source| {
                 source.write_all(b"[1,").and_then(|()| source.flush()).unwrap();
                 if succeeds { Ok(()) } else { Err(serde::ser::Error::custom("storage failed")) }
             })
@@ -184,23 +189,23 @@ mod tests {
     async fn a_dropped_writer_aborts_the_body() {
         let (source, stream) = stream();
         drop(source);
-        assert_eq!(reply::attachment("a.zip", stream).into_body().collect().await.err(), Some(Aborted));
+        assert_eq!(reply::attachment("a.zip", stream).into_body().collect().await.err(), Some(BodyAborted));
     }
 
     #[tokio::test]
-    async fn one_long_write_goes_in_pieces_too() {
+    async fn large_write_is_split_into_chunks() {
         let (mut source, mut stream) = stream();
-        let writer = tokio::task::spawn_blocking(move || source.write_all(&vec![0; 10 * PIECE]));
-        assert_eq!(stream.pieces.recv().await.unwrap().len(), PIECE);
+        let writer = tokio::task::spawn_blocking(move || source.write_all(&vec![0; 10 * CHUNK_BYTES]));
+        assert_eq!(stream.chunks.recv().await.unwrap().len(), CHUNK_BYTES);
         drop(stream);
         assert!(writer.await.unwrap().is_err(), "it waited for the reader");
     }
 
     #[tokio::test]
-    async fn a_writer_hears_that_the_reader_has_gone() {
+    async fn write_fails_after_the_reader_is_dropped() {
         let (mut source, stream) = stream();
         drop(stream);
-        let written = tokio::task::spawn_blocking(move || source.write_all(&[0; 2 * PIECE]));
+        let written = tokio::task::spawn_blocking(move || source.write_all(&[0; 2 * CHUNK_BYTES]));
         assert_eq!(written.await.unwrap().unwrap_err().kind(), ErrorKind::BrokenPipe);
     }
 }

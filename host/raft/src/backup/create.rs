@@ -1,23 +1,23 @@
 //! Takes a backup of a store that is in use.
 
-use super::{Head, Writer};
+use super::{BackupHeader, BackupWriter};
 use crate::error::ProposeError;
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::meta;
 use crate::storage::chunked_content::each_joined;
-use crate::storage::db::{View, blocking, get_meta};
+use crate::storage::db::{ReadView, blocking, get_meta};
 use crate::store::Store;
 use futures_util::future::BoxFuture;
 use std::io::{self, Write};
 use std::time::Duration;
 
 /// How long a backup waits for a leader: longer than an election takes.
-const LEADER_MOST: Duration = Duration::from_secs(10);
-const RETRY: Duration = Duration::from_millis(100);
+const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Error taking a backup.
 #[derive(Debug, thiserror::Error)]
-pub enum BackUpError {
+pub enum BackupError {
     /// The read barrier failed.
     #[error("cannot confirm that this node has all acknowledged writes: {0}")]
     Barrier(#[from] ProposeError),
@@ -34,9 +34,9 @@ pub enum BackUpError {
 
 /// A point-in-time view of all rows. Deleted rows keep their disk space until it is dropped.
 #[derive(Debug)]
-pub struct Moment {
-    view: View,
-    head: Head,
+pub struct BackupView {
+    view: ReadView,
+    head: BackupHeader,
 }
 
 impl Store {
@@ -44,35 +44,35 @@ impl Store {
     /// milliseconds.
     ///
     /// # Errors
-    /// Returns [`BackUpError::Barrier`] without a quorum within 10 s, or [`BackUpError::Storage`].
-    pub fn hold(&self, taken: u64) -> BoxFuture<'_, Result<Moment, BackUpError>> {
+    /// Returns [`BackupError::Barrier`] without a quorum within 10 s, or [`BackupError::Storage`].
+    pub fn backup_view(&self, created_at: u64) -> BoxFuture<'_, Result<BackupView, BackupError>> {
         Box::pin(async move {
-            let patience = tokio::time::Instant::now() + LEADER_MOST;
+            let deadline = tokio::time::Instant::now() + LEADER_WAIT_TIMEOUT;
             while let Err(error) = self.read_barrier().await {
-                let may_pass = matches!(error, ProposeError::NoLeader | ProposeError::Timeout { .. });
-                if !may_pass || tokio::time::Instant::now() > patience {
+                let is_transient = matches!(error, ProposeError::NoLeader | ProposeError::Timeout { .. });
+                if !is_transient || tokio::time::Instant::now() > deadline {
                     return Err(error.into());
                 }
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             let group = self.group().map(|group| group.to_string());
             let version = env!("CARGO_PKG_VERSION").to_owned();
             let node = self.node_id();
-            let held = blocking(&self.0.parts.db, move |db| {
+            let held = blocking(&self.0.context.db, move |db| {
                 let view = db.view()?;
                 let applied: AppliedRecord =
                     view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
                 let index = applied.last.map(|last| last.index);
-                Ok(Moment { view, head: Head { version, taken, node, group, index } })
+                Ok(BackupView { view, head: BackupHeader { version, created_at, node, group, index } })
             });
-            held.await.map_err(|error| BackUpError::Storage { message: error.to_string() })
+            held.await.map_err(|error| BackupError::Storage { message: error.to_string() })
         })
     }
 }
 
-impl Moment {
+impl BackupView {
     /// Returns the header for a backup of this view.
-    pub fn head(&self) -> &Head {
+    pub fn head(&self) -> &BackupHeader {
         &self.head
     }
 
@@ -80,9 +80,9 @@ impl Moment {
     ///
     /// # Errors
     /// Fails if reading or writing fails, or the store was closed.
-    pub fn write<W: Write>(&self, writer: &mut Writer<W>) -> Result<(), BackUpError> {
+    pub fn write<W: Write>(&self, writer: &mut BackupWriter<W>) -> Result<(), BackupError> {
         let written = self.view.read(|txn| each_joined(txn, |row| writer.row(row)));
-        let written = written.map_err(|error| BackUpError::Storage { message: error.to_string() })?;
-        written.map_err(BackUpError::Write)
+        let written = written.map_err(|error| BackupError::Storage { message: error.to_string() })?;
+        written.map_err(BackupError::Write)
     }
 }

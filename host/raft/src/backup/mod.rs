@@ -4,17 +4,17 @@
 //!
 //! JSON Lines:
 //!
-//! - `{"kind":"muster-backup","format":1,…}` is the header; see [`Head`].
+//! - `{"kind":"muster-backup","format":1,…}` is the header; see [`BackupHeader`].
 //! - `{"kind":"instance",…,"value":{…}}` and similar lines are rows, as in an export.
 //! - `{"kind":"file","name":…,"from":0,"size":…,"base64":…}` is part of a file that rows refer to; see
-//!   [`Piece`].
+//!   [`FileChunk`].
 //! - `{"kind":"check","rows":1000,"sha256":…}` follows every thousand lines, with the number of rows and the
 //!   digest of all preceding bytes.
 //! - `{"kind":"end","rows":1234,"sha256":…}` is the last line, with the same fields.
 //! - `{"kind":"failed","why":…}` replaces the last line if the node could not finish.
 //!
 //! `check` and `end` are compared byte for byte, so any change is detected within a thousand lines. An export
-//! has only the rows; the same [`Reader`] reads it, but cannot detect missing lines.
+//! has only the rows; the same [`BackupReader`] reads it, but cannot detect missing lines.
 //!
 //! Unknown formats, kinds and fields are rejected, because a field added by a later release would otherwise
 //! be lost silently.
@@ -25,11 +25,11 @@ mod row_format;
 mod verify;
 mod writer;
 
-pub use create::{BackUpError, Moment};
-pub use reader::{Item, Reader};
-pub(crate) use row_format::line_of;
-pub use verify::{Follower, Proof, ReadError};
-pub use writer::{Writer, Written};
+pub use create::{BackupError, BackupView};
+pub use reader::{BackupItem, BackupReader};
+pub(crate) use row_format::encode_line;
+pub use verify::{BackupVerifier, ReadError, VerifiedBackup};
+pub use writer::{BackupStats, BackupWriter};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -45,15 +45,15 @@ const END: &[u8] = br#"{"kind":"end","#;
 const FAILED: &[u8] = br#"{"kind":"failed","#;
 
 /// Lines between two checkpoints.
-const CHECK_EVERY: u64 = 1_000;
+const CHECKPOINT_INTERVAL: u64 = 1_000;
 
 /// Metadata in the first line of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct BackupHeader {
     /// The release that wrote it.
     pub version: String,
     /// Creation time in milliseconds since the Unix epoch.
-    pub taken: u64,
+    pub created_at: u64,
     /// The node that wrote it.
     pub node: u64,
     /// Its group.
@@ -62,10 +62,10 @@ pub struct Head {
     pub index: Option<u64>,
 }
 
-/// Serialized form of [`Head`].
+/// Serialized form of [`BackupHeader`].
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct HeadLine {
+struct HeaderLine {
     kind: String,
     format: u32,
     version: String,
@@ -78,7 +78,7 @@ struct HeadLine {
 /// Part of a file that rows refer to, such as an installed plugin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Piece {
+pub struct FileChunk {
     /// File name.
     pub name: String,
     /// Offset in bytes.
@@ -91,12 +91,12 @@ pub struct Piece {
 
 /// Digest and row count of the lines so far.
 #[derive(Clone, Debug, Default)]
-struct Seal {
+struct RunningDigest {
     digest: Sha256,
     rows: u64,
 }
 
-impl Seal {
+impl RunningDigest {
     /// Adds `line`, including its line feed.
     fn add(&mut self, line: &[u8]) {
         self.digest.update(line);
@@ -105,10 +105,10 @@ impl Seal {
     }
 
     /// Returns the [`CHECK`] or [`END`] line that covers everything so far.
-    fn mark(&self, beginning: &[u8]) -> Vec<u8> {
+    fn checkpoint_line(&self, prefix: &[u8]) -> Vec<u8> {
         let digest = self.digest.clone().finalize();
         let rest = format!("\"rows\":{},\"sha256\":\"{digest:x}\"}}\n", self.rows);
-        [beginning, rest.as_bytes()].concat()
+        [prefix, rest.as_bytes()].concat()
     }
 }
 

@@ -1,36 +1,36 @@
 //! Reads the rows of a backup or of an export, one at a time.
 
-use super::row_format::row_of;
-use super::verify::{Check, Is, LONGEST, too_long};
-use super::{FILE, Head, Piece, ReadError};
-use muster_core::persist::Change;
+use super::row_format::decode_line;
+use super::verify::{LineKind, LineVerifier, MAX_LINE_BYTES, too_long};
+use super::{BackupHeader, FILE, FileChunk, ReadError};
+use muster_core::persist::RowChange;
 use std::io::{BufRead, Read};
 
 /// An item of a backup.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Item {
+pub enum BackupItem {
     /// A row, as the change that writes it.
-    Row(Change),
+    Row(RowChange),
     /// Part of a file that rows refer to.
-    File(Piece),
+    File(FileChunk),
 }
 
 /// Streams a backup or an export, one line at a time.
 #[derive(Debug)]
-pub struct Reader<R> {
+pub struct BackupReader<R> {
     input: R,
-    check: Check,
+    check: LineVerifier,
     text: Vec<u8>,
 }
 
-impl<R: BufRead> Reader<R> {
+impl<R: BufRead> BackupReader<R> {
     /// Reads `input`.
     pub fn new(input: R) -> Self {
-        Self { input, check: Check::default(), text: Vec::new() }
+        Self { input, check: LineVerifier::default(), text: Vec::new() }
     }
 
     /// Returns the header once it has been read. An export has none, and its completeness cannot be verified.
-    pub fn head(&self) -> Option<&Head> {
+    pub fn head(&self) -> Option<&BackupHeader> {
         self.check.head.as_ref()
     }
 
@@ -39,38 +39,38 @@ impl<R: BufRead> Reader<R> {
         self.check.line
     }
 
-    fn read(&mut self) -> Result<Option<Item>, ReadError> {
+    fn read(&mut self) -> Result<Option<BackupItem>, ReadError> {
         loop {
             self.text.clear();
-            let most = LONGEST as u64 + 1;
-            let read = self.input.by_ref().take(most).read_until(b'\n', &mut self.text);
+            let limit = MAX_LINE_BYTES as u64 + 1;
+            let read = self.input.by_ref().take(limit).read_until(b'\n', &mut self.text);
             let length = read.map_err(|source| ReadError::Io { line: self.check.line, source })?;
             if length == 0 {
-                return self.check.end().map(|()| None);
+                return self.check.finish().map(|()| None);
             }
-            if length > LONGEST {
+            if length > MAX_LINE_BYTES {
                 return Err(too_long(self.check.line + 1));
             }
-            if self.check.take(&self.text)? == Is::Content {
-                return self.item().map(Some).map_err(|why| self.check.wrong(why));
+            if self.check.feed(&self.text)? == LineKind::Content {
+                return self.item().map(Some).map_err(|reason| self.check.line_error(reason));
             }
         }
     }
 
-    fn item(&self) -> Result<Item, String> {
+    fn item(&self) -> Result<BackupItem, String> {
         match self.text.strip_prefix(FILE) {
             Some(rest) => {
                 let piece = serde_json::from_slice(&[b"{", rest].concat());
-                piece.map(Item::File).map_err(|error| error.to_string())
+                piece.map(BackupItem::File).map_err(|error| error.to_string())
             }
-            None => row_of(&self.text).map(Item::Row),
+            None => decode_line(&self.text).map(BackupItem::Row),
         }
     }
 }
 
 /// Items are verified only once the iterator ends without an error. Stop at the first error.
-impl<R: BufRead> Iterator for Reader<R> {
-    type Item = Result<Item, ReadError>;
+impl<R: BufRead> Iterator for BackupReader<R> {
+    type Item = Result<BackupItem, ReadError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         self.read().transpose()

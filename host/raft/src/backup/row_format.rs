@@ -1,9 +1,9 @@
 //! Converts rows to and from JSON lines.
 
 use muster_core::access::{AccessKey, AccessRow};
-use muster_core::config::{ConfigKey, Scope};
+use muster_core::config::{ConfigKey, QuotaScope};
 use muster_core::ids::ServiceKey;
-use muster_core::persist::{Change, Row, RowKey};
+use muster_core::persist::{Row, RowChange, RowKey};
 use muster_core::plugin::PluginKind;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use std::io;
 
 /// A row. Fields that its kind does not have are left out.
 #[derive(Serialize)]
-pub(crate) struct Line<'a> {
+pub(crate) struct RowLine<'a> {
     /// `switches`, `service`, `instance`, `overlay`, the kind of a plugin, or one of the constants below
     kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,39 +37,41 @@ pub(crate) struct Line<'a> {
 ///
 /// Omitted are deletions, chunks and pieces (content is written whole), and the token signing key: a backup
 /// must not grant access, and a restored cluster generates a new key.
-pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
+pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>> {
     let Some(row) = &change.row else { return Ok(None) };
     if change.key.as_piece().is_some() {
         return Ok(None);
     }
     let number = |number: &u64| Some(Cow::Owned(number.to_string()));
-    let (kind, of, id): (_, Of<'_>, Option<Cow<'_, str>>) = match &change.key {
-        RowKey::Labels => (LABELS, Of::Nothing, None),
-        RowKey::Switches => ("switches", Of::Nothing, None),
-        RowKey::Service(service) => ("service", Of::Service(service), None),
-        RowKey::Instance(service, address) => ("instance", Of::Service(service), Some(address.into())),
-        RowKey::Overlay(service, id) => ("overlay", Of::Service(service), Some(id.into())),
-        RowKey::Plugin(kind, name) => (kind.world(), Of::Nothing, Some(name.into())),
-        RowKey::Config(config) => (CONFIG, Of::Config(config), None),
-        RowKey::ConfigText(config, gray) => (CONFIG_TEXT, Of::Config(config), Some(gray.into())),
-        RowKey::Past(config, past) => (PAST, Of::Config(config), number(past)),
-        RowKey::PastText(past) => (PAST_TEXT, Of::Nothing, number(past)),
-        RowKey::PastPlace(past) if matches!(row, Row::Appended(_)) => (APPENDED, Of::Nothing, number(past)),
-        RowKey::PastPlace(past) => (PAST_PLACE, Of::Nothing, number(past)),
-        RowKey::ConfigCounters => (CONFIG_COUNTERS, Of::Nothing, None),
-        RowKey::Namespace(id) => (NAMESPACE, Of::Nothing, Some(id.into())),
-        RowKey::Access(AccessKey::Tokens) | RowKey::Upload(_) | RowKey::Chunk(..) => return Ok(None),
-        RowKey::Access(AccessKey::Policy) => (POLICY, Of::Nothing, None),
-        RowKey::Access(AccessKey::User(name)) => (USER, Of::Nothing, Some(name.into())),
-        RowKey::Access(AccessKey::Role(name)) => (ROLE, Of::Nothing, Some(name.into())),
-        RowKey::Access(AccessKey::Key(name)) => (KEY, Of::Nothing, Some(name.into())),
-        RowKey::Audit(entry) => (AUDIT, Of::Nothing, number(entry)),
-        RowKey::AuditEnds => (AUDIT_ENDS, Of::Nothing, None),
-        RowKey::Turn(entry) => (TURN, Of::Nothing, number(entry)),
-        RowKey::TurnEnds => (TURN_ENDS, Of::Nothing, None),
-        RowKey::Quota(Scope::Cluster) => (CLUSTER_QUOTA, Of::Nothing, None),
-        RowKey::Quota(Scope::Group(group)) => (GROUP_QUOTA, Of::Nothing, Some(group.into())),
-        RowKey::Quota(Scope::Namespace(id)) => (NAMESPACE_QUOTA, Of::Nothing, Some(id.into())),
+    let (kind, owner, id): (_, RowOwner<'_>, Option<Cow<'_, str>>) = match &change.key {
+        RowKey::Labels => (LABELS, RowOwner::Nothing, None),
+        RowKey::Switches => ("switches", RowOwner::Nothing, None),
+        RowKey::Service(service) => ("service", RowOwner::Service(service), None),
+        RowKey::Instance(service, address) => ("instance", RowOwner::Service(service), Some(address.into())),
+        RowKey::Overlay(service, id) => ("overlay", RowOwner::Service(service), Some(id.into())),
+        RowKey::Plugin(kind, name) => (kind.world(), RowOwner::Nothing, Some(name.into())),
+        RowKey::Config(config) => (CONFIG, RowOwner::Config(config), None),
+        RowKey::ConfigContent(config, gray) => (CONFIG_TEXT, RowOwner::Config(config), Some(gray.into())),
+        RowKey::History(config, past) => (HISTORY, RowOwner::Config(config), number(past)),
+        RowKey::HistoryContent(past) => (HISTORY_CONTENT, RowOwner::Nothing, number(past)),
+        RowKey::HistoryLocator(past) if matches!(row, Row::Appended(_)) => {
+            (APPENDED, RowOwner::Nothing, number(past))
+        }
+        RowKey::HistoryLocator(past) => (HISTORY_POSITION, RowOwner::Nothing, number(past)),
+        RowKey::ConfigCounters => (CONFIG_COUNTERS, RowOwner::Nothing, None),
+        RowKey::Namespace(id) => (NAMESPACE, RowOwner::Nothing, Some(id.into())),
+        RowKey::Access(AccessKey::TokenSecret) | RowKey::Upload(_) | RowKey::Chunk(..) => return Ok(None),
+        RowKey::Access(AccessKey::Policy) => (POLICY, RowOwner::Nothing, None),
+        RowKey::Access(AccessKey::User(name)) => (USER, RowOwner::Nothing, Some(name.into())),
+        RowKey::Access(AccessKey::Role(name)) => (ROLE, RowOwner::Nothing, Some(name.into())),
+        RowKey::Access(AccessKey::Key(name)) => (KEY, RowOwner::Nothing, Some(name.into())),
+        RowKey::Audit(entry) => (AUDIT, RowOwner::Nothing, number(entry)),
+        RowKey::AuditRange => (AUDIT_ENDS, RowOwner::Nothing, None),
+        RowKey::HealthTransition(entry) => (HEALTH_LOG, RowOwner::Nothing, number(entry)),
+        RowKey::HealthTransitionRange => (HEALTH_LOG_BOUNDS, RowOwner::Nothing, None),
+        RowKey::Quota(QuotaScope::Cluster) => (CLUSTER_QUOTA, RowOwner::Nothing, None),
+        RowKey::Quota(QuotaScope::Group(group)) => (GROUP_QUOTA, RowOwner::Nothing, Some(group.into())),
+        RowKey::Quota(QuotaScope::Namespace(id)) => (NAMESPACE_QUOTA, RowOwner::Nothing, Some(id.into())),
     };
     let value = match row {
         Row::Labels(value) => serde_json::value::to_raw_value(value),
@@ -80,34 +82,36 @@ pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
         Row::Plugin(value) => serde_json::value::to_raw_value(value),
         Row::Config(value) => serde_json::value::to_raw_value(value),
         Row::Text(value) => serde_json::value::to_raw_value(value),
-        Row::Past(value) => serde_json::value::to_raw_value(value),
-        Row::PastPlace(value) => serde_json::value::to_raw_value(value),
+        Row::History(value) => serde_json::value::to_raw_value(value),
+        Row::HistoryLocator(value) => serde_json::value::to_raw_value(value),
         Row::Appended(value) => serde_json::value::to_raw_value(value),
         Row::ConfigCounters(value) => serde_json::value::to_raw_value(value),
         Row::Namespace(value) => serde_json::value::to_raw_value(value),
         Row::Access(value) => match &**value {
             AccessRow::Policy(value) => serde_json::value::to_raw_value(value),
-            AccessRow::Tokens(value) => serde_json::value::to_raw_value(value),
+            AccessRow::TokenSecret(value) => serde_json::value::to_raw_value(value),
             AccessRow::User(value) => serde_json::value::to_raw_value(value),
             AccessRow::Role(value) => serde_json::value::to_raw_value(value),
             AccessRow::Key(value) => serde_json::value::to_raw_value(value),
         },
         Row::Audit(value) => serde_json::value::to_raw_value(value),
-        Row::AuditEnds(value) => serde_json::value::to_raw_value(value),
+        Row::AuditRange(value) => serde_json::value::to_raw_value(value),
         Row::Quota(value) => serde_json::value::to_raw_value(value),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
         }
     }?;
-    let (namespace, group, service, data_id) = match of {
-        Of::Nothing => (None, None, None, None),
-        Of::Service(of) => (Some(of.namespace()), Some(of.group()), Some(of.name()), None),
-        Of::Config(of) => (Some(of.namespace()), Some(of.group()), None, Some(of.data_id())),
+    let (namespace, group, service, data_id) = match owner {
+        RowOwner::Nothing => (None, None, None, None),
+        RowOwner::Service(owner) => (Some(owner.namespace()), Some(owner.group()), Some(owner.name()), None),
+        RowOwner::Config(owner) => {
+            (Some(owner.namespace()), Some(owner.group()), None, Some(owner.data_id()))
+        }
     };
-    Ok(Some(Line { kind, namespace, group, service, data_id, id, value }))
+    Ok(Some(RowLine { kind, namespace, group, service, data_id, id, value }))
 }
 
-enum Of<'a> {
+enum RowOwner<'a> {
     Nothing,
     Service(&'a ServiceKey),
     Config(&'a ConfigKey),
@@ -115,9 +119,9 @@ enum Of<'a> {
 
 const CONFIG: &str = "config";
 const CONFIG_TEXT: &str = "config-text";
-const PAST: &str = "past";
-const PAST_TEXT: &str = "past-text";
-const PAST_PLACE: &str = "past-place";
+const HISTORY: &str = "past";
+const HISTORY_CONTENT: &str = "past-text";
+const HISTORY_POSITION: &str = "past-place";
 const APPENDED: &str = "past-appended";
 const CONFIG_COUNTERS: &str = "config-counters";
 const NAMESPACE: &str = "namespace";
@@ -128,15 +132,15 @@ const KEY: &str = "key";
 const AUDIT: &str = "audit";
 const AUDIT_ENDS: &str = "audit-ends";
 const LABELS: &str = "labels";
-const TURN: &str = "turn";
-const TURN_ENDS: &str = "turn-ends";
+const HEALTH_LOG: &str = "turn";
+const HEALTH_LOG_BOUNDS: &str = "turn-ends";
 const CLUSTER_QUOTA: &str = "quota";
 const GROUP_QUOTA: &str = "group-quota";
 const NAMESPACE_QUOTA: &str = "namespace-quota";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Found<'a> {
+struct ParsedLine<'a> {
     kind: String,
     namespace: Option<String>,
     group: Option<String>,
@@ -148,9 +152,9 @@ struct Found<'a> {
     value: &'a RawValue,
 }
 
-impl Found<'_> {
+impl ParsedLine<'_> {
     fn part(&self, part: &Option<String>, name: &str) -> Result<String, String> {
-        part.clone().ok_or_else(|| lacks(&self.kind, name))
+        part.clone().ok_or_else(|| missing_field(&self.kind, name))
     }
 
     fn service(&self) -> Result<ServiceKey, String> {
@@ -168,7 +172,7 @@ impl Found<'_> {
     }
 
     fn id(&self) -> Result<String, String> {
-        self.id.clone().ok_or_else(|| lacks(&self.kind, "id"))
+        self.id.clone().ok_or_else(|| missing_field(&self.kind, "id"))
     }
 
     fn value<T: DeserializeOwned>(&self) -> Result<T, String> {
@@ -176,7 +180,7 @@ impl Found<'_> {
             .map_err(|error| format!("value of a row {:?}: {error}", self.kind))
     }
 
-    fn change(&self) -> Result<Change, String> {
+    fn change(&self) -> Result<RowChange, String> {
         let (key, row) = match self.kind.as_str() {
             "switches" => (RowKey::Switches, Row::Switches(self.value()?)),
             "service" => (RowKey::Service(self.service()?), Row::Service(self.value()?)),
@@ -184,11 +188,11 @@ impl Found<'_> {
             "overlay" => (RowKey::Overlay(self.service()?, self.id()?), Row::Overlay(self.value()?)),
             LABELS => (RowKey::Labels, Row::Labels(self.value()?)),
             CONFIG => (RowKey::Config(self.config()?), Row::Config(self.value()?)),
-            CONFIG_TEXT => (RowKey::ConfigText(self.config()?, self.id()?), Row::Text(self.value()?)),
-            PAST => (RowKey::Past(self.config()?, self.number()?), Row::Past(self.value()?)),
-            PAST_TEXT => (RowKey::PastText(self.number()?), Row::Text(self.value()?)),
-            PAST_PLACE => (RowKey::PastPlace(self.number()?), Row::PastPlace(self.value()?)),
-            APPENDED => (RowKey::PastPlace(self.number()?), Row::Appended(self.value()?)),
+            CONFIG_TEXT => (RowKey::ConfigContent(self.config()?, self.id()?), Row::Text(self.value()?)),
+            HISTORY => (RowKey::History(self.config()?, self.number()?), Row::History(self.value()?)),
+            HISTORY_CONTENT => (RowKey::HistoryContent(self.number()?), Row::Text(self.value()?)),
+            HISTORY_POSITION => (RowKey::HistoryLocator(self.number()?), Row::HistoryLocator(self.value()?)),
+            APPENDED => (RowKey::HistoryLocator(self.number()?), Row::Appended(self.value()?)),
             CONFIG_COUNTERS => (RowKey::ConfigCounters, Row::ConfigCounters(self.value()?)),
             NAMESPACE => (RowKey::Namespace(self.id()?), Row::Namespace(self.value()?)),
             POLICY => access(AccessKey::Policy, AccessRow::Policy(self.value()?)),
@@ -196,19 +200,19 @@ impl Found<'_> {
             ROLE => access(AccessKey::Role(self.id()?), AccessRow::Role(self.value()?)),
             KEY => access(AccessKey::Key(self.id()?), AccessRow::Key(self.value()?)),
             AUDIT => (RowKey::Audit(self.number()?), Row::Audit(self.value()?)),
-            AUDIT_ENDS => (RowKey::AuditEnds, Row::AuditEnds(self.value()?)),
-            TURN => (RowKey::Turn(self.number()?), Row::Audit(self.value()?)),
-            TURN_ENDS => (RowKey::TurnEnds, Row::AuditEnds(self.value()?)),
-            CLUSTER_QUOTA => (RowKey::Quota(Scope::Cluster), Row::Quota(self.value()?)),
-            GROUP_QUOTA => (RowKey::Quota(Scope::Group(self.id()?)), Row::Quota(self.value()?)),
-            NAMESPACE_QUOTA => (RowKey::Quota(Scope::Namespace(self.id()?)), Row::Quota(self.value()?)),
+            AUDIT_ENDS => (RowKey::AuditRange, Row::AuditRange(self.value()?)),
+            HEALTH_LOG => (RowKey::HealthTransition(self.number()?), Row::Audit(self.value()?)),
+            HEALTH_LOG_BOUNDS => (RowKey::HealthTransitionRange, Row::AuditRange(self.value()?)),
+            CLUSTER_QUOTA => (RowKey::Quota(QuotaScope::Cluster), Row::Quota(self.value()?)),
+            GROUP_QUOTA => (RowKey::Quota(QuotaScope::Group(self.id()?)), Row::Quota(self.value()?)),
+            NAMESPACE_QUOTA => (RowKey::Quota(QuotaScope::Namespace(self.id()?)), Row::Quota(self.value()?)),
             kind => {
-                let known = PluginKind::of_world(kind);
+                let known = PluginKind::from_world(kind);
                 let kind = known.ok_or_else(|| format!("this release knows no rows of kind {kind:?}"))?;
                 (RowKey::Plugin(kind, self.id()?), Row::Plugin(self.value()?))
             }
         };
-        Ok(Change { key, row: Some(row) })
+        Ok(RowChange { key, row: Some(row) })
     }
 }
 
@@ -216,26 +220,26 @@ fn access(key: AccessKey, row: AccessRow) -> (RowKey, Row) {
     (RowKey::Access(key), Row::Access(Box::new(row)))
 }
 
-fn lacks(kind: &str, field: &str) -> String {
+fn missing_field(kind: &str, field: &str) -> String {
     format!("a row of kind {kind:?} needs {field:?}")
 }
 
 /// Decodes a line, with or without its line feed. Fails if it is invalid or this release would lose a field.
-pub(super) fn row_of(line: &[u8]) -> Result<Change, String> {
+pub(super) fn decode_line(line: &[u8]) -> Result<RowChange, String> {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
-    let found: Found<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    let found: ParsedLine<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     let change = found.change()?;
     if let (RowKey::Instance(_, id), Some(Row::Instance(instance))) = (&change.key, &change.row)
         && *id != instance.address()
     {
         return Err(format!("the id is {id:?}, and the value is that of {:?}", instance.address()));
     }
-    let again = line_of(&change).and_then(|again| Ok(serde_json::to_vec(&again)?));
+    let again = encode_line(&change).and_then(|again| Ok(serde_json::to_vec(&again)?));
     let again = again.map_err(|error| error.to_string())?;
     // Lines written by this release round-trip exactly. Others must not lose any field.
     if again != line {
         let parsed = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).map_err(|error| error.to_string());
-        if let Some(field) = lost(&parsed(line)?, &parsed(&again)?) {
+        if let Some(field) = find_lost_field(&parsed(line)?, &parsed(&again)?) {
             return Err(format!("this release does not know {field}, or would change it"));
         }
     }
@@ -243,24 +247,30 @@ pub(super) fn row_of(line: &[u8]) -> Result<Change, String> {
 }
 
 /// Returns the path of a non-empty field that was lost or changed by re-encoding.
-fn lost(given: &Value, kept: &Value) -> Option<String> {
+fn find_lost_field(original: &Value, reencoded: &Value) -> Option<String> {
     let below = |name: String, inner: &str| if inner.is_empty() { name } else { format!("{name}.{inner}") };
-    match (given, kept) {
-        (Value::Object(given), Value::Object(kept)) => given.iter().find_map(|(name, given)| {
-            let inner = match kept.get(name) {
-                Some(kept) => lost(given, kept)?,
-                None if is_empty(given) => return None,
-                None => String::new(),
-            };
-            Some(below(name.clone(), &inner))
-        }),
-        (Value::Array(given), Value::Array(kept)) if given.len() == kept.len() => {
-            let mut pairs = given.iter().zip(kept).enumerate();
-            pairs.find_map(|(at, (given, kept))| Some(below(at.to_string(), &lost(given, kept)?)))
+    match (original, reencoded) {
+        (Value::Object(original), Value::Object(reencoded)) => {
+            original.iter().find_map(|(name, original)| {
+                let inner = match reencoded.get(name) {
+                    Some(reencoded) => find_lost_field(original, reencoded)?,
+                    None if is_empty(original) => return None,
+                    None => String::new(),
+                };
+                Some(below(name.clone(), &inner))
+            })
+        }
+        (Value::Array(original), Value::Array(reencoded)) if original.len() == reencoded.len() => {
+            let mut pairs = original.iter().zip(reencoded).enumerate();
+            pairs.find_map(|(at, (original, reencoded))| {
+                Some(below(at.to_string(), &find_lost_field(original, reencoded)?))
+            })
         }
         // 1 and 1.0
-        (Value::Number(given), Value::Number(kept)) if given.as_f64() == kept.as_f64() => None,
-        (given, kept) => (given != kept).then(String::new),
+        (Value::Number(original), Value::Number(reencoded)) if original.as_f64() == reencoded.as_f64() => {
+            None
+        }
+        (original, reencoded) => (original != reencoded).then(String::new),
     }
 }
 
@@ -281,34 +291,37 @@ mod tests {
     const SERVICE: &str = r#"{"kind":"service","namespace":"public","group":"G","service":"s","value":{}}"#;
 
     #[track_caller]
-    fn refuses(line: &str, why: &str) {
-        let error = row_of(line.as_bytes()).unwrap_err();
-        assert!(error.contains(why), "{error}");
+    fn assert_rejected(line: &str, reason: &str) {
+        let error = decode_line(line.as_bytes()).unwrap_err();
+        assert!(error.contains(reason), "{error}");
     }
 
     #[test]
-    fn what_is_unknown_is_refused_by_name() {
-        row_of(SERVICE.as_bytes()).unwrap();
-        refuses(&SERVICE.replace("service\",\"name", "sidecar\",\"name"), "no rows of kind \"sidecar\"");
-        refuses(&SERVICE.replace("\"group\"", "\"gruop\""), "gruop");
-        refuses(&SERVICE.replace("\"group\":\"G\",", ""), "needs \"group\"");
-        refuses(
+    fn unknown_kinds_and_fields_are_rejected() {
+        decode_line(SERVICE.as_bytes()).unwrap();
+        assert_rejected(
+            &SERVICE.replace("service\",\"name", "sidecar\",\"name"),
+            "no rows of kind \"sidecar\"",
+        );
+        assert_rejected(&SERVICE.replace("\"group\"", "\"gruop\""), "gruop");
+        assert_rejected(&SERVICE.replace("\"group\":\"G\",", ""), "needs \"group\"");
+        assert_rejected(
             &SERVICE.replace("{}", r#"{"metadata":{"a":"b"},"owner":"x"}"#),
             "does not know value.owner,",
         );
         let mut cluster = serde_json::to_value(ClusterSettings::default()).unwrap();
         cluster["colour"] = 7.into();
         let clusters = format!(r#"{{"clusters":{{"A":{cluster}}}}}"#);
-        refuses(&SERVICE.replace("{}", &clusters), "value.clusters.A");
-        refuses(&SERVICE.replace("{}", "{} }"), "column");
-        refuses("", "EOF");
+        assert_rejected(&SERVICE.replace("{}", &clusters), "value.clusters.A");
+        assert_rejected(&SERVICE.replace("{}", "{} }"), "column");
+        assert_rejected("", "EOF");
     }
 
     #[test]
-    fn an_edited_line_is_taken_where_nothing_is_lost() {
+    fn edited_line_is_accepted_if_lossless() {
         let spaced = r#" {"value": {"protect_threshold": 1, "owner": null}, "kind": "service", "service": "s",
             "namespace": "public", "group": "G"}"#;
-        let Some(Row::Service(row)) = row_of(spaced.as_bytes()).unwrap().row else { unreachable!() };
+        let Some(Row::Service(row)) = decode_line(spaced.as_bytes()).unwrap().row else { unreachable!() };
         assert!((row.protect_threshold - 1.0).abs() < f32::EPSILON);
     }
 
@@ -316,9 +329,9 @@ mod tests {
     fn an_instance_under_another_address_is_refused() {
         let instance = muster_core::Instance::new("127.0.0.1", 80);
         let key = RowKey::Instance(ServiceKey::new("", "", "s"), instance.address());
-        let change = Change { key, row: Some(Row::Instance(instance)) };
-        let line = serde_json::to_string(&line_of(&change).unwrap()).unwrap();
-        assert_eq!(row_of(line.as_bytes()).unwrap(), change);
-        refuses(&line.replace("127.0.0.1:80", "127.0.0.1:81"), "that of \"127.0.0.1:80\"");
+        let change = RowChange { key, row: Some(Row::Instance(instance)) };
+        let line = serde_json::to_string(&encode_line(&change).unwrap()).unwrap();
+        assert_eq!(decode_line(line.as_bytes()).unwrap(), change);
+        assert_rejected(&line.replace("127.0.0.1:80", "127.0.0.1:81"), "that of \"127.0.0.1:80\"");
     }
 }

@@ -6,13 +6,13 @@ use muster_core::{Instance, ServiceKey};
 use proptest::prelude::*;
 use std::sync::LazyLock;
 
-fn head() -> Head {
+fn head() -> BackupHeader {
     let (version, group) = ("0.1.0".to_owned(), Some("00000000000000ab".to_owned()));
-    Head { version, taken: 1_700_000_000_000, node: 7, group, index: Some(41) }
+    BackupHeader { version, created_at: 1_700_000_000_000, node: 7, group, index: Some(41) }
 }
 
 /// With `count` instances, a service, and a file of two parts.
-fn written(count: u16) -> Vec<u8> {
+fn build_backup(count: u16) -> Vec<u8> {
     let mut rows = MemoryRows::default();
     let service = ServiceKey::new("", "", "orders");
     rows.run(&Command::CreateService { service: service.clone(), metadata: Default::default() });
@@ -21,14 +21,14 @@ fn written(count: u16) -> Vec<u8> {
         rows.run(&Command::RegisterInstance { service: service.clone(), instance });
     }
     let mut bytes = Vec::new();
-    let mut writer = Writer::new(&mut bytes, &head()).unwrap();
+    let mut writer = BackupWriter::new(&mut bytes, &head()).unwrap();
     for (key, row) in rows.0 {
-        writer.row(&muster_core::persist::Change { key, row: Some(row) }).unwrap();
+        writer.row(&muster_core::persist::RowChange { key, row: Some(row) }).unwrap();
     }
     for from in [0, 3] {
-        writer.file(&Piece { name: "a.wasm".into(), from, size: 6, base64: "AAAA".into() }).unwrap();
+        writer.file(&FileChunk { name: "a.wasm".into(), from, size: 6, base64: "AAAA".into() }).unwrap();
     }
-    let Written { rows, bytes: size } = writer.finish().unwrap();
+    let BackupStats { rows, bytes: size } = writer.finish().unwrap();
     assert_eq!((rows, size), (u64::from(count) + 1, bytes.len() as u64));
     bytes
 }
@@ -36,41 +36,41 @@ fn written(count: u16) -> Vec<u8> {
 /// Returns the number of rows and file chunks.
 fn read(bytes: &[u8]) -> Result<(usize, usize), ReadError> {
     let (mut rows, mut files) = (0, 0);
-    for item in Reader::new(bytes) {
+    for item in BackupReader::new(bytes) {
         match item? {
-            Item::Row(_) => rows += 1,
-            Item::File(_) => files += 1,
+            BackupItem::Row(_) => rows += 1,
+            BackupItem::File(_) => files += 1,
         }
     }
     Ok((rows, files))
 }
 
-fn followed(bytes: &[u8], portion: usize) -> Result<Proof, ReadError> {
-    let mut follower = Follower::default();
-    bytes.chunks(portion).try_for_each(|portion| follower.take(portion))?;
-    follower.end()
+fn verify_streamed(bytes: &[u8], batch: usize) -> Result<VerifiedBackup, ReadError> {
+    let mut follower = BackupVerifier::default();
+    bytes.chunks(batch).try_for_each(|batch| follower.feed(batch))?;
+    follower.finish()
 }
 
 #[test]
 fn a_backup_is_read_as_it_was_written() {
     for count in [0, 10, 997, 2_500] {
-        let bytes = written(count);
+        let bytes = build_backup(count);
         assert_eq!(read(&bytes).unwrap(), (usize::from(count) + 1, 2));
-        let proof = Proof { head: head(), rows: u64::from(count) + 1, bytes: bytes.len() as u64 };
-        for portion in [1, 100, 1 << 20] {
-            assert_eq!(followed(&bytes, portion).unwrap(), proof);
+        let proof = VerifiedBackup { head: head(), rows: u64::from(count) + 1, bytes: bytes.len() as u64 };
+        for batch in [1, 100, 1 << 20] {
+            assert_eq!(verify_streamed(&bytes, batch).unwrap(), proof);
         }
     }
 }
 
-static SMALL: LazyLock<Vec<u8>> = LazyLock::new(|| written(12));
-static LARGE: LazyLock<Vec<u8>> = LazyLock::new(|| written(3_000));
+static SMALL: LazyLock<Vec<u8>> = LazyLock::new(|| build_backup(12));
+static LARGE: LazyLock<Vec<u8>> = LazyLock::new(|| build_backup(3_000));
 
 #[test]
-fn one_that_is_cut_anywhere_is_refused() {
+fn truncated_backup_is_rejected() {
     for end in 0..SMALL.len() {
         assert!(read(&SMALL[..end]).is_err(), "{end}");
-        assert!(followed(&SMALL[..end], 64).is_err(), "{end}");
+        assert!(verify_streamed(&SMALL[..end], 64).is_err(), "{end}");
     }
     let lines: Vec<usize> =
         SMALL.iter().enumerate().filter(|(_, byte)| **byte == b'\n').map(|(at, _)| at).collect();
@@ -80,16 +80,16 @@ fn one_that_is_cut_anywhere_is_refused() {
 
 proptest! {
     #[test]
-    fn one_with_a_changed_byte_anywhere_is_refused(at in any::<prop::sample::Index>(), change in 1..=255u8) {
+    fn changed_byte_is_detected(at in any::<prop::sample::Index>(), change in 1..=255u8) {
         let mut bytes = SMALL.clone();
         let at = at.index(bytes.len());
         bytes[at] ^= change;
         prop_assert!(read(&bytes).is_err(), "byte {}", at);
-        prop_assert!(followed(&bytes, 64).is_err(), "byte {}", at);
+        prop_assert!(verify_streamed(&bytes, 64).is_err(), "byte {}", at);
     }
 
     #[test]
-    fn one_that_lacks_lines_or_has_them_twice_is_refused(
+    fn missing_or_duplicate_lines_are_detected(
         at in any::<prop::sample::Index>(),
         other in any::<prop::sample::Index>(),
     ) {
@@ -105,19 +105,19 @@ proptest! {
     }
 
     #[test]
-    fn what_is_damaged_is_found_within_a_thousand_lines(line in 1..3_000usize) {
+    fn damage_is_located_within_a_thousand_lines(line in 1..3_000usize) {
         let mut lines: Vec<Vec<u8>> = LARGE.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
         let text = String::from_utf8(lines[line].clone()).unwrap();
         prop_assume!(text.contains("\"weight\":1.0"));
         lines[line] = text.replace("\"weight\":1.0", "\"weight\":2.0").into_bytes();
         let error = read(&lines.concat()).unwrap_err();
-        let ReadError::Changed { from, to } = error else { panic!("{error:?}") };
+        let ReadError::Corrupt { from, to } = error else { panic!("{error:?}") };
         prop_assert!((from..=to).contains(&(line as u64 + 1)) && to - from <= 1_001, "{}: {} to {}", line, from, to);
     }
 }
 
 #[test]
-fn what_is_no_backup_is_told_apart() {
+fn invalid_inputs_have_distinct_errors() {
     let error = |bytes: &[u8]| read(bytes).unwrap_err().to_string();
     assert_eq!(error(b""), "is empty");
     assert!(error(&[0x1f, 0x8b, 8, 0]).contains("gunzip"));
@@ -129,19 +129,19 @@ fn what_is_no_backup_is_told_apart() {
     assert!(error(&[&SMALL[..], &SMALL[..]].concat()).contains("follows the end mark"));
 
     let mut failed = Vec::new();
-    let writer = Writer::new(&mut failed, &head()).unwrap();
+    let writer = BackupWriter::new(&mut failed, &head()).unwrap();
     writer.fail("the file is closed").unwrap();
     assert_eq!(error(&failed), "is not complete: the node failed after line 1: the file is closed");
 }
 
 #[test]
-fn the_rows_alone_are_an_export_and_prove_nothing() {
+fn export_is_readable_but_not_verifiable() {
     let text = String::from_utf8(SMALL.clone()).unwrap();
     let rows: Vec<&str> = text.lines().filter(|line| line.contains("\"value\"")).collect();
     let export = rows.join("\n");
-    let mut reader = Reader::new(export.as_bytes());
-    assert!(matches!(reader.next(), Some(Ok(Item::Row(_)))));
+    let mut reader = BackupReader::new(export.as_bytes());
+    assert!(matches!(reader.next(), Some(Ok(BackupItem::Row(_)))));
     assert!(reader.head().is_none());
     assert_eq!(read(export.as_bytes()).unwrap(), (13, 0));
-    assert!(followed(export.as_bytes(), 64).is_err());
+    assert!(verify_streamed(export.as_bytes(), 64).is_err());
 }

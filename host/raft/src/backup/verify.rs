@@ -1,11 +1,11 @@
 //! Verifies the integrity of a backup line by line, without decoding rows.
 
-use super::{CHECK, END, FAILED, FORMAT, HEAD, Head, HeadLine, Seal};
+use super::{BackupHeader, CHECK, END, FAILED, FORMAT, HEAD, HeaderLine, RunningDigest};
 use serde::Deserialize;
 use std::io;
 
 /// A row is about as large as the request that wrote it.
-pub(super) const LONGEST: usize = 64 << 20;
+pub(super) const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// Error reading a backup. Line numbers start at 1.
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +45,7 @@ pub enum ReadError {
     },
     /// A checksum does not match.
     #[error("is damaged: checksum mismatch in lines {from} to {to}")]
-    Changed {
+    Corrupt {
         /// The first line that may be damaged.
         from: u64,
         /// The last line that may be damaged.
@@ -53,7 +53,7 @@ pub enum ReadError {
     },
     /// The end is missing.
     #[error("is not complete: it ends with line {line}, and its end mark is missing")]
-    Cut {
+    Truncated {
         /// Last line read.
         line: u64,
     },
@@ -68,7 +68,7 @@ pub enum ReadError {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Is {
+pub(super) enum LineKind {
     /// A row or a part of a file.
     Content,
     /// Header, checkpoint or end marker.
@@ -86,19 +86,19 @@ enum State {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Check {
-    seal: Seal,
+pub(super) struct LineVerifier {
+    digest: RunningDigest,
     state: State,
     /// Last line read.
     pub(super) line: u64,
     /// Last line covered by a checksum.
-    proved: u64,
-    pub(super) head: Option<Head>,
+    verified: u64,
+    pub(super) head: Option<BackupHeader>,
 }
 
-impl Check {
+impl LineVerifier {
     /// Verifies the next line, including its line feed.
-    pub(super) fn take(&mut self, line: &[u8]) -> Result<Is, ReadError> {
+    pub(super) fn feed(&mut self, line: &[u8]) -> Result<LineKind, ReadError> {
         if self.state == State::Begin {
             self.state = if line.starts_with(HEAD) { State::Backup } else { State::Export };
             if line.starts_with(&[0x1f, 0x8b]) {
@@ -106,65 +106,66 @@ impl Check {
             }
         }
         if self.state != State::Export && !line.ends_with(b"\n") {
-            return Err(ReadError::Cut { line: self.line });
+            return Err(ReadError::Truncated { line: self.line });
         }
         self.line += 1;
         match self.state {
-            State::Export => return Ok(Is::Content),
-            State::End => return Err(self.wrong("unexpected data follows the end mark")),
+            State::Export => return Ok(LineKind::Content),
+            State::End => return Err(self.line_error("unexpected data follows the end mark")),
             State::Backup | State::Begin => {}
         }
-        let is = if line.starts_with(HEAD) {
-            self.begins(line)?;
-            Is::Frame
+        let kind = if line.starts_with(HEAD) {
+            self.read_header(line)?;
+            LineKind::Frame
         } else if line.starts_with(FAILED) {
             return Err(self.failed(line));
         } else if let Some(beginning) = [CHECK, END].into_iter().find(|mark| line.starts_with(mark)) {
-            if *line != *self.seal.mark(beginning) {
-                return Err(ReadError::Changed { from: self.proved + 1, to: self.line });
+            if *line != *self.digest.checkpoint_line(beginning) {
+                return Err(ReadError::Corrupt { from: self.verified + 1, to: self.line });
             }
-            self.proved = self.line;
+            self.verified = self.line;
             if beginning == END {
                 self.state = State::End;
             }
-            Is::Frame
+            LineKind::Frame
         } else {
-            Is::Content
+            LineKind::Content
         };
-        self.seal.add(line);
-        Ok(is)
+        self.digest.add(line);
+        Ok(kind)
     }
 
     /// Checks that the input may end here.
-    pub(super) fn end(&self) -> Result<(), ReadError> {
+    pub(super) fn finish(&self) -> Result<(), ReadError> {
         match self.state {
             State::Begin => Err(ReadError::Empty),
-            State::Backup => Err(ReadError::Cut { line: self.line }),
+            State::Backup => Err(ReadError::Truncated { line: self.line }),
             State::Export | State::End => Ok(()),
         }
     }
 
-    pub(super) fn wrong(&self, why: impl ToString) -> ReadError {
-        ReadError::Line { line: self.line, why: why.to_string() }
+    pub(super) fn line_error(&self, reason: impl ToString) -> ReadError {
+        ReadError::Line { line: self.line, why: reason.to_string() }
     }
 
-    fn begins(&mut self, line: &[u8]) -> Result<(), ReadError> {
+    fn read_header(&mut self, line: &[u8]) -> Result<(), ReadError> {
         /// Fields present in every format.
         #[derive(Deserialize)]
-        struct Any {
+        struct CommonHeader {
             format: u32,
             version: String,
         }
         if self.head.is_some() {
-            return Err(self.wrong("unexpected second backup header"));
+            return Err(self.line_error("unexpected second backup header"));
         }
-        let Any { format, version } = serde_json::from_slice(line).map_err(|error| self.wrong(error))?;
+        let CommonHeader { format, version } =
+            serde_json::from_slice(line).map_err(|error| self.line_error(error))?;
         if format > FORMAT {
             return Err(ReadError::Newer { found: format, version });
         }
-        let HeadLine { version, taken, node, group, index, .. } =
-            serde_json::from_slice(line).map_err(|error| self.wrong(error))?;
-        self.head = Some(Head { version, taken, node, group, index });
+        let HeaderLine { version, taken, node, group, index, .. } =
+            serde_json::from_slice(line).map_err(|error| self.line_error(error))?;
+        self.head = Some(BackupHeader { version, created_at: taken, node, group, index });
         Ok(())
     }
 
@@ -174,16 +175,16 @@ impl Check {
             why: String,
         }
         match serde_json::from_slice(line) {
-            Ok(Failed { why }) => ReadError::Failed { line: self.line - 1, why },
-            Err(error) => self.wrong(error),
+            Ok(Failed { why: reason }) => ReadError::Failed { line: self.line - 1, why: reason },
+            Err(error) => self.line_error(error),
         }
     }
 }
 
 /// Verifies a backup that arrives in chunks of any size.
 #[derive(Debug, Default)]
-pub struct Follower {
-    check: Check,
+pub struct BackupVerifier {
+    check: LineVerifier,
     bytes: u64,
     /// An incomplete line.
     partial: Vec<u8>,
@@ -191,32 +192,32 @@ pub struct Follower {
 
 /// Summary of a complete and intact backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Proof {
+pub struct VerifiedBackup {
     /// Its header.
-    pub head: Head,
+    pub head: BackupHeader,
     /// Number of rows.
     pub rows: u64,
     /// Total size.
     pub bytes: u64,
 }
 
-impl Follower {
+impl BackupVerifier {
     /// Verifies the next chunk.
     ///
     /// # Errors
     /// Returns [`ReadError`] if the backup is invalid.
-    pub fn take(&mut self, portion: &[u8]) -> Result<(), ReadError> {
-        self.bytes += portion.len() as u64;
-        for part in portion.split_inclusive(|byte| *byte == b'\n') {
+    pub fn feed(&mut self, batch: &[u8]) -> Result<(), ReadError> {
+        self.bytes += batch.len() as u64;
+        for part in batch.split_inclusive(|byte| *byte == b'\n') {
             if self.partial.is_empty() && part.ends_with(b"\n") {
-                self.check.take(part)?;
+                self.check.feed(part)?;
                 continue;
             }
             self.partial.extend_from_slice(part);
             if part.ends_with(b"\n") {
-                self.check.take(&self.partial)?;
+                self.check.feed(&self.partial)?;
                 self.partial.clear();
-            } else if self.partial.len() > LONGEST {
+            } else if self.partial.len() > MAX_LINE_BYTES {
                 return Err(too_long(self.check.line + 1));
             }
         }
@@ -227,20 +228,19 @@ impl Follower {
     ///
     /// # Errors
     /// Returns [`ReadError`] if it is not, or if it is an export, which has no checksums.
-    pub fn end(self) -> Result<Proof, ReadError> {
+    pub fn finish(self) -> Result<VerifiedBackup, ReadError> {
         let Self { mut check, bytes, partial } = self;
         if !partial.is_empty() {
-            check.take(&partial)?;
+            check.feed(&partial)?;
         }
-        check.end()?;
-        let rows = check.seal.rows;
-        let head = check
-            .head
-            .ok_or_else(|| ReadError::Line { line: 1, why: "missing backup header".into() })?;
-        Ok(Proof { head, rows, bytes })
+        check.finish()?;
+        let rows = check.digest.rows;
+        let head =
+            check.head.ok_or_else(|| ReadError::Line { line: 1, why: "missing backup header".into() })?;
+        Ok(VerifiedBackup { head, rows, bytes })
     }
 }
 
 pub(super) fn too_long(line: u64) -> ReadError {
-    ReadError::Line { line, why: format!("is longer than {} MiB", LONGEST >> 20) }
+    ReadError::Line { line, why: format!("is longer than {} MiB", MAX_LINE_BYTES >> 20) }
 }

@@ -1,15 +1,18 @@
 //! Writes a backup.
 
-use super::{CHECK, CHECK_EVERY, END, FILE, FORMAT, HEAD, Head, HeadLine, Piece, Seal, line_of};
-use muster_core::persist::Change;
+use super::{
+    BackupHeader, CHECK, CHECKPOINT_INTERVAL, END, FILE, FORMAT, FileChunk, HEAD, HeaderLine, RunningDigest,
+    encode_line,
+};
+use muster_core::persist::RowChange;
 use serde::Serialize;
 use std::io::{self, Write};
 
-/// Writes a backup line by line. It is valid only after [`Writer::finish`].
+/// Writes a backup line by line. It is valid only after [`BackupWriter::finish`].
 #[derive(Debug)]
-pub struct Writer<W> {
+pub struct BackupWriter<W> {
     out: W,
-    seal: Seal,
+    digest: RunningDigest,
     bytes: u64,
     /// Lines since the last check.
     unchecked: u64,
@@ -18,7 +21,7 @@ pub struct Writer<W> {
 
 /// Size of a finished backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct BackupStats {
     /// Number of rows.
     pub rows: u64,
     /// Total size.
@@ -31,18 +34,19 @@ struct Failed<'a> {
     why: &'a str,
 }
 
-impl<W: Write> Writer<W> {
+impl<W: Write> BackupWriter<W> {
     /// Writes the header.
     ///
     /// # Errors
     /// Returns the errors of `out`.
-    pub fn new(out: W, head: &Head) -> io::Result<Self> {
-        let mut new = Self { out, seal: Seal::default(), bytes: 0, unchecked: 0, line: Vec::new() };
-        let Head { version, taken, node, group, index } = head.clone();
+    pub fn new(out: W, head: &BackupHeader) -> io::Result<Self> {
+        let mut new =
+            Self { out, digest: RunningDigest::default(), bytes: 0, unchecked: 0, line: Vec::new() };
+        let BackupHeader { version, created_at: taken, node, group, index } = head.clone();
         let kind = "muster-backup".to_owned();
         serde_json::to_writer(
             &mut new.line,
-            &HeadLine { kind, format: FORMAT, version, taken, node, group, index },
+            &HeaderLine { kind, format: FORMAT, version, taken, node, group, index },
         )?;
         debug_assert!(new.line.starts_with(HEAD), "readers detect the header by its prefix");
         new.end_line()?;
@@ -52,9 +56,9 @@ impl<W: Write> Writer<W> {
     /// Writes the row of `change`. Deletions are skipped.
     ///
     /// # Errors
-    /// See [`Writer::new`].
-    pub fn row(&mut self, change: &Change) -> io::Result<()> {
-        let Some(line) = line_of(change)? else { return Ok(()) };
+    /// See [`BackupWriter::new`].
+    pub fn row(&mut self, change: &RowChange) -> io::Result<()> {
+        let Some(line) = encode_line(change)? else { return Ok(()) };
         serde_json::to_writer(&mut self.line, &line)?;
         self.end_line()
     }
@@ -62,8 +66,8 @@ impl<W: Write> Writer<W> {
     /// Writes a file chunk.
     ///
     /// # Errors
-    /// See [`Writer::new`].
-    pub fn file(&mut self, piece: &Piece) -> io::Result<()> {
+    /// See [`BackupWriter::new`].
+    pub fn file(&mut self, piece: &FileChunk) -> io::Result<()> {
         serde_json::to_writer(&mut self.line, piece)?;
         // the kind in front of its fields
         self.line.splice(..1, FILE.iter().copied());
@@ -73,19 +77,19 @@ impl<W: Write> Writer<W> {
     /// Writes the end marker and flushes.
     ///
     /// # Errors
-    /// See [`Writer::new`].
-    pub fn finish(mut self) -> io::Result<Written> {
-        self.mark(END)?;
+    /// See [`BackupWriter::new`].
+    pub fn finish(mut self) -> io::Result<BackupStats> {
+        self.write_checkpoint(END)?;
         self.out.flush()?;
-        Ok(Written { rows: self.seal.rows, bytes: self.bytes })
+        Ok(BackupStats { rows: self.digest.rows, bytes: self.bytes })
     }
 
     /// Aborts the backup, recording the reason.
     ///
     /// # Errors
-    /// See [`Writer::new`].
-    pub fn fail(mut self, why: &str) -> io::Result<()> {
-        serde_json::to_writer(&mut self.out, &Failed { kind: "failed", why })?;
+    /// See [`BackupWriter::new`].
+    pub fn fail(mut self, reason: &str) -> io::Result<()> {
+        serde_json::to_writer(&mut self.out, &Failed { kind: "failed", why: reason })?;
         self.out.write_all(b"\n")?;
         self.out.flush()
     }
@@ -93,18 +97,18 @@ impl<W: Write> Writer<W> {
     fn end_line(&mut self) -> io::Result<()> {
         self.line.push(b'\n');
         self.out.write_all(&self.line)?;
-        self.seal.add(&self.line);
+        self.digest.add(&self.line);
         self.bytes += self.line.len() as u64;
         self.line.clear();
         self.unchecked += 1;
-        if self.unchecked == CHECK_EVERY { self.mark(CHECK) } else { Ok(()) }
+        if self.unchecked == CHECKPOINT_INTERVAL { self.write_checkpoint(CHECK) } else { Ok(()) }
     }
 
-    fn mark(&mut self, beginning: &[u8]) -> io::Result<()> {
-        let mark = self.seal.mark(beginning);
-        self.out.write_all(&mark)?;
-        self.seal.add(&mark);
-        self.bytes += mark.len() as u64;
+    fn write_checkpoint(&mut self, prefix: &[u8]) -> io::Result<()> {
+        let write_checkpoint = self.digest.checkpoint_line(prefix);
+        self.out.write_all(&write_checkpoint)?;
+        self.digest.add(&write_checkpoint);
+        self.bytes += write_checkpoint.len() as u64;
         self.unchecked = 0;
         Ok(())
     }

@@ -4,8 +4,8 @@
 //! behind a slow line, was cut off, or stood still with its own disk then takes the office from a leader that all
 //! others hear. So its timer is off, and this module decides:
 //!
-//! - The leader gives a sign of life every [`SIGN_EVERY`], beside Raft, whose task waits whenever the disk does.
-//! - Who hears nothing for [`LOYALTY`] asks the other voters whether they hear nothing either, and would vote for its
+//! - The leader gives a sign of life every [`HEARTBEAT_INTERVAL`], beside Raft, whose task waits whenever the disk does.
+//! - Who hears nothing for [`ELECTION_TIMEOUT`] asks the other voters whether they hear nothing either, and would vote for its
 //!   log. Only with a majority it stands for election. (Raft calls that a pre-vote.) Of two that ask at the same time one
 //!   goes first: see [`candidacy`](crate::consensus::tie_break).
 //! - A leader that goes, or that has no room on its disk, asks the member with the longest log to stand at once.
@@ -13,14 +13,14 @@
 //! Members of releases before this one know none of it. While there are any in the group, the others have their
 //! patience, and count them as agreeing.
 
-use crate::consensus::member_state::{Conduct, Word, deserted};
-use crate::consensus::network::{Answer, Ask, Network};
-use crate::consensus::proposer::Turn;
-use crate::membership::identity::Identity;
+use crate::consensus::member_state::{MemberReport, NodeState, has_lost_quorum};
+use crate::consensus::network::{Network, RaftRequest, RaftResponse};
+use crate::consensus::proposer::WriteLock;
+use crate::membership::identity::IdentityRegistry;
 use crate::schema::records::LogIdRecord;
 use crate::storage::log_store::LogStore;
 use crate::types::{LogId, Metrics, NodeId, Raft};
-use muster_core::persist::LEVEL;
+use muster_core::persist::MAX_COMMAND_LEVEL;
 use openraft::ServerState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,85 +29,86 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-pub(crate) const SIGN_EVERY: Duration = Duration::from_millis(100);
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// Writes stall this long when the leader is killed, but a leader on a busy machine must not be deposed.
-pub(crate) const LOYALTY: Duration = Duration::from_millis(600);
-const FORMER_LOYALTY: Duration = Duration::from_millis(2_000);
+pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
+const LEGACY_ELECTION_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// Maximum random addition to the timeout, to avoid split votes.
-const SPREAD: Duration = Duration::from_millis(150);
+const ELECTION_JITTER: Duration = Duration::from_millis(150);
 /// A leader stops sending heartbeats once a log write takes this long.
-const STALL_MOST: Duration = Duration::from_secs(3);
+const MAX_DISK_STALL: Duration = Duration::from_secs(3);
 /// A member that is low on disk space campaigns only as a last resort.
-const LAST_RESORT: Duration = Duration::from_secs(3);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const LOW_SPACE_ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+const TICK_INTERVAL: Duration = Duration::from_millis(20);
 /// A tick this late means that the process was paused, so missed heartbeats prove nothing.
-const PAUSED: Duration = Duration::from_millis(150);
+const PAUSE_THRESHOLD: Duration = Duration::from_millis(150);
 /// Minimum time between pre-votes. Peers may have heard the leader slightly later.
-const ASK_EVERY: Duration = Duration::from_millis(40);
-const ANSWER_MOST: Duration = Duration::from_millis(200);
+const PRE_VOTE_INTERVAL: Duration = Duration::from_millis(40);
+const RPC_TIMEOUT: Duration = Duration::from_millis(200);
 /// Covers the election timeout and a few elections.
-const HAND_OVER_MOST: Duration = Duration::from_millis(1_500);
-const SIGNS_MOST: usize = 256;
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_500);
+const MAX_INFLIGHT_HEARTBEATS: usize = 256;
 
 /// Drives the elections of one Raft instance.
 #[derive(Clone)]
-pub(crate) struct Elections {
+pub(crate) struct ElectionDriver {
     pub(crate) raft: Raft,
     pub(crate) metrics: watch::Receiver<Metrics>,
     pub(crate) network: Network,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) conduct: Arc<Conduct>,
+    pub(crate) identity: Arc<IdentityRegistry>,
+    pub(crate) node_state: Arc<NodeState>,
     pub(crate) log: LogStore,
     /// Held while an entry is being written.
-    pub(crate) turn: Turn,
+    pub(crate) write_lock: WriteLock,
 }
 
-impl Elections {
+impl ElectionDriver {
     /// Runs until aborted.
     pub(crate) async fn run(self) {
         // The previous task may have been aborted during a pre-vote.
-        self.conduct.candidacy().end();
-        let mut signs = JoinSet::new();
-        let (mut told, mut looked) = (None::<Instant>, Instant::now());
-        let mut patience = self.patience();
-        let mut rest = Instant::now();
+        self.node_state.candidacy().end_pre_vote();
+        let mut heartbeats = JoinSet::new();
+        let (mut last_heartbeat, mut last_tick) = (None::<Instant>, Instant::now());
+        let mut timeout = self.random_timeout();
+        let mut next_attempt = Instant::now();
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(TICK_INTERVAL).await;
             let now = Instant::now();
-            if now - std::mem::replace(&mut looked, now) > PAUSED {
-                self.conduct.hears_leader();
+            if now - std::mem::replace(&mut last_tick, now) > PAUSE_THRESHOLD {
+                self.node_state.record_leader_contact();
             }
-            let (state, voters, term) = self.outlook();
+            let (state, voters, term) = self.raft_state();
             if state == ServerState::Leader {
-                if told.is_none_or(|at| now - at >= SIGN_EVERY) && self.may_lead() {
-                    told = Some(now);
-                    self.give_signs(&mut signs, term);
+                if last_heartbeat.is_none_or(|at| now - at >= HEARTBEAT_INTERVAL) && self.may_lead() {
+                    last_heartbeat = Some(now);
+                    self.send_heartbeats(&mut heartbeats, term);
                 }
                 continue;
             }
-            let silence = self.conduct.silence();
-            if silence < SIGN_EVERY {
+            let silence = self.node_state.since_leader_contact();
+            if silence < HEARTBEAT_INTERVAL {
                 // Members may have been upgraded since it was chosen.
-                patience = self.patience();
+                timeout = self.random_timeout();
             }
             let alone = voters.iter().all(|voters| voters.iter().eq([&self.identity.node()]));
-            let silent = alone || silence >= patience;
-            if !self.is_voter(&voters) || !silent || now < rest || !self.conduct.takes_part() {
+            let silent = alone || silence >= timeout;
+            if !self.is_voter(&voters) || !silent || now < next_attempt || !self.node_state.is_participating()
+            {
                 continue;
             }
-            let stands = alone || self.is_wanted(&voters).await;
-            if stands {
+            let should_campaign = alone || self.should_campaign(&voters).await;
+            if should_campaign {
                 tracing::info!(term, "no leader; starting an election");
                 // Fails only if Raft has stopped, which ends this task too.
                 let _ = self.raft.trigger().elect().await;
             }
-            let least = if stands { SPREAD } else { ASK_EVERY };
-            rest = Instant::now() + rand::random_range(least..least * 2);
-            patience = self.patience();
+            let min_delay = if should_campaign { ELECTION_JITTER } else { PRE_VOTE_INTERVAL };
+            next_attempt = Instant::now() + rand::random_range(min_delay..min_delay * 2);
+            timeout = self.random_timeout();
         }
     }
 
-    fn outlook(&self) -> (ServerState, Vec<BTreeSet<NodeId>>, u64) {
+    fn raft_state(&self) -> (ServerState, Vec<BTreeSet<NodeId>>, u64) {
         let metrics = self.metrics.borrow();
         let voters = metrics.membership_config.membership().get_joint_config().clone();
         (metrics.state, voters, metrics.current_term)
@@ -117,181 +118,190 @@ impl Elections {
         voters.iter().any(|voters| voters.contains(&self.identity.node()))
     }
 
-    fn patience(&self) -> Duration {
-        let (_, voters, _) = self.outlook();
-        let all_know = voters.iter().flatten().all(|id| self.speaks(*id));
-        let loyalty = match (all_know, self.conduct.is_short_of_room()) {
-            (false, _) => FORMER_LOYALTY + LOYALTY,
-            (true, true) => LAST_RESORT,
-            (true, false) => LOYALTY,
+    fn random_timeout(&self) -> Duration {
+        let (_, voters, _) = self.raft_state();
+        let all_support = voters.iter().flatten().all(|id| self.supports_pre_vote(*id));
+        let base = match (all_support, self.node_state.is_low_on_space()) {
+            (false, _) => LEGACY_ELECTION_TIMEOUT + ELECTION_TIMEOUT,
+            (true, true) => LOW_SPACE_ELECTION_TIMEOUT,
+            (true, false) => ELECTION_TIMEOUT,
         };
-        loyalty + rand::random_range(Duration::from_millis(10)..SPREAD)
+        base + rand::random_range(Duration::from_millis(10)..ELECTION_JITTER)
     }
 
-    fn speaks(&self, id: NodeId) -> bool {
+    fn supports_pre_vote(&self, id: NodeId) -> bool {
         id == self.identity.node() || self.identity.knows(id)
     }
 
     /// Returns whether this leader should keep its leadership.
     fn may_lead(&self) -> bool {
-        let stalled = self.log.writing_for().is_some_and(|since| since > STALL_MOST);
-        !stalled && !deserted(&self.metrics.borrow())
+        let stalled = self.log.current_write_duration().is_some_and(|since| since > MAX_DISK_STALL);
+        !stalled && !has_lost_quorum(&self.metrics.borrow())
     }
 
-    fn give_signs(&self, signs: &mut JoinSet<()>, term: u64) {
-        while signs.try_join_next().is_some() {}
+    fn send_heartbeats(&self, heartbeats: &mut JoinSet<()>, term: u64) {
+        while heartbeats.try_join_next().is_some() {}
         let members: Vec<NodeId> = {
             let metrics = self.metrics.borrow();
             metrics.membership_config.membership().nodes().map(|(id, _)| *id).collect()
         };
-        for id in members.into_iter().filter(|id| *id != self.identity.node() && self.speaks(*id)) {
-            if signs.len() >= SIGNS_MOST {
+        for id in members.into_iter().filter(|id| *id != self.identity.node() && self.supports_pre_vote(*id))
+        {
+            if heartbeats.len() >= MAX_INFLIGHT_HEARTBEATS {
                 return;
             }
-            let (network, conduct) = (self.network.clone(), self.conduct.clone());
-            signs.spawn(async move {
-                if let Ok(Answer::Sign(word)) = network.ask(id, Ask::Sign { term }, LOYALTY).await {
-                    conduct.heard_of(id, word);
+            let (network, node_state) = (self.network.clone(), self.node_state.clone());
+            heartbeats.spawn(async move {
+                if let Ok(RaftResponse::Heartbeat(report)) =
+                    network.request(id, RaftRequest::Heartbeat { term }, ELECTION_TIMEOUT).await
+                {
+                    node_state.record_report(id, report);
                 }
             });
         }
     }
 
     /// Returns whether this member wins a pre-vote and no other is about to campaign.
-    async fn is_wanted(&self, voters: &[BTreeSet<NodeId>]) -> bool {
-        if !self.conduct.candidacy().begin(Instant::now()) {
+    async fn should_campaign(&self, voters: &[BTreeSet<NodeId>]) -> bool {
+        if !self.node_state.candidacy().begin_pre_vote(Instant::now()) {
             return false;
         }
-        let wins = self.would_win(voters).await;
-        let mut candidacy = self.conduct.candidacy();
-        candidacy.end();
-        wins && candidacy.stand(Instant::now())
+        let wins = self.run_pre_vote(voters).await;
+        let mut candidacy = self.node_state.candidacy();
+        candidacy.end_pre_vote();
+        wins && candidacy.try_campaign(Instant::now())
     }
 
-    async fn would_win(&self, voters: &[BTreeSet<NodeId>]) -> bool {
+    async fn run_pre_vote(&self, voters: &[BTreeSet<NodeId>]) -> bool {
         let last = self.raft.data_metrics().borrow().last_log.map(LogIdRecord::from);
         let by = Some(self.identity.node());
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         let others: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
         for id in others.into_iter().filter(|id| *id != self.identity.node()) {
-            let (network, speaks) = (self.network.clone(), self.speaks(id));
-            asked.spawn(async move {
-                let agrees = !speaks
+            let (network, supports_pre_vote) = (self.network.clone(), self.supports_pre_vote(id));
+            requests.spawn(async move {
+                let granted = !supports_pre_vote
                     || matches!(
-                        network.ask(id, Ask::Canvass { last, by }, ANSWER_MOST).await,
-                        Ok(Answer::Canvass(true))
+                        network.request(id, RaftRequest::PreVote { last, by }, RPC_TIMEOUT).await,
+                        Ok(RaftResponse::PreVote(true))
                     );
-                agrees.then_some(id)
+                granted.then_some(id)
             });
         }
-        let mut agree = BTreeSet::from([self.identity.node()]);
-        while let Some(answer) = asked.join_next().await {
-            agree.extend(answer.ok().flatten());
-            if is_majority(voters, &agree) {
+        let mut granted_by = BTreeSet::from([self.identity.node()]);
+        while let Some(response) = requests.join_next().await {
+            granted_by.extend(response.ok().flatten());
+            if is_quorum(voters, &granted_by) {
                 return true;
             }
         }
         false
     }
 
-    pub(crate) fn would_vote_for(&self, last: Option<LogIdRecord>, by: Option<NodeId>) -> bool {
-        let led = {
+    pub(crate) fn handle_pre_vote(&self, last: Option<LogIdRecord>, by: Option<NodeId>) -> bool {
+        let is_leader = {
             let metrics = self.metrics.borrow();
-            metrics.state == ServerState::Leader && !deserted(&metrics)
+            metrics.state == ServerState::Leader && !has_lost_quorum(&metrics)
         };
         let own = self.raft.data_metrics().borrow().last_log;
         let last = last.map(LogId::from);
-        !led && self.conduct.silence() >= LOYALTY
+        !is_leader
+            && self.node_state.since_leader_contact() >= ELECTION_TIMEOUT
             && last >= own
-            && self.conduct.candidacy().agrees(Instant::now(), self.identity.node(), by, last > own)
+            && self.node_state.candidacy().grant_pre_vote(
+                Instant::now(),
+                self.identity.node(),
+                by,
+                last > own,
+            )
     }
 
-    pub(crate) fn heard_sign(&self, term: u64) -> Word {
+    pub(crate) fn handle_heartbeat(&self, term: u64) -> MemberReport {
         let (known, applied) = {
             let metrics = self.metrics.borrow();
             (metrics.current_term, metrics.last_applied.map(|id| id.index))
         };
         if term >= known {
-            self.conduct.hears_leader();
+            self.node_state.record_leader_contact();
         }
-        Word {
-            short: self.conduct.is_short_of_room(),
+        MemberReport {
+            low_on_space: self.node_state.is_low_on_space(),
             applied,
-            level: LEVEL,
-            spare: Some(self.conduct.spare()),
+            level: MAX_COMMAND_LEVEL,
+            spare: Some(self.node_state.spare()),
         }
     }
 
     /// Returns whether this member leads other voters and has a quorum.
-    pub(crate) fn has_heirs(&self) -> bool {
+    pub(crate) fn can_transfer_leadership(&self) -> bool {
         let metrics = self.metrics.borrow();
         let others = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
-        metrics.state == ServerState::Leader && others && !deserted(&metrics)
+        metrics.state == ServerState::Leader && others && !has_lost_quorum(&metrics)
     }
 
     /// Transfers leadership. Returns whether this member is no longer the leader.
-    pub(crate) async fn hand_over(&self) -> bool {
-        let deadline = Instant::now() + HAND_OVER_MOST;
+    pub(crate) async fn transfer_leadership(&self) -> bool {
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
         // Stop new entries so that the target catches up, and heartbeats so that the others may vote.
-        self.conduct.leaves(true);
+        self.node_state.set_transferring(true);
         self.raft.runtime_config().heartbeat(false);
         // Finish the write in flight. Members with an entry that the target lacks would not vote for it, and
         // its outcome would never be reported.
-        let _ = timeout_at(deadline, self.turn.lock()).await;
+        let _ = timeout_at(deadline, self.write_lock.lock()).await;
         // Query Raft directly: its metrics lag.
         let last = self.raft.with_raft_state(|state| state.committed.map(|id| id.index)).await;
         let last = last.ok().flatten();
-        let (mut next, mut signs) = (None, JoinSet::new());
+        let (mut next, mut heartbeats) = (None, JoinSet::new());
         while Instant::now() < deadline {
             let (term, leads, another, heir) = {
                 let metrics = self.metrics.borrow();
                 let leads = metrics.state == ServerState::Leader;
                 let another = metrics.current_leader.filter(|leader| *leader != metrics.id);
-                (metrics.current_term, leads, another, heir(&metrics, last, &self.conduct))
+                (metrics.current_term, leads, another, transfer_target(&metrics, last, &self.node_state))
             };
             if !leads && another.is_some() {
                 break;
             }
-            next = next.or(heir.filter(|id| self.speaks(*id)));
+            next = next.or(heir.filter(|id| self.supports_pre_vote(*id)));
             let Some(next) = next else {
-                sleep(LOOK_EVERY / 4).await;
+                sleep(TICK_INTERVAL / 4).await;
                 continue;
             };
             // If more votes are needed, this takes an election timeout. Keep other members from campaigning
             // meanwhile.
-            self.give_signs(&mut signs, term);
+            self.send_heartbeats(&mut heartbeats, term);
             // A premature campaign is rejected and retried.
-            let _ = self.network.ask(next, Ask::Stand, ANSWER_MOST).await;
+            let _ = self.network.request(next, RaftRequest::TimeoutNow, RPC_TIMEOUT).await;
             let mut metrics = self.metrics.clone();
             let elected = metrics.wait_for(|metrics| {
                 metrics.state != ServerState::Leader
                     && metrics.current_leader.is_some_and(|leader| leader != metrics.id)
             });
             // On timeout, ask again.
-            let _ = tokio::time::timeout(ANSWER_MOST / 2, elected).await;
+            let _ = tokio::time::timeout(RPC_TIMEOUT / 2, elected).await;
         }
         self.raft.runtime_config().heartbeat(true);
-        self.conduct.leaves(false);
+        self.node_state.set_transferring(false);
         self.metrics.borrow().state != ServerState::Leader
     }
 }
 
 /// Returns a voter that has replicated up to `last` and has disk space.
-fn heir(metrics: &Metrics, last: Option<u64>, conduct: &Conduct) -> Option<NodeId> {
+fn transfer_target(metrics: &Metrics, last: Option<u64>, node_state: &NodeState) -> Option<NodeId> {
     let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
     let matched = metrics.replication.iter().flatten();
-    let fit = matched.filter(|(id, matched)| {
+    let eligible = matched.filter(|(id, matched)| {
         **id != metrics.id
             && voters.contains(id)
             && matched.map(|matched| matched.index) >= last
-            && !conduct.word_of(**id).is_some_and(|word| word.short)
+            && !node_state.recent_report(**id).is_some_and(|report| report.low_on_space)
     });
-    fit.map(|(id, _)| *id).next()
+    eligible.map(|(id, _)| *id).next()
 }
 
 /// Requires a majority of each voter set; there are two during joint consensus.
-pub(crate) fn is_majority(voters: &[BTreeSet<NodeId>], agree: &BTreeSet<NodeId>) -> bool {
-    voters.iter().all(|voters| voters.intersection(agree).count() > voters.len() / 2)
+pub(crate) fn is_quorum(voters: &[BTreeSet<NodeId>], granted_by: &BTreeSet<NodeId>) -> bool {
+    voters.iter().all(|voters| voters.intersection(granted_by).count() > voters.len() / 2)
 }
 
 #[cfg(test)]
@@ -301,9 +311,9 @@ mod tests {
     #[test]
     fn a_majority_is_one_of_each_set_of_voters() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
-        assert!(is_majority(&[set(&[1, 2, 3])], &set(&[1, 3])));
-        assert!(!is_majority(&[set(&[1, 2, 3, 4])], &set(&[1, 3])));
-        assert!(!is_majority(&[set(&[1, 2, 3]), set(&[2, 3, 4])], &set(&[1, 2])));
-        assert!(is_majority(&[set(&[1, 2, 3]), set(&[2, 3, 4])], &set(&[2, 3])));
+        assert!(is_quorum(&[set(&[1, 2, 3])], &set(&[1, 3])));
+        assert!(!is_quorum(&[set(&[1, 2, 3, 4])], &set(&[1, 3])));
+        assert!(!is_quorum(&[set(&[1, 2, 3]), set(&[2, 3, 4])], &set(&[1, 2])));
+        assert!(is_quorum(&[set(&[1, 2, 3]), set(&[2, 3, 4])], &set(&[2, 3])));
     }
 }

@@ -1,15 +1,15 @@
 //! Lifecycle of one Raft instance. `supervisor` starts a new one when it fails.
 
-use crate::consensus::elections::Elections;
-use crate::consensus::member_state::Conduct;
+use crate::consensus::elections::ElectionDriver;
+use crate::consensus::member_state::NodeState;
 use crate::consensus::network::Network;
 use crate::consensus::options::RaftOptions;
-use crate::consensus::proposer::{self, Proposal, Turn};
+use crate::consensus::proposer::{self, Proposal, WriteLock};
 use crate::consensus::state_machine::StateMachine;
 use crate::error::OpenError;
-use crate::membership::group::Group;
-use crate::membership::identity::Identity;
-use crate::state::change_feed::Publisher;
+use crate::membership::group::RaftGroupId;
+use crate::membership::identity::IdentityRegistry;
+use crate::state::change_feed::ChangePublisher;
 use crate::storage::db::Db;
 use crate::storage::log_store::LogStore;
 use crate::types::{Fatal, Metrics, Node, Raft};
@@ -23,30 +23,30 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 /// When the queue is full, `propose` waits within its deadline.
-const QUEUE: usize = 4_096;
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const PROPOSAL_QUEUE_CAPACITY: usize = 4_096;
+const PANIC_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// State shared by successive Raft instances of a store.
 #[derive(Clone)]
-pub(crate) struct Parts {
+pub(crate) struct EngineContext {
     pub(crate) options: RaftOptions,
     pub(crate) db: Arc<Db>,
     pub(crate) network: Network,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) conduct: Arc<Conduct>,
-    pub(crate) publisher: Publisher,
+    pub(crate) identity: Arc<IdentityRegistry>,
+    pub(crate) node_state: Arc<NodeState>,
+    pub(crate) publisher: ChangePublisher,
 }
 
-pub(crate) struct Engine {
+pub(crate) struct RaftEngine {
     pub(crate) raft: Raft,
     pub(crate) metrics: watch::Receiver<Metrics>,
-    pub(crate) elections: Elections,
+    pub(crate) elections: ElectionDriver,
     panics: u64,
-    running: Mutex<Option<Running>>,
+    running: Mutex<Option<EngineTasks>>,
 }
 
 /// Taken when the engine stops.
-struct Running {
+struct EngineTasks {
     queue: mpsc::Sender<Proposal>,
     proposer: JoinHandle<()>,
     elections: JoinHandle<()>,
@@ -55,45 +55,45 @@ struct Running {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Stopped {
+pub(crate) struct StopOutcome {
     /// Whether all queued proposals were written.
     pub(crate) drained: bool,
     /// Whether all tasks have exited.
     pub(crate) ended: bool,
 }
 
-impl Engine {
-    pub(crate) async fn start(parts: &Parts) -> Result<Self, OpenError> {
+impl RaftEngine {
+    pub(crate) async fn start(context: &EngineContext) -> Result<Self, OpenError> {
         watch_panics();
-        let Parts { options, db, network, identity, conduct, publisher } = parts;
+        let EngineContext { options, db, network, identity, node_state, publisher } = context;
         let (node, path) = (identity.node(), options.path.clone());
-        let refused = |reason: String| OpenError::Raft { path: path.clone(), reason };
-        let config = options.config().validate().map_err(|error| refused(error.to_string()))?;
-        let (rows, applying) = StateMachine::new(db.clone(), publisher.clone(), conduct.clone());
+        let rejected = |reason: String| OpenError::Raft { path: path.clone(), reason };
+        let config = options.config().validate().map_err(|error| rejected(error.to_string()))?;
+        let (rows, applying) = StateMachine::new(db.clone(), publisher.clone(), node_state.clone());
         let log = LogStore::new(db.clone());
         let panics = PANICS.load(Ordering::Acquire);
         let raft = Raft::new(node, Arc::new(config), network.clone(), log.clone(), rows).await;
-        let raft = raft.map_err(|error| refused(error.to_string()))?;
-        found_alone(&raft, parts).await?;
+        let raft = raft.map_err(|error| rejected(error.to_string()))?;
+        bootstrap_single_node(&raft, context).await?;
         let metrics = raft.metrics();
-        let turn = Turn::default();
-        let elections = Elections {
+        let write_lock = WriteLock::default();
+        let elections = ElectionDriver {
             raft: raft.clone(),
             metrics: metrics.clone(),
             network: network.clone(),
             identity: identity.clone(),
-            conduct: conduct.clone(),
+            node_state: node_state.clone(),
             log,
-            turn: turn.clone(),
+            write_lock: write_lock.clone(),
         };
-        let (queue, waiting) = mpsc::channel(QUEUE);
+        let (queue, waiting) = mpsc::channel(PROPOSAL_QUEUE_CAPACITY);
         #[allow(clippy::disallowed_methods, reason = "ended by `stop`")]
-        let running = Running {
+        let running = EngineTasks {
             queue,
             proposer: tokio::spawn(proposer::run(
                 raft.clone(),
-                conduct.clone(),
-                turn,
+                node_state.clone(),
+                write_lock,
                 metrics.clone(),
                 waiting,
             )),
@@ -109,11 +109,11 @@ impl Engine {
     }
 
     /// Waits until Raft fails, and returns the reason.
-    pub(crate) async fn broken(&self) -> String {
+    pub(crate) async fn wait_for_failure(&self) -> String {
         let mut metrics = self.metrics.clone();
         loop {
             let ended = metrics.wait_for(|metrics| failure(metrics).is_some());
-            match timeout(LOOK_EVERY, ended).await {
+            match timeout(PANIC_POLL_INTERVAL, ended).await {
                 Ok(Ok(metrics)) => return failure(&metrics).unwrap_or_default(),
                 // The Raft task panicked.
                 Ok(Err(_)) => return "raft stopped unexpectedly".into(),
@@ -126,24 +126,24 @@ impl Engine {
     }
 
     /// Stops accepting writes, allows `drain` for pending ones, then stops Raft. Idempotent.
-    pub(crate) async fn stop(&self, drain: Duration, within: Duration) -> Stopped {
-        let Some(running) = self.running().take() else { return Stopped { drained: true, ended: true } };
-        let Running { queue, mut proposer, elections, mut applying } = running;
+    pub(crate) async fn stop(&self, drain: Duration, within: Duration) -> StopOutcome {
+        let Some(running) = self.running().take() else { return StopOutcome { drained: true, ended: true } };
+        let EngineTasks { queue, mut proposer, elections, mut applying } = running;
         drop(queue);
         let drained = timeout(drain, &mut proposer).await.is_ok();
         proposer.abort();
         elections.abort();
         let stopped = timeout(within, self.raft.shutdown()).await.is_ok();
         let ended = timeout(within, applying.recv()).await.is_ok();
-        Stopped { drained, ended: stopped && ended }
+        StopOutcome { drained, ended: stopped && ended }
     }
 
-    fn running(&self) -> std::sync::MutexGuard<'_, Option<Running>> {
+    fn running(&self) -> std::sync::MutexGuard<'_, Option<EngineTasks>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Engine {
+impl Drop for RaftEngine {
     fn drop(&mut self) {
         if let Some(running) = self.running().take() {
             running.proposer.abort();
@@ -152,22 +152,22 @@ impl Drop for Engine {
     }
 }
 
-async fn found_alone(raft: &Raft, parts: &Parts) -> Result<(), OpenError> {
-    let Parts { options, network, identity, .. } = parts;
-    let refused = |reason: String| OpenError::Raft { path: options.path.clone(), reason };
+async fn bootstrap_single_node(raft: &Raft, context: &EngineContext) -> Result<(), OpenError> {
+    let EngineContext { options, network, identity, .. } = context;
+    let rejected = |reason: String| OpenError::Raft { path: options.path.clone(), reason };
     // Check first: openraft logs an error if the node is already initialized.
-    let initialized = raft.is_initialized().await.map_err(|error| refused(error.to_string()))?;
+    let initialized = raft.is_initialized().await.map_err(|error| rejected(error.to_string()))?;
     if options.bootstrap && !initialized {
-        network.group.founds().await?;
+        network.group.mark_bootstrapped().await?;
         let alone = BTreeMap::from([(identity.node(), Node::new(&options.address))]);
         match raft.initialize(alone).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-            Err(error) => return Err(refused(error.to_string())),
+            Err(error) => return Err(rejected(error.to_string())),
         }
     }
     // A single node, or a file that predates group ids, generates its own.
     if (options.bootstrap || initialized) && network.group.get().is_none() {
-        network.group.set(Group::draw()).await?;
+        network.group.set(RaftGroupId::generate()).await?;
     }
     Ok(())
 }

@@ -2,9 +2,9 @@
 
 use crate::consensus::snapshot_progress::TransferLog;
 use crate::consensus::tie_break::Candidacy;
-use crate::membership::identity::Refusal;
-use crate::space::demand::Demand;
-use crate::space::free_space::{Ballast, Room};
+use crate::membership::identity::IdentityRejection;
+use crate::space::demand::SpaceReservations;
+use crate::space::free_space::{Ballast, DiskSpace};
 use crate::types::{Metrics, NodeId};
 use openraft::ServerState;
 use serde::{Deserialize, Serialize};
@@ -17,19 +17,20 @@ use tokio::time::Instant;
 
 /// Time without a quorum acknowledgement after which a leader may have been replaced. Exceeds occasional disk
 /// stalls.
-const DESERTED_AFTER_MS: u64 = 2_000;
+const QUORUM_LOSS_TIMEOUT_MS: u64 = 2_000;
 
-/// Minimum free space for any write. Each byte of an entry needs [`COST`] more.
-const LAST_BYTES: u64 = 256 << 10;
-const COST: u64 = 16;
+/// Minimum free space for any write. Each byte of an entry needs [`WRITE_AMPLIFICATION`] more.
+const MIN_FREE_BYTES: u64 = 256 << 10;
+const WRITE_AMPLIFICATION: u64 = 16;
 /// Time before a snapshot that did not fit is measured again.
-const MEASURE_AGAIN: Duration = Duration::from_secs(30);
-const FRESH: Duration = Duration::from_secs(2);
+const REMEASURE_INTERVAL: Duration = Duration::from_secs(30);
+const REPORT_TTL: Duration = Duration::from_secs(2);
 
 /// A member's response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Word {
-    pub(crate) short: bool,
+pub(crate) struct MemberReport {
+    #[serde(rename = "short")]
+    pub(crate) low_on_space: bool,
     /// Last applied index.
     pub(crate) applied: Option<u64>,
     /// Highest supported command level; 0 for releases that predate levels.
@@ -41,66 +42,65 @@ pub(crate) struct Word {
 }
 
 #[derive(Debug)]
-pub(crate) struct Conduct {
+pub(crate) struct NodeState {
     path: PathBuf,
     ballast: Ballast,
     /// Initially the time the store was opened.
-    heard: Mutex<Instant>,
+    last_leader_contact: Mutex<Instant>,
     candidacy: Mutex<Candidacy>,
     /// Progress of the incoming snapshot.
     transfer: Mutex<TransferLog>,
     /// Peers that reject this member. It does not participate while there are any.
-    refusals: Mutex<BTreeMap<NodeId, Refusal>>,
+    refusals: Mutex<BTreeMap<NodeId, IdentityRejection>>,
     /// Whether peers have had the chance to reject this member.
     introduced: AtomicBool,
     /// Whether the rows have ever been complete, in this process or an earlier one.
     loaded: AtomicBool,
-    short: AtomicBool,
+    low_on_space: AtomicBool,
     /// Free bytes above the reserve at the last check.
     spare: AtomicU64,
-    demand: Demand,
-    no_snapshot: Mutex<Option<Instant>>,
+    demand: SpaceReservations,
+    snapshot_rejected_at: Mutex<Option<Instant>>,
     /// Disk space is low and no other member can take over leadership.
-    stuck: AtomicBool,
+    no_successor: AtomicBool,
     /// A leadership transfer is in progress.
-    leaving: AtomicBool,
-    others: Mutex<BTreeMap<NodeId, (Word, Instant)>>,
+    transferring: AtomicBool,
+    reports: Mutex<BTreeMap<NodeId, (MemberReport, Instant)>>,
     /// Highest level of any applied command; every voter supported it at the time.
     level: AtomicU32,
 }
 
-impl Conduct {
+impl NodeState {
     pub(crate) fn new(path: &Path, introduced: bool) -> Self {
-        let conduct = Self {
+        let node_state = Self {
             path: path.to_owned(),
             ballast: Ballast::beside(path),
-            heard: Mutex::new(Instant::now()),
+            last_leader_contact: Mutex::new(Instant::now()),
             candidacy: Mutex::default(),
             transfer: Mutex::default(),
             refusals: Mutex::default(),
             introduced: AtomicBool::new(introduced),
             loaded: AtomicBool::new(false),
-            short: AtomicBool::new(false),
+            low_on_space: AtomicBool::new(false),
             spare: AtomicU64::new(u64::MAX),
-            demand: Demand::default(),
-            no_snapshot: Mutex::default(),
-            stuck: AtomicBool::new(false),
-            leaving: AtomicBool::new(false),
-            others: Mutex::default(),
+            demand: SpaceReservations::default(),
+            snapshot_rejected_at: Mutex::default(),
+            no_successor: AtomicBool::new(false),
+            transferring: AtomicBool::new(false),
+            reports: Mutex::default(),
             level: AtomicU32::new(0),
         };
-        conduct.ballast.take();
-        conduct.look_at_disk();
-        conduct
+        node_state.ballast.allocate();
+        node_state.check_disk_space();
+        node_state
     }
 
-
-    pub(crate) fn hears_leader(&self) {
-        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+    pub(crate) fn record_leader_contact(&self) {
+        *self.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
-    pub(crate) fn silence(&self) -> Duration {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+    pub(crate) fn since_leader_contact(&self) -> Duration {
+        self.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
     }
 
     pub(crate) fn candidacy(&self) -> MutexGuard<'_, Candidacy> {
@@ -111,21 +111,21 @@ impl Conduct {
         self.transfer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn heard_of(&self, member: NodeId, word: Word) {
-        self.others().insert(member, (word, Instant::now()));
+    pub(crate) fn record_report(&self, member: NodeId, report: MemberReport) {
+        self.reports().insert(member, (report, Instant::now()));
     }
 
-    pub(crate) fn word_of(&self, member: NodeId) -> Option<Word> {
-        self.others().get(&member).filter(|(_, at)| at.elapsed() < FRESH).map(|(word, _)| *word)
+    pub(crate) fn recent_report(&self, member: NodeId) -> Option<MemberReport> {
+        self.reports().get(&member).filter(|(_, at)| at.elapsed() < REPORT_TTL).map(|(report, _)| *report)
     }
 
     /// Records that a command of `level` was applied.
-    pub(crate) fn reaches(&self, level: u32) {
+    pub(crate) fn raise_level(&self, level: u32) {
         self.level.fetch_max(level, Ordering::AcqRel);
     }
 
     /// Returns the first voter not known to support `level`, and whether it has reported a level at all.
-    pub(crate) fn who_cannot(
+    pub(crate) fn find_incompatible_voter(
         &self,
         level: u32,
         voters: impl Iterator<Item = NodeId>,
@@ -133,19 +133,19 @@ impl Conduct {
         if level <= self.level.load(Ordering::Acquire) {
             return None;
         }
-        let others = self.others();
-        let mut heard = voters.map(|voter| (voter, others.get(&voter).map(|(word, _)| word.level)));
-        let (voter, said) = heard.find(|(_, said)| said.is_none_or(|said| said < level))?;
-        Some((voter, said.is_some()))
+        let reports = self.reports();
+        let mut heard = voters.map(|voter| (voter, reports.get(&voter).map(|(report, _)| report.level)));
+        let (voter, reported) =
+            heard.find(|(_, reported)| reported.is_none_or(|reported| reported < level))?;
+        Some((voter, reported.is_some()))
     }
 
-    fn others(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Word, Instant)>> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner)
+    fn reports(&self) -> MutexGuard<'_, BTreeMap<NodeId, (MemberReport, Instant)>> {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
 
     /// Records that a peer rejected this member's identity.
-    pub(crate) fn refuse(&self, by: NodeId, refusal: Refusal) {
+    pub(crate) fn refuse(&self, by: NodeId, refusal: IdentityRejection) {
         if self.refusals().insert(by, refusal.clone()).is_none() {
             tracing::error!(by, reason = %refusal, "rejected by a peer; this member takes no part in its group");
         }
@@ -160,20 +160,20 @@ impl Conduct {
         had_refused
     }
 
-    pub(crate) fn refusal(&self) -> Option<Refusal> {
+    pub(crate) fn refusal(&self) -> Option<IdentityRejection> {
         self.refusals().values().next().cloned()
     }
 
-    fn refusals(&self) -> MutexGuard<'_, BTreeMap<NodeId, Refusal>> {
+    fn refusals(&self) -> MutexGuard<'_, BTreeMap<NodeId, IdentityRejection>> {
         self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that all reachable peers have been contacted.
-    pub(crate) fn is_introduced(&self) {
+    pub(crate) fn set_introduced(&self) {
         self.introduced.store(true, Ordering::Release);
     }
 
-    pub(crate) fn takes_part(&self) -> bool {
+    pub(crate) fn is_participating(&self) -> bool {
         self.introduced.load(Ordering::Acquire) && self.refusals().is_empty()
     }
 
@@ -185,43 +185,42 @@ impl Conduct {
         self.loaded.load(Ordering::Acquire)
     }
 
-    pub(crate) fn leaves(&self, leaving: bool) {
-        self.leaving.store(leaving, Ordering::Release);
+    pub(crate) fn set_transferring(&self, transferring: bool) {
+        self.transferring.store(transferring, Ordering::Release);
     }
 
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.leaving.load(Ordering::Acquire)
+    pub(crate) fn is_transferring(&self) -> bool {
+        self.transferring.load(Ordering::Acquire)
     }
-
 
     /// Refreshes the free-space state. Cheap enough to call for every entry.
-    pub(crate) fn look_at_disk(&self) -> Option<Room> {
-        let room = Room::of(&self.path).ok()?;
-        self.spare.store(room.free.saturating_sub(room.reserve()), Ordering::Release);
-        let was = self.is_short_of_room();
-        let is = if was { !room.is_ample() } else { room.is_short() };
+    pub(crate) fn check_disk_space(&self) -> Option<DiskSpace> {
+        let space = DiskSpace::measure(&self.path).ok()?;
+        self.spare.store(space.free.saturating_sub(space.reserve()), Ordering::Release);
+        let was = self.is_low_on_space();
+        let is = if was { !space.has_recovered() } else { space.is_low() };
         if is != was {
-            self.short.store(is, Ordering::Release);
+            self.low_on_space.store(is, Ordering::Release);
             if is {
-                tracing::error!(free = room.free, path = %self.path.display(), "the disk is full; rejecting durable writes");
+                tracing::error!(free = space.free, path = %self.path.display(), "the disk is full; rejecting durable writes");
             } else {
-                self.ballast.take();
-                tracing::info!(free = room.free, path = %self.path.display(), "disk space is available again");
+                self.ballast.allocate();
+                tracing::info!(free = space.free, path = %self.path.display(), "disk space is available again");
             }
         }
-        Some(room)
+        Some(space)
     }
 
     /// Releases the ballast after a write failed for lack of space.
-    pub(crate) fn disk_is_full(&self) {
-        self.short.store(true, Ordering::Release);
-        self.ballast.give();
+    pub(crate) fn set_disk_full(&self) {
+        self.low_on_space.store(true, Ordering::Release);
+        self.ballast.release();
     }
 
     /// Gives the ballast to a deletion that does not fit without it. It is taken again when the disk is no longer short.
     pub(crate) fn release_ballast(&self) {
-        if self.is_short_of_room() {
-            self.ballast.give();
+        if self.is_low_on_space() {
+            self.ballast.release();
         }
     }
 
@@ -232,14 +231,15 @@ impl Conduct {
 
     /// Bytes that can be written now, including the reserve.
     pub(crate) fn usable(&self) -> u64 {
-        self.look_at_disk().map_or(u64::MAX, |room| room.free.saturating_sub(LAST_BYTES))
+        self.check_disk_space().map_or(u64::MAX, |space| space.free.saturating_sub(MIN_FREE_BYTES))
     }
 
-    /// Decides whether a snapshot of `bytes` fits, and remembers that for [`Conduct::snapshot_fits`].
+    /// Decides whether a snapshot of `bytes` fits, and remembers that for [`NodeState::snapshot_fits`].
     pub(crate) fn decide_on_snapshot(&self, bytes: u64) -> bool {
         // It may use half of the reserve, since the old snapshot and the log are removed afterwards.
-        let fits = self.look_at_disk().is_none_or(|room| bytes + room.reserve() / 2 <= room.free);
-        *self.no_snapshot.lock().unwrap_or_else(PoisonError::into_inner) = (!fits).then(Instant::now);
+        let fits = self.check_disk_space().is_none_or(|space| bytes + space.reserve() / 2 <= space.free);
+        *self.snapshot_rejected_at.lock().unwrap_or_else(PoisonError::into_inner) =
+            (!fits).then(Instant::now);
         fits
     }
 
@@ -253,40 +253,42 @@ impl Conduct {
         if self.spare() > file_bytes {
             return Ok(true);
         }
-        let refused = *self.no_snapshot.lock().unwrap_or_else(PoisonError::into_inner);
-        if refused.is_some_and(|at| at.elapsed() < MEASURE_AGAIN) {
+        let rejected = *self.snapshot_rejected_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if rejected.is_some_and(|at| at.elapsed() < REMEASURE_INTERVAL) {
             return Ok(false);
         }
         Ok(self.decide_on_snapshot(measure()?))
     }
 
-    pub(crate) fn demand(&self) -> &Demand {
+    pub(crate) fn demand(&self) -> &SpaceReservations {
         &self.demand
     }
 
-    pub(crate) fn is_short_of_room(&self) -> bool {
-        self.short.load(Ordering::Acquire)
+    pub(crate) fn is_low_on_space(&self) -> bool {
+        self.low_on_space.load(Ordering::Acquire)
     }
 
-    pub(crate) fn is_stuck(&self, stuck: bool) {
-        self.stuck.store(stuck, Ordering::Release);
+    pub(crate) fn set_no_successor(&self, no_successor: bool) {
+        self.no_successor.store(no_successor, Ordering::Release);
     }
 
-    pub(crate) fn has_nobody_else(&self) -> bool {
-        self.stuck.load(Ordering::Acquire)
+    pub(crate) fn has_no_successor(&self) -> bool {
+        self.no_successor.load(Ordering::Acquire)
     }
 
     /// Returns whether an entry of `bytes` fits, using the reserve if necessary.
-    pub(crate) fn has_room_for(&self, bytes: usize) -> bool {
-        let needed = LAST_BYTES + COST * bytes as u64;
-        self.look_at_disk().is_none_or(|room| room.free >= needed)
+    pub(crate) fn has_space_for(&self, bytes: usize) -> bool {
+        let needed = MIN_FREE_BYTES + WRITE_AMPLIFICATION * bytes as u64;
+        self.check_disk_space().is_none_or(|space| space.free >= needed)
     }
 }
 
 /// Returns whether this node leads without a recent quorum acknowledgement. openraft 0.9 leaders never step
 /// down by themselves.
-pub(crate) fn deserted(metrics: &Metrics) -> bool {
-    let others = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
+pub(crate) fn has_lost_quorum(metrics: &Metrics) -> bool {
+    let reports = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
     let answered = metrics.millis_since_quorum_ack;
-    metrics.state == ServerState::Leader && others && answered.is_none_or(|since| since > DESERTED_AFTER_MS)
+    metrics.state == ServerState::Leader
+        && reports
+        && answered.is_none_or(|since| since > QUORUM_LOSS_TIMEOUT_MS)
 }

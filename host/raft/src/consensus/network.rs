@@ -1,14 +1,14 @@
 //! Raft's network layer: requests over a [`Transport`] that the node provides.
 //!
-//! Every request names its [`Group`], so that two clusters connected by a wrong member list never mix their
+//! Every request names its [`RaftGroupId`], so that two clusters connected by a wrong member list never mix their
 //! logs.
 
 #![allow(clippy::result_large_err, reason = "openraft's error type")]
 
-use crate::consensus::member_state::Word;
+use crate::consensus::member_state::MemberReport;
 use crate::consensus::snapshot_progress::{Chunk, TransferLog};
 use crate::error::ProposeError;
-use crate::membership::group::Group;
+use crate::membership::group::RaftGroupId;
 use crate::schema::records::LogIdRecord;
 use crate::types::{EncodedCommand, Fatal, LogId, Node, NodeId, Snapshot, TypeConfig, Vote};
 use muster_core::persist::Reply;
@@ -29,17 +29,17 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-const AGAIN: Duration = Duration::from_millis(50);
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// Allows for one entry on the slowest usable link. A closed connection fails at once.
-const ENTRIES_MOST: Duration = Duration::from_secs(60);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Carries calls to other nodes.
 pub trait Transport: Send + Sync + 'static {
     /// Sends `request` to [`Store::serve`](crate::Store::serve) on node `target` and returns its response.
-    fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> Carried;
+    fn call(&self, target: u64, request: Box<RawValue>, timeout: Duration) -> CallFuture;
 
     /// Whether [`Transport::call_attached`] works with node `target`. Older releases take no attachments.
-    fn takes_attachments(&self, target: u64) -> bool;
+    fn supports_attachments(&self, target: u64) -> bool;
 
     /// [`Transport::call`] with bytes that travel as they are, for [`Store::serve_attached`](crate::Store::serve_attached).
     fn call_attached(
@@ -47,12 +47,12 @@ pub trait Transport: Send + Sync + 'static {
         target: u64,
         request: Box<RawValue>,
         attachment: Vec<u8>,
-        within: Duration,
-    ) -> Carried;
+        timeout: Duration,
+    ) -> CallFuture;
 }
 
 /// The pending response of a call.
-pub type Carried = Pin<Box<dyn Future<Output = Result<Box<RawValue>, CallError>> + Send>>;
+pub type CallFuture = Pin<Box<dyn Future<Output = Result<Box<RawValue>, CallError>> + Send>>;
 
 /// Error calling a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,22 +62,23 @@ pub enum CallError {
     NotSent,
     /// The request may have arrived.
     #[error("no answer in time")]
-    NoAnswer,
+    NoResponse,
 }
 
 /// A request with its group id.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Request {
-    pub(crate) group: Group,
-    pub(crate) ask: Ask,
-    /// With [`Ask::Snapshot`]: bytes of the whole snapshot, for the log of the receiver.
+pub(crate) struct RaftEnvelope {
+    pub(crate) group: RaftGroupId,
+    #[serde(rename = "ask")]
+    pub(crate) body: RaftRequest,
+    /// With [`RaftRequest::Snapshot`]: bytes of the whole snapshot, for the log of the receiver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_bytes: Option<u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Ask {
+pub(crate) enum RaftRequest {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<NodeId>),
     /// The data travels as an attachment if the receiver supports it; JSON triples its size.
@@ -87,65 +88,73 @@ pub(crate) enum Ask {
     /// Asks for the index that a linearizable read must wait for.
     ReadIndex,
     /// Heartbeat of the leader of that term; see `elections`.
-    Sign {
+    #[serde(rename = "sign")]
+    Heartbeat {
         term: u64,
     },
     /// Asks whether the receiver would vote for a log ending at `last`.
-    Canvass {
+    #[serde(rename = "canvass")]
+    PreVote {
         last: Option<LogIdRecord>,
         /// The candidate; older releases omit it.
         #[serde(default)]
         by: Option<NodeId>,
     },
     /// Leadership transfer: asks the receiver to campaign now.
-    Stand,
+    #[serde(rename = "stand")]
+    TimeoutNow,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Answer {
+pub(crate) enum RaftResponse {
     Append(Result<AppendEntriesResponse<NodeId>, RaftError<NodeId>>),
     Vote(Result<VoteResponse<NodeId>, RaftError<NodeId>>),
     Snapshot(Result<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>>),
-    Write(Result<Written, ProposeError>),
+    Write(Result<CommittedWrite, ProposeError>),
     ReadIndex(Result<Option<u64>, ProposeError>),
-    Sign(Word),
-    Canvass(bool),
-    Stand,
+    #[serde(rename = "sign")]
+    Heartbeat(MemberReport),
+    #[serde(rename = "canvass")]
+    PreVote(bool),
+    #[serde(rename = "stand")]
+    TimeoutNow,
     /// The receiver has no space for the snapshot.
-    Full,
+    #[serde(rename = "full")]
+    DiskFull,
     /// The receiver belongs to another group, or is rejected by its peers.
-    Stranger,
+    #[serde(rename = "stranger")]
+    WrongGroup,
 }
 
 /// A write that is committed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Written {
+pub(crate) struct CommittedWrite {
     /// Index of its entry in the log.
     pub(crate) index: u64,
     pub(crate) reply: Reply,
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoAnswer {
+pub(crate) enum PeerCallError {
     #[error("node {target}: {why}")]
     Call { target: NodeId, why: CallError },
     #[error("this node has no cluster transport")]
-    Alone,
+    NoTransport,
     #[error("this node belongs to no group yet")]
     NoGroup,
     #[error("node {target} belongs to another group")]
-    Stranger { target: NodeId },
+    WrongGroup { target: NodeId },
     #[error("node {target} is out of disk space")]
-    Full { target: NodeId },
+    DiskFull { target: NodeId },
     #[error("protocol error with node {target}: {reason}")]
-    Garbled { target: NodeId, reason: String },
+    Protocol { target: NodeId, reason: String },
 }
 
-impl NoAnswer {
+impl PeerCallError {
     /// Returns whether the request certainly had no effect.
-    pub(crate) fn nothing_happened(&self) -> bool {
-        !matches!(self, Self::Call { why: CallError::NoAnswer, .. } | Self::Garbled { .. })
+    pub(crate) fn had_no_effect(&self) -> bool {
+        !matches!(self, Self::Call { why: CallError::NoResponse, .. } | Self::Protocol { .. })
     }
 }
 
@@ -154,72 +163,78 @@ impl NoAnswer {
 pub(crate) struct Network {
     /// `None` on a standalone node.
     pub(crate) transport: Option<Arc<dyn Transport>>,
-    pub(crate) group: Arc<crate::membership::group::Belonging>,
+    pub(crate) group: Arc<crate::membership::group::GroupState>,
 }
 
 impl Network {
-    pub(crate) async fn ask(&self, target: NodeId, ask: Ask, within: Duration) -> Result<Answer, NoAnswer> {
-        self.call(target, ask, None, within).await
+    pub(crate) async fn request(
+        &self,
+        target: NodeId,
+        ask: RaftRequest,
+        timeout: Duration,
+    ) -> Result<RaftResponse, PeerCallError> {
+        self.call(target, ask, None, timeout).await
     }
 
     async fn call(
         &self,
         target: NodeId,
-        mut ask: Ask,
+        mut ask: RaftRequest,
         snapshot_bytes: Option<u64>,
-        within: Duration,
-    ) -> Result<Answer, NoAnswer> {
-        let transport = self.transport.as_ref().ok_or(NoAnswer::Alone)?;
-        let group = self.group.get().ok_or(NoAnswer::NoGroup)?;
-        let garbled = |error: serde_json::Error| NoAnswer::Garbled { target, reason: error.to_string() };
+        timeout: Duration,
+    ) -> Result<RaftResponse, PeerCallError> {
+        let transport = self.transport.as_ref().ok_or(PeerCallError::NoTransport)?;
+        let group = self.group.get().ok_or(PeerCallError::NoGroup)?;
+        let protocol_error =
+            |error: serde_json::Error| PeerCallError::Protocol { target, reason: error.to_string() };
         let attachment = match &mut ask {
-            Ask::Snapshot(chunk) if transport.takes_attachments(target) => {
+            RaftRequest::Snapshot(chunk) if transport.supports_attachments(target) => {
                 Some(std::mem::take(&mut chunk.data))
             }
             _ => None,
         };
-        let request =
-            serde_json::value::to_raw_value(&Request { group, ask, snapshot_bytes }).map_err(garbled)?;
-        let answer = match attachment {
-            Some(attachment) => transport.call_attached(target, request, attachment, within).await,
-            None => transport.call(target, request, within).await,
+        let request = serde_json::value::to_raw_value(&RaftEnvelope { group, body: ask, snapshot_bytes })
+            .map_err(protocol_error)?;
+        let response = match attachment {
+            Some(attachment) => transport.call_attached(target, request, attachment, timeout).await,
+            None => transport.call(target, request, timeout).await,
         };
-        let answer = answer.map_err(|why| NoAnswer::Call { target, why })?;
-        match serde_json::from_str(answer.get()).map_err(garbled)? {
-            Answer::Stranger => Err(NoAnswer::Stranger { target }),
-            Answer::Full => Err(NoAnswer::Full { target }),
-            answer => Ok(answer),
+        let response = response.map_err(|reason| PeerCallError::Call { target, why: reason })?;
+        match serde_json::from_str(response.get()).map_err(protocol_error)? {
+            RaftResponse::WrongGroup => Err(PeerCallError::WrongGroup { target }),
+            RaftResponse::DiskFull => Err(PeerCallError::DiskFull { target }),
+            response => Ok(response),
         }
     }
 
     /// Returns whether the process connected as `target` responds at all, whatever its group.
-    pub(crate) async fn ping(&self, target: NodeId, within: Duration) -> bool {
+    pub(crate) async fn ping(&self, target: NodeId, timeout: Duration) -> bool {
         // No leader has term 0, so this changes nothing there.
-        let group = self.group.get().unwrap_or_else(Group::draw);
-        let request = Request { group, ask: Ask::Sign { term: 0 }, snapshot_bytes: None };
+        let group = self.group.get().unwrap_or_else(RaftGroupId::generate);
+        let request = RaftEnvelope { group, body: RaftRequest::Heartbeat { term: 0 }, snapshot_bytes: None };
         let (Some(transport), Ok(request)) = (&self.transport, serde_json::value::to_raw_value(&request))
         else {
             return false;
         };
-        transport.call(target, request, within).await.is_ok()
+        transport.call(target, request, timeout).await.is_ok()
     }
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Line;
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: NodeId, _: &Node) -> Line {
+    async fn new_client(&mut self, target: NodeId, _: &Node) -> PeerClient {
         let (network, transfer) = (self.clone(), TransferLog::default());
-        Line { network, target, sending: Mutex::new(None), snapshot_bytes: None, transfer }
+        PeerClient { network, target, inflight: Mutex::new(None), snapshot_bytes: None, transfer }
     }
 }
 
 /// Raft's client for one peer.
-pub(crate) struct Line {
+pub(crate) struct PeerClient {
     network: Network,
     target: NodeId,
     /// The lock is never contended.
-    sending: Mutex<Option<Sending>>,
+    inflight: Mutex<Option<InflightAppend>>,
     /// Length of the snapshot that is being sent.
     snapshot_bytes: Option<u64>,
     transfer: TransferLog,
@@ -229,15 +244,15 @@ pub(crate) struct Line {
 ///
 /// openraft resends entries after one heartbeat interval, so over a slow link they would never arrive. A
 /// resend therefore awaits the original response.
-struct Sending {
+struct InflightAppend {
     vote: Vote,
     after: Option<LogId>,
     last: LogId,
-    answer: Pin<Box<dyn Future<Output = Result<Answer, NoAnswer>> + Send>>,
+    answer: Pin<Box<dyn Future<Output = Result<RaftResponse, PeerCallError>> + Send>>,
 }
 
-impl Sending {
-    fn is_part_of(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+impl InflightAppend {
+    fn is_prefix_of(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         self.vote == request.vote
             && self.after == request.prev_log_id
             && request.entries.iter().any(|entry| entry.log_id == self.last)
@@ -246,9 +261,13 @@ impl Sending {
 
 type RpcResult<T, E = RaftError<NodeId>> = Result<T, RPCError<NodeId, Node, E>>;
 
-impl Line {
-    async fn ask<E: std::error::Error>(&self, ask: Ask, option: &RPCOption) -> RpcResult<Answer, E> {
-        self.network.ask(self.target, ask, option.hard_ttl()).await.map_err(unanswered)
+impl PeerClient {
+    async fn request<E: std::error::Error>(
+        &self,
+        ask: RaftRequest,
+        option: &RPCOption,
+    ) -> RpcResult<RaftResponse, E> {
+        self.network.request(self.target, ask, option.hard_ttl()).await.map_err(rpc_error)
     }
 
     /// Sends entries, or resumes waiting for those in flight.
@@ -257,52 +276,55 @@ impl Line {
         request: AppendEntriesRequest<TypeConfig>,
     ) -> RpcResult<AppendEntriesResponse<NodeId>> {
         let all = request.entries.last().map(|entry| entry.log_id);
-        let sending = self.sending.get_mut().unwrap_or_else(PoisonError::into_inner);
-        if !sending.as_ref().is_some_and(|sending| sending.is_part_of(&request)) {
-            let Some(last) = all else { return self.unfit() };
+        let inflight = self.inflight.get_mut().unwrap_or_else(PoisonError::into_inner);
+        if !inflight.as_ref().is_some_and(|inflight| inflight.is_prefix_of(&request)) {
+            let Some(last) = all else { return self.unexpected_response() };
             let (vote, after) = (request.vote, request.prev_log_id);
             let (network, target) = (self.network.clone(), self.target);
-            let answer =
-                Box::pin(async move { network.ask(target, Ask::Append(request), ENTRIES_MOST).await });
-            *sending = Some(Sending { vote, after, last, answer });
+            let response = Box::pin(async move {
+                network.request(target, RaftRequest::Append(request), APPEND_TIMEOUT).await
+            });
+            *inflight = Some(InflightAppend { vote, after, last, answer: response });
         }
-        let Some(under_way) = sending else { return self.unfit() };
-        let answer = under_way.answer.as_mut().await;
+        let Some(under_way) = inflight else { return self.unexpected_response() };
+        let response = under_way.answer.as_mut().await;
         let last = under_way.last;
-        *sending = None;
-        match answer.map_err(unanswered)? {
-            Answer::Append(Ok(AppendEntriesResponse::Success)) if Some(last) != all => {
+        *inflight = None;
+        match response.map_err(rpc_error)? {
+            RaftResponse::Append(Ok(AppendEntriesResponse::Success)) if Some(last) != all => {
                 Ok(AppendEntriesResponse::PartialSuccess(Some(last)))
             }
-            Answer::Append(answer) => self.remote(answer),
-            _ => self.unfit(),
+            RaftResponse::Append(response) => self.remote(response),
+            _ => self.unexpected_response(),
         }
     }
 
-    fn remote<T, E: std::error::Error>(&self, answer: Result<T, E>) -> RpcResult<T, E> {
-        answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
+    fn remote<T, E: std::error::Error>(&self, response: Result<T, E>) -> RpcResult<T, E> {
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
 
-    fn unfit<T, E: std::error::Error>(&self) -> RpcResult<T, E> {
+    fn unexpected_response<T, E: std::error::Error>(&self) -> RpcResult<T, E> {
         let reason = "unexpected response type".to_owned();
-        Err(RPCError::Unreachable(Unreachable::new(&NoAnswer::Garbled { target: self.target, reason })))
+        Err(RPCError::Unreachable(Unreachable::new(&PeerCallError::Protocol { target: self.target, reason })))
     }
 }
 
-fn unanswered<E: std::error::Error>(error: NoAnswer) -> RPCError<NodeId, Node, E> {
+fn rpc_error<E: std::error::Error>(error: PeerCallError) -> RPCError<NodeId, Node, E> {
     match error {
         // openraft tries again at once
-        NoAnswer::Call { why: CallError::NoAnswer, .. } => RPCError::Network(NetworkError::new(&error)),
+        PeerCallError::Call { why: CallError::NoResponse, .. } => {
+            RPCError::Network(NetworkError::new(&error))
+        }
         // and here after a pause
         error => RPCError::Unreachable(Unreachable::new(&error)),
     }
 }
 
-impl RaftNetwork<TypeConfig> for Line {
+impl RaftNetwork<TypeConfig> for PeerClient {
     /// Short, because a missing connection is detected at once and a returning member may be needed for a
     /// quorum.
     fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(AGAIN))
+        Backoff::new(std::iter::repeat(RECONNECT_BACKOFF))
     }
 
     async fn append_entries(
@@ -313,9 +335,9 @@ impl RaftNetwork<TypeConfig> for Line {
         if !request.entries.is_empty() {
             return self.send(request).await;
         }
-        match self.ask(Ask::Append(request), &option).await? {
-            Answer::Append(answer) => self.remote(answer),
-            _ => self.unfit(),
+        match self.request(RaftRequest::Append(request), &option).await? {
+            RaftResponse::Append(response) => self.remote(response),
+            _ => self.unexpected_response(),
         }
     }
 
@@ -337,15 +359,16 @@ impl RaftNetwork<TypeConfig> for Line {
     ) -> RpcResult<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>> {
         let (vote, total) = (request.vote, self.snapshot_bytes);
         let chunk = Chunk { offset: request.offset, len: request.data.len(), is_last: request.done, total };
-        let answer = self.network.call(self.target, Ask::Snapshot(request), total, option.hard_ttl()).await;
-        match answer.map_err(unanswered)? {
-            Answer::Snapshot(answer) => {
-                if answer.as_ref().is_ok_and(|answer| answer.vote == vote) {
+        let response =
+            self.network.call(self.target, RaftRequest::Snapshot(request), total, option.hard_ttl()).await;
+        match response.map_err(rpc_error)? {
+            RaftResponse::Snapshot(response) => {
+                if response.as_ref().is_ok_and(|response| response.vote == vote) {
                     self.transfer.sent(self.target, chunk);
                 }
-                self.remote(answer)
+                self.remote(response)
             }
-            _ => self.unfit(),
+            _ => self.unexpected_response(),
         }
     }
 
@@ -354,9 +377,9 @@ impl RaftNetwork<TypeConfig> for Line {
         request: VoteRequest<NodeId>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<NodeId>> {
-        match self.ask(Ask::Vote(request), &option).await? {
-            Answer::Vote(answer) => self.remote(answer),
-            _ => self.unfit(),
+        match self.request(RaftRequest::Vote(request), &option).await? {
+            RaftResponse::Vote(response) => self.remote(response),
+            _ => self.unexpected_response(),
         }
     }
 }

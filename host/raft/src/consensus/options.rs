@@ -1,12 +1,12 @@
 //! Options of a store.
 
-use crate::consensus::elections::LOYALTY;
+use crate::consensus::elections::ELECTION_TIMEOUT;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Raft starts the leader lease when it processes a message, possibly after a disk wait. Shortening the lease
 /// avoids rejecting a candidate that won the pre-vote.
-const LAG: Duration = Duration::from_millis(150);
+const LEASE_MARGIN: Duration = Duration::from_millis(150);
 
 /// Options for opening a [`Store`](crate::Store).
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub struct RaftOptions {
     /// Timeout of [`propose`](crate::Store::propose). Default: 10 s, as in Nacos.
     pub propose_timeout: Duration,
     /// Timeout of [`shutdown`](crate::Store::shutdown) and of startup. Default: 10 s.
-    pub grace: Duration,
+    pub shutdown_timeout: Duration,
     /// How long an upload may make no progress before its chunks are removed; up to twice as long passes. Default: 60 s.
     pub upload_timeout: Duration,
     /// Entries of an audit log above which the leader removes a tenth, those of the heaviest users first.
@@ -45,7 +45,7 @@ impl Default for RaftOptions {
             snapshot_after: 10_000,
             keep_entries: 1_000,
             propose_timeout: Duration::from_secs(10),
-            grace: Duration::from_secs(10),
+            shutdown_timeout: Duration::from_secs(10),
             upload_timeout: Duration::from_secs(60),
             audit_entries: 45_000,
             bootstrap: true,
@@ -55,14 +55,14 @@ impl Default for RaftOptions {
 
 impl RaftOptions {
     pub(crate) fn config(&self) -> openraft::Config {
-        let refusal = u64::try_from((LOYALTY - LAG).as_millis()).unwrap_or(u64::MAX);
+        let lease = u64::try_from((ELECTION_TIMEOUT - LEASE_MARGIN).as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
             cluster_name: "muster".into(),
             heartbeat_interval: 250,
             // `elections` decides when to campaign. These two only set the vote timeout and the leader lease.
             enable_elect: false,
-            election_timeout_min: refusal - 1,
-            election_timeout_max: refusal,
+            election_timeout_min: lease - 1,
+            election_timeout_max: lease,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_after.max(1)),
             max_in_snapshot_log_to_keep: self.keep_entries,
             // `log_store` bounds them by bytes

@@ -4,10 +4,10 @@
 //! batch lingers briefly for writers that were just answered; otherwise two writers would alternate and each
 //! wait for two fsyncs.
 
-use crate::consensus::member_state::{Conduct, deserted};
-use crate::consensus::network::Written;
+use crate::consensus::member_state::{NodeState, has_lost_quorum};
+use crate::consensus::network::CommittedWrite;
 use crate::error::ProposeError;
-use crate::types::{Batch, EncodedCommand, Fatal, Metrics, Node, NodeId, Raft};
+use crate::types::{CommandBatch, EncodedCommand, Fatal, Metrics, Node, NodeId, Raft};
 use openraft::ServerState;
 use openraft::error::{ClientWriteError, RaftError};
 use std::sync::Arc;
@@ -17,90 +17,91 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Keeps an entry's transaction in the range of milliseconds.
-const MOST_COMMANDS: usize = 512;
+const MAX_BATCH_COMMANDS: usize = 512;
 /// A larger command gets its own entry.
-const MOST_BYTES: usize = 256 << 10;
+const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// Linger time: divisor of the last write's duration, and upper bound.
-const BACK_SOON: (u32, Duration) = (4, Duration::from_millis(2));
+const LINGER: (u32, Duration) = (4, Duration::from_millis(2));
 
 /// Yields needed for a received request to get here: one to poll its socket, one to read it.
-const TURNS: usize = 2;
+const LINGER_YIELDS: usize = 2;
 
 /// Writers that have not returned after this long are considered idle.
-const GONE: Duration = Duration::from_millis(10);
+const IDLE_AFTER: Duration = Duration::from_millis(10);
 
 /// Wait for an entry's outcome after losing leadership; the next leader's first message usually settles it.
-const LAST_WORD: Duration = Duration::from_secs(1);
+const LOST_LEADERSHIP_GRACE: Duration = Duration::from_secs(1);
 
 /// A command and its reply channel.
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) command: EncodedCommand,
-    pub(crate) reply: oneshot::Sender<Result<Written, ProposeError>>,
+    pub(crate) reply: oneshot::Sender<Result<CommittedWrite, ProposeError>>,
 }
 
 /// Held while an entry is written. A leadership transfer takes it to wait for the write in flight.
-pub(crate) type Turn = Arc<Mutex<()>>;
+pub(crate) type WriteLock = Arc<Mutex<()>>;
 
 /// Writes proposals until the queue is closed and drained.
 pub(crate) async fn run(
     raft: Raft,
-    conduct: Arc<Conduct>,
-    turn: Turn,
+    node_state: Arc<NodeState>,
+    write_lock: WriteLock,
     mut metrics: watch::Receiver<Metrics>,
     mut queue: mpsc::Receiver<Proposal>,
 ) {
-    let (mut waiting, mut crowd) = (Vec::with_capacity(MOST_COMMANDS), Crowd::seen(0, Duration::ZERO));
-    while queue.recv_many(&mut waiting, MOST_COMMANDS).await > 0 {
-        crowd.gather(&mut queue, &mut waiting).await;
-        let (began, size) = (Instant::now(), waiting.len());
+    let (mut pending, mut window) =
+        (Vec::with_capacity(MAX_BATCH_COMMANDS), BatchWindow::new(0, Duration::ZERO));
+    while queue.recv_many(&mut pending, MAX_BATCH_COMMANDS).await > 0 {
+        window.gather(&mut queue, &mut pending).await;
+        let (began, size) = (Instant::now(), pending.len());
         // Cancelled proposals must not be written.
-        waiting.retain(|proposal| !proposal.reply.is_closed());
-        while !waiting.is_empty() {
-            let portion: Vec<Proposal> = waiting.drain(..portion(&waiting)).collect();
-            let _turn = turn.lock().await;
-            if conduct.is_leaving() {
+        pending.retain(|proposal| !proposal.reply.is_closed());
+        while !pending.is_empty() {
+            let batch: Vec<Proposal> = pending.drain(..batch_len(&pending)).collect();
+            let _turn = write_lock.lock().await;
+            if node_state.is_transferring() {
                 // An entry that the next leader lacks would keep it from being elected.
-                refuse(portion, &ProposeError::NoLeader);
+                fail_batch(batch, &ProposeError::NoLeader);
             } else {
-                write(&raft, &mut metrics, portion).await;
+                write(&raft, &mut metrics, batch).await;
             }
         }
-        crowd = Crowd::seen(size + queue.len(), began.elapsed());
+        window = BatchWindow::new(size + queue.len(), began.elapsed());
     }
 }
 
 /// The number of recent writers, and how long to wait for them.
 #[derive(Debug)]
-struct Crowd {
+struct BatchWindow {
     size: usize,
-    patience: Duration,
+    linger: Duration,
     /// When their responses were sent.
     at: Instant,
 }
 
-impl Crowd {
-    fn seen(size: usize, took: Duration) -> Self {
-        let patience = (took / BACK_SOON.0).min(BACK_SOON.1);
-        Self { size: size.min(MOST_COMMANDS), patience, at: Instant::now() }
+impl BatchWindow {
+    fn new(size: usize, took: Duration) -> Self {
+        let linger = (took / LINGER.0).min(LINGER.1);
+        Self { size: size.min(MAX_BATCH_COMMANDS), linger, at: Instant::now() }
     }
 
     /// Waits until the batch has the expected size, or the linger time is over and nothing is arriving.
-    async fn gather(&self, queue: &mut mpsc::Receiver<Proposal>, waiting: &mut Vec<Proposal>) {
+    async fn gather(&self, queue: &mut mpsc::Receiver<Proposal>, pending: &mut Vec<Proposal>) {
         let now = Instant::now();
-        if now > self.at + GONE {
+        if now > self.at + IDLE_AFTER {
             return;
         }
-        let until = now + self.patience;
-        while waiting.len() < self.size {
-            let room = MOST_COMMANDS - waiting.len();
-            if !matches!(timeout_at(until, queue.recv_many(waiting, room)).await, Ok(1..)) {
+        let until = now + self.linger;
+        while pending.len() < self.size {
+            let capacity = MAX_BATCH_COMMANDS - pending.len();
+            if !matches!(timeout_at(until, queue.recv_many(pending, capacity)).await, Ok(1..)) {
                 // A busy node may have unread requests in its sockets.
-                for _ in 0..TURNS {
+                for _ in 0..LINGER_YIELDS {
                     yield_now().await;
                 }
-                if queue.is_empty() || Instant::now() > self.at + GONE {
+                if queue.is_empty() || Instant::now() > self.at + IDLE_AFTER {
                     return;
                 }
             }
@@ -109,62 +110,63 @@ impl Crowd {
 }
 
 /// Returns how many leading proposals fit into one entry.
-fn portion(waiting: &[Proposal]) -> usize {
-    if waiting.first().is_some_and(|proposal| proposal.command.fills_a_page()) {
+fn batch_len(pending: &[Proposal]) -> usize {
+    if pending.first().is_some_and(|proposal| proposal.command.fills_a_page()) {
         return 1;
     }
     let mut bytes = 0;
-    let fitting = waiting.iter().take_while(|proposal| {
+    let fitting = pending.iter().take_while(|proposal| {
         bytes += proposal.command.size();
-        bytes <= MOST_BYTES && !proposal.command.fills_a_page()
+        bytes <= MAX_BATCH_BYTES && !proposal.command.fills_a_page()
     });
     fitting.count().max(1)
 }
 
-fn refuse(portion: Vec<Proposal>, why: &ProposeError) {
-    for proposal in portion {
+fn fail_batch(batch: Vec<Proposal>, reason: &ProposeError) {
+    for proposal in batch {
         // The caller may be gone.
-        let _ = proposal.reply.send(Err(why.clone()));
+        let _ = proposal.reply.send(Err(reason.clone()));
     }
 }
 
-async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, portion: Vec<Proposal>) {
-    if deserted(&metrics.borrow()) {
-        return refuse(portion, &ProposeError::NoLeader);
+async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, batch: Vec<Proposal>) {
+    if has_lost_quorum(&metrics.borrow()) {
+        return fail_batch(batch, &ProposeError::NoLeader);
     }
-    let commands = portion.iter().map(|proposal| proposal.command.clone()).collect();
+    let commands = batch.iter().map(|proposal| proposal.command.clone()).collect();
     let written = tokio::select! {
-        written = raft.client_write(Batch { commands }) => written,
-        () = unanswerable(metrics) => {
-            return refuse(portion, &ProposeError::Lost);
+        written = raft.client_write(CommandBatch { commands }) => written,
+        () = wait_for_lost_leadership(metrics) => {
+            return fail_batch(batch, &ProposeError::LeaderLost);
         }
     };
     match written {
         Ok(written) => {
             let index = written.log_id.index;
-            for (proposal, reply) in portion.into_iter().zip(written.data.replies) {
-                let answer = reply.map(|reply| Written { index, reply });
+            for (proposal, reply) in batch.into_iter().zip(written.data.replies) {
+                let response = reply.map(|reply| CommittedWrite { index, reply });
                 // The caller may be gone.
-                let _ =
-                    proposal.reply.send(answer.map_err(|reason| ProposeError::Quarantined { index, reason }));
+                let _ = proposal
+                    .reply
+                    .send(response.map_err(|reason| ProposeError::Quarantined { index, reason }));
             }
         }
-        Err(error) => refuse(portion, &refusal(&error)),
+        Err(error) => fail_batch(batch, &propose_error(&error)),
     }
 }
 
 /// Waits until this node has lost leadership or its quorum. openraft never answers a write whose entry is
 /// superseded by a snapshot, which would block the proposer forever.
-async fn unanswerable(metrics: &mut watch::Receiver<Metrics>) {
-    let lost = metrics.wait_for(|metrics| metrics.state != ServerState::Leader || deserted(metrics));
+async fn wait_for_lost_leadership(metrics: &mut watch::Receiver<Metrics>) {
+    let lost = metrics.wait_for(|metrics| metrics.state != ServerState::Leader || has_lost_quorum(metrics));
     if lost.await.is_err() {
         // Raft has stopped, so the write fails by itself.
         std::future::pending::<()>().await;
     }
-    sleep(LAST_WORD).await;
+    sleep(LOST_LEADERSHIP_GRACE).await;
 }
 
-fn refusal(error: &RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> ProposeError {
+fn propose_error(error: &RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> ProposeError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ProposeError::NoLeader,
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
@@ -190,9 +192,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_was_just_answered_gets_a_moment_to_be_back() {
+    async fn batch_lingers_for_recent_writers() {
         let (sender, mut queue) = mpsc::channel(10);
-        let mut waiting = vec![proposal(1)];
+        let mut pending = vec![proposal(1)];
         let back = async {
             for _ in 0..2 {
                 tokio::task::yield_now().await;
@@ -200,31 +202,32 @@ mod tests {
             }
         };
         let (minute, began) = (Duration::from_secs(60), Instant::now());
-        let patient = |size, at| Crowd { size, patience: minute, at };
+        let patient = |size, at| BatchWindow { size, linger: minute, at };
         // A response time in the future is recent however slow the machine is.
-        let crowd = patient(3, began + minute);
-        tokio::join!(crowd.gather(&mut queue, &mut waiting), back);
-        assert_eq!(waiting.len(), 3);
+        let window = patient(3, began + minute);
+        tokio::join!(window.gather(&mut queue, &mut pending), back);
+        assert_eq!(pending.len(), 3);
 
-        let brief = Crowd::seen(5, minute);
-        assert_eq!(brief.patience, BACK_SOON.1);
-        brief.gather(&mut queue, &mut waiting).await;
-        assert_eq!(waiting.len(), 3, "nobody else came");
+        let brief = BatchWindow::new(5, minute);
+        assert_eq!(brief.linger, LINGER.1);
+        brief.gather(&mut queue, &mut pending).await;
+        assert_eq!(pending.len(), 3, "nobody else came");
 
         let began = Instant::now();
-        patient(5, began.checked_sub(2 * GONE).unwrap()).gather(&mut queue, &mut waiting).await;
+        patient(5, began.checked_sub(2 * IDLE_AFTER).unwrap()).gather(&mut queue, &mut pending).await;
         assert!(began.elapsed() < Duration::from_secs(30), "nobody is waited for who was answered long ago");
 
         drop(sender);
-        patient(5, began + minute).gather(&mut queue, &mut waiting).await;
-        assert_eq!(waiting.len(), 3, "nobody can come any more");
+        patient(5, began + minute).gather(&mut queue, &mut pending).await;
+        assert_eq!(pending.len(), 3, "nobody can come any more");
     }
 
     #[test]
     fn an_entry_holds_what_fits_and_at_least_one() {
-        let waiting = [proposal(MOST_BYTES / 2), proposal(MOST_BYTES / 4), proposal(MOST_BYTES / 2)];
-        assert_eq!(portion(&waiting), 2);
-        assert_eq!(portion(&[proposal(2 * MOST_BYTES), proposal(1)]), 1);
-        assert_eq!(portion(&[proposal(1), proposal(1)]), 2);
+        let pending =
+            [proposal(MAX_BATCH_BYTES / 2), proposal(MAX_BATCH_BYTES / 4), proposal(MAX_BATCH_BYTES / 2)];
+        assert_eq!(batch_len(&pending), 2);
+        assert_eq!(batch_len(&[proposal(2 * MAX_BATCH_BYTES), proposal(1)]), 1);
+        assert_eq!(batch_len(&[proposal(1), proposal(1)]), 2);
     }
 }

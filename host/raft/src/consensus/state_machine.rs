@@ -1,23 +1,23 @@
 //! The rows as openraft sees them: it hands committed entries over ([`apply`](crate::state::apply)), and makes and installs snapshots.
 
-use crate::consensus::member_state::Conduct;
+use crate::consensus::member_state::NodeState;
 use crate::membership::identity;
 use crate::schema::records::{AppliedRecord, SnapshotRecord};
 use crate::schema::tables::{ROWS, meta, row_key};
 use crate::state::apply::apply;
-use crate::state::change_feed::{Committed, Feed, Publisher};
+use crate::state::change_feed::{ChangeFeed, ChangePublisher, CommittedChanges};
 use crate::state::quarantine;
-use crate::storage::db::{Db, DbError, TxnError, View, blocking, get_meta, put_meta};
-use crate::storage::db_error::broken;
+use crate::storage::db::{Db, DbError, ReadView, TxnError, blocking, get_meta, put_meta};
+use crate::storage::db_error::io_error;
 use crate::storage::log_store::purge;
-use crate::storage::rows::{self, FileRows, decode_change, key_of, payload};
+use crate::storage::rows::{self, FileRows, decode_change, decode_key, payload};
 use crate::storage::snapshot;
-use crate::storage::snapshot_files::{Checksummed, Digest};
+use crate::storage::snapshot_files::{Checksummed, SnapshotDigest};
 use crate::types::{
-    Applied, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
+    BatchReplies, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
     StoredMembership, TypeConfig,
 };
-use muster_core::persist::Change;
+use muster_core::persist::RowChange;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use redb::{Durability, ReadableTable, WriteTransaction};
@@ -29,8 +29,8 @@ use tokio::sync::mpsc;
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
     db: Arc<Db>,
-    publisher: Publisher,
-    conduct: Arc<Conduct>,
+    publisher: ChangePublisher,
+    node_state: Arc<NodeState>,
     /// Closed once nothing is applied or published any more.
     _alive: mpsc::Sender<()>,
 }
@@ -39,11 +39,11 @@ impl StateMachine {
     /// Also returns a channel that closes once the state machine and all its work have ended.
     pub(crate) fn new(
         db: Arc<Db>,
-        publisher: Publisher,
-        conduct: Arc<Conduct>,
+        publisher: ChangePublisher,
+        node_state: Arc<NodeState>,
     ) -> (Self, mpsc::Receiver<()>) {
         let (alive, ended) = mpsc::channel(1);
-        (Self { db, publisher, conduct, _alive: alive }, ended)
+        (Self { db, publisher, node_state, _alive: alive }, ended)
     }
 }
 
@@ -53,12 +53,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
         let read =
             blocking(&self.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED))).await;
-        let record = read.map_err(|error| StorageIOError::read_state_machine(any(&error)))?;
+        let record = read.map_err(|error| StorageIOError::read_state_machine(any_error(&error)))?;
         let record = record.unwrap_or_default();
         Ok((record.last.map(Into::into), record.membership.into()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Applied>, StorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<BatchReplies>, StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -70,9 +70,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants(key))).await;
         let outcome = outcome.map_err(|error| {
             tracing::error!(index = first.index, %error, "committed entries cannot be applied");
-            StorageIOError::apply(first, any(&error))
+            StorageIOError::apply(first, any_error(&error))
         })?;
-        self.conduct.reaches(level);
+        self.node_state.raise_level(level);
         for committed in outcome.committed {
             self.publisher.publish(committed).await;
         }
@@ -81,12 +81,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         let view = blocking(&self.db, Db::view).await;
-        SnapshotBuilder { db: self.db.clone(), conduct: self.conduct.clone(), view: Some(view) }
+        SnapshotBuilder { db: self.db.clone(), node_state: self.node_state.clone(), view: Some(view) }
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<File>, StorageError> {
-        let file = blocking(&self.db, |db| db.read(|_| db.copies().receive().map_err(broken))).await;
-        let file = file.map_err(|error| StorageIOError::write_snapshot(None, any(&error)))?;
+        let file =
+            blocking(&self.db, |db| db.read(|_| db.snapshot_files().receive().map_err(io_error))).await;
+        let file = file.map_err(|error| StorageIOError::write_snapshot(None, any_error(&error)))?;
         Ok(Box::new(File::from_std(file)))
     }
 
@@ -96,29 +97,29 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: Box<File>,
     ) -> Result<(), StorageError> {
         let (covers, id) = (AppliedRecord::from(meta), meta.snapshot_id.clone());
-        let (mut arrived, feed) = (snapshot.into_std().await, self.publisher.feed().clone());
+        let (mut received, feed) = (snapshot.into_std().await, self.publisher.feed().clone());
         let installed = blocking(&self.db, move |db| {
             let (record, changes) = db.write(Durability::Immediate, |txn| {
-                let (changes, digest) = replace(txn, &feed, &mut arrived)?;
-                covered(txn, &covers)?;
-                Ok((snapshot::adopt(txn, db.copies(), (id, covers), &arrived, digest)?, changes))
+                let (changes, digest) = replace(txn, &feed, &mut received)?;
+                record_installed(txn, &covers)?;
+                Ok((snapshot::adopt(txn, db.snapshot_files(), (id, covers), &received, digest)?, changes))
             })?;
-            snapshot::tidy(db, &record);
+            snapshot::remove_superseded(db, &record);
             db.count_quarantined()?;
             Ok((changes, db.read(rows::level)?))
         });
         let installed = installed.await;
-        let (changes, level) =
-            installed.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), any(&error)))?;
-        self.conduct.reaches(level);
+        let (changes, level) = installed
+            .map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), any_error(&error)))?;
+        self.node_state.raise_level(level);
         let index = meta.last_log_id.map_or(0, |id| id.index);
-        self.publisher.publish(Committed { index, changes }).await;
+        self.publisher.publish(CommittedChanges { index, changes }).await;
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
         let read = blocking(&self.db, |db| snapshot::current(db)).await;
-        let current = read.map_err(|error| StorageIOError::read_snapshot(None, any(&error)))?;
+        let current = read.map_err(|error| StorageIOError::read_snapshot(None, any_error(&error)))?;
         Ok(current.map(snapshot_of))
     }
 }
@@ -137,7 +138,7 @@ fn snapshot_of((record, file): (SnapshotRecord, std::fs::File)) -> Snapshot {
 }
 
 /// Returns a snapshot that covers no entry, which Raft ignores.
-async fn nothing() -> Result<Snapshot, StorageError> {
+async fn empty_snapshot() -> Result<Snapshot, StorageError> {
     let file = File::open("/dev/null").await;
     let file = file.map_err(|error| StorageIOError::read_snapshot(None, AnyError::new(&error)))?;
     Ok(Snapshot { meta: SnapshotMeta::default(), snapshot: Box::new(file) })
@@ -146,24 +147,25 @@ async fn nothing() -> Result<Snapshot, StorageError> {
 /// Builds a snapshot of the rows as of its creation.
 pub(crate) struct SnapshotBuilder {
     db: Arc<Db>,
-    conduct: Arc<Conduct>,
+    node_state: Arc<NodeState>,
     /// Taken by the first build; later builds open a new view.
-    view: Option<Result<View, DbError>>,
+    view: Option<Result<ReadView, DbError>>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         let view = self.view.take();
-        let conduct = self.conduct.clone();
+        let node_state = self.node_state.clone();
         let fits =
-            blocking(&self.db, move |db| conduct.snapshot_fits(db.bytes(), || Ok(db.contents()?.rows))).await;
-        if !fits.map_err(|error| StorageIOError::write_snapshot(None, any(&error)))? {
+            blocking(&self.db, move |db| node_state.snapshot_fits(db.bytes(), || Ok(db.contents()?.rows)))
+                .await;
+        if !fits.map_err(|error| StorageIOError::write_snapshot(None, any_error(&error)))? {
             // There is no space for a new snapshot, so Raft keeps the current one.
             let current = blocking(&self.db, |db| snapshot::current(db)).await;
-            let current = current.map_err(|error| StorageIOError::read_snapshot(None, any(&error)))?;
+            let current = current.map_err(|error| StorageIOError::read_snapshot(None, any_error(&error)))?;
             return match current {
                 Some(current) => Ok(snapshot_of(current)),
-                None => nothing().await,
+                None => empty_snapshot().await,
             };
         }
         let build = move |db: &Arc<Db>| {
@@ -176,7 +178,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             if !matches!(error, DbError::Closed { .. }) {
                 tracing::error!(%error, "failed to build a snapshot");
             }
-            StorageIOError::write_snapshot(None, any(&error))
+            StorageIOError::write_snapshot(None, any_error(&error))
         })?;
         tracing::info!(snapshot = %record.id, bytes = record.bytes, "snapshot made");
         Ok(snapshot_of((record, file)))
@@ -187,14 +189,14 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 /// to bound memory.
 fn replace(
     txn: &WriteTransaction,
-    feed: &Feed,
-    arrived: &mut std::fs::File,
-) -> Result<(Vec<Change>, Digest), TxnError> {
+    feed: &ChangeFeed,
+    received: &mut std::fs::File,
+) -> Result<(Vec<RowChange>, SnapshotDigest), TxnError> {
     let mut rows = txn.open_table(ROWS)?;
-    let mut changes = clear(&mut rows, arrived)?;
-    arrived.rewind().map_err(broken)?;
-    let mut input = Checksummed::new(&*arrived);
-    let mut new = snapshot::Reader::new(&mut input)?;
+    let mut changes = remove_stale_rows(&mut rows, received)?;
+    received.rewind().map_err(io_error)?;
+    let mut input = Checksummed::new(&*received);
+    let mut new = snapshot::SnapshotReader::new(&mut input)?;
     while let Some((key, value)) = new.next()? {
         let change = decode_change(&key, &value)?;
         // A row that is written takes new pages until the transaction has committed.
@@ -213,20 +215,23 @@ fn replace(
 }
 
 /// Records that the rows contain what a snapshot covers, and purges the log up to there.
-fn covered(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<(), TxnError> {
+fn record_installed(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<(), TxnError> {
     let index = covers.last.map_or(0, |last| last.index);
     let before: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
     identity::retire(txn, before.membership.membership(), covers.membership.membership(), index)?;
     // The leader's rows supersede commands quarantined here.
-    quarantine::forget(txn, index)?;
+    quarantine::remove_up_to(txn, index)?;
     put_meta(txn, meta::APPLIED, covers)?;
     covers.last.map_or(Ok(()), |last| purge(txn, last))
 }
 
 /// Removes the rows that are not in the snapshot; both are in the order of their keys.
-fn clear(rows: &mut FileRows<'_>, arrived: &mut std::fs::File) -> Result<Vec<Change>, TxnError> {
-    arrived.rewind().map_err(broken)?;
-    let mut new = snapshot::Reader::new(&*arrived)?;
+fn remove_stale_rows(
+    rows: &mut FileRows<'_>,
+    received: &mut std::fs::File,
+) -> Result<Vec<RowChange>, TxnError> {
+    received.rewind().map_err(io_error)?;
+    let mut new = snapshot::SnapshotReader::new(&*received)?;
     let mut next = new.next()?;
     let mut gone = Vec::new();
     for entry in rows.iter()? {
@@ -237,13 +242,13 @@ fn clear(rows: &mut FileRows<'_>, arrived: &mut std::fs::File) -> Result<Vec<Cha
             next = new.next()?;
         }
         if next.as_ref().is_none_or(|(new, _)| *new != key) {
-            gone.push(Change { key: key_of(&key)?, row: None });
+            gone.push(RowChange { key: decode_key(&key)?, row: None });
         }
     }
     gone.iter().try_for_each(|change| rows::put(rows, &row_key(&change.key), None))?;
     Ok(gone)
 }
 
-fn any(error: &DbError) -> AnyError {
+fn any_error(error: &DbError) -> AnyError {
     AnyError::new(error)
 }

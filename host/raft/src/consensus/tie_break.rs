@@ -9,58 +9,64 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time for the candidate and then the voters to persist a vote.
-const ELECTION: Duration = Duration::from_millis(250);
+const ELECTION_DURATION: Duration = Duration::from_millis(250);
 
 /// This member's state for the next election.
 #[derive(Debug, Default)]
 pub(crate) struct Candidacy {
-    canvasses: bool,
-    stood: Option<Instant>,
+    in_pre_vote: bool,
+    campaigned_at: Option<Instant>,
     /// When it last granted a vote or pre-vote.
-    agreed: Option<Instant>,
+    granted_at: Option<Instant>,
 }
 
 impl Candidacy {
     /// Starts a pre-vote. Returns false while yielding to another candidate.
-    pub(crate) fn begin(&mut self, now: Instant) -> bool {
-        self.canvasses = !self.yields(now);
-        self.canvasses
+    pub(crate) fn begin_pre_vote(&mut self, now: Instant) -> bool {
+        self.in_pre_vote = !self.yields(now);
+        self.in_pre_vote
     }
 
-    pub(crate) fn end(&mut self) {
-        self.canvasses = false;
+    pub(crate) fn end_pre_vote(&mut self) {
+        self.in_pre_vote = false;
     }
 
     /// Returns whether to campaign after winning the pre-vote, and records it.
-    pub(crate) fn stand(&mut self, now: Instant) -> bool {
-        let stands = !self.yields(now);
-        if stands {
-            self.stood = Some(now);
+    pub(crate) fn try_campaign(&mut self, now: Instant) -> bool {
+        let campaigns = !self.yields(now);
+        if campaigns {
+            self.campaigned_at = Some(now);
         }
-        stands
+        campaigns
     }
 
     /// Decides on the pre-vote of `other`, whose log is longer if `ahead`. Older releases send no id and take
     /// priority.
-    pub(crate) fn agrees(&mut self, now: Instant, own: NodeId, other: Option<NodeId>, ahead: bool) -> bool {
-        let stands = is_within(self.stood, now, ELECTION);
-        let first = self.canvasses && !ahead && other.is_some_and(|other| other < own);
-        let agrees = !stands && !first;
+    pub(crate) fn grant_pre_vote(
+        &mut self,
+        now: Instant,
+        own: NodeId,
+        other: Option<NodeId>,
+        ahead: bool,
+    ) -> bool {
+        let campaigns = is_within(self.campaigned_at, now, ELECTION_DURATION);
+        let first = self.in_pre_vote && !ahead && other.is_some_and(|other| other < own);
+        let agrees = !campaigns && !first;
         if agrees {
-            self.agree(now);
+            self.record_grant(now);
         }
         agrees
     }
 
-    pub(crate) fn agree(&mut self, now: Instant) {
+    pub(crate) fn record_grant(&mut self, now: Instant) {
         // A member that keeps asking but never wins must not starve this one.
-        if !is_within(self.agreed, now, ELECTION * 2) {
-            self.agreed = Some(now);
+        if !is_within(self.granted_at, now, ELECTION_DURATION * 2) {
+            self.granted_at = Some(now);
         }
     }
 
     fn yields(&self, now: Instant) -> bool {
-        is_within(self.agreed, now, ELECTION)
+        is_within(self.granted_at, now, ELECTION_DURATION)
     }
 }
 
@@ -75,27 +81,27 @@ mod tests {
     const SOON: Duration = Duration::from_millis(1);
 
     #[test]
-    fn of_two_that_ask_each_other_one_stands() {
+    fn only_one_concurrent_candidate_campaigns() {
         let now = Instant::now();
         let (mut one, mut two) = (Candidacy::default(), Candidacy::default());
-        assert!(one.begin(now) && two.begin(now));
-        assert!(one.agrees(now + SOON, 1, Some(2), false));
-        assert!(!two.agrees(now + SOON, 2, Some(1), false));
-        assert!(!one.stand(now + SOON * 2));
-        assert!(two.stand(now + SOON * 2));
+        assert!(one.begin_pre_vote(now) && two.begin_pre_vote(now));
+        assert!(one.grant_pre_vote(now + SOON, 1, Some(2), false));
+        assert!(!two.grant_pre_vote(now + SOON, 2, Some(1), false));
+        assert!(!one.try_campaign(now + SOON * 2));
+        assert!(two.try_campaign(now + SOON * 2));
         // Its election continues.
-        assert!(!two.agrees(now + SOON * 3, 2, Some(3), true));
-        assert!(!one.begin(now + SOON * 3));
+        assert!(!two.grant_pre_vote(now + SOON * 3, 2, Some(3), true));
+        assert!(!one.begin_pre_vote(now + SOON * 3));
     }
 
     #[test]
-    fn who_asks_first_stands() {
+    fn first_pre_vote_wins() {
         let now = Instant::now();
         let (mut one, mut two) = (Candidacy::default(), Candidacy::default());
-        assert!(one.begin(now));
-        assert!(two.agrees(now + SOON, 2, Some(1), false));
-        assert!(!two.begin(now + SOON));
-        assert!(one.stand(now + SOON));
+        assert!(one.begin_pre_vote(now));
+        assert!(two.grant_pre_vote(now + SOON, 2, Some(1), false));
+        assert!(!two.begin_pre_vote(now + SOON));
+        assert!(one.try_campaign(now + SOON));
     }
 
     #[test]
@@ -103,25 +109,25 @@ mod tests {
         let now = Instant::now();
         for (other, ahead) in [(Some(1), true), (None, false)] {
             let mut two = Candidacy::default();
-            assert!(two.begin(now));
-            assert!(two.agrees(now + SOON, 2, other, ahead));
-            assert!(!two.stand(now + SOON));
+            assert!(two.begin_pre_vote(now));
+            assert!(two.grant_pre_vote(now + SOON, 2, other, ahead));
+            assert!(!two.try_campaign(now + SOON));
         }
     }
 
     #[test]
-    fn who_asks_in_vain_keeps_nobody_from_it_for_long() {
+    fn failing_candidate_does_not_starve_others() {
         let now = Instant::now();
         let mut two = Candidacy::default();
         let mut began = None;
         for step in 0..100 {
             let at = now + SOON * 10 * step;
-            assert!(two.agrees(at, 2, Some(1), false));
-            if two.begin(at) {
-                two.end();
+            assert!(two.grant_pre_vote(at, 2, Some(1), false));
+            if two.begin_pre_vote(at) {
+                two.end_pre_vote();
                 began = began.or(Some(at));
             }
         }
-        assert_eq!(began, Some(now + ELECTION));
+        assert_eq!(began, Some(now + ELECTION_DURATION));
     }
 }

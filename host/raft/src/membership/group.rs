@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// Identifies a Raft group. Generated at bootstrap, stored in every member's file, and never changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Group(NonZeroU64);
+pub struct RaftGroupId(NonZeroU64);
 
-impl Group {
-    pub(crate) fn draw() -> Self {
+impl RaftGroupId {
+    pub(crate) fn generate() -> Self {
         Self(rand::random())
     }
 
@@ -25,13 +25,13 @@ impl Group {
     }
 }
 
-impl fmt::Display for Group {
+impl fmt::Display for RaftGroupId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)
     }
 }
 
-impl fmt::Debug for Group {
+impl fmt::Debug for RaftGroupId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
@@ -39,42 +39,46 @@ impl fmt::Debug for Group {
 
 /// The persisted group id of this node.
 #[derive(Debug)]
-pub(crate) struct Belonging {
+pub(crate) struct GroupState {
     db: Arc<Db>,
     /// 0: none
     number: AtomicU64,
     /// Whether this node bootstrapped the group, or began to.
-    founded: AtomicBool,
+    bootstrapped: AtomicBool,
 }
 
-impl Belonging {
+impl GroupState {
     pub(crate) async fn read(db: Arc<Db>) -> Result<Arc<Self>, DbError> {
-        let kept = blocking(&db, |db| {
-            db.read(|txn| Ok((get_meta::<Group>(txn, meta::GROUP)?, get_meta::<bool>(txn, meta::FOUNDED)?)))
+        let stored = blocking(&db, |db| {
+            db.read(|txn| {
+                Ok((get_meta::<RaftGroupId>(txn, meta::GROUP)?, get_meta::<bool>(txn, meta::BOOTSTRAPPED)?))
+            })
         });
-        let (group, founded) = kept.await?;
+        let (group, bootstrapped) = stored.await?;
         let number = AtomicU64::new(group.map_or(0, |group| group.0.get()));
-        Ok(Arc::new(Self { db, number, founded: founded.unwrap_or(false).into() }))
+        Ok(Arc::new(Self { db, number, bootstrapped: bootstrapped.unwrap_or(false).into() }))
     }
 
     /// Call before bootstrapping, so that the flag survives a crash in between.
-    pub(crate) async fn founds(&self) -> Result<(), DbError> {
-        blocking(&self.db, |db| db.write(Durability::Immediate, |txn| put_meta(txn, meta::FOUNDED, &true)))
-            .await?;
-        self.founded.store(true, Ordering::Release);
+    pub(crate) async fn mark_bootstrapped(&self) -> Result<(), DbError> {
+        blocking(&self.db, |db| {
+            db.write(Durability::Immediate, |txn| put_meta(txn, meta::BOOTSTRAPPED, &true))
+        })
+        .await?;
+        self.bootstrapped.store(true, Ordering::Release);
         Ok(())
     }
 
-    pub(crate) fn is_founder(&self) -> bool {
-        self.founded.load(Ordering::Acquire)
+    pub(crate) fn is_bootstrapper(&self) -> bool {
+        self.bootstrapped.load(Ordering::Acquire)
     }
 
-    pub(crate) fn get(&self) -> Option<Group> {
-        Group::new(self.number.load(Ordering::Acquire))
+    pub(crate) fn get(&self) -> Option<RaftGroupId> {
+        RaftGroupId::new(self.number.load(Ordering::Acquire))
     }
 
     /// Stores the group id permanently. The file must not have one yet.
-    pub(crate) async fn set(&self, group: Group) -> Result<(), DbError> {
+    pub(crate) async fn set(&self, group: RaftGroupId) -> Result<(), DbError> {
         let write =
             move |db: &Arc<Db>| db.write(Durability::Immediate, |txn| put_meta(txn, meta::GROUP, &group));
         blocking(&self.db, write).await?;

@@ -1,19 +1,19 @@
 //! Exports all rows as JSON lines.
 
-use super::look_into;
-use crate::backup::line_of;
+use super::open_read_only;
+use crate::backup::encode_line;
 use crate::error::OpenError;
 use crate::state::recovery::{applied_index, catch_up};
 use crate::storage::chunked_content::each_joined;
 use crate::storage::log_store::log_state;
-use muster_core::persist::Change;
+use muster_core::persist::RowChange;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
 /// Summary of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exported {
+pub struct ExportSummary {
     /// Number of lines.
     pub rows: u64,
     /// Index of the last log entry that they contain.
@@ -40,9 +40,9 @@ pub enum ExportError {
 ///
 /// # Errors
 /// Returns [`ExportError`] if reading or writing fails.
-pub fn export(path: &Path, out: &mut dyn Write) -> Result<Exported, ExportError> {
-    let Some((db, node)) = look_into(path)? else {
-        return Ok(Exported { rows: 0, last: None, unconfirmed: 0 });
+pub fn export(path: &Path, out: &mut dyn Write) -> Result<ExportSummary, ExportError> {
+    let Some((db, node)) = open_read_only(path)? else {
+        return Ok(ExportSummary { rows: 0, last: None, unconfirmed: 0 });
     };
     let db = Arc::new(db);
     catch_up(&db, node).map_err(OpenError::from)?;
@@ -58,12 +58,12 @@ pub fn export(path: &Path, out: &mut dyn Write) -> Result<Exported, ExportError>
     written.map_err(OpenError::from)??;
     out.flush()?;
     let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
-    Ok(Exported { rows, last, unconfirmed: next(end).saturating_sub(next(last)) })
+    Ok(ExportSummary { rows, last, unconfirmed: next(end).saturating_sub(next(last)) })
 }
 
 /// Returns whether a line was written.
-fn write_row(row: &Change, out: &mut dyn Write) -> io::Result<bool> {
-    let Some(line) = line_of(row)? else { return Ok(false) };
+fn write_row(row: &RowChange, out: &mut dyn Write) -> io::Result<bool> {
+    let Some(line) = encode_line(row)? else { return Ok(false) };
     serde_json::to_writer(&mut *out, &line)?;
     out.write_all(b"\n")?;
     Ok(true)

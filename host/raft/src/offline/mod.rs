@@ -12,21 +12,21 @@ mod restore;
 mod set_aside;
 
 pub use crate::error::remedy;
-pub use export::{ExportError, Exported, export};
+pub use export::{ExportError, ExportSummary, export};
 pub use inspect::examine;
-pub use recover::{RecoverError, Recovered, recover};
-pub use report::{Examination, Facts, Finding, Kind};
-pub use restore::{RestoreError, Restored, Watch, restore};
+pub use recover::{RecoverError, RecoverySummary, recover};
+pub use report::{DataFileFacts, Examination, Finding, FindingKind};
+pub use restore::{RestoreError, RestoreObserver, RestoreSummary, restore};
 pub use set_aside::set_aside;
 
-use crate::error::{OpenError, guarded};
+use crate::error::{OpenError, catch_corruption};
 use crate::storage::db::Db;
-use crate::storage::file::Overlay;
+use crate::storage::file::OverlayFile;
 use std::path::Path;
 
 /// Opens and verifies a stopped node's file without changing it, and returns its node id. Returns `None` for
 /// an empty file, which a crash during creation leaves and a node treats as missing.
-fn look_into(path: &Path) -> Result<Option<(Db, u64)>, OpenError> {
-    let Some(overlay) = Overlay::open(path)? else { return Ok(None) };
-    guarded(path, || Db::over(path, overlay)).map(Some)
+fn open_read_only(path: &Path) -> Result<Option<(Db, u64)>, OpenError> {
+    let Some(overlay) = OverlayFile::open(path)? else { return Ok(None) };
+    catch_corruption(path, || Db::open_backend(path, overlay)).map(Some)
 }

@@ -1,9 +1,9 @@
 //! Recovers from permanent quorum loss by turning one member into a single-node group.
 
 use super::inspect::examine;
-use super::report::{Finding, Kind};
+use super::report::{Finding, FindingKind};
 use crate::error::OpenError;
-use crate::membership::group::Group;
+use crate::membership::group::RaftGroupId;
 use crate::schema::records::{AppliedRecord, Member, MembershipRecord, StoredMembershipRecord};
 use crate::schema::tables::{LOG, meta};
 use crate::state::recovery::{applied_index, apply_until};
@@ -16,13 +16,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-const MOST_COPIES: u32 = 1_000;
+const MAX_BACKUP_COPIES: u32 = 1_000;
 /// Placeholder address, corrected when the node starts.
 pub(super) const UNKNOWN_ADDRESS: &str = "127.0.0.1:7848";
 
 /// Summary of a recovery.
 #[derive(Clone, Debug)]
-pub struct Recovered {
+pub struct RecoverySummary {
     /// Copy of the original file.
     pub backup: PathBuf,
     /// Id of the only remaining member.
@@ -30,7 +30,7 @@ pub struct Recovered {
     /// The previous members.
     pub members: Vec<Member>,
     /// The new group.
-    pub group: Group,
+    pub group: RaftGroupId,
     /// Index of the last entry that the rows contain.
     pub last: u64,
     /// Applied entries that were not known to be committed.
@@ -53,13 +53,13 @@ pub enum RecoverError {
     },
     /// It was never part of a group.
     #[error("{path} is empty: the node never belonged to a group, so just start it")]
-    Nothing {
+    Uninitialized {
         /// The file.
         path: PathBuf,
     },
     /// The node is already the only voter.
     #[error("{path}: this node is the only voter of its group and needs no recovery: just start it")]
-    Alone {
+    SingleVoter {
         /// The file.
         path: PathBuf,
     },
@@ -87,42 +87,45 @@ impl From<DbError> for RecoverError {
 ///
 /// # Errors
 /// Returns [`RecoverError`] if the file is unusable or needs no recovery.
-pub fn recover(path: &Path) -> Result<Recovered, RecoverError> {
+pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
     let own = || path.to_owned();
-    let seen = examine(path)?;
-    if let Some(finding) = seen.findings.into_iter().find(|finding| finding.kind == Kind::Damage) {
+    let examination = examine(path)?;
+    if let Some(finding) =
+        examination.findings.into_iter().find(|finding| finding.kind == FindingKind::Damage)
+    {
         return Err(RecoverError::Damaged { path: own(), finding });
     }
-    let members = seen.facts.members;
-    if members.is_empty() || seen.facts.applied.max(seen.facts.last_log).is_none() {
-        return Err(RecoverError::Nothing { path: own() });
+    let members = examination.facts.members;
+    if members.is_empty() || examination.facts.applied.max(examination.facts.last_log).is_none() {
+        return Err(RecoverError::Uninitialized { path: own() });
     }
-    let node = seen.facts.node;
+    let node = examination.facts.node;
     if members.iter().filter(|member| member.voter).all(|member| member.id == node) {
-        return Err(RecoverError::Alone { path: own() });
+        return Err(RecoverError::SingleVoter { path: own() });
     }
     let backup = copy(path).map_err(|source| RecoverError::Copy { path: own(), source })?;
 
     let db = Arc::new(Db::open(path, Some(node))?.0);
-    let confirmed = applied_index(&db)?.max(seen.facts.committed);
+    let confirmed = applied_index(&db)?.max(examination.facts.committed);
     if let Some(end) = db.read(log_state)?.last_log_id {
         apply_until(&db, end.index)?;
     }
-    let group = Group::draw();
+    let group = RaftGroupId::generate();
     let address = members.iter().find(|member| member.id == node).map(|member| member.address.clone());
-    let only = MembershipRecord::only(node, address.unwrap_or_else(|| UNKNOWN_ADDRESS.into()));
-    let last = fold(&db, group, only)?.ok_or_else(|| RecoverError::Nothing { path: own() })?;
+    let only = MembershipRecord::single_voter(node, address.unwrap_or_else(|| UNKNOWN_ADDRESS.into()));
+    let last = reset_group(&db, group, only)?.ok_or_else(|| RecoverError::Uninitialized { path: own() })?;
     db.close()?;
     let unconfirmed = last.saturating_sub(confirmed.unwrap_or(0));
-    Ok(Recovered { backup, node, members, group, last, unconfirmed })
+    Ok(RecoverySummary { backup, node, members, group, last, unconfirmed })
 }
 
 /// Purges the log and makes `only` the membership of `group`. Returns the last applied index. The node builds
 /// a snapshot at its next start.
-fn fold(db: &Db, group: Group, only: MembershipRecord) -> Result<Option<u64>, DbError> {
+fn reset_group(db: &Db, group: RaftGroupId, only: MembershipRecord) -> Result<Option<u64>, DbError> {
     let applied: Option<AppliedRecord> = db.read(|txn| get_meta(txn, meta::APPLIED))?;
     let Some(last) = applied.and_then(|applied| applied.last) else { return Ok(None) };
-    let covers = AppliedRecord { last: Some(last), membership: StoredMembershipRecord::of(last, only) };
+    let covers =
+        AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, only) };
     // One transaction: a crash leaves the old group or the new one.
     db.write(Durability::Immediate, |txn: &WriteTransaction| {
         put_meta(txn, meta::GROUP, &group)?;
@@ -130,14 +133,14 @@ fn fold(db: &Db, group: Group, only: MembershipRecord) -> Result<Option<u64>, Db
         put_meta(txn, meta::COMMITTED, &last)?;
         put_meta(txn, meta::PURGED, &last)?;
         txn.open_table(LOG)?.retain(|_, _| false)?;
-        snapshot::forget(txn)
+        snapshot::invalidate(txn)
     })?;
     Ok(Some(last.index))
 }
 
 /// Makes a durable copy in the same directory.
 fn copy(path: &Path) -> io::Result<PathBuf> {
-    for number in 1..=MOST_COPIES {
+    for number in 1..=MAX_BACKUP_COPIES {
         let mut name = path.as_os_str().to_owned();
         name.push(format!(".before-recover-{number}"));
         let name = PathBuf::from(name);

@@ -1,7 +1,7 @@
 //! Results of examining a data file.
 
 use crate::schema::records::Member;
-use crate::state::quarantine::Quarantined;
+use crate::state::quarantine::QuarantinedCommand;
 use serde::Serialize;
 use std::fmt;
 
@@ -10,17 +10,17 @@ use std::fmt;
 #[serde(rename_all = "kebab-case")]
 pub struct Examination {
     /// State of the file.
-    pub facts: Facts,
+    pub facts: DataFileFacts,
     /// Problems found; empty if the file is healthy.
     pub findings: Vec<Finding>,
     /// The stored quarantined commands.
-    pub quarantine: Vec<Quarantined>,
+    pub quarantine: Vec<QuarantinedCommand>,
 }
 
 /// The state of a data file. Indexes refer to log entries.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Facts {
+pub struct DataFileFacts {
     /// Node id; 0 for an empty file.
     pub node: u64,
     /// The group that it belongs to.
@@ -56,7 +56,7 @@ pub struct Facts {
 #[serde(rename_all = "kebab-case")]
 pub struct Finding {
     /// Its category.
-    pub kind: Kind,
+    pub kind: FindingKind,
     /// Description of the problem.
     pub what: String,
     /// The remedy.
@@ -66,7 +66,7 @@ pub struct Finding {
 /// Kinds of findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub enum FindingKind {
     /// The file is inconsistent or partly unreadable.
     Damage,
     /// A command could not be applied, or will not be.

@@ -1,19 +1,19 @@
 //! Creates a data file from a backup or an export.
 
 use super::recover::UNKNOWN_ADDRESS;
-use crate::backup::{Head, Item, Piece, ReadError, Reader};
+use crate::backup::{BackupHeader, BackupItem, BackupReader, FileChunk, ReadError};
 use crate::error::OpenError;
-use crate::membership::group::Group;
+use crate::membership::group::RaftGroupId;
 use crate::schema::records::{
     AppliedRecord, LogIdRecord, MembershipRecord, StoredMembershipRecord, VoteRecord,
 };
 use crate::schema::tables::{ROWS, meta};
-use crate::space::free_space::folder;
+use crate::space::free_space::parent_dir;
 use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, put_meta};
-use crate::storage::rows::stored;
+use crate::storage::rows::encoded;
 use crate::types::{LogId, Vote};
-use muster_core::persist::Change;
+use muster_core::persist::RowChange;
 use openraft::CommittedLeaderId;
 use redb::{Durability, WriteTransaction};
 use std::fs::{self, File};
@@ -21,25 +21,25 @@ use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
 /// Enough rows to amortize an fsync, few enough to hold in memory.
-const PORTION: usize = 5_000;
+const BATCH_ROWS: usize = 5_000;
 /// Approximate size limit of a transaction.
-const PORTION_BYTES: usize = 4 << 20;
+const BATCH_BYTES: usize = 4 << 20;
 /// Exclusive bound that keeps generated ids exact in JSON.
-const NODE_IDS: u64 = 1 << 53;
+const MAX_GENERATED_NODE_ID: u64 = 1 << 53;
 /// Term and index following the bootstrap entry.
-const FIRST: (u64, u64) = (1, 1);
+const INITIAL_LOG_ID: (u64, u64) = (1, 1);
 
 /// Summary of a restore.
 #[derive(Clone, Debug)]
-pub struct Restored {
+pub struct RestoreSummary {
     /// Id of the only member.
     pub node: u64,
     /// The new group.
-    pub group: Group,
+    pub group: RaftGroupId,
     /// Number of rows.
     pub rows: u64,
     /// The backup's header; `None` for an export, whose completeness cannot be verified.
-    pub from: Option<Head>,
+    pub from: Option<BackupHeader>,
 }
 
 /// Error restoring a backup. No partial file is left.
@@ -56,7 +56,7 @@ pub enum RestoreError {
     Read(#[from] ReadError),
     /// The backup contains a row twice.
     #[error("the backup has a duplicate row in line {line}")]
-    Twice {
+    DuplicateRow {
         /// Line of the duplicate.
         line: u64,
     },
@@ -81,12 +81,12 @@ impl From<DbError> for RestoreError {
 }
 
 /// Receives the files and the progress of a restore.
-pub trait Watch {
+pub trait RestoreObserver {
     /// Stores part of a file that rows refer to.
     ///
     /// # Errors
     /// An error aborts the restore.
-    fn file(&mut self, piece: &Piece) -> io::Result<()>;
+    fn file(&mut self, piece: &FileChunk) -> io::Result<()>;
 
     /// Reports the number of rows read.
     fn rows(&mut self, count: u64);
@@ -106,25 +106,25 @@ pub trait Watch {
 /// # Errors
 /// Returns [`RestoreError`] if the backup is invalid or the file cannot be created.
 pub fn restore(
-    backup: &mut Reader<impl BufRead>,
+    backup: &mut BackupReader<impl BufRead>,
     path: &Path,
     node: Option<u64>,
-    watch: &mut dyn Watch,
-) -> Result<Restored, RestoreError> {
+    observer: &mut dyn RestoreObserver,
+) -> Result<RestoreSummary, RestoreError> {
     let failed = |source| OpenError::Io { path: path.to_owned(), source };
-    if fs::metadata(path).is_ok_and(|found| found.len() > 0) {
+    if fs::metadata(path).is_ok_and(|write_bootstrap_state| write_bootstrap_state.len() > 0) {
         return Err(RestoreError::Exists { path: path.to_owned() });
     }
     let new = path.with_extension("restoring");
     remove(&new).map_err(failed)?;
-    let restored = build(backup, &new, node, watch);
+    let restored = build(backup, &new, node, observer);
     if restored.is_err() {
         // Report the first error.
         let _ = remove(&new);
         return restored;
     }
     fs::rename(&new, path).map_err(failed)?;
-    File::open(folder(path)).and_then(|folder| folder.sync_all()).map_err(failed)?;
+    File::open(parent_dir(path)).and_then(|directory| directory.sync_all()).map_err(failed)?;
     restored
 }
 
@@ -136,70 +136,70 @@ fn remove(path: &Path) -> io::Result<()> {
 }
 
 fn build(
-    backup: &mut Reader<impl BufRead>,
+    backup: &mut BackupReader<impl BufRead>,
     path: &Path,
     node: Option<u64>,
-    watch: &mut dyn Watch,
-) -> Result<Restored, RestoreError> {
-    let drawn = || rand::random_range(FIRST.0 + 1..NODE_IDS);
-    let (db, node) = Db::open(path, Some(node.unwrap_or_else(drawn)))?;
+    observer: &mut dyn RestoreObserver,
+) -> Result<RestoreSummary, RestoreError> {
+    let generate_id = || rand::random_range(INITIAL_LOG_ID.0 + 1..MAX_GENERATED_NODE_ID);
+    let (db, node) = Db::open(path, Some(node.unwrap_or_else(generate_id)))?;
     let mut rows = 0;
-    let mut portion = Portion::default();
+    let mut batch = RowBatch::default();
     while let Some(item) = backup.next() {
         match item? {
-            Item::Row(row) => {
-                portion.take(backup.line(), &row)?;
+            BackupItem::Row(row) => {
+                batch.push(backup.line(), &row)?;
                 rows += 1;
             }
-            Item::File(piece) => {
+            BackupItem::File(piece) => {
                 let line = backup.line();
-                watch.file(&piece).map_err(|source| RestoreError::File { line, source })?;
+                observer.file(&piece).map_err(|source| RestoreError::File { line, source })?;
             }
         }
-        if portion.is_full() {
-            std::mem::take(&mut portion).write(&db)?;
-            watch.rows(rows);
+        if batch.is_full() {
+            std::mem::take(&mut batch).write(&db)?;
+            observer.rows(rows);
         }
     }
-    portion.write(&db)?;
+    batch.write(&db)?;
     let line = backup.line();
-    watch.complete().map_err(|source| RestoreError::File { line, source })?;
-    let group = Group::draw();
-    db.write(Durability::Immediate, |txn| found(txn, node, group))?;
+    observer.complete().map_err(|source| RestoreError::File { line, source })?;
+    let group = RaftGroupId::generate();
+    db.write(Durability::Immediate, |txn| write_bootstrap_state(txn, node, group))?;
     db.close()?;
-    Ok(Restored { node, group, rows, from: backup.head().cloned() })
+    Ok(RestoreSummary { node, group, rows, from: backup.head().cloned() })
 }
 
 /// Rows for one transaction.
 #[derive(Default)]
-struct Portion {
+struct RowBatch {
     /// With their lines.
     rows: Vec<(u64, Vec<u8>, Vec<u8>)>,
     bytes: usize,
 }
 
-impl Portion {
-    fn take(&mut self, line: u64, row: &Change) -> Result<(), RestoreError> {
-        let unfit = |why: String| RestoreError::Read(ReadError::Line { line, why });
-        match stored(row) {
+impl RowBatch {
+    fn push(&mut self, line: u64, row: &RowChange) -> Result<(), RestoreError> {
+        let invalid = |reason: String| RestoreError::Read(ReadError::Line { line, why: reason });
+        match encoded(row) {
             Ok((key, Some(value))) => {
                 self.bytes += key.len() + value.len();
                 self.rows.push((line, key, value));
                 Ok(())
             }
-            Ok((_, None)) => Err(unfit("removes a row".into())),
-            Err(TxnError::Undecodable { what, reason }) => Err(unfit(format!("{what}: {reason}"))),
-            Err(TxnError::Corrupt(reason)) => Err(unfit(reason)),
-            Err(TxnError::Redb(error)) => Err(unfit(error.to_string())),
+            Ok((_, None)) => Err(invalid("removes a row".into())),
+            Err(TxnError::Undecodable { what, reason }) => Err(invalid(format!("{what}: {reason}"))),
+            Err(TxnError::Corrupt(reason)) => Err(invalid(reason)),
+            Err(TxnError::Redb(error)) => Err(invalid(error.to_string())),
         }
     }
 
     fn is_full(&self) -> bool {
-        self.rows.len() >= PORTION || self.bytes >= PORTION_BYTES
+        self.rows.len() >= BATCH_ROWS || self.bytes >= BATCH_BYTES
     }
 
     fn write(self, db: &Db) -> Result<(), RestoreError> {
-        let twice = db.write(Durability::Immediate, |txn| {
+        let duplicate = db.write(Durability::Immediate, |txn| {
             let mut table = txn.open_table(ROWS)?;
             for (line, key, value) in &self.rows {
                 if table.insert(key.as_slice(), checksum::attach(key, value).as_slice())?.is_some() {
@@ -208,16 +208,17 @@ impl Portion {
             }
             Ok(None)
         })?;
-        twice.map_or(Ok(()), |line| Err(RestoreError::Twice { line }))
+        duplicate.map_or(Ok(()), |line| Err(RestoreError::DuplicateRow { line }))
     }
 }
 
 /// Writes the state of a bootstrapped group with a purged log. The node builds a snapshot at its first start.
-fn found(txn: &WriteTransaction, node: u64, group: Group) -> Result<(), TxnError> {
-    let (term, index) = FIRST;
+fn write_bootstrap_state(txn: &WriteTransaction, node: u64, group: RaftGroupId) -> Result<(), TxnError> {
+    let (term, index) = INITIAL_LOG_ID;
     let last = LogIdRecord::from(LogId::new(CommittedLeaderId::new(term, node), index));
-    let only = MembershipRecord::only(node, UNKNOWN_ADDRESS.into());
-    let covers = AppliedRecord { last: Some(last), membership: StoredMembershipRecord::of(last, only) };
+    let only = MembershipRecord::single_voter(node, UNKNOWN_ADDRESS.into());
+    let covers =
+        AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, only) };
     put_meta(txn, meta::GROUP, &group)?;
     put_meta(txn, meta::VOTE, &VoteRecord::from(&Vote::new_committed(term, node)))?;
     put_meta(txn, meta::APPLIED, &covers)?;

@@ -2,7 +2,7 @@
 
 use crate::storage::corruption_marker::marker_path;
 use crate::storage::file::{CommitCounter, sync_parent};
-use crate::storage::snapshot_files::Copies;
+use crate::storage::snapshot_files::SnapshotFiles;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,8 @@ use std::path::{Path, PathBuf};
 pub fn set_aside(path: &Path) -> io::Result<PathBuf> {
     let target = create_directory(path)?;
     // Snapshots can be made again, so they go first. Markers go last: the data file must never be left without them.
-    let mut files: Vec<PathBuf> = Copies::beside(path).list()?.into_iter().map(|(_, file)| file).collect();
+    let mut files: Vec<PathBuf> =
+        SnapshotFiles::beside(path).list()?.into_iter().map(|(_, file)| file).collect();
     files.extend([path.to_owned(), marker_path(path), CommitCounter::path(path)]);
     for file in files.iter().filter(|file| file.exists()) {
         let moved = target.join(file.file_name().unwrap_or_default());

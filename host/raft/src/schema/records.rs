@@ -1,7 +1,9 @@
 //! JSON records of the `meta` and `log` tables. They are independent of openraft's types, so that upgrading
 //! it does not change the file format.
 
-use crate::types::{Batch, Entry, LogId, Membership, Node, NodeId, SnapshotMeta, StoredMembership, Vote};
+use crate::types::{
+    CommandBatch, Entry, LogId, Membership, Node, NodeId, SnapshotMeta, StoredMembership, Vote,
+};
 use openraft::{CommittedLeaderId, EntryPayload};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +62,7 @@ pub(crate) struct EntryRecord {
 #[serde(rename_all = "lowercase")]
 enum PayloadRecord {
     Blank {},
-    Batch(Batch),
+    Batch(CommandBatch),
     Membership(MembershipRecord),
 }
 
@@ -104,7 +106,7 @@ impl VoteRecord {
         self.committed && self.node == node
     }
 
-    pub(crate) fn given_up(self) -> Self {
+    pub(crate) fn uncommitted(self) -> Self {
         Self { committed: false, ..self }
     }
 }
@@ -148,7 +150,7 @@ impl From<MembershipRecord> for Membership {
 }
 
 impl MembershipRecord {
-    pub(crate) fn only(node: NodeId, address: String) -> Self {
+    pub(crate) fn single_voter(node: NodeId, address: String) -> Self {
         Self { voters: vec![BTreeSet::from([node])], nodes: BTreeMap::from([(node, address)]) }
     }
 
@@ -194,7 +196,7 @@ impl StoredMembershipRecord {
         Self { log_id: Some(at.into()), membership: membership.into() }
     }
 
-    pub(crate) fn of(at: LogIdRecord, membership: MembershipRecord) -> Self {
+    pub(crate) fn from_record(at: LogIdRecord, membership: MembershipRecord) -> Self {
         Self { log_id: Some(at), membership }
     }
 

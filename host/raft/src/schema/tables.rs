@@ -13,8 +13,8 @@
 //! beginning of another, and all rows of one kind of one service are neighbours. Numbers are eight bytes, the highest first.
 
 use muster_core::access::AccessKey;
-use muster_core::audit::Book;
-use muster_core::config::{ConfigKey, Scope};
+use muster_core::audit::AuditLogKind;
+use muster_core::config::{ConfigKey, QuotaScope};
 use muster_core::ids::ServiceKey;
 use muster_core::persist::RowKey;
 use muster_core::plugin::PluginKind;
@@ -48,7 +48,7 @@ pub(crate) mod meta {
     /// The group that the file belongs to, [`Group`](crate::Group); none before it was founded or joined.
     pub(crate) const GROUP: &str = "group";
     /// Set if this node bootstrapped the group, on a release that supports users.
-    pub(crate) const FOUNDED: &str = "founded";
+    pub(crate) const BOOTSTRAPPED: &str = "founded";
     /// The last vote, `VoteRecord`.
     pub(crate) const VOTE: &str = "vote";
     /// The last entry known to be committed, `LogIdRecord`; may lag, never leads.
@@ -58,14 +58,14 @@ pub(crate) mod meta {
     /// The last applied entry and membership, `AppliedRecord`.
     pub(crate) const APPLIED: &str = "applied";
     /// The current snapshot, `SnapshotRecord`.
-    pub(crate) const COPY: &str = "copy";
-    /// Snapshot record of release 0.1.0, which stored snapshots in the data file. If present, [`COPY`] is
+    pub(crate) const SNAPSHOT_FILE: &str = "copy";
+    /// Snapshot record of release 0.1.0, which stored snapshots in the data file. If present, [`SNAPSHOT_FILE`] is
     /// stale.
     pub(crate) const SNAPSHOT: &str = "snapshot";
     /// Current and previous incarnations, see `identity`. Absent in files of older releases.
-    pub(crate) const LIVES: &str = "lives";
+    pub(crate) const INCARNATIONS: &str = "lives";
     /// Latest known incarnation of each peer, see `identity`.
-    pub(crate) const SEEN: &str = "seen";
+    pub(crate) const PEERS: &str = "seen";
     /// Removed members, see `identity`.
     pub(crate) const RETIRED: &str = "retired";
     /// The number of quarantined commands; absent if there never was one.
@@ -80,16 +80,16 @@ const OVERLAY: u8 = 4;
 const PLUGIN: u8 = 5;
 const CONFIG: u8 = 6;
 const CONFIG_TEXT: u8 = 7;
-const PAST: u8 = 8;
-const PAST_TEXT: u8 = 9;
-const PAST_PLACE: u8 = 10;
+const HISTORY: u8 = 8;
+const HISTORY_CONTENT: u8 = 9;
+const HISTORY_INDEX: u8 = 10;
 const CONFIG_COUNTERS: u8 = 11;
 const NAMESPACE: u8 = 12;
 const ACCESS: u8 = 13;
 const AUDIT: u8 = 14;
-const AUDIT_ENDS: u8 = 15;
-const TURN: u8 = 16;
-const TURN_ENDS: u8 = 17;
+const AUDIT_BOUNDS: u8 = 15;
+const TRANSITION: u8 = 16;
+const TRANSITION_BOUNDS: u8 = 17;
 const QUOTA: u8 = 18;
 const UPLOAD: u8 = 19;
 const CHUNK: u8 = 20;
@@ -102,9 +102,9 @@ const ROLE: u8 = 4;
 const KEY: u8 = 5;
 
 /// Second bytes of the keys that begin with [`QUOTA`].
-const OF_CLUSTER: u8 = 1;
-const OF_GROUP: u8 = 2;
-const OF_NAMESPACE: u8 = 3;
+const CLUSTER_SCOPE: u8 = 1;
+const GROUP_SCOPE: u8 = 2;
+const NAMESPACE_SCOPE: u8 = 3;
 
 const ESCAPE: u8 = 0x00;
 const ESCAPED_ZERO: u8 = 0xFF;
@@ -115,61 +115,61 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
     match key {
         RowKey::Labels => vec![LABELS],
         RowKey::Switches => vec![SWITCHES],
-        RowKey::Service(service) => of_service(SERVICE, service),
-        RowKey::Instance(service, address) => with_part(of_service(INSTANCE, service), address),
-        RowKey::Overlay(service, id) => with_part(of_service(OVERLAY, service), id),
+        RowKey::Service(service) => service_key(SERVICE, service),
+        RowKey::Instance(service, address) => with_part(service_key(INSTANCE, service), address),
+        RowKey::Overlay(service, id) => with_part(service_key(OVERLAY, service), id),
         RowKey::Plugin(kind, name) => with_part(with_part(vec![PLUGIN], kind.world()), name),
-        RowKey::Config(config) => of_config(CONFIG, config),
-        RowKey::ConfigText(config, gray) => with_part(of_config(CONFIG_TEXT, config), gray),
-        RowKey::Past(config, number) => with_number(of_config(PAST, config), *number),
-        RowKey::PastText(number) => of_number(PAST_TEXT, *number),
-        RowKey::PastPlace(number) => of_number(PAST_PLACE, *number),
+        RowKey::Config(config) => config_key(CONFIG, config),
+        RowKey::ConfigContent(config, gray) => with_part(config_key(CONFIG_TEXT, config), gray),
+        RowKey::History(config, number) => with_number(config_key(HISTORY, config), *number),
+        RowKey::HistoryContent(number) => number_key(HISTORY_CONTENT, *number),
+        RowKey::HistoryLocator(number) => number_key(HISTORY_INDEX, *number),
         RowKey::ConfigCounters => vec![CONFIG_COUNTERS],
         RowKey::Namespace(id) => with_part(vec![NAMESPACE], id),
         RowKey::Access(AccessKey::Policy) => vec![ACCESS, POLICY],
-        RowKey::Access(AccessKey::Tokens) => vec![ACCESS, TOKENS],
+        RowKey::Access(AccessKey::TokenSecret) => vec![ACCESS, TOKENS],
         RowKey::Access(AccessKey::User(name)) => with_part(vec![ACCESS, USER], name),
         RowKey::Access(AccessKey::Role(name)) => with_part(vec![ACCESS, ROLE], name),
         RowKey::Access(AccessKey::Key(name)) => with_part(vec![ACCESS, KEY], name),
-        RowKey::Audit(number) => of_number(AUDIT, *number),
-        RowKey::AuditEnds => vec![AUDIT_ENDS],
-        RowKey::Turn(number) => of_number(TURN, *number),
-        RowKey::TurnEnds => vec![TURN_ENDS],
-        RowKey::Quota(Scope::Cluster) => vec![QUOTA, OF_CLUSTER],
-        RowKey::Quota(Scope::Group(group)) => with_part(vec![QUOTA, OF_GROUP], group),
-        RowKey::Quota(Scope::Namespace(id)) => with_part(vec![QUOTA, OF_NAMESPACE], id),
-        RowKey::Upload(id) => of_number(UPLOAD, *id),
-        RowKey::Chunk(id, number) => with_number(of_number(CHUNK, *id), (*number).into()),
+        RowKey::Audit(number) => number_key(AUDIT, *number),
+        RowKey::AuditRange => vec![AUDIT_BOUNDS],
+        RowKey::HealthTransition(number) => number_key(TRANSITION, *number),
+        RowKey::HealthTransitionRange => vec![TRANSITION_BOUNDS],
+        RowKey::Quota(QuotaScope::Cluster) => vec![QUOTA, CLUSTER_SCOPE],
+        RowKey::Quota(QuotaScope::Group(group)) => with_part(vec![QUOTA, GROUP_SCOPE], group),
+        RowKey::Quota(QuotaScope::Namespace(id)) => with_part(vec![QUOTA, NAMESPACE_SCOPE], id),
+        RowKey::Upload(id) => number_key(UPLOAD, *id),
+        RowKey::Chunk(id, number) => with_number(number_key(CHUNK, *id), (*number).into()),
     }
 }
 
 /// Returns the tag of a sequentially numbered key. New rows with such a tag are adjacent.
-pub(crate) fn numbered(key: &[u8]) -> Option<u8> {
-    key.first().copied().filter(|tag| matches!(*tag, PAST_TEXT | PAST_PLACE | AUDIT | TURN))
+pub(crate) fn sequential_tag(key: &[u8]) -> Option<u8> {
+    key.first().copied().filter(|tag| matches!(*tag, HISTORY_CONTENT | HISTORY_INDEX | AUDIT | TRANSITION))
 }
 
 /// Returns the key ranges that the row observer receives.
-pub(crate) fn followed() -> [Range<Vec<u8>>; 3] {
+pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 3] {
     [vec![CONFIG]..vec![CONFIG_TEXT], vec![NAMESPACE]..vec![AUDIT], vec![QUOTA]..vec![QUOTA + 1]]
 }
 
 /// Returns the range of the audit or health log entries before `number`.
-pub(crate) fn recorded_before(book: Book, number: u64) -> Range<Vec<u8>> {
+pub(crate) fn audit_range_before(book: AuditLogKind, number: u64) -> Range<Vec<u8>> {
     let tag = match book {
-        Book::Changes => AUDIT,
-        Book::Health => TURN,
+        AuditLogKind::Changes => AUDIT,
+        AuditLogKind::Health => TRANSITION,
     };
-    vec![tag]..of_number(tag, number)
+    vec![tag]..number_key(tag, number)
 }
 
 /// Returns the range of the history index from number `first` on.
-pub(crate) fn past_places(first: u64) -> Range<Vec<u8>> {
-    of_number(PAST_PLACE, first)..vec![CONFIG_COUNTERS]
+pub(crate) fn history_index_range(first: u64) -> Range<Vec<u8>> {
+    number_key(HISTORY_INDEX, first)..vec![CONFIG_COUNTERS]
 }
 
 /// Returns the range of the history records of `config`, oldest first.
-pub(crate) fn past_of(config: &ConfigKey) -> Range<Vec<u8>> {
-    all_below(of_config(PAST, config))
+pub(crate) fn history_range(config: &ConfigKey) -> Range<Vec<u8>> {
+    prefix_range(config_key(HISTORY, config))
 }
 
 /// Everything that release 0.1.0 does not know.
@@ -189,7 +189,7 @@ pub(crate) fn since_level_3() -> RangeFrom<Vec<u8>> {
 
 /// Keys written by level 4 commands, except labels, which sort first.
 pub(crate) fn since_level_4() -> RangeFrom<Vec<u8>> {
-    vec![TURN]..
+    vec![TRANSITION]..
 }
 
 /// Returns the keys written by commands of level 6.
@@ -198,13 +198,13 @@ pub(crate) fn since_level_6() -> RangeFrom<Vec<u8>> {
 }
 
 /// Returns the key range of a service's instances.
-pub(crate) fn instances_of(service: &ServiceKey) -> Range<Vec<u8>> {
-    all_below(of_service(INSTANCE, service))
+pub(crate) fn instance_range(service: &ServiceKey) -> Range<Vec<u8>> {
+    prefix_range(service_key(INSTANCE, service))
 }
 
 /// Returns the key range of a service's overlays.
-pub(crate) fn overlays_of(service: &ServiceKey) -> Range<Vec<u8>> {
-    all_below(of_service(OVERLAY, service))
+pub(crate) fn overlay_range(service: &ServiceKey) -> Range<Vec<u8>> {
+    prefix_range(service_key(OVERLAY, service))
 }
 
 /// Parses a key. Returns `None` unless [`row_key`] produced it.
@@ -216,19 +216,19 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         SERVICE => RowKey::Service(take_service(&mut rest)?),
         INSTANCE => RowKey::Instance(take_service(&mut rest)?, take_part(&mut rest)?),
         OVERLAY => RowKey::Overlay(take_service(&mut rest)?, take_part(&mut rest)?),
-        PLUGIN => RowKey::Plugin(PluginKind::of_world(&take_part(&mut rest)?)?, take_part(&mut rest)?),
+        PLUGIN => RowKey::Plugin(PluginKind::from_world(&take_part(&mut rest)?)?, take_part(&mut rest)?),
         CONFIG => RowKey::Config(take_config(&mut rest)?),
-        CONFIG_TEXT => RowKey::ConfigText(take_config(&mut rest)?, take_part(&mut rest)?),
-        PAST => RowKey::Past(take_config(&mut rest)?, take_number(&mut rest)?),
-        PAST_TEXT => RowKey::PastText(take_number(&mut rest)?),
-        PAST_PLACE => RowKey::PastPlace(take_number(&mut rest)?),
+        CONFIG_TEXT => RowKey::ConfigContent(take_config(&mut rest)?, take_part(&mut rest)?),
+        HISTORY => RowKey::History(take_config(&mut rest)?, take_number(&mut rest)?),
+        HISTORY_CONTENT => RowKey::HistoryContent(take_number(&mut rest)?),
+        HISTORY_INDEX => RowKey::HistoryLocator(take_number(&mut rest)?),
         CONFIG_COUNTERS => RowKey::ConfigCounters,
         NAMESPACE => RowKey::Namespace(take_part(&mut rest)?),
         ACCESS => RowKey::Access(take_access(&mut rest)?),
         AUDIT => RowKey::Audit(take_number(&mut rest)?),
-        AUDIT_ENDS => RowKey::AuditEnds,
-        TURN => RowKey::Turn(take_number(&mut rest)?),
-        TURN_ENDS => RowKey::TurnEnds,
+        AUDIT_BOUNDS => RowKey::AuditRange,
+        TRANSITION => RowKey::HealthTransition(take_number(&mut rest)?),
+        TRANSITION_BOUNDS => RowKey::HealthTransitionRange,
         QUOTA => RowKey::Quota(take_scope(&mut rest)?),
         UPLOAD => RowKey::Upload(take_number(&mut rest)?),
         CHUNK => RowKey::Chunk(take_number(&mut rest)?, take_number(&mut rest)?.try_into().ok()?),
@@ -237,22 +237,22 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
     rest.is_empty().then_some(key)
 }
 
-fn of_service(tag: u8, service: &ServiceKey) -> Vec<u8> {
-    of_parts(tag, [service.namespace(), service.group(), service.name()])
+fn service_key(tag: u8, service: &ServiceKey) -> Vec<u8> {
+    parts_key(tag, [service.namespace(), service.group(), service.name()])
 }
 
-fn of_config(tag: u8, config: &ConfigKey) -> Vec<u8> {
-    of_parts(tag, [config.namespace(), config.group(), config.data_id()])
+fn config_key(tag: u8, config: &ConfigKey) -> Vec<u8> {
+    parts_key(tag, [config.namespace(), config.group(), config.data_id()])
 }
 
-fn of_parts(tag: u8, parts: [&str; 3]) -> Vec<u8> {
+fn parts_key(tag: u8, parts: [&str; 3]) -> Vec<u8> {
     // Leave capacity for a number or an address.
     let mut key = Vec::with_capacity(32 + parts.iter().map(|part| part.len()).sum::<usize>());
     key.push(tag);
     parts.into_iter().fold(key, with_part)
 }
 
-fn of_number(tag: u8, number: u64) -> Vec<u8> {
+fn number_key(tag: u8, number: u64) -> Vec<u8> {
     [&[tag][..], &number.to_be_bytes()].concat()
 }
 
@@ -273,7 +273,7 @@ fn with_part(mut key: Vec<u8>, part: &str) -> Vec<u8> {
 }
 
 /// Everything that begins with `prefix`, which ends in [`END`].
-fn all_below(prefix: Vec<u8>) -> Range<Vec<u8>> {
+fn prefix_range(prefix: Vec<u8>) -> Range<Vec<u8>> {
     let mut end = prefix.clone();
     if let Some(last) = end.last_mut() {
         *last += 1;
@@ -296,7 +296,7 @@ fn take_access(rest: &mut &[u8]) -> Option<AccessKey> {
     *rest = after;
     Some(match *tag {
         POLICY => AccessKey::Policy,
-        TOKENS => AccessKey::Tokens,
+        TOKENS => AccessKey::TokenSecret,
         USER => AccessKey::User(take_part(rest)?),
         ROLE => AccessKey::Role(take_part(rest)?),
         KEY => AccessKey::Key(take_part(rest)?),
@@ -304,13 +304,13 @@ fn take_access(rest: &mut &[u8]) -> Option<AccessKey> {
     })
 }
 
-fn take_scope(rest: &mut &[u8]) -> Option<Scope> {
+fn take_scope(rest: &mut &[u8]) -> Option<QuotaScope> {
     let (tag, after) = rest.split_first()?;
     *rest = after;
     Some(match *tag {
-        OF_CLUSTER => Scope::Cluster,
-        OF_GROUP => Scope::Group(take_part(rest)?),
-        OF_NAMESPACE => Scope::Namespace(take_part(rest)?),
+        CLUSTER_SCOPE => QuotaScope::Cluster,
+        GROUP_SCOPE => QuotaScope::Group(take_part(rest)?),
+        NAMESPACE_SCOPE => QuotaScope::Namespace(take_part(rest)?),
         _ => return None,
     })
 }
@@ -371,23 +371,24 @@ mod tests {
             (proptest::sample::select(&PluginKind::ALL), part())
                 .prop_map(|(kind, name)| RowKey::Plugin(kind, name)),
             config().prop_map(RowKey::Config),
-            (config(), part()).prop_map(|(config, gray)| RowKey::ConfigText(config, gray)),
-            (config(), any::<u64>()).prop_map(|(config, number)| RowKey::Past(config, number)),
-            any::<u64>().prop_map(RowKey::PastText),
-            any::<u64>().prop_map(RowKey::PastPlace),
+            (config(), part()).prop_map(|(config, gray)| RowKey::ConfigContent(config, gray)),
+            (config(), any::<u64>()).prop_map(|(config, number)| RowKey::History(config, number)),
+            any::<u64>().prop_map(RowKey::HistoryContent),
+            any::<u64>().prop_map(RowKey::HistoryLocator),
             Just(RowKey::ConfigCounters),
             part().prop_map(RowKey::Namespace),
-            proptest::sample::select(&[AccessKey::Policy, AccessKey::Tokens][..]).prop_map(RowKey::Access),
+            proptest::sample::select(&[AccessKey::Policy, AccessKey::TokenSecret][..])
+                .prop_map(RowKey::Access),
             part().prop_map(|name| RowKey::Access(AccessKey::User(name))),
             part().prop_map(|name| RowKey::Access(AccessKey::Role(name))),
             part().prop_map(|name| RowKey::Access(AccessKey::Key(name))),
             any::<u64>().prop_map(RowKey::Audit),
-            Just(RowKey::AuditEnds),
-            any::<u64>().prop_map(RowKey::Turn),
-            Just(RowKey::TurnEnds),
-            Just(RowKey::Quota(Scope::Cluster)),
-            part().prop_map(|group| RowKey::Quota(Scope::Group(group))),
-            part().prop_map(|id| RowKey::Quota(Scope::Namespace(id))),
+            Just(RowKey::AuditRange),
+            any::<u64>().prop_map(RowKey::HealthTransition),
+            Just(RowKey::HealthTransitionRange),
+            Just(RowKey::Quota(QuotaScope::Cluster)),
+            part().prop_map(|group| RowKey::Quota(QuotaScope::Group(group))),
+            part().prop_map(|id| RowKey::Quota(QuotaScope::Namespace(id))),
             any::<u64>().prop_map(RowKey::Upload),
             (0..3_u64, any::<u32>()).prop_map(|(id, number)| RowKey::Chunk(id, number)),
         ]
@@ -395,7 +396,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_key_is_read_as_it_was_written(key in key()) {
+        fn keys_round_trip(key in key()) {
             prop_assert_eq!(parse_row_key(&row_key(&key)), Some(key));
         }
 
@@ -409,8 +410,8 @@ mod tests {
             let bytes = row_key(&key);
             let instance = matches!(&key, RowKey::Instance(of, _) if *of == service);
             let overlay = matches!(&key, RowKey::Overlay(of, _) if *of == service);
-            prop_assert_eq!(instances_of(&service).contains(&bytes), instance);
-            prop_assert_eq!(overlays_of(&service).contains(&bytes), overlay);
+            prop_assert_eq!(instance_range(&service).contains(&bytes), instance);
+            prop_assert_eq!(overlay_range(&service).contains(&bytes), overlay);
         }
 
         #[test]

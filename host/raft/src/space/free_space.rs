@@ -10,25 +10,25 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The reserve is the disk size divided by this.
-const SHARE: u64 = 20;
-const LEAST: u64 = 4 << 20;
-const MOST: u64 = 64 << 20;
+const RESERVE_DIVISOR: u64 = 20;
+const MIN_RESERVE_BYTES: u64 = 4 << 20;
+const MAX_RESERVE_BYTES: u64 = 64 << 20;
 /// Bytes of the ballast.
-const BALLAST: u64 = 2 << 20;
+const BALLAST_BYTES: u64 = 2 << 20;
 
 /// Space available to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Room {
+pub(crate) struct DiskSpace {
     /// Free bytes.
     pub(crate) free: u64,
     /// Size of the disk.
     total: u64,
 }
 
-impl Room {
+impl DiskSpace {
     /// Measures the free space for the file at `path`, capped by the file size limit.
-    pub(crate) fn of(path: &Path) -> io::Result<Self> {
-        let disk = statvfs(folder(path))?;
+    pub(crate) fn measure(path: &Path) -> io::Result<Self> {
+        let disk = statvfs(parent_dir(path))?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
         let total = disk.f_blocks.saturating_mul(disk.f_frsize);
         let grown = std::fs::metadata(path).map_or(0, |file| file.len());
@@ -38,20 +38,20 @@ impl Room {
 
     /// Returns the free space below which the store stops growing.
     pub(crate) fn reserve(self) -> u64 {
-        (self.total / SHARE).clamp(LEAST, MOST)
+        (self.total / RESERVE_DIVISOR).clamp(MIN_RESERVE_BYTES, MAX_RESERVE_BYTES)
     }
 
-    pub(crate) fn is_short(self) -> bool {
+    pub(crate) fn is_low(self) -> bool {
         self.free < self.reserve()
     }
 
     /// Returns whether writes may resume. The threshold is above the reserve, for hysteresis.
-    pub(crate) fn is_ample(self) -> bool {
+    pub(crate) fn has_recovered(self) -> bool {
         self.free >= self.reserve() + self.reserve() / 4
     }
 }
 
-pub(crate) fn folder(path: &Path) -> &Path {
+pub(crate) fn parent_dir(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
@@ -65,20 +65,20 @@ impl Ballast {
     }
 
     /// Allocates the file if needed. Failure only costs the reserve.
-    pub(crate) fn take(&self) {
-        if std::fs::metadata(&self.0).is_ok_and(|file| file.len() == BALLAST) {
+    pub(crate) fn allocate(&self) {
+        if std::fs::metadata(&self.0).is_ok_and(|file| file.len() == BALLAST_BYTES) {
             return;
         }
         let take = || -> io::Result<()> {
-            Ok(fallocate(File::create(&self.0)?, FallocateFlags::empty(), 0, BALLAST)?)
+            Ok(fallocate(File::create(&self.0)?, FallocateFlags::empty(), 0, BALLAST_BYTES)?)
         };
         if let Err(error) = take() {
             tracing::debug!(%error, file = %self.0.display(), "failed to allocate the ballast file");
-            self.give();
+            self.release();
         }
     }
 
-    pub(crate) fn give(&self) {
+    pub(crate) fn release(&self) {
         // It may not exist.
         let _ = std::fs::remove_file(&self.0);
     }
@@ -89,26 +89,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn growth_ends_before_the_disk_does_and_begins_again_a_little_later() {
-        let disk = |free| Room { free, total: 100 << 20 };
-        assert!(!disk(6 << 20).is_short() && disk((5 << 20) - 1).is_short());
-        assert!(!disk(6 << 20).is_ample() && disk(7 << 20).is_ample());
-        let large = |free| Room { free, total: 1 << 40 };
-        assert!(!large(64 << 20).is_short() && large((64 << 20) - 1).is_short());
+    fn low_space_threshold_has_hysteresis() {
+        let disk = |free| DiskSpace { free, total: 100 << 20 };
+        assert!(!disk(6 << 20).is_low() && disk((5 << 20) - 1).is_low());
+        assert!(!disk(6 << 20).has_recovered() && disk(7 << 20).has_recovered());
+        let large = |free| DiskSpace { free, total: 1 << 40 };
+        assert!(!large(64 << 20).is_low() && large((64 << 20) - 1).is_low());
     }
 
     #[test]
-    fn the_ballast_takes_room_and_gives_it_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("muster.redb");
-        assert!(Room::of(&path).unwrap().free > 0);
+    fn ballast_is_allocated_and_released() {
+        let parent_dir = tempfile::tempdir().unwrap();
+        let path = parent_dir.path().join("muster.redb");
+        assert!(DiskSpace::measure(&path).unwrap().free > 0);
         let ballast = Ballast::beside(&path);
-        ballast.take();
-        ballast.take();
-        let file = folder.path().join("muster.reserve");
-        assert_eq!(std::fs::metadata(&file).unwrap().len(), BALLAST);
-        ballast.give();
-        ballast.give();
+        ballast.allocate();
+        ballast.allocate();
+        let file = parent_dir.path().join("muster.reserve");
+        assert_eq!(std::fs::metadata(&file).unwrap().len(), BALLAST_BYTES);
+        ballast.release();
+        ballast.release();
         assert!(!file.exists());
     }
 }

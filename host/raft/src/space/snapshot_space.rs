@@ -1,6 +1,6 @@
 //! Refuses a snapshot that would not fit on the disk, before its installation can fail.
 
-use crate::space::free_space::Room;
+use crate::space::free_space::DiskSpace;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -21,7 +21,7 @@ impl InstallSpace {
     /// Whether the disk of the data file at `path` can take the rest of a snapshot and then its rows. `received` bytes of it have
     /// been written, and it has at least `total`.
     pub(crate) fn suffices(&self, path: &Path, received: u64, total: u64) -> bool {
-        let Ok(room) = Room::of(path) else { return true };
+        let Ok(room) = DiskSpace::measure(path) else { return true };
         let needed = needed(received, total).saturating_add(room.reserve());
         if room.free >= needed {
             return true;
@@ -50,9 +50,9 @@ mod tests {
     #[test]
     fn a_snapshot_needs_space_for_its_remaining_bytes_and_its_rows() {
         assert_eq!((needed(0, 100), needed(100, 100), needed(0, u64::MAX)), (300, 200, u64::MAX));
-        let folder = tempfile::tempdir().unwrap();
-        let (path, space) = (folder.path().join("muster.redb"), InstallSpace::default());
+        let directory = tempfile::tempdir().unwrap();
+        let (path, space) = (directory.path().join("muster.redb"), InstallSpace::default());
         assert!(space.suffices(&path, 0, 1 << 20));
-        assert!(!space.suffices(&path, 0, Room::of(&path).unwrap().free / 2));
+        assert!(!space.suffices(&path, 0, DiskSpace::measure(&path).unwrap().free / 2));
     }
 }

@@ -1,38 +1,38 @@
 //! Applying entries to the rows.
 //!
 //! Entries that openraft hands over together are applied together: the rows and the id of the last applied entry change at
-//! once, in memory ([`late`](crate::storage::write_back)) and later in the file, so that no entry is ever applied twice or half. None of that is
+//! once, in memory ([`write_back`](crate::storage::write_back)) and later in the file, so that no entry is ever applied twice or half. None of that is
 //! durable by itself (no second fsync): should a crash take it back, then the id goes back with the rows and the entries, which
 //! are durable in the log, are applied again.
 
 use crate::membership::identity;
 use crate::schema::records::StoredMembershipRecord;
-use crate::state::change_feed::Committed;
-use crate::state::quarantine::{self, Quarantined};
+use crate::state::change_feed::CommittedChanges;
+use crate::state::quarantine::{self, QuarantinedCommand};
 use crate::storage::db::{Db, DbError, TxnError};
-use crate::storage::rows::{LatestRows, OpenRows};
-use crate::storage::write_back::{Applying, Turn};
-use crate::types::{Applied, Batch, Entry};
-use muster_core::persist::{Change, RowKey};
+use crate::storage::rows::{LatestRows, StagedRows};
+use crate::storage::write_back::{AppliedRows, ApplyGuard};
+use crate::types::{BatchReplies, CommandBatch, Entry};
+use muster_core::persist::{RowChange, RowKey};
 use openraft::EntryPayload;
 
 /// Selects the rows whose changes are published. Other changes are dropped early to reuse their memory.
-type Heard<'a> = &'a dyn Fn(&RowKey) -> bool;
+type RowFilter<'a> = &'a dyn Fn(&RowKey) -> bool;
 
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct ApplyOutcome {
     /// One response per entry.
-    pub(crate) applied: Vec<Applied>,
+    pub(crate) applied: Vec<BatchReplies>,
     /// The entries that changed rows.
-    pub(crate) committed: Vec<Committed>,
-    quarantined: Vec<Quarantined>,
+    pub(crate) committed: Vec<CommittedChanges>,
+    quarantined: Vec<QuarantinedCommand>,
 }
 
 /// Applies committed `entries` together, and logs the commands that cannot be applied.
-pub(crate) fn apply(db: &Db, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Outcome, DbError> {
-    let turn = db.turn();
-    let outcome = db.rows(|latest| Effect::of(latest, entries, heard))?.take_place(db, &turn)?;
-    drop(turn);
+pub(crate) fn apply(db: &Db, entries: Vec<Entry>, filter: RowFilter<'_>) -> Result<ApplyOutcome, DbError> {
+    let guard = db.lock_apply();
+    let outcome = db.rows(|latest| StagedApply::new(latest, entries, filter))?.commit(db, &guard)?;
+    drop(guard);
     if !outcome.quarantined.is_empty() {
         quarantine::report(&outcome.quarantined);
         db.count_quarantined()?;
@@ -42,24 +42,24 @@ pub(crate) fn apply(db: &Db, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Ou
 
 /// The effects of entries, computed but not yet visible.
 #[derive(Debug)]
-struct Effect {
-    new: Applying,
+struct StagedApply {
+    new: AppliedRows,
     /// Old membership, new membership and entry index.
     memberships: Vec<(StoredMembershipRecord, StoredMembershipRecord, u64)>,
-    outcome: Outcome,
+    outcome: ApplyOutcome,
 }
 
-impl Effect {
-    fn of(latest: &LatestRows<'_>, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Self, TxnError> {
-        let (mut outcome, mut memberships) = (Outcome::default(), Vec::new());
+impl StagedApply {
+    fn new(latest: &LatestRows<'_>, entries: Vec<Entry>, filter: RowFilter<'_>) -> Result<Self, TxnError> {
+        let (mut outcome, mut memberships) = (ApplyOutcome::default(), Vec::new());
         let mut state = latest.applied()?;
-        let mut rows = OpenRows::new(latest);
+        let mut rows = StagedRows::new(latest);
         for entry in entries {
             state.last = Some(entry.log_id.into());
             let (applied, changes) = match entry.payload {
                 EntryPayload::Blank => Default::default(),
                 EntryPayload::Normal(batch) => {
-                    run(&mut rows, entry.log_id.index, &batch, heard, &mut outcome.quarantined)?
+                    run_batch(&mut rows, entry.log_id.index, &batch, filter, &mut outcome.quarantined)?
                 }
                 EntryPayload::Membership(membership) => {
                     let after = StoredMembershipRecord::new(entry.log_id, &membership);
@@ -70,18 +70,18 @@ impl Effect {
             };
             outcome.applied.push(applied);
             if !changes.is_empty() {
-                outcome.committed.push(Committed { index: entry.log_id.index, changes });
+                outcome.committed.push(CommittedChanges { index: entry.log_id.index, changes });
             }
         }
         Ok(Self { new: rows.finish(state)?, memberships, outcome })
     }
 
-    fn take_place(self, db: &Db, turn: &Turn<'_>) -> Result<Outcome, DbError> {
+    fn commit(self, db: &Db, guard: &ApplyGuard<'_>) -> Result<ApplyOutcome, DbError> {
         let Self { new, memberships, outcome } = self;
         if memberships.is_empty() && outcome.quarantined.is_empty() {
-            db.apply(turn, new)?;
+            db.apply(guard, new)?;
         } else {
-            db.write_late(turn, Some(new), |txn| {
+            db.flush_with(guard, Some(new), |txn| {
                 for (before, after, index) in &memberships {
                     identity::retire(txn, before.membership(), after.membership(), *index)?;
                 }
@@ -93,14 +93,14 @@ impl Effect {
 }
 
 /// Runs the commands of an entry in order. A command that cannot run is skipped and added to `quarantined`.
-fn run(
-    rows: &mut OpenRows<'_>,
+fn run_batch(
+    rows: &mut StagedRows<'_>,
     index: u64,
-    batch: &Batch,
-    heard: Heard<'_>,
-    quarantined: &mut Vec<Quarantined>,
-) -> Result<(Applied, Vec<Change>), TxnError> {
-    let mut applied = Applied::default();
+    batch: &CommandBatch,
+    filter: RowFilter<'_>,
+    quarantined: &mut Vec<QuarantinedCommand>,
+) -> Result<(BatchReplies, Vec<RowChange>), TxnError> {
+    let mut applied = BatchReplies::default();
     let mut all = Vec::new();
     for (number, encoded) in batch.commands.iter().enumerate() {
         let ran = match encoded.decode() {
@@ -109,11 +109,11 @@ fn run(
         };
         applied.replies.push(match ran {
             Ok((reply, changes)) => {
-                all.extend(changes.into_iter().filter(|change| heard(&change.key)));
+                all.extend(changes.into_iter().filter(|change| filter(&change.key)));
                 Ok(reply)
             }
             Err(reason) => {
-                quarantined.push(Quarantined::new(index, number, encoded, reason.clone()));
+                quarantined.push(QuarantinedCommand::new(index, number, encoded, reason.clone()));
                 Err(reason)
             }
         });

@@ -1,67 +1,67 @@
 //! Delivers rows and their changes to the rest of the node.
 
-use crate::schema::tables::{ROWS, followed, instances, since_level_1};
+use crate::schema::tables::{ROWS, instances, observed_ranges, since_level_1};
 use crate::storage::db::{Db, TxnError};
-use crate::storage::rows::change_of;
-use muster_core::persist::{Change, Family, RowKey};
+use crate::storage::rows::read_change;
+use muster_core::persist::{RowChange, RowFamily, RowKey};
 use redb::{AccessGuard, ReadTransaction, StorageError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 
-const PORTION: usize = 1_000;
+const LOAD_BATCH_ROWS: usize = 1_000;
 
 /// Observes configurations, namespaces and users: first all existing rows, then each change before its write
 /// returns. Content is omitted; read it with [`Store::get`](crate::Store::get).
-pub trait Follow: Send + Sync {
+pub trait RowObserver: Send + Sync {
     /// Called with changed rows. Must not block.
-    fn changed(&self, changes: Vec<Change>);
+    fn changed(&self, changes: Vec<RowChange>);
 }
 
 /// The row changes of a committed entry.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Committed {
+pub struct CommittedChanges {
     /// Log index of the entry. Entries without changes are skipped.
     pub index: u64,
     /// The changes in order; a later change of a row replaces an earlier one.
-    pub changes: Vec<Change>,
+    pub changes: Vec<RowChange>,
 }
 
 /// The consumers of committed changes.
 #[derive(Clone)]
-pub struct Feed {
+pub struct ChangeFeed {
     /// The channel to the naming executor.
-    pub naming: mpsc::Sender<Committed>,
-    /// Observer of [`Family::Config`] and [`Family::Access`] rows. If `None`, they go to the naming loop,
+    pub naming: mpsc::Sender<CommittedChanges>,
+    /// Observer of [`RowFamily::Config`] and [`RowFamily::Access`] rows. If `None`, they go to the naming loop,
     /// with content.
-    pub configurations: Option<Arc<dyn Follow>>,
+    pub configurations: Option<Arc<dyn RowObserver>>,
 }
 
-impl std::fmt::Debug for Feed {
+impl std::fmt::Debug for ChangeFeed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Feed").finish_non_exhaustive()
     }
 }
 
-impl From<mpsc::Sender<Committed>> for Feed {
-    fn from(naming: mpsc::Sender<Committed>) -> Self {
+impl From<mpsc::Sender<CommittedChanges>> for ChangeFeed {
+    fn from(naming: mpsc::Sender<CommittedChanges>) -> Self {
         Self { naming, configurations: None }
     }
 }
 
-impl Feed {
+impl ChangeFeed {
     /// Returns whether any consumer needs this row.
     pub(crate) fn wants(&self, key: &RowKey) -> bool {
         self.configurations.is_none()
-            || key.family() == Family::Naming
+            || key.family() == RowFamily::Naming
             || matches!(key, RowKey::Config(_) | RowKey::Namespace(_) | RowKey::Quota(_) | RowKey::Access(_))
     }
 
     /// Sends the naming loop's rows in batches until `send_batch` returns false.
-    pub(crate) fn heard(
+    pub(crate) fn read_naming_rows(
         &self,
         txn: &ReadTransaction,
-        hand_over: impl FnMut(Vec<Change>) -> bool,
+        send_batch: impl FnMut(Vec<RowChange>) -> bool,
     ) -> Result<(), TxnError> {
         let rows = txn.open_table(ROWS)?;
         let instances = instances();
@@ -73,18 +73,18 @@ impl Feed {
             Some(_) => rows.range::<&[u8]>(end..since_level_1().start.as_slice())?,
             None => rows.range::<&[u8]>(end..)?,
         };
-        in_portions(before.chain(instances).chain(after), hand_over)
+        send_in_batches(before.chain(instances).chain(after), send_batch)
     }
 
     /// Sends all existing rows to the observer.
     pub(crate) fn seed(&self, db: &Db) -> Result<(), crate::storage::db::DbError> {
-        let Some(follower) = &self.configurations else { return Ok(()) };
+        let Some(observer) = &self.configurations else { return Ok(()) };
         db.read(|txn| {
             let rows = txn.open_table(ROWS)?;
-            for range in followed() {
+            for range in observed_ranges() {
                 let rows = rows.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
-                in_portions(rows, |portion| {
-                    follower.changed(portion);
+                send_in_batches(rows, |batch| {
+                    observer.changed(batch);
                     true
                 })?;
             }
@@ -96,44 +96,44 @@ impl Feed {
 /// Key and value.
 type Entry = Result<(AccessGuard<'static, &'static [u8]>, AccessGuard<'static, &'static [u8]>), StorageError>;
 
-fn in_portions(
+fn send_in_batches(
     rows: impl Iterator<Item = Entry>,
-    mut hand_over: impl FnMut(Vec<Change>) -> bool,
+    mut send_batch: impl FnMut(Vec<RowChange>) -> bool,
 ) -> Result<(), TxnError> {
-    let mut portion = Vec::with_capacity(PORTION);
+    let mut batch = Vec::with_capacity(LOAD_BATCH_ROWS);
     for entry in rows {
         let (key, value) = entry?;
-        let mut change = change_of(key.value(), value.value())?;
-        if let Some(before) = portion.last() {
+        let mut change = read_change(key.value(), value.value())?;
+        if let Some(before) = batch.last() {
             // Deduplicate now, so that the next row reuses the freed memory.
-            change.share(before);
+            change.share_allocations(before);
         }
-        portion.push(change);
-        if portion.len() == PORTION
-            && !hand_over(std::mem::replace(&mut portion, Vec::with_capacity(PORTION)))
+        batch.push(change);
+        if batch.len() == LOAD_BATCH_ROWS
+            && !send_batch(std::mem::replace(&mut batch, Vec::with_capacity(LOAD_BATCH_ROWS)))
         {
             return Ok(());
         }
     }
-    hand_over(portion);
+    send_batch(batch);
     Ok(())
 }
 
 /// Publishes committed changes in log order and exactly once, even across a reopen.
 #[derive(Clone, Debug)]
-pub(crate) struct Publisher {
-    feed: Feed,
+pub(crate) struct ChangePublisher {
+    feed: ChangeFeed,
     /// Last published index.
     last: Arc<AtomicU64>,
 }
 
-impl Publisher {
+impl ChangePublisher {
     /// Creates a publisher that continues after index `upto`.
-    pub(crate) fn new(feed: Feed, upto: Option<u64>) -> Self {
+    pub(crate) fn new(feed: ChangeFeed, upto: Option<u64>) -> Self {
         Self { feed, last: Arc::new(AtomicU64::new(upto.unwrap_or(0))) }
     }
 
-    pub(crate) fn feed(&self) -> &Feed {
+    pub(crate) fn feed(&self) -> &ChangeFeed {
         &self.feed
     }
 
@@ -142,24 +142,24 @@ impl Publisher {
     }
 
     /// Applies backpressure: a lagging naming loop slows writes down.
-    pub(crate) async fn publish(&self, Committed { index, changes }: Committed) {
+    pub(crate) async fn publish(&self, CommittedChanges { index, changes }: CommittedChanges) {
         if index <= self.last() {
             return;
         }
         let changes = match &self.feed.configurations {
             None => changes,
-            Some(follower) => {
+            Some(observer) => {
                 let (naming, others): (Vec<_>, Vec<_>) =
-                    changes.into_iter().partition(|change| change.key.family() == Family::Naming);
-                let heard: Vec<_> =
+                    changes.into_iter().partition(|change| change.key.family() == RowFamily::Naming);
+                let observed: Vec<_> =
                     others.into_iter().filter(|change| self.feed.wants(&change.key)).collect();
-                if !heard.is_empty() {
-                    follower.changed(heard);
+                if !observed.is_empty() {
+                    observer.changed(observed);
                 }
                 naming
             }
         };
-        if !changes.is_empty() && self.feed.naming.send(Committed { index, changes }).await.is_err() {
+        if !changes.is_empty() && self.feed.naming.send(CommittedChanges { index, changes }).await.is_err() {
             // The rows are stored; the node is shutting down.
             tracing::debug!(index, "the receiver of committed changes was dropped");
         }

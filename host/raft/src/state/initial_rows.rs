@@ -1,53 +1,53 @@
 //! Streams the rows of a newly opened store.
 
-use crate::error::{OpenError, guarded};
-use crate::state::change_feed::Feed;
+use crate::error::{OpenError, catch_corruption};
+use crate::state::change_feed::ChangeFeed;
 use crate::storage::db::{Db, DbError};
-use muster_core::persist::Change;
+use muster_core::persist::RowChange;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-const AHEAD: usize = 4;
+const READ_AHEAD_BATCHES: usize = 4;
 
 /// The naming rows at the time the store was opened, as insertions. Streamed in batches, so that they are
 /// never in memory twice.
 pub struct InitialRows {
-    portions: mpsc::Receiver<Vec<Change>>,
+    batches: mpsc::Receiver<Vec<RowChange>>,
     /// `None` once its result has been returned.
     reader: Option<JoinHandle<Result<(), OpenError>>>,
 }
 
 impl InitialRows {
-    pub(crate) fn read(db: &Arc<Db>, feed: &Feed) -> Result<Self, DbError> {
+    pub(crate) fn read(db: &Arc<Db>, feed: &ChangeFeed) -> Result<Self, DbError> {
         let (view, feed) = (db.view()?, feed.clone());
-        Ok(Self::from_reader(db.path().to_owned(), move |hand_over| {
-            Ok(view.read(|txn| feed.heard(txn, hand_over))?)
+        Ok(Self::from_reader(db.path().to_owned(), move |send_batch| {
+            Ok(view.read(|txn| feed.read_naming_rows(txn, send_batch))?)
         }))
     }
 
     /// `read` sends batches until the callback returns false.
     fn from_reader(
         path: PathBuf,
-        read: impl FnOnce(&mut dyn FnMut(Vec<Change>) -> bool) -> Result<(), OpenError> + Send + 'static,
+        read: impl FnOnce(&mut dyn FnMut(Vec<RowChange>) -> bool) -> Result<(), OpenError> + Send + 'static,
     ) -> Self {
-        let (sender, portions) = mpsc::channel(AHEAD);
+        let (sender, batches) = mpsc::channel(READ_AHEAD_BATCHES);
         let reader = tokio::task::spawn_blocking(move || {
             // A panic must not look like the end of the rows, or instances would be lost.
-            guarded(&path, || read(&mut |portion| sender.blocking_send(portion).is_ok()))
+            catch_corruption(&path, || read(&mut |batch| sender.blocking_send(batch).is_ok()))
         });
-        Self { portions, reader: Some(reader) }
+        Self { batches, reader: Some(reader) }
     }
 
     /// Returns the next batch, or `None` after the last.
     ///
     /// # Errors
     /// Returns [`OpenError`] if a row cannot be read. The store is unusable then.
-    pub async fn next(&mut self) -> Result<Option<Vec<Change>>, OpenError> {
-        if let Some(portion) = self.portions.recv().await {
-            return Ok(Some(portion));
+    pub async fn next(&mut self) -> Result<Option<Vec<RowChange>>, OpenError> {
+        if let Some(batch) = self.batches.recv().await {
+            return Ok(Some(batch));
         }
         let Some(reader) = self.reader.take() else { return Ok(None) };
         let ended = reader.await.map_err(|error| OpenError::Storage { message: error.to_string() })?;
@@ -58,10 +58,10 @@ impl InitialRows {
     ///
     /// # Errors
     /// See [`InitialRows::next`].
-    pub async fn all(mut self) -> Result<Vec<Change>, OpenError> {
+    pub async fn all(mut self) -> Result<Vec<RowChange>, OpenError> {
         let mut all = Vec::new();
-        while let Some(portion) = self.next().await? {
-            all.extend(portion);
+        while let Some(batch) = self.next().await? {
+            all.extend(batch);
         }
         Ok(all)
     }
@@ -73,12 +73,12 @@ impl fmt::Debug for InitialRows {
     }
 }
 
-impl From<Vec<Change>> for InitialRows {
-    fn from(rows: Vec<Change>) -> Self {
-        let (sender, portions) = mpsc::channel(1);
+impl From<Vec<RowChange>> for InitialRows {
+    fn from(rows: Vec<RowChange>) -> Self {
+        let (sender, batches) = mpsc::channel(1);
         // The channel has capacity for one.
         let _ = sender.try_send(rows);
-        Self { portions, reader: None }
+        Self { batches, reader: None }
     }
 }
 
@@ -88,21 +88,21 @@ mod tests {
     use muster_core::persist::RowKey;
 
     #[tokio::test]
-    async fn a_reader_that_breaks_off_is_not_the_end() {
-        let portion = || vec![Change { key: RowKey::Labels, row: None }];
-        let mut rows = InitialRows::from_reader("muster.redb".into(), move |hand_over| {
-            hand_over(portion());
+    async fn reader_panic_is_an_error() {
+        let batch = || vec![RowChange { key: RowKey::Labels, row: None }];
+        let mut rows = InitialRows::from_reader("muster.redb".into(), move |send_batch| {
+            send_batch(batch());
             std::panic::resume_unwind(Box::new("a page is not what it says"))
         });
-        assert_eq!(rows.next().await.unwrap(), Some(portion()));
+        assert_eq!(rows.next().await.unwrap(), Some(batch()));
         let error = rows.next().await.unwrap_err();
         assert!(
             matches!(&error, OpenError::Corrupt { reason, .. } if reason == "a page is not what it says"),
             "{error}"
         );
 
-        let rows = InitialRows::from_reader("muster.redb".into(), move |hand_over| {
-            (0..10).for_each(|_| assert!(hand_over(portion())));
+        let rows = InitialRows::from_reader("muster.redb".into(), move |send_batch| {
+            (0..10).for_each(|_| assert!(send_batch(batch())));
             Ok(())
         });
         assert_eq!(rows.all().await.unwrap().len(), 10);

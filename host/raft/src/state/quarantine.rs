@@ -19,7 +19,7 @@
 //!
 //! # Limits
 //!
-//! Up to [`MOST`] commands are stored, truncated to [`MOST_BYTES`] with [`MOST_REASON`] bytes of the reason.
+//! Up to [`MAX_QUARANTINED`] commands are stored, truncated to [`MAX_COMMAND_BYTES`] with [`MAX_REASON_BYTES`] bytes of the reason.
 //! Further ones are only logged and counted.
 
 use crate::schema::tables::{QUARANTINE, meta};
@@ -29,15 +29,15 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of stored commands.
-pub(crate) const MOST: u64 = 1_000;
+pub(crate) const MAX_QUARANTINED: u64 = 1_000;
 /// Maximum stored size of a command.
-pub(crate) const MOST_BYTES: usize = 64 << 10;
+pub(crate) const MAX_COMMAND_BYTES: usize = 64 << 10;
 /// Maximum stored size of a reason.
-pub(crate) const MOST_REASON: usize = 1 << 10;
+pub(crate) const MAX_REASON_BYTES: usize = 1 << 10;
 
 /// A committed command that was not applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Quarantined {
+pub struct QuarantinedCommand {
     /// Index of its entry in the log.
     pub index: u64,
     /// Position of the command in its entry, from 0.
@@ -59,73 +59,76 @@ pub struct QuarantineError {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct LedgerRecord {
-    kept: u64,
-    not_kept: u64,
+struct QuarantineCounts {
+    #[serde(rename = "kept")]
+    stored: u64,
+    #[serde(rename = "not_kept")]
+    dropped: u64,
     /// Index of the last entry with a command that was not stored.
-    last_not_kept: u64,
+    #[serde(rename = "last_not_kept")]
+    last_dropped: u64,
 }
 
-impl Quarantined {
+impl QuarantinedCommand {
     pub(crate) fn new(index: u64, number: usize, command: &EncodedCommand, reason: String) -> Self {
         Self {
             index,
             number: u32::try_from(number).unwrap_or(u32::MAX),
             bytes: command.size() as u64,
-            reason: first(&reason, MOST_REASON),
-            command: first(command.text(), MOST_BYTES),
+            reason: truncate(&reason, MAX_REASON_BYTES),
+            command: truncate(command.text(), MAX_COMMAND_BYTES),
         }
     }
 }
 
-fn first(text: &str, most: usize) -> String {
-    text[..text.floor_char_boundary(most)].to_owned()
+fn truncate(text: &str, limit: usize) -> String {
+    text[..text.floor_char_boundary(limit)].to_owned()
 }
 
 /// Stores `new`, up to the limit. Call in the transaction that skips them, so that a replay does not
 /// duplicate them.
-pub(crate) fn put(txn: &WriteTransaction, new: &[Quarantined]) -> Result<(), TxnError> {
+pub(crate) fn put(txn: &WriteTransaction, new: &[QuarantinedCommand]) -> Result<(), TxnError> {
     if new.is_empty() {
         return Ok(());
     }
-    let mut ledger: LedgerRecord = get_meta(txn, meta::QUARANTINE)?.unwrap_or_default();
-    let mut kept = txn.open_table(QUARANTINE)?;
+    let mut counts: QuarantineCounts = get_meta(txn, meta::QUARANTINE)?.unwrap_or_default();
+    let mut stored = txn.open_table(QUARANTINE)?;
     for one in new {
-        if ledger.kept >= MOST {
-            ledger.not_kept += 1;
-            ledger.last_not_kept = one.index;
+        if counts.stored >= MAX_QUARANTINED {
+            counts.dropped += 1;
+            counts.last_dropped = one.index;
             continue;
         }
         let value = encode(one, || format!("quarantined command {} of log entry {}", one.number, one.index))?;
-        kept.insert((one.index, one.number), value.as_slice())?;
-        ledger.kept += 1;
+        stored.insert((one.index, one.number), value.as_slice())?;
+        counts.stored += 1;
     }
-    drop(kept);
-    put_meta(txn, meta::QUARANTINE, &ledger)
+    drop(stored);
+    put_meta(txn, meta::QUARANTINE, &counts)
 }
 
-pub(crate) fn forget(txn: &WriteTransaction, index: u64) -> Result<(), TxnError> {
-    let Some(mut ledger) = get_meta::<LedgerRecord>(txn, meta::QUARANTINE)? else { return Ok(()) };
-    let mut kept = txn.open_table(QUARANTINE)?;
-    kept.retain(|(entry, _), _| entry > index)?;
-    ledger.kept = redb::ReadableTableMetadata::len(&kept)?;
-    drop(kept);
-    if ledger.last_not_kept <= index {
-        ledger.not_kept = 0;
+pub(crate) fn remove_up_to(txn: &WriteTransaction, index: u64) -> Result<(), TxnError> {
+    let Some(mut counts) = get_meta::<QuarantineCounts>(txn, meta::QUARANTINE)? else { return Ok(()) };
+    let mut stored = txn.open_table(QUARANTINE)?;
+    stored.retain(|(entry, _), _| entry > index)?;
+    counts.stored = redb::ReadableTableMetadata::len(&stored)?;
+    drop(stored);
+    if counts.last_dropped <= index {
+        counts.dropped = 0;
     }
-    put_meta(txn, meta::QUARANTINE, &ledger)
+    put_meta(txn, meta::QUARANTINE, &counts)
 }
 
 /// Returns the number of quarantined commands, including those not stored.
 pub(crate) fn count(txn: &impl Txn) -> Result<u64, TxnError> {
-    let ledger: LedgerRecord = get_meta(txn, meta::QUARANTINE)?.unwrap_or_default();
-    Ok(ledger.kept + ledger.not_kept)
+    let counts: QuarantineCounts = get_meta(txn, meta::QUARANTINE)?.unwrap_or_default();
+    Ok(counts.stored + counts.dropped)
 }
 
 /// Returns the stored commands in log order.
-pub(crate) fn all(txn: &ReadTransaction) -> Result<Vec<Quarantined>, TxnError> {
-    let kept = txn.open_table(QUARANTINE)?;
-    let read = kept.iter()?.map(|entry| {
+pub(crate) fn all(txn: &ReadTransaction) -> Result<Vec<QuarantinedCommand>, TxnError> {
+    let stored = txn.open_table(QUARANTINE)?;
+    let read = stored.iter()?.map(|entry| {
         let (key, value) = entry?;
         let (index, number) = key.value();
         decode(value.value(), || format!("quarantined command {number} of log entry {index}"))
@@ -133,9 +136,9 @@ pub(crate) fn all(txn: &ReadTransaction) -> Result<Vec<Quarantined>, TxnError> {
     read.collect()
 }
 
-pub(crate) fn report(new: &[Quarantined]) {
+pub(crate) fn report(new: &[QuarantinedCommand]) {
     for entry in new.chunk_by(|one, next| one.index == next.index) {
-        let Some(Quarantined { index, number, reason, .. }) = entry.first() else { continue };
+        let Some(QuarantinedCommand { index, number, reason, .. }) = entry.first() else { continue };
         tracing::error!(
             index,
             command = number,

@@ -3,7 +3,7 @@
 use crate::schema::records::{AppliedRecord, LogIdRecord, MembershipRecord, VoteRecord};
 use crate::schema::tables::{LOG, META, meta};
 use crate::state::apply::apply;
-use crate::state::change_feed::{Committed, Feed};
+use crate::state::change_feed::{ChangeFeed, CommittedChanges};
 use crate::state::initial_rows::InitialRows;
 use crate::storage::db::{Db, DbError, TxnError, get_meta, put_meta};
 use crate::storage::log_store::{entries, log_state};
@@ -13,10 +13,10 @@ use redb::{Durability, ReadableTableMetadata};
 use std::ops::Bound;
 use std::sync::Arc;
 
-const PORTION: usize = 4 << 20;
+const REPLAY_BATCH_BYTES: usize = 4 << 20;
 
 /// Replays the log, seeds the observer, and returns the naming rows.
-pub(crate) fn recover(db: &Arc<Db>, node: u64, feed: &Feed) -> Result<InitialRows, DbError> {
+pub(crate) fn recover(db: &Arc<Db>, node: u64, feed: &ChangeFeed) -> Result<InitialRows, DbError> {
     catch_up(db, node)?;
     feed.seed(db)?;
     InitialRows::read(db, feed)
@@ -61,7 +61,7 @@ pub(crate) fn close_gap(db: &Db, node: u64) -> Result<(), DbError> {
                 None => drop(txn.open_table(META)?.remove(key)?),
             }
         }
-        snapshot::forget(txn)
+        snapshot::invalidate(txn)
     })?;
     tracing::warn!(
         purged = purged.index,
@@ -81,19 +81,19 @@ pub(crate) fn step_down(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
     if memberships(db, &applied, next)?.iter().all(|membership| membership.is_only_voter(node)) {
         return Ok(());
     }
-    db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote.given_up()))
+    db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote.uncommitted()))
 }
 
 /// Applies log entries up to `end` and returns their changes.
-pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<Committed>, DbError> {
+pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<CommittedChanges>, DbError> {
     let mut committed = Vec::new();
     let mut next = applied_index(db)?.map_or(0, |last| last + 1);
     while next <= end {
         let range = (Bound::Included(next), Bound::Included(end));
-        let portion = db.read(|txn| entries(txn, range, PORTION))?;
-        let Some(last) = portion.last().map(|entry| entry.log_id.index) else { break };
+        let batch = db.read(|txn| entries(txn, range, REPLAY_BATCH_BYTES))?;
+        let Some(last) = batch.last().map(|entry| entry.log_id.index) else { break };
         tracing::info!(from = next, to = last, "replaying log entries");
-        committed.extend(apply(db, portion, &|_| true)?.committed);
+        committed.extend(apply(db, batch, &|_| true)?.committed);
         next = last + 1;
     }
     Ok(committed)

@@ -2,8 +2,8 @@
 
 use crate::storage::db::TxnError;
 use crate::storage::rows::{self, LatestRows};
-use crate::storage::write_back::Waiting;
-use muster_core::persist::{Change, Row, RowKey, Rows};
+use crate::storage::write_back::DirtyRows;
+use muster_core::persist::{Row, RowChange, RowKey, Rows};
 use redb::ReadTransaction;
 
 /// Returns the row `key`, with its chunks joined.
@@ -16,23 +16,23 @@ pub(crate) fn joined_row(rows: &LatestRows<'_>, key: &RowKey) -> Result<Option<R
     }
 }
 
-/// [`rows::each`], with chunks joined.
+/// [`rows::for_each`], with chunks joined.
 pub(crate) fn each_joined<E>(
     txn: &ReadTransaction,
-    mut see: impl FnMut(&Change) -> Result<(), E>,
+    mut visit: impl FnMut(&RowChange) -> Result<(), E>,
 ) -> Result<Result<(), E>, TxnError> {
-    let settled = Waiting::default();
-    let all = LatestRows::new(&settled, txn)?;
+    let empty_cache = DirtyRows::default();
+    let all = LatestRows::new(&empty_cache, txn)?;
     // The outer error is a read error; the inner one comes from `visit`.
-    let seen = rows::each(txn, |change| match &change.row {
+    let seen = rows::for_each(txn, |change| match &change.row {
         Some(Row::Chunked(_)) => {
             let row = joined_row(&all, &change.key).map_err(Err)?;
-            see(&Change { key: change.key.clone(), row }).map_err(Ok)
+            visit(&RowChange { key: change.key.clone(), row }).map_err(Ok)
         }
-        _ => see(change).map_err(Ok),
+        _ => visit(change).map_err(Ok),
     });
     match seen? {
         Ok(()) => Ok(Ok(())),
-        Err(refused) => refused.map(Err),
+        Err(rejected) => rejected.map(Err),
     }
 }

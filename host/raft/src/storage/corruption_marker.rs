@@ -72,7 +72,7 @@ pub(crate) fn recorded(path: &Path) -> io::Result<Option<String>> {
 }
 
 /// Removes the marker of a data file that no longer exists.
-pub(crate) fn forget(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_marker(path: &Path) -> io::Result<()> {
     match fs::remove_file(marker_path(path)) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         Ok(()) | Err(_) => Ok(()),

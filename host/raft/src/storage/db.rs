@@ -13,8 +13,8 @@ use crate::storage::corruption_marker::CorruptionFlag;
 pub(crate) use crate::storage::db_error::{DbError, TxnError};
 use crate::storage::file::CommitCounter;
 pub(crate) use crate::storage::json_values::{Txn, decode, encode, get_meta, put_meta};
-use crate::storage::snapshot_files::Copies;
-use crate::storage::write_back::Late;
+use crate::storage::snapshot_files::SnapshotFiles;
+use crate::storage::write_back::WriteBackCache;
 use redb::{Database, Durability, ReadTransaction, ReadableDatabase, WriteTransaction};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -24,16 +24,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 /// Bytes of the file kept in memory, each of which takes nearly two there. Rows are read from it when they change and at a
 /// start, no query does: redb's own default of 1 GiB would only grow with the file. A transaction may change half of it; of a
-/// larger one redb writes each page twice. That is enough for most of what [`late`](crate::storage::write_back) lets wait.
+/// larger one redb writes each page twice. That is enough for most of what [`write_back`](crate::storage::write_back) lets wait.
 ///
 /// Unit tests have no cache, so that their small files are read from the disk, as large ones are.
-const CACHE: usize = if cfg!(test) { 0 } else { 16 << 20 };
+const CACHE_BYTES: usize = if cfg!(test) { 0 } else { 16 << 20 };
 
 /// The open file, shared by the log, the rows and the snapshots.
 #[derive(Debug)]
 pub(crate) struct Db {
     path: PathBuf,
-    copies: Copies,
+    snapshot_files: SnapshotFiles,
     /// Detects that the file was replaced. `None` for other storage backends.
     file: Mutex<Option<FileId>>,
     /// None once closed.
@@ -43,7 +43,7 @@ pub(crate) struct Db {
     commit_counter: Mutex<Option<CommitCounter>>,
     /// Cached number of quarantined commands.
     quarantined: AtomicU64,
-    late: Late,
+    write_back: WriteBackCache,
 }
 
 impl Db {
@@ -67,7 +67,7 @@ impl Db {
     pub(crate) fn is_in_place(&self) -> bool {
         let file = *self.file.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(file) = file else { return true };
-        match FileId::of(&self.path) {
+        match FileId::from_path(&self.path) {
             Ok(found) => found == file,
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         }
@@ -79,7 +79,7 @@ impl Db {
         durability: Durability,
         work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
-        self.settle()?;
+        self.flush()?;
         self.write_file(durability, work)
     }
 
@@ -89,7 +89,7 @@ impl Db {
         durability: Durability,
         work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
-        self.with(|database| {
+        self.with_database(|database| {
             let mut txn = database.begin_write()?;
             txn.set_durability(durability)?;
             let value = work(&txn)?;
@@ -110,7 +110,7 @@ impl Db {
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
-        self.settle()?;
+        self.flush()?;
         self.read_file(work)
     }
 
@@ -119,23 +119,23 @@ impl Db {
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
-        self.with(|database| work(&database.begin_read()?))
+        self.with_database(|database| work(&database.begin_read()?))
     }
 
     /// A view of the state after the last commit, which later commits do not change.
-    pub(crate) fn view(self: &Arc<Self>) -> Result<View, DbError> {
-        self.settle()?;
-        let txn = self.with(|database| Ok(database.begin_read()?))?;
-        Ok(View { db: self.clone(), txn })
+    pub(crate) fn view(self: &Arc<Self>) -> Result<ReadView, DbError> {
+        self.flush()?;
+        let txn = self.with_database(|database| Ok(database.begin_read()?))?;
+        Ok(ReadView { db: self.clone(), txn })
     }
 
-    pub(crate) fn alone<T>(
+    pub(crate) fn with_exclusive<T>(
         &self,
         work: impl FnOnce(&mut Database) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
         match &mut *database {
-            Some(database) => work(database).map_err(|error| self.name(error)),
+            Some(database) => work(database).map_err(|error| self.annotate(error)),
             None => Err(DbError::Closed { path: self.path_text() }),
         }
     }
@@ -147,17 +147,17 @@ impl Db {
 
     /// Makes everything durable and closes the file. Later calls fail, running ones are waited for.
     pub(crate) fn close(&self) -> Result<(), DbError> {
-        let settled = self.settle();
-        self.late.forget(&self.turn());
+        let flushed = self.flush();
+        self.write_back.clear(&self.lock_apply());
         let database = self.database.write().unwrap_or_else(PoisonError::into_inner).take();
-        let closed = database.map_or(Ok(()), Database::close).map_err(|error| self.name(error.into()));
+        let closed = database.map_or(Ok(()), Database::close).map_err(|error| self.annotate(error.into()));
         self.commit_counter().take();
         // A corrupt file takes no writes, which has been reported.
-        if self.corruption.get().is_some() { Ok(()) } else { closed.and(settled) }
+        if self.corruption.get().is_some() { Ok(()) } else { closed.and(flushed) }
     }
 
-    pub(crate) fn copies(&self) -> &Copies {
-        &self.copies
+    pub(crate) fn snapshot_files(&self) -> &SnapshotFiles {
+        &self.snapshot_files
     }
 
     pub(crate) fn quarantined(&self) -> u64 {
@@ -168,17 +168,17 @@ impl Db {
         self.quarantined.store(count, Ordering::Relaxed);
     }
 
-    fn with<T>(&self, work: impl FnOnce(&Database) -> Result<T, TxnError>) -> Result<T, DbError> {
+    fn with_database<T>(&self, work: impl FnOnce(&Database) -> Result<T, TxnError>) -> Result<T, DbError> {
         self.ensure_intact()?;
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
         match &*database {
-            Some(database) => work(database).map_err(|error| self.name(error)),
+            Some(database) => work(database).map_err(|error| self.annotate(error)),
             None => Err(DbError::Closed { path: self.path_text() }),
         }
     }
 
     /// Adds the name of the file to `error`. Every failed transaction passes here, so this is where corruption is recorded.
-    pub(crate) fn name(&self, error: TxnError) -> DbError {
+    pub(crate) fn annotate(&self, error: TxnError) -> DbError {
         let path = self.path_text();
         let error = match error {
             TxnError::Redb(source) => DbError::Redb { path, source },
@@ -215,7 +215,7 @@ struct FileId {
 }
 
 impl FileId {
-    fn of(path: &Path) -> io::Result<Self> {
+    fn from_path(path: &Path) -> io::Result<Self> {
         let metadata = std::fs::metadata(path)?;
         Ok(Self { device: metadata.dev(), inode: metadata.ino() })
     }
@@ -223,18 +223,18 @@ impl FileId {
 
 /// A point-in-time view of the file.
 #[derive(Debug)]
-pub(crate) struct View {
+pub(crate) struct ReadView {
     db: Arc<Db>,
     txn: ReadTransaction,
 }
 
-impl View {
+impl ReadView {
     pub(crate) fn read<T>(
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
         self.db.ensure_intact()?;
-        work(&self.txn).map_err(|error| self.db.name(error))
+        work(&self.txn).map_err(|error| self.db.annotate(error))
     }
 }
 

@@ -57,6 +57,6 @@ impl From<DbError> for OpenError {
 }
 
 /// Wraps an I/O error of an auxiliary file.
-pub(crate) fn broken(error: io::Error) -> TxnError {
+pub(crate) fn io_error(error: io::Error) -> TxnError {
     TxnError::from(redb::StorageError::from(error))
 }

@@ -6,20 +6,20 @@ use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Holds a few of the largest entries.
-const MOST: usize = 1 << 20;
+const MAX_CACHED_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]
-pub(crate) struct Recent(Mutex<Entries>);
+pub(crate) struct LogCache(Mutex<CachedEntries>);
 
 #[derive(Debug, Default)]
-struct Entries {
+struct CachedEntries {
     /// In order and without a gap, each with its bytes in the log.
     all: VecDeque<(Entry, usize)>,
     bytes: usize,
 }
 
-impl Recent {
-    fn entries(&self) -> MutexGuard<'_, Entries> {
+impl LogCache {
+    fn entries(&self) -> MutexGuard<'_, CachedEntries> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -29,19 +29,19 @@ impl Recent {
         let mut entries = self.entries();
         entries.truncate(first);
         if entries.all.back().is_some_and(|(last, _)| last.log_id.index + 1 != first) {
-            *entries = Entries::default();
+            *entries = CachedEntries::default();
         }
         entries.bytes += new.iter().map(|(_, bytes)| bytes).sum::<usize>();
         entries.all.extend(new);
-        while entries.bytes > MOST {
-            entries.forget_first();
+        while entries.bytes > MAX_CACHED_BYTES {
+            entries.evict_oldest();
         }
     }
 
     pub(crate) fn purge(&self, upto: u64) {
         let mut entries = self.entries();
         while entries.all.front().is_some_and(|(first, _)| first.log_id.index <= upto) {
-            entries.forget_first();
+            entries.evict_oldest();
         }
     }
 
@@ -51,7 +51,7 @@ impl Recent {
 
     /// Returns the entries of `range` that fit into `limit` bytes, but at least one. Returns `None` unless
     /// the whole range is cached.
-    pub(crate) fn get(&self, range: (Bound<u64>, Bound<u64>), most: usize) -> Option<Vec<Entry>> {
+    pub(crate) fn get(&self, range: (Bound<u64>, Bound<u64>), limit: usize) -> Option<Vec<Entry>> {
         let (Bound::Included(start), Bound::Excluded(end)) = range else { return None };
         let entries = self.entries();
         let (first, last) = (entries.all.front()?.0.log_id.index, entries.all.back()?.0.log_id.index);
@@ -60,18 +60,18 @@ impl Recent {
         }
         let wanted =
             entries.all.range(usize::try_from(start - first).ok()?..usize::try_from(end - first).ok()?);
-        let mut room = most;
+        let mut remaining = limit;
         let fitting = wanted.enumerate().take_while(|(at, (_, bytes))| {
-            let fits = *at == 0 || *bytes <= room;
-            room = room.saturating_sub(*bytes);
+            let fits = *at == 0 || *bytes <= remaining;
+            remaining = remaining.saturating_sub(*bytes);
             fits
         });
         Some(fitting.map(|(_, (entry, _))| entry.clone()).collect())
     }
 }
 
-impl Entries {
-    fn forget_first(&mut self) {
+impl CachedEntries {
+    fn evict_oldest(&mut self) {
         self.bytes -= self.all.pop_front().map_or(0, |(_, bytes)| bytes);
     }
 
@@ -92,36 +92,36 @@ mod tests {
         Entry { log_id: LogId::new(CommittedLeaderId::new(term, 1), index), payload: EntryPayload::Blank }
     }
 
-    fn found(recent: &Recent, start: u64, end: u64, most: usize) -> Option<Vec<(u64, u64)>> {
-        let found = recent.get((Bound::Included(start), Bound::Excluded(end)), most)?;
+    fn found(cache: &LogCache, start: u64, end: u64, limit: usize) -> Option<Vec<(u64, u64)>> {
+        let found = cache.get((Bound::Included(start), Bound::Excluded(end)), limit)?;
         Some(found.iter().map(|entry| (entry.log_id.leader_id.term, entry.log_id.index)).collect())
     }
 
     #[test]
-    fn the_newest_are_what_the_log_ends_with() {
-        let recent = Recent::default();
+    fn cache_mirrors_the_log_tail() {
+        let cache = LogCache::default();
         let append = |term, indexes: std::ops::Range<u64>, bytes| {
-            recent.append(indexes.map(|index| (entry(term, index), bytes)).collect());
+            cache.append(indexes.map(|index| (entry(term, index), bytes)).collect());
         };
         append(1, 5..9, 100);
-        assert_eq!(found(&recent, 5, 7, usize::MAX), Some(vec![(1, 5), (1, 6)]));
-        assert_eq!(found(&recent, 6, 9, 250), Some(vec![(1, 6), (1, 7)]));
-        assert_eq!(found(&recent, 6, 9, 0), Some(vec![(1, 6)]), "at least one");
+        assert_eq!(found(&cache, 5, 7, usize::MAX), Some(vec![(1, 5), (1, 6)]));
+        assert_eq!(found(&cache, 6, 9, 250), Some(vec![(1, 6), (1, 7)]));
+        assert_eq!(found(&cache, 6, 9, 0), Some(vec![(1, 6)]), "at least one");
         for (start, end) in [(4, 6), (8, 10), (7, 7)] {
-            assert_eq!(found(&recent, start, end, usize::MAX), None, "{start} to {end} is for the file");
+            assert_eq!(found(&cache, start, end, usize::MAX), None, "{start} to {end} is for the file");
         }
         append(2, 7..8, 100);
-        assert_eq!(found(&recent, 6, 8, usize::MAX), Some(vec![(1, 6), (2, 7)]), "written again");
-        assert_eq!(found(&recent, 8, 9, usize::MAX), None, "and no longer after it");
-        recent.truncate(6);
-        assert_eq!(found(&recent, 5, 6, usize::MAX), Some(vec![(1, 5)]));
+        assert_eq!(found(&cache, 6, 8, usize::MAX), Some(vec![(1, 6), (2, 7)]), "written again");
+        assert_eq!(found(&cache, 8, 9, usize::MAX), None, "and no longer after it");
+        cache.truncate(6);
+        assert_eq!(found(&cache, 5, 6, usize::MAX), Some(vec![(1, 5)]));
         append(3, 9..11, 100);
-        assert_eq!((found(&recent, 5, 6, 0), found(&recent, 9, 10, 0)), (None, Some(vec![(3, 9)])), "a gap");
-        append(3, 11..14, MOST / 2);
-        assert_eq!((found(&recent, 11, 12, 0), found(&recent, 12, 13, 0)), (None, Some(vec![(3, 12)])));
-        recent.purge(12);
-        assert_eq!((found(&recent, 12, 13, 0), found(&recent, 13, 14, 0)), (None, Some(vec![(3, 13)])));
-        append(3, 14..15, MOST + 1);
-        assert_eq!(found(&recent, 14, 15, 0), None, "too large");
+        assert_eq!((found(&cache, 5, 6, 0), found(&cache, 9, 10, 0)), (None, Some(vec![(3, 9)])), "a gap");
+        append(3, 11..14, MAX_CACHED_BYTES / 2);
+        assert_eq!((found(&cache, 11, 12, 0), found(&cache, 12, 13, 0)), (None, Some(vec![(3, 12)])));
+        cache.purge(12);
+        assert_eq!((found(&cache, 12, 13, 0), found(&cache, 13, 14, 0)), (None, Some(vec![(3, 13)])));
+        append(3, 14..15, MAX_CACHED_BYTES + 1);
+        assert_eq!(found(&cache, 14, 15, 0), None, "too large");
     }
 }

@@ -11,7 +11,7 @@ use crate::schema::records::{AppliedRecord, EntryRecord, LogIdRecord, VoteRecord
 use crate::schema::tables::{LOG, meta};
 use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, blocking, decode, encode, get_meta, put_meta};
-use crate::storage::log_cache::Recent;
+use crate::storage::log_cache::LogCache;
 use crate::types::{Entry, LogId, StorageError, StorageIOError, TypeConfig, Vote};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, LogState, OptionalSend, RaftLogReader};
@@ -25,9 +25,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Small enough for heartbeats to interleave on a slow link.
-const PORTION: usize = 512 << 10;
+const REPLICATION_BATCH_BYTES: usize = 512 << 10;
 /// The log may exceed its size limit by this much per start.
-const UNMEASURED: u64 = 256 << 10;
+const MEASURE_AFTER_BYTES: u64 = 256 << 10;
 
 /// The log and the vote of this node. Clones are the same log.
 #[derive(Clone, Debug)]
@@ -38,11 +38,11 @@ pub(crate) struct LogStore {
     committed: Arc<Mutex<Option<LogIdRecord>>>,
     /// The last entry that Raft has purged, which the file may still have.
     purged: Arc<Mutex<Option<LogId>>>,
-    writing: Arc<Mutex<Option<Instant>>>,
-    sizes: Arc<Sizes>,
+    write_started: Arc<Mutex<Option<Instant>>>,
+    sizes: Arc<EntrySizes>,
     /// Whether `sizes` includes the entries from before this start.
     is_measured: Arc<AtomicBool>,
-    recent: Arc<Recent>,
+    cache: Arc<LogCache>,
 }
 
 impl LogStore {
@@ -51,17 +51,17 @@ impl LogStore {
             db,
             committed: Arc::default(),
             purged: Arc::default(),
-            writing: Arc::default(),
+            write_started: Arc::default(),
             sizes: Arc::default(),
             is_measured: Arc::default(),
-            recent: Arc::default(),
+            cache: Arc::default(),
         }
     }
 
     /// Measures the existing log once. This reads all of it, so it is deferred until the log has grown by
-    /// [`UNMEASURED`].
+    /// [`MEASURE_AFTER_BYTES`].
     pub(crate) async fn measure(&self) -> Result<(), DbError> {
-        if self.is_measured.load(Ordering::Relaxed) || self.sizes.after(None) < UNMEASURED {
+        if self.is_measured.load(Ordering::Relaxed) || self.sizes.after(None) < MEASURE_AFTER_BYTES {
             return Ok(());
         }
         let sizes = blocking(&self.db, |db| {
@@ -79,12 +79,12 @@ impl LogStore {
         Ok(())
     }
 
-    pub(crate) fn sizes(&self) -> &Sizes {
+    pub(crate) fn sizes(&self) -> &EntrySizes {
         &self.sizes
     }
 
-    pub(crate) fn writing_for(&self) -> Option<Duration> {
-        self.writing.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
+    pub(crate) fn current_write_duration(&self) -> Option<Duration> {
+        self.write_started.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
     }
 
     /// Runs `work` in a durable transaction, tracking how long it blocks Raft.
@@ -92,7 +92,7 @@ impl LogStore {
         &self,
         work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError> + Send + 'static,
     ) -> Result<T, DbError> {
-        let set = |since| *self.writing.lock().unwrap_or_else(PoisonError::into_inner) = since;
+        let set = |since| *self.write_started.lock().unwrap_or_else(PoisonError::into_inner) = since;
         set(Some(Instant::now()));
         let written = blocking(&self.db, move |db| db.write_file(Durability::Immediate, work)).await;
         set(None);
@@ -110,16 +110,16 @@ impl LogStore {
     async fn read_range(
         &self,
         range: (Bound<u64>, Bound<u64>),
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<Entry>, StorageError> {
-        if let Some(recent) = self.recent.get(range, most) {
-            return Ok(recent);
+        if let Some(cache) = self.cache.get(range, limit) {
+            return Ok(cache);
         }
         let purged = self.purged().map(|id| id.index);
         let hidden = purged.filter(|purged| (range.0, Bound::Unbounded).contains(purged));
         let range = (hidden.map_or(range.0, Bound::Excluded), range.1);
-        let read = blocking(&self.db, move |db| db.read_file(|txn| entries(txn, range, most))).await;
-        read.map_err(|error| StorageIOError::read_logs(any(&error)).into())
+        let read = blocking(&self.db, move |db| db.read_file(|txn| entries(txn, range, limit))).await;
+        read.map_err(|error| StorageIOError::read_logs(any_error(&error)).into())
     }
 }
 
@@ -132,7 +132,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
-        self.read_range((Bound::Included(start), Bound::Excluded(end)), PORTION).await
+        self.read_range((Bound::Included(start), Bound::Excluded(end)), REPLICATION_BATCH_BYTES).await
     }
 }
 
@@ -141,7 +141,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
         let read = blocking(&self.db, |db| db.read_file(log_state)).await;
-        let state = read.map_err(|error| StorageIOError::read_logs(any(&error)))?;
+        let state = read.map_err(|error| StorageIOError::read_logs(any_error(&error)))?;
         let purged = *self.purged();
         Ok(LogState {
             last_purged_log_id: state.last_purged_log_id.max(purged),
@@ -156,12 +156,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
         let record = VoteRecord::from(vote);
         let saved = self.write(move |txn| put_meta(txn, meta::VOTE, &record)).await;
-        saved.map_err(|error| StorageIOError::write_vote(any(&error)).into())
+        saved.map_err(|error| StorageIOError::write_vote(any_error(&error)).into())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         let read = blocking(&self.db, |db| db.read_file(|txn| get_meta::<VoteRecord>(txn, meta::VOTE))).await;
-        let vote = read.map_err(|error| StorageIOError::read_vote(any(&error)))?;
+        let vote = read.map_err(|error| StorageIOError::read_vote(any_error(&error)))?;
         Ok(vote.map(Into::into))
     }
 
@@ -176,7 +176,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         let read =
             blocking(&self.db, |db| db.read_file(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED))).await;
-        let committed = read.map_err(|error| StorageIOError::read_logs(any(&error)))?;
+        let committed = read.map_err(|error| StorageIOError::read_logs(any_error(&error)))?;
         Ok(committed.map(Into::into))
     }
 
@@ -188,9 +188,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let committed = self.unwritten_commit();
         let written = self.write(move |txn| insert(txn, entries, committed)).await;
-        let written = written.map_err(|error| StorageIOError::write_logs(any(&error)))?;
+        let written = written.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
         self.sizes.append(written.iter().map(|(entry, bytes)| (entry.log_id.index, *bytes)).collect());
-        self.recent.append(written);
+        self.cache.append(written);
         callback.log_io_completed(Ok(()));
         Ok(())
     }
@@ -201,9 +201,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             Ok(())
         };
         let done = self.write(cut).await;
-        done.map_err(|error| StorageIOError::write_logs(any(&error)))?;
+        done.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
         self.sizes.truncate(since.index);
-        self.recent.truncate(since.index);
+        self.cache.truncate(since.index);
         Ok(())
     }
 
@@ -215,19 +215,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         };
         // Flushes first: dirty rows would be replayed from these entries.
         let done = blocking(&self.db, move |db| db.write(Durability::None, cut)).await;
-        done.map_err(|error| StorageIOError::write_logs(any(&error)))?;
+        done.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
         *self.purged() = Some(upto);
         self.sizes.purge(upto.index);
-        self.recent.purge(upto.index);
+        self.cache.purge(upto.index);
         Ok(())
     }
 }
 
 /// Index and bytes of each entry in the log, in order.
 #[derive(Debug, Default)]
-pub(crate) struct Sizes(Mutex<VecDeque<(u64, usize)>>);
+pub(crate) struct EntrySizes(Mutex<VecDeque<(u64, usize)>>);
 
-impl Sizes {
+impl EntrySizes {
     fn all(&self) -> MutexGuard<'_, VecDeque<(u64, usize)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -270,15 +270,15 @@ impl Sizes {
     }
 
     /// Returns the index to purge up to, so that at most `limit` bytes up to `end` remain.
-    pub(crate) fn surplus(&self, end: u64, most: u64) -> Option<u64> {
+    pub(crate) fn purge_point(&self, end: u64, limit: u64) -> Option<u64> {
         let all = self.all();
         let mut kept = 0;
         let covered = all.iter().rev().filter(|(index, _)| *index <= end);
-        let mut surplus = covered.skip_while(|(_, bytes)| {
+        let mut purge_point = covered.skip_while(|(_, bytes)| {
             kept += *bytes as u64;
-            kept <= most
+            kept <= limit
         });
-        surplus.next().map(|(index, _)| *index)
+        purge_point.next().map(|(index, _)| *index)
     }
 }
 
@@ -286,7 +286,7 @@ impl Sizes {
 pub(crate) fn entries(
     txn: &ReadTransaction,
     range: (Bound<u64>, Bound<u64>),
-    most: usize,
+    limit: usize,
 ) -> Result<Vec<Entry>, TxnError> {
     if is_empty(range) {
         return Ok(Vec::new());
@@ -296,16 +296,16 @@ pub(crate) fn entries(
     for entry in txn.open_table(LOG)?.range(range)? {
         let (index, value) = entry?;
         bytes += value.value().len();
-        if bytes > most && !entries.is_empty() {
+        if bytes > limit && !entries.is_empty() {
             break;
         }
-        entries.push(entry_of(index.value(), value.value())?);
+        entries.push(decode_entry(index.value(), value.value())?);
     }
     Ok(entries)
 }
 
 /// Verifies and decodes the value stored under `index`.
-pub(crate) fn entry_of(index: u64, stored: &[u8]) -> Result<Entry, TxnError> {
+pub(crate) fn decode_entry(index: u64, stored: &[u8]) -> Result<Entry, TxnError> {
     let name = || format!("log entry {index}");
     let payload = checksum::verify(&index.to_le_bytes(), stored, name)?;
     decode::<EntryRecord>(payload, name).map(Entry::from)
@@ -323,7 +323,7 @@ pub(crate) fn purge(txn: &WriteTransaction, upto: LogIdRecord) -> Result<(), Txn
 pub(crate) fn log_state(txn: &ReadTransaction) -> Result<LogState<TypeConfig>, TxnError> {
     let purged = get_meta::<LogIdRecord>(txn, meta::PURGED)?.map(LogId::from);
     let last = match txn.open_table(LOG)?.last()? {
-        Some((index, value)) => Some(entry_of(index.value(), value.value())?.log_id),
+        Some((index, value)) => Some(decode_entry(index.value(), value.value())?.log_id),
         None => purged,
     };
     Ok(LogState { last_purged_log_id: purged, last_log_id: last })
@@ -365,7 +365,7 @@ fn is_empty((start, end): (Bound<u64>, Bound<u64>)) -> bool {
     }
 }
 
-fn any(error: &DbError) -> AnyError {
+fn any_error(error: &DbError) -> AnyError {
     AnyError::new(error)
 }
 
@@ -374,12 +374,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_knows_its_size_through_all_that_happens_to_it() {
-        let sizes = Sizes::default();
+    fn sizes_track_append_truncate_and_purge() {
+        let sizes = EntrySizes::default();
         sizes.append((1..=10).map(|index| (index, 100)).collect());
         assert_eq!((sizes.after(None), sizes.after(Some(7)), sizes.after(Some(10))), (1_000, 300, 0));
         assert_eq!(
-            (sizes.surplus(8, 250), sizes.surplus(8, 800), sizes.surplus(0, 0)),
+            (sizes.purge_point(8, 250), sizes.purge_point(8, 800), sizes.purge_point(0, 0)),
             (Some(6), None, None)
         );
         sizes.truncate(9);
@@ -389,8 +389,8 @@ mod tests {
     }
 
     #[test]
-    fn what_the_file_had_counts_once_beside_what_was_appended_meanwhile() {
-        let sizes = Sizes::default();
+    fn measured_and_appended_entries_count_once() {
+        let sizes = EntrySizes::default();
         sizes.append(vec![(3, 1), (4, 1)]);
         sizes.prepend((1..=3).map(|index| (index, 100)).collect());
         assert_eq!((sizes.after(None), sizes.after(Some(2))), (202, 2));

@@ -5,7 +5,7 @@
 //! then, values with and without a checksum are both readable.
 
 use crate::schema::tables::{FORMAT, LOG, META, ROWS, meta};
-use crate::space::free_space::Room;
+use crate::space::free_space::DiskSpace;
 use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, Txn, TxnError};
 use redb::{Durability, Key, ReadableTable, TableDefinition, WriteTransaction};
@@ -40,7 +40,7 @@ impl Db {
     /// Returns whether the whole table was migrated.
     fn migrate_table<K: Key + 'static>(&self, table: ValueTable<K>) -> Result<bool, DbError> {
         let (mut after, mut batches) = (None, 0_u64);
-        while !Room::of(self.path()).is_ok_and(Room::is_short) {
+        while !DiskSpace::measure(self.path()).is_ok_and(DiskSpace::is_low) {
             after = self.write(Durability::Immediate, |txn| migrate_batch(txn, table, after.as_deref()))?;
             if after.is_none() {
                 return Ok(true);

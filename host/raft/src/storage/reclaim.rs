@@ -11,7 +11,7 @@ const ROW_FRAMING: u64 = 8;
 
 /// Sizes in bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Contents {
+pub(crate) struct ContentSizes {
     /// A snapshot of the rows as they are.
     pub(crate) rows: u64,
     pub(crate) log: u64,
@@ -26,13 +26,14 @@ impl Db {
     }
 
     /// Reads the whole file.
-    pub(crate) fn contents(&self) -> Result<Contents, DbError> {
+    pub(crate) fn contents(&self) -> Result<ContentSizes, DbError> {
         self.read(|txn| {
             let rows = txn.open_table(ROWS)?;
-            Ok(Contents {
+            Ok(ContentSizes {
                 rows: rows.stats()?.stored_bytes() + ROW_FRAMING * rows.len()?,
                 log: txn.open_table(LOG)?.stats()?.stored_bytes(),
-                snapshot: get_meta::<SnapshotRecord>(txn, meta::COPY)?.map_or(0, |record| record.bytes),
+                snapshot: get_meta::<SnapshotRecord>(txn, meta::SNAPSHOT_FILE)?
+                    .map_or(0, |record| record.bytes),
             })
         })
     }
@@ -49,7 +50,7 @@ impl Db {
     /// Compacts the file, blocking all reads and writes. Returns `false` if a backup or snapshot is reading
     /// it.
     pub(crate) fn compact(&self) -> Result<bool, DbError> {
-        self.alone(|database| match database.compact() {
+        self.with_exclusive(|database| match database.compact() {
             Ok(_) => Ok(true),
             Err(CompactionError::TransactionInProgress) => Ok(false),
             Err(error) => Err(TxnError::from(error)),

@@ -2,16 +2,16 @@
 
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{
-    ROWS, instances_of, overlays_of, parse_row_key, past_of, past_places, row_key, since_level_1,
-    since_level_3, since_level_4, since_level_6,
+    ROWS, history_index_range, history_range, instance_range, overlay_range, parse_row_key, row_key,
+    since_level_1, since_level_3, since_level_4, since_level_6,
 };
 use crate::storage::checksum;
 use crate::storage::db_error::TxnError;
 use crate::storage::json_values::{decode, encode};
-use crate::storage::write_back::{Applying, Layer, Waiting};
+use crate::storage::write_back::{AppliedRows, DirtyRows, RowLayer};
 use muster_core::config::ConfigKey;
 use muster_core::ids::ServiceKey;
-use muster_core::persist::{Change, Command, Reply, Row, RowKey, Rows, apply};
+use muster_core::persist::{Command, Reply, Row, RowChange, RowKey, Rows, apply};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table};
 use std::any::Any;
 use std::cell::Cell;
@@ -20,36 +20,36 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The latest rows: the write-back cache layered over the file.
 pub(crate) struct LatestRows<'a> {
-    waiting: &'a Waiting,
+    dirty: &'a DirtyRows,
     txn: &'a ReadTransaction,
     file: ReadOnlyTable<&'static [u8], &'static [u8]>,
 }
 
 impl<'a> LatestRows<'a> {
-    pub(crate) fn new(waiting: &'a Waiting, txn: &'a ReadTransaction) -> Result<Self, TxnError> {
-        Ok(Self { waiting, txn, file: txn.open_table(ROWS)? })
+    pub(crate) fn new(dirty: &'a DirtyRows, txn: &'a ReadTransaction) -> Result<Self, TxnError> {
+        Ok(Self { dirty, txn, file: txn.open_table(ROWS)? })
     }
 
     pub(crate) fn applied(&self) -> Result<AppliedRecord, TxnError> {
-        self.waiting.applied(self.txn)
+        self.dirty.applied(self.txn)
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Row>, TxnError> {
-        match self.waiting.rows.get(key) {
-            Some(late) => late.as_deref().map(|value| decode(value, || name(key))).transpose(),
-            None => self.file.get(key)?.map(|value| row_of(key, value.value())).transpose(),
+        match self.dirty.rows.get(key) {
+            Some(cached) => cached.as_deref().map(|value| decode(value, || name(key))).transpose(),
+            None => self.file.get(key)?.map(|value| decode_row(key, value.value())).transpose(),
         }
     }
 
     /// Keys of `range`, each with whether its row is there.
-    fn keys(&self, range: &Range<Vec<u8>>) -> Result<impl Iterator<Item = KeyOf>, TxnError> {
+    fn keys(&self, range: &Range<Vec<u8>>) -> Result<impl Iterator<Item = KeyPresence>, TxnError> {
         let file = self.file.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
         let file = file.map(|entry| {
             let (key, value) = entry?;
             payload(key.value(), value.value())?;
             Ok((key.value().to_vec(), true))
         });
-        Ok(over(of(&self.waiting.rows, range), file))
+        Ok(merge_keys(layer_keys(&self.dirty.rows, range), file))
     }
 }
 
@@ -61,34 +61,34 @@ impl Rows for LatestRows<'_> {
     }
 
     fn instances_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, TxnError> {
-        there(self.keys(&instances_of(service))?, usize::MAX)
+        live_keys(self.keys(&instance_range(service))?, usize::MAX)
     }
 
     fn overlays_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, TxnError> {
-        there(self.keys(&overlays_of(service))?, usize::MAX)
+        live_keys(self.keys(&overlay_range(service))?, usize::MAX)
     }
 
-    fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, TxnError> {
-        there(self.keys(&past_places(self.waiting.oldest_past))?, most)
+    fn oldest_history(&self, limit: usize) -> Result<Vec<RowKey>, TxnError> {
+        live_keys(self.keys(&history_index_range(self.dirty.oldest_history))?, limit)
     }
 
-    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, TxnError> {
-        there(self.keys(&past_of(config))?, most)
+    fn history_of(&self, config: &ConfigKey, limit: usize) -> Result<Vec<RowKey>, TxnError> {
+        live_keys(self.keys(&history_range(config))?, limit)
     }
 }
 
 /// A key, and whether its row is there.
-type KeyOf = Result<(Vec<u8>, bool), TxnError>;
+type KeyPresence = Result<(Vec<u8>, bool), TxnError>;
 
-fn of(layer: &Layer, range: &Range<Vec<u8>>) -> impl Iterator<Item = (Vec<u8>, bool)> {
+fn layer_keys(layer: &RowLayer, range: &Range<Vec<u8>>) -> impl Iterator<Item = (Vec<u8>, bool)> {
     layer.range(range.clone()).map(|(key, value)| (key.clone(), value.is_some()))
 }
 
 /// Merges the sorted keys of two layers; the upper one wins.
-fn over(
+fn merge_keys(
     upper: impl Iterator<Item = (Vec<u8>, bool)>,
-    lower: impl Iterator<Item = KeyOf>,
-) -> impl Iterator<Item = KeyOf> {
+    lower: impl Iterator<Item = KeyPresence>,
+) -> impl Iterator<Item = KeyPresence> {
     let (mut upper, mut lower) = (upper.peekable(), lower.peekable());
     std::iter::from_fn(move || match (upper.peek(), lower.peek()) {
         (Some((above, _)), Some(Ok((below, _)))) if below < above => lower.next(),
@@ -103,42 +103,48 @@ fn over(
     })
 }
 
-fn there(keys: impl Iterator<Item = KeyOf>, most: usize) -> Result<Vec<RowKey>, TxnError> {
-    let there = keys.filter(|key| !matches!(key, Ok((_, false))));
-    there.take(most).map(|key| key_of(&key?.0)).collect()
+fn live_keys(keys: impl Iterator<Item = KeyPresence>, limit: usize) -> Result<Vec<RowKey>, TxnError> {
+    let live_keys = keys.filter(|key| !matches!(key, Ok((_, false))));
+    live_keys.take(limit).map(|key| decode_key(&key?.0)).collect()
 }
 
 /// The rows while entries are applied. Later commands see earlier changes.
-pub(crate) struct OpenRows<'a> {
+pub(crate) struct StagedRows<'a> {
     before: &'a LatestRows<'a>,
-    new: Layer,
+    new: RowLayer,
     /// Lower bound for history record numbers.
-    oldest_past: Cell<u64>,
+    oldest_history: Cell<u64>,
     /// Held decoded, since every configuration change reads and writes them.
-    counters: Option<Change>,
+    counters: Option<RowChange>,
     /// Whether the file is being read at this moment.
     reading: Cell<bool>,
 }
 
 /// A command's result and changes, or the reason to quarantine it.
-pub(crate) type Ran = Result<(Reply, Vec<Change>), String>;
+pub(crate) type CommandResult = Result<(Reply, Vec<RowChange>), String>;
 
-impl<'a> OpenRows<'a> {
+impl<'a> StagedRows<'a> {
     pub(crate) fn new(before: &'a LatestRows<'a>) -> Self {
-        let oldest_past = Cell::new(before.waiting.oldest_past);
-        Self { before, new: Layer::new(), oldest_past, counters: None, reading: Cell::new(false) }
+        let oldest_past = Cell::new(before.dirty.oldest_history);
+        Self {
+            before,
+            new: RowLayer::new(),
+            oldest_history: oldest_past,
+            counters: None,
+            reading: Cell::new(false),
+        }
     }
 
     /// Runs `command`. A failed command changes nothing.
-    pub(crate) fn run(&mut self, command: &Command) -> Result<Ran, TxnError> {
-        let (reply, changes) = match guarded(&self.reading, || apply(&*self, command)) {
+    pub(crate) fn run(&mut self, command: &Command) -> Result<CommandResult, TxnError> {
+        let (reply, changes) = match catch_command_panic(&self.reading, || apply(&*self, command)) {
             Ok(decided) => decided?,
             Err(reason) => return Ok(Err(reason)),
         };
-        let counts = |change: &&Change| matches!(change.key, RowKey::ConfigCounters);
+        let counts = |change: &&RowChange| matches!(change.key, RowKey::ConfigCounters);
         // Encode all changes before staging any.
-        let stored: Result<Vec<Stored>, TxnError> =
-            changes.iter().filter(|change| !counts(change)).map(stored).collect();
+        let stored: Result<Vec<EncodedChange>, TxnError> =
+            changes.iter().filter(|change| !counts(change)).map(encoded).collect();
         match stored {
             Ok(stored) => self.new.extend(stored),
             Err(TxnError::Undecodable { what, reason }) => {
@@ -152,27 +158,29 @@ impl<'a> OpenRows<'a> {
         Ok(Ok((reply, changes)))
     }
 
-    pub(crate) fn finish(mut self, applied: AppliedRecord) -> Result<Applying, TxnError> {
-        self.new.extend(self.counters.as_ref().map(stored).transpose()?);
-        Ok(Applying { rows: self.new, applied, oldest_past: self.oldest_past.get() })
+    pub(crate) fn finish(mut self, applied: AppliedRecord) -> Result<AppliedRows, TxnError> {
+        self.new.extend(self.counters.as_ref().map(encoded).transpose()?);
+        Ok(AppliedRows { rows: self.new, applied, oldest_history: self.oldest_history.get() })
     }
 
-    fn reads<T>(&self, read: impl FnOnce() -> T) -> T {
+    fn while_reading<T>(&self, read: impl FnOnce() -> T) -> T {
         self.reading.set(true);
         let value = read();
         self.reading.set(false);
         value
     }
 
-    fn keys_in(&self, range: &Range<Vec<u8>>, most: usize) -> Result<Vec<RowKey>, TxnError> {
-        self.reads(|| there(over(of(&self.new, range), self.before.keys(range)?), most))
+    fn keys_in(&self, range: &Range<Vec<u8>>, limit: usize) -> Result<Vec<RowKey>, TxnError> {
+        self.while_reading(|| {
+            live_keys(merge_keys(layer_keys(&self.new, range), self.before.keys(range)?), limit)
+        })
     }
 }
 
 /// An encoded key and row; `None` is a deletion.
-pub(crate) type Stored = (Vec<u8>, Option<Vec<u8>>);
+pub(crate) type EncodedChange = (Vec<u8>, Option<Vec<u8>>);
 
-pub(crate) fn stored(change: &Change) -> Result<Stored, TxnError> {
+pub(crate) fn encoded(change: &RowChange) -> Result<EncodedChange, TxnError> {
     let key = row_key(&change.key);
     let value = change.row.as_ref().map(|row| encode(row, || name(&key))).transpose()?;
     Ok((key, value))
@@ -180,51 +188,51 @@ pub(crate) fn stored(change: &Change) -> Result<Stored, TxnError> {
 
 /// Catches a panic in `rules`, so that one command cannot crash every start. Panics while reading the file
 /// propagate.
-fn guarded<T>(reading: &Cell<bool>, rules: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(rules)).map_err(|broke| match reading.get() {
-        true => resume_unwind(broke),
-        false => format!("applying it panicked: {}", said(broke.as_ref())),
+fn catch_command_panic<T>(reading: &Cell<bool>, rules: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(rules)).map_err(|panic| match reading.get() {
+        true => resume_unwind(panic),
+        false => format!("applying it panicked: {}", panic_message(panic.as_ref())),
     })
 }
 
-fn said(broke: &(dyn Any + Send)) -> &str {
-    let text = broke.downcast_ref::<&str>().copied();
-    text.or_else(|| broke.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
-impl Rows for OpenRows<'_> {
+impl Rows for StagedRows<'_> {
     type Error = TxnError;
 
     fn get(&self, key: &RowKey) -> Result<Option<Row>, TxnError> {
         if let (RowKey::ConfigCounters, Some(counters)) = (key, &self.counters) {
             return Ok(counters.row.clone());
         }
-        let stored = row_key(key);
-        match self.new.get(&stored) {
-            Some(new) => new.as_deref().map(|value| decode(value, || name(&stored))).transpose(),
-            None => self.reads(|| self.before.get(&stored)),
+        let encoded = row_key(key);
+        match self.new.get(&encoded) {
+            Some(new) => new.as_deref().map(|value| decode(value, || name(&encoded))).transpose(),
+            None => self.while_reading(|| self.before.get(&encoded)),
         }
     }
 
     fn instances_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, TxnError> {
-        self.keys_in(&instances_of(service), usize::MAX)
+        self.keys_in(&instance_range(service), usize::MAX)
     }
 
     fn overlays_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, TxnError> {
-        self.keys_in(&overlays_of(service), usize::MAX)
+        self.keys_in(&overlay_range(service), usize::MAX)
     }
 
-    fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, TxnError> {
+    fn oldest_history(&self, limit: usize) -> Result<Vec<RowKey>, TxnError> {
         // Numbers only rise. Without this, each command would walk past all that those before it have removed.
-        let found = self.keys_in(&past_places(self.oldest_past.get()), most)?;
-        if let Some(RowKey::PastPlace(oldest)) = found.first() {
-            self.oldest_past.set(*oldest);
+        let found = self.keys_in(&history_index_range(self.oldest_history.get()), limit)?;
+        if let Some(RowKey::HistoryLocator(oldest)) = found.first() {
+            self.oldest_history.set(*oldest);
         }
         Ok(found)
     }
 
-    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, TxnError> {
-        self.keys_in(&past_of(config), most)
+    fn history_of(&self, config: &ConfigKey, limit: usize) -> Result<Vec<RowKey>, TxnError> {
+        self.keys_in(&history_range(config), limit)
     }
 }
 
@@ -246,19 +254,19 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
 /// Returns whether history records are appended.
 fn appends(rows: &impl ReadableTable<&'static [u8], &'static [u8]>) -> Result<bool, TxnError> {
     let key = row_key(&RowKey::ConfigCounters);
-    let row = rows.get(key.as_slice())?.map(|value| row_of(&key, value.value())).transpose()?;
-    Ok(matches!(row, Some(Row::ConfigCounters(counters)) if counters.appends))
+    let row = rows.get(key.as_slice())?.map(|value| decode_row(&key, value.value())).transpose()?;
+    Ok(matches!(row, Some(Row::ConfigCounters(counters)) if counters.append_enabled))
 }
 
 /// Visits every row in key order, stopping at the first error.
-pub(crate) fn each<E>(
+pub(crate) fn for_each<E>(
     txn: &ReadTransaction,
-    mut see: impl FnMut(&Change) -> Result<(), E>,
+    mut visit: impl FnMut(&RowChange) -> Result<(), E>,
 ) -> Result<Result<(), E>, TxnError> {
     for entry in txn.open_table(ROWS)?.iter()? {
         let (key, value) = entry?;
-        if let Err(refused) = see(&change_of(key.value(), value.value())?) {
-            return Ok(Err(refused));
+        if let Err(rejected) = visit(&read_change(key.value(), value.value())?) {
+            return Ok(Err(rejected));
         }
     }
     Ok(Ok(()))
@@ -277,25 +285,25 @@ pub(crate) fn put(rows: &mut FileRows<'_>, key: &[u8], value: Option<&[u8]>) -> 
 }
 
 /// Verifies a value of the file and returns the encoded row.
-pub(crate) fn payload<'a>(key: &[u8], stored: &'a [u8]) -> Result<&'a [u8], TxnError> {
-    checksum::verify(key, stored, || name(key))
+pub(crate) fn payload<'a>(key: &[u8], encoded: &'a [u8]) -> Result<&'a [u8], TxnError> {
+    checksum::verify(key, encoded, || name(key))
 }
 
-fn row_of(key: &[u8], stored: &[u8]) -> Result<Row, TxnError> {
-    decode(payload(key, stored)?, || name(key))
+fn decode_row(key: &[u8], encoded: &[u8]) -> Result<Row, TxnError> {
+    decode(payload(key, encoded)?, || name(key))
 }
 
 /// Verifies a value of the file and returns the change that writes it.
-pub(crate) fn change_of(key: &[u8], stored: &[u8]) -> Result<Change, TxnError> {
-    decode_change(key, payload(key, stored)?)
+pub(crate) fn read_change(key: &[u8], encoded: &[u8]) -> Result<RowChange, TxnError> {
+    decode_change(key, payload(key, encoded)?)
 }
 
 /// Returns the change that writes an encoded row.
-pub(crate) fn decode_change(key: &[u8], encoded: &[u8]) -> Result<Change, TxnError> {
-    Ok(Change { key: key_of(key)?, row: Some(decode(encoded, || name(key))?) })
+pub(crate) fn decode_change(key: &[u8], encoded: &[u8]) -> Result<RowChange, TxnError> {
+    Ok(RowChange { key: decode_key(key)?, row: Some(decode(encoded, || name(key))?) })
 }
 
-pub(crate) fn key_of(bytes: &[u8]) -> Result<RowKey, TxnError> {
+pub(crate) fn decode_key(bytes: &[u8]) -> Result<RowKey, TxnError> {
     parse_row_key(bytes).ok_or_else(|| TxnError::undecodable(name(bytes), "unknown kind of key"))
 }
 
@@ -311,17 +319,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_break_of_the_rules_is_theirs_and_one_of_the_storage_goes_on() {
+    fn command_panics_are_caught_and_storage_panics_propagate() {
         let reading = Cell::new(false);
-        assert_eq!(guarded(&reading, || 7), Ok(7));
-        let broke = guarded(&reading, || panic!("attempt to add with {}", "overflow"));
-        assert_eq!(broke, Err::<(), _>("applying it panicked: attempt to add with overflow".to_owned()));
+        assert_eq!(catch_command_panic(&reading, || 7), Ok(7));
+        let panic = catch_command_panic(&reading, || panic!("attempt to add with {}", "overflow"));
+        assert_eq!(panic, Err::<(), _>("applying it panicked: attempt to add with overflow".to_owned()));
         let in_storage = catch_unwind(AssertUnwindSafe(|| {
-            guarded(&reading, || {
+            catch_command_panic(&reading, || {
                 reading.set(true);
                 panic!("a page that is no page")
             })
         }));
-        assert!(in_storage.is_err_and(|broke| said(broke.as_ref()) == "a page that is no page"));
+        assert!(in_storage.is_err_and(|panic| panic_message(panic.as_ref()) == "a page that is no page"));
     }
 }

@@ -5,29 +5,29 @@ use crate::schema::tables::meta;
 use crate::storage::db::{Db, DbError, get_meta};
 
 /// A smaller file is not worth the time.
-const LEAST: u64 = 64 << 20;
+const MIN_FILE_BYTES: u64 = 64 << 20;
 /// The file grows by doubling, so half of it may be about to be used.
-const TIMES: u64 = 4;
+const MIN_BLOAT_FACTOR: u64 = 4;
 /// Ratio of page space to row bytes.
-const IN_PAGES: u64 = 2;
+const PAGE_OVERHEAD_FACTOR: u64 = 2;
 
 impl Db {
     /// Compacts the file if most of it is unused. Blocks all access, so call it at startup.
     pub(crate) fn shrink(&self) -> Result<(), DbError> {
-        let record: Option<SnapshotRecord> = self.read(|txn| get_meta(txn, meta::COPY))?;
+        let record: Option<SnapshotRecord> = self.read(|txn| get_meta(txn, meta::SNAPSHOT_FILE))?;
         // Measuring reads the whole file, and nothing is purged before the first snapshot.
         let Some(record) = record else { return Ok(()) };
         let before = self.bytes();
-        if before < LEAST + TIMES * IN_PAGES * record.bytes {
+        if before < MIN_FILE_BYTES + MIN_BLOAT_FACTOR * PAGE_OVERHEAD_FACTOR * record.bytes {
             return Ok(());
         }
-        self.alone(|database| {
+        self.with_exclusive(|database| {
             let txn = database.begin_write()?;
             let stats = txn.stats()?;
             txn.abort()?;
             // Count whole pages: 2 KB values waste nearly half a page, which compaction cannot free.
             let used = stats.allocated_pages() * stats.page_size() as u64;
-            if used < before / TIMES {
+            if used < before / MIN_BLOAT_FACTOR {
                 tracing::info!(bytes = before, used, "compacting the data file");
                 database.compact()?;
             }
@@ -48,8 +48,8 @@ mod tests {
 
     #[test]
     fn a_file_that_was_large_becomes_small_and_keeps_what_is_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let (db, _) = Db::open(&folder.path().join("muster.redb"), None).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let (db, _) = Db::open(&directory.path().join("muster.redb"), None).unwrap();
         // two of them do not fit into one page
         let text = [7; 2_100];
         for start in (0..30_000_u32).step_by(1_000) {
@@ -64,7 +64,7 @@ mod tests {
         }
         let covers = AppliedRecord::default();
         let record = SnapshotRecord { generation: 1, bytes: 1, checksum: None, id: String::new(), covers };
-        db.write(Durability::Immediate, |txn| put_meta(txn, meta::COPY, &record)).unwrap();
+        db.write(Durability::Immediate, |txn| put_meta(txn, meta::SNAPSHOT_FILE, &record)).unwrap();
         let full = db.bytes();
         db.shrink().unwrap();
         assert!(full > 100 << 20 && db.bytes() == full, "{} of {full}", db.bytes());

@@ -12,10 +12,10 @@
 
 use crate::schema::records::{AppliedRecord, SnapshotRecord};
 use crate::schema::tables::{META, ROWS, SNAPSHOT, meta};
-use crate::storage::db::{Db, DbError, Txn, TxnError, View, get_meta, put_meta};
-use crate::storage::db_error::broken;
+use crate::storage::db::{Db, DbError, ReadView, Txn, TxnError, get_meta, put_meta};
+use crate::storage::db_error::io_error;
 use crate::storage::rows::payload;
-use crate::storage::snapshot_files::{Copies, Digest};
+use crate::storage::snapshot_files::{SnapshotDigest, SnapshotFiles};
 use redb::{Durability, ReadTransaction, ReadableTable, ReadableTableMetadata, WriteTransaction};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
@@ -25,38 +25,38 @@ const MAGIC: &[u8; 8] = b"MUSTROW1";
 /// Precedes the checksum in the id of a snapshot.
 const CHECKSUM_PREFIX: &str = "-crc32:";
 /// Bytes that are read or written at a time.
-const BUFFER: usize = 256 << 10;
+const BUFFER_BYTES: usize = 256 << 10;
 
 /// Writes all rows of `txn`, verifying each.
 pub(crate) fn write(txn: &ReadTransaction, out: &mut impl Write) -> Result<(), TxnError> {
     let rows = txn.open_table(ROWS)?;
-    let mut out = BufWriter::with_capacity(BUFFER, out);
-    out.write_all(MAGIC).map_err(broken)?;
-    out.write_all(&rows.len()?.to_le_bytes()).map_err(broken)?;
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
+    out.write_all(MAGIC).map_err(io_error)?;
+    out.write_all(&rows.len()?.to_le_bytes()).map_err(io_error)?;
     for row in rows.iter()? {
         let (key, value) = row?;
         for part in [key.value(), payload(key.value(), value.value())?] {
             let length = u32::try_from(part.len()).map_err(|error| TxnError::undecodable("a row", error))?;
-            out.write_all(&length.to_le_bytes()).and_then(|()| out.write_all(part)).map_err(broken)?;
+            out.write_all(&length.to_le_bytes()).and_then(|()| out.write_all(part)).map_err(io_error)?;
         }
     }
-    out.flush().map_err(broken)
+    out.flush().map_err(io_error)
 }
 
 /// A row as stored: key and value.
 pub(crate) type StoredRow = (Vec<u8>, Vec<u8>);
 
 /// Streams the rows of a snapshot.
-pub(crate) struct Reader<R> {
+pub(crate) struct SnapshotReader<R> {
     input: BufReader<R>,
     /// Rows remaining.
     rows: u64,
 }
 
-impl<R: Read> Reader<R> {
+impl<R: Read> SnapshotReader<R> {
     pub(crate) fn new(input: R) -> Result<Self, TxnError> {
-        let mut input = BufReader::with_capacity(BUFFER, input);
-        let (magic, rows) = (take(&mut input)?, take(&mut input)?);
+        let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
+        let (magic, rows) = (read_array(&mut input)?, read_array(&mut input)?);
         if magic != *MAGIC {
             return Err(incomplete("wrong magic number"));
         }
@@ -66,7 +66,7 @@ impl<R: Read> Reader<R> {
     /// Returns the next row. Trailing data is an error.
     pub(crate) fn next(&mut self) -> Result<Option<StoredRow>, TxnError> {
         if self.rows == 0 {
-            let more = self.input.by_ref().bytes().next().transpose().map_err(broken)?;
+            let more = self.input.by_ref().bytes().next().transpose().map_err(io_error)?;
             return more.map_or(Ok(None), |_| Err(incomplete("trailing data after the last row")));
         }
         self.rows -= 1;
@@ -75,33 +75,33 @@ impl<R: Read> Reader<R> {
 
     /// Allocates as data is read, without trusting the announced length.
     fn part(&mut self) -> Result<Vec<u8>, TxnError> {
-        let length = u32::from_le_bytes(take(&mut self.input)?);
+        let length = u32::from_le_bytes(read_array(&mut self.input)?);
         let mut part = Vec::new();
-        self.input.by_ref().take(length.into()).read_to_end(&mut part).map_err(broken)?;
+        self.input.by_ref().take(length.into()).read_to_end(&mut part).map_err(io_error)?;
         if part.len() as u64 == u64::from(length) { Ok(part) } else { Err(incomplete("truncated")) }
     }
 }
 
-fn take<const N: usize>(input: &mut impl Read) -> Result<[u8; N], TxnError> {
+fn read_array<const N: usize>(input: &mut impl Read) -> Result<[u8; N], TxnError> {
     let mut bytes = [0; N];
     match input.read_exact(&mut bytes) {
         Ok(()) => Ok(bytes),
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(incomplete("truncated")),
-        Err(error) => Err(broken(error)),
+        Err(error) => Err(io_error(error)),
     }
 }
 
-fn incomplete(why: &str) -> TxnError {
-    TxnError::undecodable("a snapshot", format!("not a complete snapshot of format 1: {why}"))
+fn incomplete(reason: &str) -> TxnError {
+    TxnError::undecodable("a snapshot", format!("not a complete snapshot of format 1: {reason}"))
 }
 
 /// Copies the rows of `view` and makes that the current snapshot, unless a newer one was installed in the
 /// meantime.
-pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File), DbError> {
+pub(crate) fn build(db: &Arc<Db>, view: &ReadView) -> Result<(SnapshotRecord, File), DbError> {
     let covers: AppliedRecord = view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
     let before = db.read(last_generation)?;
-    let (generation, Digest { bytes, checksum }, file) =
-        view.read(|txn| db.copies().create(before, |out| write(txn, out)))?;
+    let (generation, SnapshotDigest { bytes, checksum }, file) =
+        view.read(|txn| db.snapshot_files().create(before, |out| write(txn, out)))?;
     let last = covers.last.map_or_else(|| "empty".to_owned(), |last| format!("{}-{}", last.term, last.index));
     let id = format!("{last}-{generation}{CHECKSUM_PREFIX}{checksum:08x}");
     let record = SnapshotRecord { generation, bytes, checksum: Some(checksum), id, covers };
@@ -115,7 +115,7 @@ pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File),
         Ok(newest)
     })?;
     if is_newest {
-        tidy(db, &record);
+        remove_superseded(db, &record);
     }
     Ok((record, file))
 }
@@ -124,32 +124,32 @@ pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File),
 /// `digest`.
 pub(crate) fn adopt(
     txn: &WriteTransaction,
-    copies: &Copies,
+    files: &SnapshotFiles,
     (id, covers): (String, AppliedRecord),
-    arrived: &File,
-    Digest { bytes, checksum }: Digest,
+    received: &File,
+    SnapshotDigest { bytes, checksum }: SnapshotDigest,
 ) -> Result<SnapshotRecord, TxnError> {
     if id.rsplit_once(CHECKSUM_PREFIX).is_some_and(|(_, sent)| sent != format!("{checksum:08x}")) {
-        return Err(broken(io::Error::other("the received snapshot does not match its checksum")));
+        return Err(io_error(io::Error::other("the received snapshot does not match its checksum")));
     }
-    let generation = copies.adopt(last_generation(txn)?, arrived)?;
+    let generation = files.adopt(last_generation(txn)?, received)?;
     let record = SnapshotRecord { generation, bytes, checksum: Some(checksum), id, covers };
     make_current(txn, &record)?;
     Ok(record)
 }
 
 /// Drops the current snapshot; the next start builds one.
-pub(crate) fn forget(txn: &WriteTransaction) -> Result<(), TxnError> {
+pub(crate) fn invalidate(txn: &WriteTransaction) -> Result<(), TxnError> {
     txn.open_table(SNAPSHOT)?.retain(|_, _| false)?;
     let mut records = txn.open_table(META)?;
     records.remove(meta::SNAPSHOT)?;
-    records.remove(meta::COPY)?;
+    records.remove(meta::SNAPSHOT_FILE)?;
     Ok(())
 }
 
 /// Removes older snapshot files. Failure is harmless.
-pub(crate) fn tidy(db: &Db, record: &SnapshotRecord) {
-    if let Err(error) = db.copies().clear(record.generation) {
+pub(crate) fn remove_superseded(db: &Db, record: &SnapshotRecord) {
+    if let Err(error) = db.snapshot_files().remove_older(record.generation) {
         tracing::debug!(%error, "an old snapshot could not be removed");
     }
 }
@@ -158,7 +158,7 @@ pub(crate) fn tidy(db: &Db, record: &SnapshotRecord) {
 pub(crate) fn current(db: &Db) -> Result<Option<(SnapshotRecord, File)>, DbError> {
     let mut found = db.read(recorded)?;
     while let Some(this) = found {
-        if let Some(file) = db.read(|_| db.copies().open(&this))? {
+        if let Some(file) = db.read(|_| db.snapshot_files().open(&this))? {
             return Ok(Some((this, file)));
         }
         // It may have been replaced in between.
@@ -169,17 +169,17 @@ pub(crate) fn current(db: &Db) -> Result<Option<(SnapshotRecord, File)>, DbError
 
 /// Returns the current record, or `None` if release 0.1.0 has since stored a snapshot in the data file.
 fn recorded(txn: &impl Txn) -> Result<Option<SnapshotRecord>, TxnError> {
-    if txn.meta(meta::SNAPSHOT)?.is_some() { Ok(None) } else { get_meta(txn, meta::COPY) }
+    if txn.meta(meta::SNAPSHOT)?.is_some() { Ok(None) } else { get_meta(txn, meta::SNAPSHOT_FILE) }
 }
 
 fn last_generation(txn: &impl Txn) -> Result<u64, TxnError> {
-    Ok(get_meta::<SnapshotRecord>(txn, meta::COPY)?.map_or(0, |record| record.generation))
+    Ok(get_meta::<SnapshotRecord>(txn, meta::SNAPSHOT_FILE)?.map_or(0, |record| record.generation))
 }
 
 fn make_current(txn: &WriteTransaction, record: &SnapshotRecord) -> Result<(), TxnError> {
     txn.open_table(SNAPSHOT)?.retain(|_, _| false)?;
     txn.open_table(META)?.remove(meta::SNAPSHOT)?;
-    put_meta(txn, meta::COPY, record)
+    put_meta(txn, meta::SNAPSHOT_FILE, record)
 }
 
 #[cfg(test)]
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     fn rows_in(bytes: &[u8]) -> Result<Vec<StoredRow>, TxnError> {
-        let mut reader = Reader::new(bytes)?;
+        let mut reader = SnapshotReader::new(bytes)?;
         let mut rows = Vec::new();
         while let Some(row) = reader.next()? {
             rows.push(row);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_that_is_not_there_takes_no_memory() {
+    fn bogus_length_does_not_allocate() {
         let mut bytes = MAGIC.to_vec();
         bytes.extend(u64::MAX.to_le_bytes());
         bytes.extend(u32::MAX.to_le_bytes());

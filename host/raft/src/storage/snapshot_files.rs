@@ -1,8 +1,8 @@
 //! Snapshot files next to the data file.
 
 use crate::schema::records::SnapshotRecord;
-use crate::space::free_space::folder;
-use crate::storage::db_error::{TxnError, broken};
+use crate::space::free_space::parent_dir;
+use crate::storage::db_error::{TxnError, io_error};
 use crate::storage::file::sync_parent;
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, Write};
@@ -10,16 +10,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const BUFFER: usize = 256 << 10;
+const BUFFER_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
-pub(crate) struct Copies {
+pub(crate) struct SnapshotFiles {
     data: PathBuf,
     /// Highest generation allocated. One snapshot may be built while another is received.
     last: AtomicU64,
 }
 
-impl Copies {
+impl SnapshotFiles {
     pub(crate) fn beside(path: &Path) -> Self {
         Self { data: path.to_owned(), last: AtomicU64::new(0) }
     }
@@ -42,16 +42,21 @@ impl Copies {
         &self,
         current: u64,
         write: impl FnOnce(&mut Checksummed<&File>) -> Result<(), TxnError>,
-    ) -> Result<(u64, Digest, File), TxnError> {
+    ) -> Result<(u64, SnapshotDigest, File), TxnError> {
         let generation = self.next_generation(current);
         let path = self.path(generation);
-        let mut file =
-            File::options().read(true).write(true).create(true).truncate(true).open(&path).map_err(broken)?;
+        let mut file = File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(&path)
+            .map_err(io_error)?;
         let mut out = Checksummed::new(&file);
         let written = write(&mut out);
         let digest = out.digest();
         let synced = written.and_then(|()| {
-            file.sync_all().and_then(|()| sync_parent(&path)).and_then(|()| file.rewind()).map_err(broken)
+            file.sync_all().and_then(|()| sync_parent(&path)).and_then(|()| file.rewind()).map_err(io_error)
         });
         if synced.is_err() {
             // Free its space, but report the first error.
@@ -61,20 +66,22 @@ impl Copies {
     }
 
     /// Makes `received` the durable snapshot after generation `current`, and returns its generation.
-    pub(crate) fn adopt(&self, current: u64, mut arrived: &File) -> Result<u64, TxnError> {
-        let (incoming, own) = (self.incoming_path(), arrived.metadata().map_err(broken)?);
+    pub(crate) fn adopt(&self, current: u64, mut received: &File) -> Result<u64, TxnError> {
+        let (incoming, own) = (self.incoming_path(), received.metadata().map_err(io_error)?);
         if !fs::metadata(&incoming).is_ok_and(|named| (named.dev(), named.ino()) == (own.dev(), own.ino())) {
             // A later transfer has taken the name.
-            arrived.rewind().map_err(broken)?;
-            return Ok(self.create(current, |out| io::copy(&mut arrived, out).map(drop).map_err(broken))?.0);
+            received.rewind().map_err(io_error)?;
+            return Ok(self
+                .create(current, |out| io::copy(&mut received, out).map(drop).map_err(io_error))?
+                .0);
         }
         let generation = self.next_generation(current);
         let path = self.path(generation);
-        arrived
+        received
             .sync_all()
             .and_then(|()| fs::rename(incoming, &path))
             .and_then(|()| sync_parent(&path))
-            .map_err(broken)?;
+            .map_err(io_error)?;
         Ok(generation)
     }
 
@@ -83,9 +90,9 @@ impl Copies {
         let mut file = match File::open(self.path(record.generation)) {
             Ok(file) => file,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(broken(error)),
+            Err(error) => return Err(io_error(error)),
         };
-        let found = digest_of(&mut file).map_err(broken)?;
+        let found = digest_of(&mut file).map_err(io_error)?;
         if (found.bytes, Some(found.checksum)) == (record.bytes, record.checksum) {
             return Ok(Some(file));
         }
@@ -107,20 +114,20 @@ impl Copies {
 
     /// Returns the generation and path of every snapshot.
     pub(crate) fn list(&self) -> io::Result<Vec<(u64, PathBuf)>> {
-        let mut copies = Vec::new();
-        let Some(stem) = self.data.file_stem().and_then(|stem| stem.to_str()) else { return Ok(copies) };
-        for entry in fs::read_dir(folder(&self.data))? {
+        let mut files = Vec::new();
+        let Some(stem) = self.data.file_stem().and_then(|stem| stem.to_str()) else { return Ok(files) };
+        for entry in fs::read_dir(parent_dir(&self.data))? {
             let path = entry?.path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             let number = name.strip_prefix(stem).and_then(|rest| rest.strip_prefix(".snapshot-"));
             if let Some(generation) = number.and_then(|number| number.parse().ok()) {
-                copies.push((generation, path));
+                files.push((generation, path));
             }
         }
-        Ok(copies)
+        Ok(files)
     }
 
-    pub(crate) fn clear(&self, generation: u64) -> io::Result<()> {
+    pub(crate) fn remove_older(&self, generation: u64) -> io::Result<()> {
         let mut older = self.list()?.into_iter().filter(|(number, _)| *number < generation);
         older.try_for_each(|(_, path)| fs::remove_file(path))
     }
@@ -128,7 +135,7 @@ impl Copies {
 
 /// Length and CRC-32 of a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Digest {
+pub(crate) struct SnapshotDigest {
     pub(crate) bytes: u64,
     pub(crate) checksum: u32,
 }
@@ -145,8 +152,8 @@ impl<T> Checksummed<T> {
         Self { inner, bytes: 0, sum: crc32fast::Hasher::new() }
     }
 
-    pub(crate) fn digest(self) -> Digest {
-        Digest { bytes: self.bytes, checksum: self.sum.finalize() }
+    pub(crate) fn digest(self) -> SnapshotDigest {
+        SnapshotDigest { bytes: self.bytes, checksum: self.sum.finalize() }
     }
 
     fn update(&mut self, bytes: &[u8]) {
@@ -172,9 +179,9 @@ impl<W: Write> Write for Checksummed<W> {
 }
 
 /// Reads all of `file` and rewinds it.
-fn digest_of(file: &mut File) -> io::Result<Digest> {
+fn digest_of(file: &mut File) -> io::Result<SnapshotDigest> {
     let mut sink = Checksummed::new(io::sink());
-    io::copy(&mut BufReader::with_capacity(BUFFER, &*file), &mut sink)?;
+    io::copy(&mut BufReader::with_capacity(BUFFER_BYTES, &*file), &mut sink)?;
     file.rewind()?;
     Ok(sink.digest())
 }
@@ -184,9 +191,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_copy_replaces_goes_and_other_files_stay() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+    fn only_older_snapshots_are_removed() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         let kept = [
             "muster.redb",
             "muster.snapshot-7",
@@ -197,8 +204,8 @@ mod tests {
         for name in kept.iter().chain(&["muster.snapshot-6", "muster.snapshot-3"]) {
             std::fs::write(path(name), "x").unwrap();
         }
-        Copies::beside(&path("muster.redb")).clear(7).unwrap();
-        let mut left: Vec<_> = folder
+        SnapshotFiles::beside(&path("muster.redb")).remove_older(7).unwrap();
+        let mut left: Vec<_> = directory
             .path()
             .read_dir()
             .unwrap()

@@ -8,7 +8,7 @@
 //! built from the file, covers them.
 
 use crate::schema::records::AppliedRecord;
-use crate::schema::tables::{meta, numbered};
+use crate::schema::tables::{meta, sequential_tag};
 use crate::storage::db_error::TxnError;
 use crate::storage::json_values::{Txn, get_meta};
 use std::collections::BTreeMap;
@@ -16,40 +16,40 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 /// Flushing this many takes tens of milliseconds and blocks other writes.
-const MOST_PAGES: usize = 4_096;
+const MAX_DIRTY_PAGES: usize = 4_096;
 /// Limit for keys and values. Also bounds the replay after a crash.
-const MOST_BYTES: usize = 2 << 20;
+const MAX_DIRTY_BYTES: usize = 2 << 20;
 /// Bytes of rows that fill a page.
 const PAGE: usize = 4 << 10;
 /// Includes the page's share of branch pages.
-const COST: u64 = 8 << 10;
+const DISK_BYTES_PER_PAGE: u64 = 8 << 10;
 
 /// Encoded rows by key; `None` marks a deletion.
-pub(crate) type Layer = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+pub(crate) type RowLayer = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// The result of applying a batch of entries.
 #[derive(Debug, Default)]
-pub(crate) struct Applying {
-    pub(crate) rows: Layer,
+pub(crate) struct AppliedRows {
+    pub(crate) rows: RowLayer,
     pub(crate) applied: AppliedRecord,
     /// Lower bound for history record numbers.
-    pub(crate) oldest_past: u64,
+    pub(crate) oldest_history: u64,
 }
 
 #[derive(Debug)]
-pub(crate) struct Late {
-    most: usize,
-    hurries: AtomicBool,
-    turn: Mutex<()>,
-    waiting: RwLock<Waiting>,
+pub(crate) struct WriteBackCache {
+    max_pages: usize,
+    write_through: AtomicBool,
+    apply_lock: Mutex<()>,
+    dirty: RwLock<DirtyRows>,
 }
 
 /// Held while applying entries or flushing.
-pub(crate) struct Turn<'a>(#[expect(dead_code, reason = "held as a guard")] MutexGuard<'a, ()>);
+pub(crate) struct ApplyGuard<'a>(#[expect(dead_code, reason = "held as a guard")] MutexGuard<'a, ()>);
 
 #[derive(Debug, Default)]
-pub(crate) struct Waiting {
-    pub(crate) rows: Layer,
+pub(crate) struct DirtyRows {
+    pub(crate) rows: RowLayer,
     /// Number of rows that may each dirty a separate page.
     scattered: usize,
     /// Includes overwritten changes.
@@ -57,59 +57,65 @@ pub(crate) struct Waiting {
     /// `None` if the file is up to date.
     pub(crate) applied: Option<AppliedRecord>,
     /// Lower bound for history record numbers.
-    pub(crate) oldest_past: u64,
+    pub(crate) oldest_history: u64,
 }
 
-impl Late {
+impl WriteBackCache {
     /// Sizes the cache so that a flush fits into the disk's `reserve` bytes.
-    pub(crate) fn within(reserve: u64) -> Self {
-        let most = usize::try_from(reserve / 2 / COST).map_or(MOST_PAGES, |most| most.min(MOST_PAGES));
-        Self { most, hurries: AtomicBool::new(false), turn: Mutex::default(), waiting: RwLock::default() }
+    pub(crate) fn new(reserve: u64) -> Self {
+        let limit = usize::try_from(reserve / 2 / DISK_BYTES_PER_PAGE)
+            .map_or(MAX_DIRTY_PAGES, |limit| limit.min(MAX_DIRTY_PAGES));
+        Self {
+            max_pages: limit,
+            write_through: AtomicBool::new(false),
+            apply_lock: Mutex::default(),
+            dirty: RwLock::default(),
+        }
     }
 
     /// Returns whether write-through was newly enabled.
-    pub(crate) fn hurry(&self, is_short: bool) -> bool {
-        self.hurries.swap(is_short, Ordering::AcqRel) != is_short && is_short
+    pub(crate) fn set_write_through(&self, is_short: bool) -> bool {
+        self.write_through.swap(is_short, Ordering::AcqRel) != is_short && is_short
     }
 
-    pub(crate) fn turn(&self) -> Turn<'_> {
-        Turn(self.turn.lock().unwrap_or_else(PoisonError::into_inner))
+    pub(crate) fn apply_lock(&self) -> ApplyGuard<'_> {
+        ApplyGuard(self.apply_lock.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(crate) fn waiting(&self) -> RwLockReadGuard<'_, Waiting> {
-        self.waiting.read().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn dirty(&self) -> RwLockReadGuard<'_, DirtyRows> {
+        self.dirty.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Caches `new`, or returns it if it must be written now.
-    pub(crate) fn add(&self, _: &Turn<'_>, new: Applying) -> Option<Applying> {
+    pub(crate) fn add(&self, _: &ApplyGuard<'_>, new: AppliedRows) -> Option<AppliedRows> {
         let size =
             |(key, value): (&Vec<u8>, &Option<Vec<u8>>)| key.len() + value.as_ref().map_or(0, Vec::len);
         let bytes: usize = new.rows.iter().map(size).sum();
-        let mut waiting = self.waiting.write().unwrap_or_else(PoisonError::into_inner);
-        let bytes = waiting.bytes + bytes;
-        let pages = waiting.scattered + new.rows.len() + bytes / PAGE;
-        if pages > self.most || bytes > MOST_BYTES || self.hurries.load(Ordering::Acquire) {
+        let mut dirty = self.dirty.write().unwrap_or_else(PoisonError::into_inner);
+        let bytes = dirty.bytes + bytes;
+        let pages = dirty.scattered + new.rows.len() + bytes / PAGE;
+        if pages > self.max_pages || bytes > MAX_DIRTY_BYTES || self.write_through.load(Ordering::Acquire) {
             return Some(new);
         }
         for (key, value) in new.rows {
-            let is_apart = numbered(&key).is_none();
-            let is_new = waiting.rows.insert(key, value).is_none();
-            waiting.scattered += usize::from(is_apart && is_new);
+            let is_scattered = sequential_tag(&key).is_none();
+            let is_new = dirty.rows.insert(key, value).is_none();
+            dirty.scattered += usize::from(is_scattered && is_new);
         }
-        waiting.bytes = bytes;
-        waiting.applied = Some(new.applied);
-        waiting.oldest_past = new.oldest_past;
+        dirty.bytes = bytes;
+        dirty.applied = Some(new.applied);
+        dirty.oldest_history = new.oldest_history;
         None
     }
 
-    pub(crate) fn forget(&self, _: &Turn<'_>) {
-        let gone = std::mem::take(&mut *self.waiting.write().unwrap_or_else(PoisonError::into_inner));
+    pub(crate) fn clear(&self, _: &ApplyGuard<'_>) {
+        let gone = std::mem::take(&mut *self.dirty.write().unwrap_or_else(PoisonError::into_inner));
         // Free outside the lock.
         drop(gone);
     }
 }
 
-impl Waiting {
+impl DirtyRows {
     /// Returns the applied state, including dirty rows.
     pub(crate) fn applied(&self, txn: &impl Txn) -> Result<AppliedRecord, TxnError> {
         match &self.applied {
@@ -126,35 +132,38 @@ mod tests {
     use muster_core::persist::RowKey;
 
     #[test]
-    fn what_waits_is_bounded() {
-        let late = Late::within(u64::MAX);
+    fn cache_is_bounded() {
+        let cache = WriteBackCache::new(u64::MAX);
         let add = |value: Vec<u8>| {
-            let rows = Layer::from([(b"key".to_vec(), Some(value))]);
-            late.add(&late.turn(), Applying { rows, ..Applying::default() }).is_none()
+            let rows = RowLayer::from([(b"key".to_vec(), Some(value))]);
+            cache.add(&cache.apply_lock(), AppliedRows { rows, ..AppliedRows::default() }).is_none()
         };
-        assert!((0..MOST_BYTES / "key1".len()).all(|_| add(vec![1])) && !add(vec![2]));
-        late.forget(&late.turn());
-        assert!(late.waiting().applied.is_none() && add(vec![3]) && !add(vec![4; MOST_BYTES]));
-        assert_eq!(late.waiting().rows[&b"key"[..]], Some(vec![3]));
-        assert!(late.hurry(true) && !late.hurry(true) && !add(vec![5]), "there is no room later");
-        assert!(!late.hurry(false) && add(vec![6]));
-        assert!(Late::within(4 << 20).most < 500);
+        assert!((0..MAX_DIRTY_BYTES / "key1".len()).all(|_| add(vec![1])) && !add(vec![2]));
+        cache.clear(&cache.apply_lock());
+        assert!(cache.dirty().applied.is_none() && add(vec![3]) && !add(vec![4; MAX_DIRTY_BYTES]));
+        assert_eq!(cache.dirty().rows[&b"key"[..]], Some(vec![3]));
+        assert!(
+            cache.set_write_through(true) && !cache.set_write_through(true) && !add(vec![5]),
+            "there is no room later"
+        );
+        assert!(!cache.set_write_through(false) && add(vec![6]));
+        assert!(WriteBackCache::new(4 << 20).max_pages < 500);
     }
 
     /// Returns how many 400-byte changes fit into a cache of 100 pages.
-    fn waiting(key: impl Fn(u64) -> RowKey) -> usize {
-        let late = Late::within(100 * 2 * COST);
+    fn dirty(key: impl Fn(u64) -> RowKey) -> usize {
+        let cache = WriteBackCache::new(100 * 2 * DISK_BYTES_PER_PAGE);
         let waits = |number: &u64| {
-            let rows = Layer::from([(row_key(&key(*number)), Some(vec![0; 400]))]);
-            late.add(&late.turn(), Applying { rows, ..Applying::default() }).is_none()
+            let rows = RowLayer::from([(row_key(&key(*number)), Some(vec![0; 400]))]);
+            cache.add(&cache.apply_lock(), AppliedRows { rows, ..AppliedRows::default() }).is_none()
         };
         (0..10_000).take_while(waits).count()
     }
 
     #[test]
-    fn rows_wait_by_the_pages_that_they_may_take() {
-        assert!((90..=100).contains(&waiting(|number| RowKey::Namespace(number.to_string()))));
-        assert!((900..=1_024).contains(&waiting(RowKey::PastText)), "neighbours");
-        assert!((900..=1_024).contains(&waiting(|_| RowKey::Switches)), "the same one again");
+    fn capacity_is_counted_in_pages() {
+        assert!((90..=100).contains(&dirty(|number| RowKey::Namespace(number.to_string()))));
+        assert!((900..=1_024).contains(&dirty(RowKey::HistoryContent)), "neighbours");
+        assert!((900..=1_024).contains(&dirty(|_| RowKey::Switches)), "the same one again");
     }
 }

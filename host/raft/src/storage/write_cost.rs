@@ -1,12 +1,12 @@
 //! Estimates the disk space that a command needs, in the log and when applied.
 
 use crate::storage::db::TxnError;
-use crate::storage::rows::{LatestRows, stored};
-use crate::types::inner;
-use muster_core::access::Act as AccessAct;
-use muster_core::config::{Act, NamespaceAct};
-use muster_core::persist::{CHUNK_PAGE, Change, Command, RowKey, UploadAct, apply};
-use muster_core::rollout::Act as PluginAct;
+use crate::storage::rows::{LatestRows, encoded};
+use crate::types::inner_command;
+use muster_core::access::AccessCommand as AccessAct;
+use muster_core::config::{ConfigOp, NamespaceOp};
+use muster_core::persist::{CHUNK_PAGE, Command, RowChange, RowKey, UploadOp, apply};
+use muster_core::rollout::PluginOp as PluginAct;
 
 /// Bytes of the smallest page of the data file. Larger ones are powers of two.
 const PAGE: u64 = 4 << 10;
@@ -17,16 +17,16 @@ const CHUNK_REMOVAL: u64 = 256;
 
 /// Returns an upper estimate of the bytes that `command`, of `encoded` bytes, adds to the data file. Pages that it frees do not
 /// count, because they are in use until it has committed.
-pub(crate) fn of(rows: &LatestRows<'_>, command: &Command, encoded: usize) -> Result<u64, TxnError> {
+pub(crate) fn estimate(rows: &LatestRows<'_>, command: &Command, encoded: usize) -> Result<u64, TxnError> {
     let mut bytes = COMMIT + page_for(encoded);
-    if let Command::Upload(UploadAct::Begin { chunks, .. }) = command {
+    if let Command::Upload(UploadOp::Begin { chunks, .. }) = command {
         // Each will be a log entry and a row.
         bytes += u64::from(*chunks) * 2 * CHUNK_PAGE as u64;
     }
     for change in apply(rows, command)?.1 {
-        bytes += match (&change, stored(&change)?) {
+        bytes += match (&change, encoded(&change)?) {
             (_, (key, Some(value))) => page_for(key.len() + value.len()),
-            (Change { key: RowKey::Chunk(..), .. }, _) => CHUNK_REMOVAL,
+            (RowChange { key: RowKey::Chunk(..), .. }, _) => CHUNK_REMOVAL,
             _ => PAGE,
         };
     }
@@ -40,7 +40,7 @@ fn page_for(bytes: usize) -> u64 {
 
 /// Classifies a command for admission when disk space is low.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum WritePurpose {
     /// It adds data, and must not use the reserve.
     Add,
     /// It removes data or permissions, or changes a small value, and may use the reserve.
@@ -49,10 +49,10 @@ pub(crate) enum Purpose {
     Archive,
 }
 
-impl Purpose {
-    pub(crate) fn of(command: &Command) -> Self {
-        match inner(command) {
-            Some(Command::Config(edit)) if edit.act == (Act::Remove { gray: None }) => Self::Archive,
+impl WritePurpose {
+    pub(crate) fn classify(command: &Command) -> Self {
+        match inner_command(command) {
+            Some(Command::Config(edit)) if edit.op == (ConfigOp::Remove { gray: None }) => Self::Archive,
             Some(command) if removes(command) => Self::Remove,
             _ => Self::Add,
         }
@@ -62,14 +62,14 @@ impl Purpose {
 fn removes(command: &Command) -> bool {
     match command {
         Command::Config(edit) | Command::ChunkedConfig(edit) => {
-            matches!(edit.act, Act::Remove { .. } | Act::Purge { .. })
+            matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. })
         }
         Command::Access(act) => matches!(
             **act,
             AccessAct::DeleteUser { .. }
                 | AccessAct::DeleteKey { .. }
-                | AccessAct::Unbind { .. }
-                | AccessAct::Deny { .. }
+                | AccessAct::UnassignRole { .. }
+                | AccessAct::Revoke { .. }
         ),
         command => matches!(
             command,
@@ -81,11 +81,11 @@ fn removes(command: &Command) -> bool {
                 | Command::SetOverlay { overlay: None, .. }
                 | Command::SetLabels { labels: None, .. }
                 | Command::SetQuota { quota: None, .. }
-                | Command::Namespace { act: NamespaceAct::Delete, .. }
-                | Command::Upload(UploadAct::Abort { .. } | UploadAct::DropPiece { .. })
+                | Command::Namespace { act: NamespaceOp::Delete, .. }
+                | Command::Upload(UploadOp::Abort { .. } | UploadOp::DropPiece { .. })
                 | Command::Plugin {
-                    act: PluginAct::Withdraw { .. }
-                        | PluginAct::CallOff { .. }
+                    act: PluginAct::RollBack { .. }
+                        | PluginAct::SetDisabled { .. }
                         | PluginAct::Revoke(_)
                         | PluginAct::RevokeAll
                         | PluginAct::Unbind(_),

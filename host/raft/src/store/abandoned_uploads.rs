@@ -5,28 +5,28 @@
 
 use crate::schema::tables::{ROWS, parse_row_key, row_key};
 use crate::storage::db::{Db, DbError, TxnError, blocking};
-use crate::storage::rows::change_of;
-use crate::store::{Role, Shared, Store};
-use muster_core::persist::{Change, Command, Row, RowKey, UploadAct};
+use crate::storage::rows::read_change;
+use crate::store::{RaftRole, Store, StoreInner};
+use muster_core::persist::{Command, Row, RowChange, RowKey, UploadOp};
 use redb::ReadTransaction;
 use std::sync::Weak;
 use tokio::time::sleep;
 
 /// The command that removes an unfinished upload or a piece, and how many chunks have arrived.
-type Unfinished = (UploadAct, u32);
+type UnfinishedUpload = (UploadOp, u32);
 
 /// Runs until the store is shut down.
-pub(super) async fn collect(shared: Weak<Shared>) {
-    let Some(interval) = shared.upgrade().map(|shared| shared.parts.options.upload_timeout) else { return };
+pub(super) async fn collect(shared: Weak<StoreInner>) {
+    let Some(interval) = shared.upgrade().map(|shared| shared.context.options.upload_timeout) else { return };
     let mut before = Vec::new();
     loop {
         sleep(interval).await;
         let Some(store) = shared.upgrade().map(Store) else { return };
-        if store.status().role != Role::Leader {
+        if store.status().role != RaftRole::Leader {
             before.clear();
             continue;
         }
-        let now = blocking(&store.0.parts.db, |db| unfinished(db)).await.unwrap_or_else(|error| {
+        let now = blocking(&store.0.context.db, |db| unfinished(db)).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "failed to list unfinished uploads");
             Vec::new()
         });
@@ -45,7 +45,7 @@ pub(super) async fn collect(shared: Weak<Shared>) {
     }
 }
 
-fn unfinished(db: &Db) -> Result<Vec<Unfinished>, DbError> {
+fn unfinished(db: &Db) -> Result<Vec<UnfinishedUpload>, DbError> {
     db.read(|txn| {
         let uploads = rows_from(txn, &RowKey::Upload(0), |key| matches!(key, RowKey::Upload(_)))?;
         let pieces = rows_from(txn, &RowKey::first_piece(), |key| key.as_piece().is_some())?;
@@ -58,21 +58,21 @@ fn rows_from(
     txn: &ReadTransaction,
     first: &RowKey,
     wanted: fn(&RowKey) -> bool,
-) -> Result<Vec<Unfinished>, TxnError> {
+) -> Result<Vec<UnfinishedUpload>, TxnError> {
     let mut found = Vec::new();
     for entry in txn.open_table(ROWS)?.range::<&[u8]>(row_key(first).as_slice()..)? {
         let (key, value) = entry?;
         if !parse_row_key(key.value()).is_some_and(|key| wanted(&key)) {
             break;
         }
-        let Change { key, row } = change_of(key.value(), value.value())?;
+        let RowChange { key, row } = read_change(key.value(), value.value())?;
         found.extend(match (&key, row) {
             (RowKey::Upload(id), Some(Row::Upload(upload))) => {
-                Some((UploadAct::Abort { id: *id }, upload.received))
+                Some((UploadOp::Abort { id: *id }, upload.received))
             }
-            _ => key
-                .as_piece()
-                .map(|(place, number)| (UploadAct::DropPiece { place: place.into(), number }, 0)),
+            _ => {
+                key.as_piece().map(|(place, number)| (UploadOp::DropPiece { slot: place.into(), number }, 0))
+            }
         });
     }
     Ok(found)

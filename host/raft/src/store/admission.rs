@@ -3,56 +3,58 @@
 //! A committed command must be applied, and a node that cannot apply it cannot start. So the leader decides before the commit.
 
 use crate::error::ProposeError;
-use crate::space::demand::Reservation;
+use crate::space::demand::SpaceReservation;
 use crate::storage::db::blocking;
-use crate::storage::write_cost::{self, Purpose};
+use crate::storage::write_cost::{self, WritePurpose};
 use crate::store::Store;
 use crate::types::EncodedCommand;
-use muster_core::persist::LEVEL;
+use muster_core::persist::MAX_COMMAND_LEVEL;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Spare bytes above which costs are not computed: more than all writes that can be under way take together.
-const AMPLE: u64 = 1 << 30;
+const AMPLE_SPACE_BYTES: u64 = 1 << 30;
 
 impl Store {
     /// Checks that this node can write `command`, if it leads. The result must be held until the command is applied.
     pub(super) async fn admit_write(
         &self,
         command: &EncodedCommand,
-    ) -> Result<Option<Reservation<'_>>, ProposeError> {
-        let conduct = &self.0.parts.conduct;
-        if conduct.is_leaving() {
+    ) -> Result<Option<SpaceReservation<'_>>, ProposeError> {
+        let node_state = &self.0.context.node_state;
+        if node_state.is_transferring() {
             // Leadership is being transferred, and the target must have all entries.
             return Err(ProposeError::NoLeader);
         }
-        let growth = match self.can_grow() {
-            Ok(()) if self.spare() >= AMPLE => return Ok(None),
+        let growth = match self.ensure_can_grow() {
+            Ok(()) if self.spare() >= AMPLE_SPACE_BYTES => return Ok(None),
             Err(error @ ProposeError::Storage { .. }) => return Err(error),
             growth => growth,
         };
         let (purpose, bytes) = self.cost_of(command).await?;
-        conduct.look_at_disk();
-        let (demand, spare) = (conduct.demand(), self.spare());
+        node_state.check_disk_space();
+        let (demand, spare) = (node_state.demand(), self.spare());
         let is_full = growth.is_err() || demand.is_unmet(spare);
-        let full = |reason: String| ProposeError::Full { reason };
+        let full = |reason: String| ProposeError::DiskFull { reason };
         match purpose {
-            Purpose::Add => {
+            WritePurpose::Add => {
                 growth?;
                 let reservation = demand.reserve(bytes, spare).ok_or_else(|| {
-                    demand.note_refusal(bytes);
+                    demand.record_rejection(bytes);
                     full(format!("this write takes {bytes} bytes, and {spare} are left above the reserve"))
                 });
                 reservation.map(Some)
             }
             // The caller purges the configuration instead.
-            Purpose::Archive if is_full && self.all_know(LEVEL, Duration::ZERO).await.is_ok() => {
+            WritePurpose::Archive
+                if is_full && self.ensure_voters_support(MAX_COMMAND_LEVEL, Duration::ZERO).await.is_ok() =>
+            {
                 Err(growth.err().unwrap_or_else(|| full("its history would keep the content".into())))
             }
-            Purpose::Archive | Purpose::Remove => {
-                let reservation = demand.reserve(bytes, conduct.usable()).or_else(|| {
-                    conduct.release_ballast();
-                    demand.reserve(bytes, conduct.usable())
+            WritePurpose::Archive | WritePurpose::Remove => {
+                let reservation = demand.reserve(bytes, node_state.usable()).or_else(|| {
+                    node_state.release_ballast();
+                    demand.reserve(bytes, node_state.usable())
                 });
                 let too_full =
                     || full(format!("even this deletion takes {bytes} bytes until it is committed"));
@@ -61,30 +63,32 @@ impl Store {
         }
     }
 
-    async fn cost_of(&self, command: &EncodedCommand) -> Result<(Purpose, u64), ProposeError> {
+    async fn cost_of(&self, command: &EncodedCommand) -> Result<(WritePurpose, u64), ProposeError> {
         let encoded = command.size();
         let command =
             command.decode().map_err(|error| ProposeError::Unstorable { reason: error.to_string() })?;
-        let purpose = Purpose::of(&command);
-        let cost =
-            blocking(&self.0.parts.db, move |db| db.rows(|rows| write_cost::of(rows, &command, encoded)))
-                .await;
+        let purpose = WritePurpose::classify(&command);
+        let cost = blocking(&self.0.context.db, move |db| {
+            db.rows(|rows| write_cost::estimate(rows, &command, encoded))
+        })
+        .await;
         Ok((purpose, cost.map_err(|error| ProposeError::Storage { reason: error.to_string() })?))
     }
 
     /// Returns the bytes above the reserve available on both this node and a quorum. Voters that do not
     /// report count as unlimited.
     fn spare(&self) -> u64 {
-        let conduct = &self.0.parts.conduct;
+        let node_state = &self.0.context.node_state;
         let engine = self.0.engine.load();
         let metrics = engine.metrics.borrow();
         let of_majority = |voters: &BTreeSet<u64>| {
-            let spare = |id: &u64| conduct.word_of(*id).and_then(|word| word.spare).unwrap_or(u64::MAX);
+            let spare =
+                |id: &u64| node_state.recent_report(*id).and_then(|report| report.spare).unwrap_or(u64::MAX);
             let mut all: Vec<u64> = voters.iter().map(spare).collect();
             all.sort_unstable();
             all.get(all.len().saturating_sub(1) / 2).copied().unwrap_or(u64::MAX)
         };
         let voters = metrics.membership_config.membership().get_joint_config();
-        voters.iter().map(of_majority).fold(conduct.spare(), u64::min)
+        voters.iter().map(of_majority).fold(node_state.spare(), u64::min)
     }
 }

@@ -2,47 +2,47 @@
 //! entry.
 
 use crate::error::ProposeError;
-use crate::schema::tables::{ROWS, recorded_before};
+use crate::schema::tables::{ROWS, audit_range_before};
 use crate::storage::db::blocking;
-use crate::storage::rows::change_of;
+use crate::storage::rows::read_change;
 use crate::store::Store;
 use crate::store::read::GetError;
 use crate::types::EncodedCommand;
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
-use muster_core::audit::{Altered, Book, By, CHECKS, Entry};
-use muster_core::persist::{Change, Command, Recorded, Row, RowKey, describe};
+use muster_core::audit::{AuditActor, AuditEntry, AuditLogKind, HEALTH_CHECK_ACTOR, ResourceChange};
+use muster_core::persist::{AuditedCommand, Command, Row, RowChange, RowKey, describe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 tokio::task_local! {
-    static BEHALF: Behalf;
+    static AUDIT_CONTEXT: AuditContext;
 }
 
 /// The principal and time of a write.
 #[derive(Clone, Debug)]
-pub struct Behalf {
-    by: By,
+pub struct AuditContext {
+    by: AuditActor,
     at: Millis,
     /// Health transitions caused by the write.
-    turned: Arc<[Altered]>,
+    transitions: Arc<[ResourceChange]>,
     wrote: Arc<AtomicBool>,
 }
 
-impl Behalf {
+impl AuditContext {
     /// Creates a context for a request of `by` at Unix time `at`.
-    pub fn of(by: By, at: Millis) -> Self {
-        Self { by, at, turned: Arc::default(), wrote: Arc::default() }
+    pub fn new(by: AuditActor, at: Millis) -> Self {
+        Self { by, at, transitions: Arc::default(), wrote: Arc::default() }
     }
 
     /// Creates a context for health transitions, or `None` if there are none.
-    pub fn of_checks(turned: Vec<Altered>, at: Millis) -> Option<Self> {
-        let by = By { name: Some(CHECKS.into()), from: "".into() };
-        (!turned.is_empty()).then(|| Self { turned: turned.into(), ..Self::of(by, at) })
+    pub fn for_health_checks(transitions: Vec<ResourceChange>, at: Millis) -> Option<Self> {
+        let by = AuditActor { name: Some(HEALTH_CHECK_ACTOR.into()), from: "".into() };
+        (!transitions.is_empty()).then(|| Self { transitions: transitions.into(), ..Self::new(by, at) })
     }
 
     /// Returns the principal.
-    pub const fn by(&self) -> &By {
+    pub const fn by(&self) -> &AuditActor {
         &self.by
     }
 
@@ -52,23 +52,23 @@ impl Behalf {
     }
 
     /// Runs `work` in this context. Spawned tasks do not inherit it.
-    pub async fn cover<F: Future>(self, work: F) -> F::Output {
-        BEHALF.scope(self, work).await
+    pub async fn scope<F: Future>(self, work: F) -> F::Output {
+        AUDIT_CONTEXT.scope(self, work).await
     }
 
     /// Returns the context of the current task.
     pub fn current() -> Option<Self> {
-        BEHALF.try_with(Clone::clone).ok()
+        AUDIT_CONTEXT.try_with(Clone::clone).ok()
     }
 
-    fn entry(self) -> Entry {
-        Entry { at: self.at, by: self.by, note: "".into(), altered: Vec::new(), more: 0 }
+    fn entry(self) -> AuditEntry {
+        AuditEntry { at: self.at, actor: self.by, note: "".into(), changes: Vec::new(), omitted: 0 }
     }
 }
 
 impl Store {
     /// Encodes `command` with its audit entry, if any, and without it for voters that predate the audit log.
-    pub(crate) async fn encoded(
+    pub(crate) async fn encode_command(
         &self,
         command: &Command,
     ) -> Result<(Option<EncodedCommand>, EncodedCommand), ProposeError> {
@@ -77,49 +77,56 @@ impl Store {
             encoded.map_err(|error| ProposeError::Unstorable { reason: error.to_string() })
         };
         let plain = encode(command)?;
-        let recorded = self.recorded(command).await;
+        let recorded = self.with_audit_entry(command).await;
         Ok((recorded.as_ref().map(encode).transpose()?, plain))
     }
 
     /// Wraps `command` in an audit entry. Returns `None` without a context, or if the command only prepares a
     /// publication.
-    async fn recorded(&self, command: &Command) -> Option<Command> {
-        let behalf = Behalf::current()?;
+    async fn with_audit_entry(&self, command: &Command) -> Option<Command> {
+        let context = AuditContext::current()?;
         if matches!(
             command,
             Command::Piece { .. }
                 | Command::Upload(_)
-                | Command::AppendPast
+                | Command::EnableHistoryAppend
                 | Command::TrimAudit(_)
-                | Command::Recorded(_)
-                | Command::Turned(_)
+                | Command::Audited(_)
+                | Command::AuditedHealth(_)
         ) {
             return None;
         }
-        if !behalf.turned.is_empty() {
-            let entry = Entry { altered: behalf.turned.to_vec(), ..behalf.entry() };
-            return Some(Command::Turned(Box::new(Recorded { entry, command: Some(command.clone()) })));
+        if !context.transitions.is_empty() {
+            let entry = AuditEntry { changes: context.transitions.to_vec(), ..context.entry() };
+            return Some(Command::AuditedHealth(Box::new(AuditedCommand {
+                entry,
+                command: Some(command.clone()),
+            })));
         }
         let own = command.clone();
-        let described = blocking(&self.0.parts.db, move |db| {
+        let described = blocking(&self.0.context.db, move |db| {
             let described = db.rows(|rows| describe(rows, &own))?;
             Ok((described, own))
         });
         // After a read error the write fails too, and reports it.
         let ((altered, more), command) = described.await.ok()?;
-        behalf.wrote.store(true, Ordering::Relaxed);
-        let entry = Entry { altered, more, ..behalf.entry() };
-        Some(Command::Recorded(Box::new(Recorded { entry, command: Some(command) })))
+        context.wrote.store(true, Ordering::Relaxed);
+        let entry = AuditEntry { changes: altered, omitted: more, ..context.entry() };
+        Some(Command::Audited(Box::new(AuditedCommand { entry, command: Some(command) })))
     }
 
     /// Audits an event that changes no row. While an older release votes, it only appears in the node's log.
     ///
     /// # Errors
     /// Returns [`ProposeError`] if the write fails.
-    pub fn note<'a>(&'a self, behalf: Behalf, what: &'a str) -> BoxFuture<'a, Result<(), ProposeError>> {
+    pub fn audit_note<'a>(
+        &'a self,
+        context: AuditContext,
+        what: &'a str,
+    ) -> BoxFuture<'a, Result<(), ProposeError>> {
         Box::pin(async move {
-            let entry = Entry { note: what.into(), ..behalf.entry() };
-            match self.propose(Command::Recorded(Box::new(Recorded { entry, command: None }))).await {
+            let entry = AuditEntry { note: what.into(), ..context.entry() };
+            match self.propose(Command::Audited(Box::new(AuditedCommand { entry, command: None }))).await {
                 Ok(_) | Err(ProposeError::Unstorable { .. }) => Ok(()),
                 Err(error) => Err(error),
             }
@@ -130,24 +137,26 @@ impl Store {
     ///
     /// # Errors
     /// Returns [`GetError`] if reading fails.
-    pub fn recorded_before(
+    pub fn audit_entries_before(
         &self,
-        book: Book,
+        log: AuditLogKind,
         before: u64,
-        take: usize,
-    ) -> BoxFuture<'_, Result<Vec<(u64, Entry)>, GetError>> {
-        let range = recorded_before(book, before);
+        limit: usize,
+    ) -> BoxFuture<'_, Result<Vec<(u64, AuditEntry)>, GetError>> {
+        let range = audit_range_before(log, before);
         Box::pin(async move {
-            let read = blocking(&self.0.parts.db, move |db| {
+            let read = blocking(&self.0.context.db, move |db| {
                 db.read(|txn| {
                     let rows = txn.open_table(ROWS)?;
                     let range = range.start.as_slice()..range.end.as_slice();
                     let mut found = Vec::new();
-                    for entry in rows.range::<&[u8]>(range)?.rev().take(take) {
+                    for entry in rows.range::<&[u8]>(range)?.rev().take(limit) {
                         let (key, value) = entry?;
-                        let Change { key, row } = change_of(key.value(), value.value())?;
-                        if let (RowKey::Audit(number) | RowKey::Turn(number), Some(Row::Audit(entry))) =
-                            (key, row)
+                        let RowChange { key, row } = read_change(key.value(), value.value())?;
+                        if let (
+                            RowKey::Audit(number) | RowKey::HealthTransition(number),
+                            Some(Row::Audit(entry)),
+                        ) = (key, row)
                         {
                             found.push((number, *entry));
                         }
@@ -160,7 +169,7 @@ impl Store {
     }
 
     /// Returns whether this node bootstrapped its group, on a release that supports users.
-    pub fn is_founder(&self) -> bool {
-        self.0.parts.network.group.is_founder()
+    pub fn bootstrapped_group(&self) -> bool {
+        self.0.context.network.group.is_bootstrapper()
     }
 }

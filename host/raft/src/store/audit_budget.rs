@@ -2,9 +2,9 @@
 //!
 //! While a voter runs a release that cannot apply a trim, the oldest entries are evicted instead.
 
-use crate::store::{Shared, Store};
-use muster_core::audit::Book;
-use muster_core::persist::{AuditTrim, AuditUsage, Command, Row, ends_of};
+use crate::store::{Store, StoreInner};
+use muster_core::audit::AuditLogKind;
+use muster_core::persist::{AuditTrim, AuditUsage, Command, Row, range_key};
 use std::error::Error;
 use std::sync::Weak;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 const PAGE: usize = 1_000;
 
 /// Runs until the store is shut down.
-pub(super) async fn run(shared: Weak<Shared>) {
+pub(super) async fn run(shared: Weak<StoreInner>) {
     let mut pause = INTERVAL;
     loop {
         tokio::time::sleep(pause).await;
@@ -26,7 +26,7 @@ pub(super) async fn run(shared: Weak<Shared>) {
         if !store.0.engine.load().metrics.borrow().state.is_leader() {
             continue;
         }
-        for book in [Book::Changes, Book::Health] {
+        for book in [AuditLogKind::Changes, AuditLogKind::Health] {
             if let Err(error) = store.trim_audit(book).await {
                 tracing::debug!(error, "failed to trim the audit log; retrying");
                 pause = RETRY_PAUSE;
@@ -36,17 +36,17 @@ pub(super) async fn run(shared: Weak<Shared>) {
 }
 
 impl Store {
-    async fn trim_audit(&self, book: Book) -> Result<(), Box<dyn Error + Send + Sync>> {
-        let budget = self.0.parts.options.audit_entries;
-        let Some(Row::AuditEnds(ends)) = self.get(&ends_of(book)).await? else { return Ok(()) };
+    async fn trim_audit(&self, book: AuditLogKind) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let budget = self.0.context.options.audit_entries;
+        let Some(Row::AuditRange(ends)) = self.get(&range_key(book)).await? else { return Ok(()) };
         if ends.next - ends.first <= budget {
             return Ok(());
         }
-        let level = Command::TrimAudit(AuditTrim { book, numbers: Vec::new(), first: 0 }).level();
-        self.all_know(level, Duration::ZERO).await?;
+        let level = Command::TrimAudit(AuditTrim { log: book, numbers: Vec::new(), first: 0 }).level();
+        self.ensure_voters_support(level, Duration::ZERO).await?;
         let (mut usage, mut before) = (AuditUsage::new(book), ends.next);
         loop {
-            let page = self.recorded_before(book, before, PAGE).await?;
+            let page = self.audit_entries_before(book, before, PAGE).await?;
             let Some((oldest, _)) = page.last() else { break };
             before = *oldest;
             page.iter().for_each(|(number, entry)| usage.add_older(*number, entry));

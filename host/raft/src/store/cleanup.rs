@@ -4,14 +4,14 @@
 //! the file is compacted, and a new snapshot replaces the old one and the log where it is smaller than both.
 
 use crate::storage::db::{DbError, blocking};
-use crate::storage::reclaim::Contents;
-use crate::store::{Shared, Store};
+use crate::storage::reclaim::ContentSizes;
+use crate::store::{Store, StoreInner};
 use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Bytes above the reserve below which the disk is nearly full: about what the largest configuration takes.
-const LOW: u64 = 64 << 20;
+const LOW_SPACE_BYTES: u64 = 64 << 20;
 /// Time between two rounds: [`PAUSE_FACTOR`] times as long as the last round took, within these bounds.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 const PAUSE_FACTOR: u32 = 5;
@@ -21,14 +21,17 @@ const MIN_GAIN: (u64, u64) = (1 << 20, 20);
 const PURGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs until the store is shut down.
-pub(super) async fn run(shared: Weak<Shared>) {
+pub(super) async fn run(shared: Weak<StoreInner>) {
     let (mut cleaned, mut pause, mut fragmented) = (None, PAUSE.0, 0);
     loop {
         sleep(pause).await;
         pause = PAUSE.0;
         let Some(store) = shared.upgrade().map(Store) else { return };
         let applied = store.status().last_applied;
-        if store.0.parts.conduct.spare() >= LOW || applied == cleaned || store.0.fault.load().is_some() {
+        if store.0.context.node_state.spare() >= LOW_SPACE_BYTES
+            || applied == cleaned
+            || store.0.fault.load().is_some()
+        {
             continue;
         }
         let began = Instant::now();
@@ -47,8 +50,8 @@ impl Store {
         if !self.compact(fragmented).await? {
             return Ok(false);
         }
-        let Contents { rows, log, snapshot } = blocking(&self.0.parts.db, |db| db.contents()).await?;
-        if rows + self.min_gain() > log + snapshot || !self.0.parts.conduct.decide_on_snapshot(rows) {
+        let ContentSizes { rows, log, snapshot } = blocking(&self.0.context.db, |db| db.contents()).await?;
+        if rows + self.min_gain() > log + snapshot || !self.0.context.node_state.decide_on_snapshot(rows) {
             return Ok(true);
         }
         if let Err(error) = self.snapshot_now().await {
@@ -67,7 +70,7 @@ impl Store {
 
     /// Compacts the file if that is worth it. Returns false if it has to be tried again.
     async fn compact(&self, fragmented: &mut u64) -> Result<bool, DbError> {
-        let db = &self.0.parts.db;
+        let db = &self.0.context.db;
         let unused = blocking(db, |db| db.unused()).await?;
         *fragmented = unused.min(*fragmented);
         if unused < *fragmented + self.min_gain() {
@@ -84,6 +87,6 @@ impl Store {
     }
 
     fn min_gain(&self) -> u64 {
-        MIN_GAIN.0.max(self.0.parts.db.disk_usage() / MIN_GAIN.1)
+        MIN_GAIN.0.max(self.0.context.db.disk_usage() / MIN_GAIN.1)
     }
 }

@@ -24,7 +24,7 @@ pub struct Corruption {
 impl Store {
     /// Returns the corruption that has disabled this store, if any.
     pub fn corruption(&self) -> Option<Corruption> {
-        let db = &self.0.parts.db;
+        let db = &self.0.context.db;
         let reason = db.corruption().get()?;
         let remedy = match self.status().members.len() {
             1 => format!("Stop the node and {}", restore_advice()),
@@ -35,7 +35,7 @@ impl Store {
 
     /// Fails if the data file is corrupt, with a reason that clients may see.
     pub(crate) fn ensure_intact(&self) -> Result<(), ProposeError> {
-        match self.0.parts.db.corruption().get() {
+        match self.0.context.db.corruption().get() {
             Some(_) => Err(ProposeError::Refused { reason: "its data file is damaged".into() }),
             None => Ok(()),
         }

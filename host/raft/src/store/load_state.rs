@@ -3,8 +3,8 @@
 //! Rows that lag behind may be, as on any follower. Rows that are still being loaded may not: whatever they lack would look as if
 //! it did not exist.
 
-use crate::error::Failure;
-use crate::membership::identity::Refusal;
+use crate::error::StoreFailure;
+use crate::membership::identity::IdentityRejection;
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::meta;
 use crate::storage::db::{blocking, get_meta};
@@ -21,13 +21,13 @@ pub enum NotLoaded {
     Receiving,
     /// The other members reject its data directory.
     #[error("the other members refuse its data directory (see its log)")]
-    Refused(Refusal),
+    Refused(IdentityRejection),
     /// Its data file is [corrupt](Store::corruption).
     #[error("its data file is damaged (see its log)")]
     Corrupt,
     /// The store has failed.
     #[error("its store has failed (see its log)")]
-    Failed(Failure),
+    Failed(StoreFailure),
 }
 
 impl Store {
@@ -36,12 +36,12 @@ impl Store {
     /// # Errors
     /// [`NotLoaded`], whose text is fit for clients.
     pub fn check_loaded(&self) -> Result<(), NotLoaded> {
-        let conduct = &self.0.parts.conduct;
+        let node_state = &self.0.context.node_state;
         self.ensure_intact().map_err(|_| NotLoaded::Corrupt)?;
         if let Some(failure) = self.0.failed.borrow().clone() {
             return Err(NotLoaded::Failed(failure));
         }
-        match (conduct.refusal(), conduct.is_loaded(), self.group()) {
+        match (node_state.refusal(), node_state.is_loaded(), self.group()) {
             (Some(refusal), ..) => Err(NotLoaded::Refused(refusal)),
             (None, true, _) => Ok(()),
             (None, false, Some(_)) => Err(NotLoaded::Receiving),
@@ -53,10 +53,10 @@ impl Store {
     /// only after the member has received everything before it. To be called before the member takes part.
     pub(crate) async fn detect_loaded(&self) -> Result<(), crate::storage::db::DbError> {
         let read =
-            blocking(&self.0.parts.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED)));
+            blocking(&self.0.context.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED)));
         let members = read.await?.unwrap_or_default().membership.membership().members();
         if members.iter().any(|member| member.id == self.node_id() && member.voter) {
-            self.0.parts.conduct.set_loaded();
+            self.0.context.node_state.set_loaded();
         }
         Ok(())
     }

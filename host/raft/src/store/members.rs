@@ -1,7 +1,7 @@
 //! Bootstrap and membership changes.
 
-use crate::error::MembersError;
-use crate::membership::group::Group;
+use crate::error::MembershipError;
+use crate::membership::group::RaftGroupId;
 use crate::store::Store;
 use crate::types::{Fatal, Node, NodeId};
 use futures_util::future::BoxFuture;
@@ -12,31 +12,34 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Timeout of a membership change, and of one wait for a learner to catch up.
-const CHANGE_MOST: Duration = Duration::from_secs(60);
-const ANSWER_MOST: Duration = Duration::from_secs(1);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+const HEARTBEAT_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Store {
     /// Bootstraps a group with `members` (id and address) as voters. Call it on one node; the others join
     /// when contacted.
     ///
     /// # Errors
-    /// Returns [`MembersError::Founded`] if this node already belongs to a group.
-    pub fn found(&self, members: BTreeMap<u64, String>) -> BoxFuture<'_, Result<Group, MembersError>> {
+    /// Returns [`MembershipError::AlreadyBootstrapped`] if this node already belongs to a group.
+    pub fn bootstrap(
+        &self,
+        members: BTreeMap<u64, String>,
+    ) -> BoxFuture<'_, Result<RaftGroupId, MembershipError>> {
         Box::pin(async move {
-            let belonging = &self.0.parts.network.group;
-            if let Some(group) = belonging.get() {
-                return Err(MembersError::Founded { group: group.to_string() });
+            let group_state = &self.0.context.network.group;
+            if let Some(group) = group_state.get() {
+                return Err(MembershipError::AlreadyBootstrapped { group: group.to_string() });
             }
             let nodes: BTreeMap<NodeId, Node> =
                 members.into_iter().map(|(id, address)| (id, Node::new(address))).collect();
-            let refused = |reason: String| MembersError::Refused { reason };
-            belonging.founds().await.map_err(|error| refused(error.to_string()))?;
-            self.0.engine.load().raft.initialize(nodes).await.map_err(|error| refused(error.to_string()))?;
+            let rejected = |reason: String| MembershipError::Refused { reason };
+            group_state.mark_bootstrapped().await.map_err(|error| rejected(error.to_string()))?;
+            self.0.engine.load().raft.initialize(nodes).await.map_err(|error| rejected(error.to_string()))?;
             // Set the id last. After a crash in between, a node with a log but no id generates one; in the
             // reverse order it would wait forever. No peer is called without an id.
-            let group = Group::draw();
-            belonging.set(group).await.map_err(|error| refused(error.to_string()))?;
+            let group = RaftGroupId::generate();
+            group_state.set(group).await.map_err(|error| rejected(error.to_string()))?;
             Ok(group)
         })
     }
@@ -47,12 +50,12 @@ impl Store {
     /// Returns the replaced member.
     ///
     /// # Errors
-    /// Returns [`MembersError`] if the change is not committed.
-    pub fn admit<'a>(
+    /// Returns [`MembershipError`] if the change is not committed.
+    pub fn add_member<'a>(
         &'a self,
         id: u64,
         address: &'a str,
-    ) -> BoxFuture<'a, Result<Option<u64>, MembersError>> {
+    ) -> BoxFuture<'a, Result<Option<u64>, MembershipError>> {
         Box::pin(async move {
             let known = self.status().members.into_iter().find(|member| member.id == id);
             let node = Node::new(address);
@@ -63,50 +66,55 @@ impl Store {
                 Some(_) => {}
                 None => {
                     let engine = self.0.engine.load_full();
-                    let added =
-                        tokio::time::timeout(CHANGE_MOST, engine.raft.add_learner(id, node, false)).await;
-                    added.map_err(|_| MembersError::Timeout { after: CHANGE_MOST })?.map_err(refusal)?;
+                    let added = tokio::time::timeout(
+                        MEMBERSHIP_CHANGE_TIMEOUT,
+                        engine.raft.add_learner(id, node, false),
+                    )
+                    .await;
+                    added
+                        .map_err(|_| MembershipError::Timeout { after: MEMBERSHIP_CHANGE_TIMEOUT })?
+                        .map_err(membership_error)?;
                 }
             }
             if !known.is_some_and(|member| member.voter) {
-                self.until_it_has_the_log(id).await?;
+                self.wait_for_catch_up(id).await?;
             }
             let members = self.status().members;
-            let former = members.iter().find(|member| member.id != id && member.address == address);
+            let replaced = members.iter().find(|member| member.id != id && member.address == address);
             let mut voters: BTreeSet<NodeId> =
                 members.iter().filter(|member| member.voter).map(|member| member.id).collect();
             let mut changes = voters.insert(id);
-            changes |= former.is_some_and(|former| voters.remove(&former.id));
+            changes |= replaced.is_some_and(|replaced| voters.remove(&replaced.id));
             if changes {
                 self.change(ChangeMembers::ReplaceAllVoters(voters)).await?;
             }
-            let former = former.map(|former| former.id);
-            if let Some(former) = former.filter(|former| self.has(*former)) {
-                self.change(ChangeMembers::RemoveNodes(BTreeSet::from([former]))).await?;
+            let replaced = replaced.map(|replaced| replaced.id);
+            if let Some(replaced) = replaced.filter(|replaced| self.has_member(*replaced)) {
+                self.change(ChangeMembers::RemoveNodes(BTreeSet::from([replaced]))).await?;
             }
-            Ok(former)
+            Ok(replaced)
         })
     }
 
-    fn has(&self, id: u64) -> bool {
+    fn has_member(&self, id: u64) -> bool {
         self.status().members.iter().any(|member| member.id == id)
     }
 
     /// Waits until the node has the current log. openraft tolerates some lag, so with a short log it would
     /// promote a learner that has received nothing.
-    async fn until_it_has_the_log(&self, id: NodeId) -> Result<(), MembersError> {
+    async fn wait_for_catch_up(&self, id: NodeId) -> Result<(), MembershipError> {
         let wanted = self.status().last_log;
         let mut metrics = self.0.engine.load().metrics.clone();
         let has = metrics.wait_for(|metrics| {
             let matched = metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
             matched.map(|log| log.index) >= wanted || metrics.state != ServerState::Leader
         });
-        let waited = tokio::time::timeout(CHANGE_MOST, has).await;
-        let metrics = waited.map_err(|_| MembersError::CatchingUp { id })?;
+        let waited = tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, has).await;
+        let metrics = waited.map_err(|_| MembershipError::CatchingUp { id })?;
         match metrics.map(|metrics| metrics.state) {
             Ok(ServerState::Leader) => Ok(()),
             Ok(_) | Err(_) => {
-                Err(MembersError::Refused { reason: "this node is no longer the leader".into() })
+                Err(MembershipError::Refused { reason: "this node is no longer the leader".into() })
             }
         }
     }
@@ -114,66 +122,71 @@ impl Store {
     /// Removes a node permanently; its data directory cannot rejoin. Returns the number of remaining voters.
     ///
     /// # Errors
-    /// Returns [`MembersError::NoMajority`] if no reachable quorum would remain, unless `force` is set.
-    pub fn expel(&self, id: u64, insist: bool) -> BoxFuture<'_, Result<usize, MembersError>> {
+    /// Returns [`MembershipError::NoQuorum`] if no reachable quorum would remain, unless `force` is set.
+    pub fn remove_member(&self, id: u64, force: bool) -> BoxFuture<'_, Result<usize, MembershipError>> {
         Box::pin(async move {
             let members = self.status().members;
-            let known = members.iter().find(|member| member.id == id).ok_or(MembersError::Unknown { id })?;
+            let known =
+                members.iter().find(|member| member.id == id).ok_or(MembershipError::Unknown { id })?;
             let left: Vec<u64> =
                 members.iter().filter(|one| one.voter && one.id != id).map(|one| one.id).collect();
             let leader = self.status().leader.map(|leader| leader.id);
             if leader != Some(self.node_id()) {
-                return Err(MembersError::NotLeader { leader });
+                return Err(MembershipError::NotLeader { leader });
             }
-            if known.voter && !insist {
-                self.would_be_left(id, &left).await?;
+            if known.voter && !force {
+                self.ensure_remaining_quorum(id, &left).await?;
             }
             let ids = BTreeSet::from([id]);
             if known.voter {
                 self.change(ChangeMembers::RemoveVoters(ids.clone())).await?;
             }
-            if self.has(id) {
+            if self.has_member(id) {
                 self.change(ChangeMembers::RemoveNodes(ids)).await?;
             }
             Ok(left.len())
         })
     }
 
-    async fn would_be_left(&self, id: u64, left: &[u64]) -> Result<(), MembersError> {
-        let deadline = Instant::now() + ANSWER_MOST;
+    async fn ensure_remaining_quorum(&self, id: u64, left: &[u64]) -> Result<(), MembershipError> {
+        let deadline = Instant::now() + HEARTBEAT_WAIT_TIMEOUT;
         loop {
-            let answering = left.iter().filter(|id| self.answers(**id)).count();
-            if answering * 2 > left.len() {
+            let reachable = left.iter().filter(|id| self.is_reachable(**id)).count();
+            if reachable * 2 > left.len() {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(MembersError::NoMajority { id, left: left.len(), answering });
+                return Err(MembershipError::NoQuorum { id, left: left.len(), reachable });
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns whether a member recently answered a heartbeat. Older releases count as reachable.
-    fn answers(&self, id: u64) -> bool {
-        let parts = &self.0.parts;
-        id == self.node_id() || parts.conduct.word_of(id).is_some() || !parts.identity.knows(id)
+    fn is_reachable(&self, id: u64) -> bool {
+        let parts = &self.0.context;
+        id == self.node_id() || parts.node_state.recent_report(id).is_some() || !parts.identity.knows(id)
     }
 
-    async fn change(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembersError> {
+    async fn change(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembershipError> {
         let engine = self.0.engine.load_full();
-        let changed = tokio::time::timeout(CHANGE_MOST, engine.raft.change_membership(change, false)).await;
-        changed.map_err(|_| MembersError::Timeout { after: CHANGE_MOST })?.map_err(refusal)?;
+        let changed =
+            tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, engine.raft.change_membership(change, false))
+                .await;
+        changed
+            .map_err(|_| MembershipError::Timeout { after: MEMBERSHIP_CHANGE_TIMEOUT })?
+            .map_err(membership_error)?;
         Ok(())
     }
 }
 
-fn refusal(error: RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> MembersError {
+fn membership_error(error: RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> MembershipError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(leader)) => {
-            MembersError::NotLeader { leader: leader.leader_id }
+            MembershipError::NotLeader { leader: leader.leader_id }
         }
-        RaftError::APIError(error) => MembersError::Refused { reason: error.to_string() },
-        RaftError::Fatal(Fatal::Stopped) => MembersError::Refused { reason: "shutting down".into() },
-        RaftError::Fatal(error) => MembersError::Refused { reason: error.to_string() },
+        RaftError::APIError(error) => MembershipError::Refused { reason: error.to_string() },
+        RaftError::Fatal(Fatal::Stopped) => MembershipError::Refused { reason: "shutting down".into() },
+        RaftError::Fatal(error) => MembershipError::Refused { reason: error.to_string() },
     }
 }

@@ -1,53 +1,58 @@
 //! Join state and the identity handshake.
 
 use crate::error::{OpenError, ProposeError};
-use crate::membership::identity::{Claim, Presence, Refusal, Replicated, Unrecognised};
+use crate::membership::identity::{
+    IdentityClaim, IdentityError, IdentityRejection, PeerGuard, ReplicationProgress,
+};
 use crate::store::Store;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::sync::watch;
 
-const HEARD_MOST: Duration = Duration::from_secs(2);
+const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// This member's progress in joining its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum JoinState {
     /// It has neither bootstrapped nor joined a group.
-    Outside,
+    NoGroup,
     /// It is catching up or not yet a voter.
     Joining,
     /// It is a voter and has caught up since its start.
-    Current,
+    CaughtUp,
     /// Peers reject its identity.
-    Refused(Refusal),
+    Refused(IdentityRejection),
 }
 
 impl Store {
     /// Returns the identity to present at the start of a connection.
     ///
     /// # Errors
-    /// Returns [`Unrecognised::Storage`] if the announcement cannot be persisted.
-    pub fn claim(&self) -> BoxFuture<'_, Result<Claim, Unrecognised>> {
+    /// Returns [`IdentityError::Storage`] if the announcement cannot be persisted.
+    pub fn claim(&self) -> BoxFuture<'_, Result<IdentityClaim, IdentityError>> {
         Box::pin(async move {
             let last_log = self.0.engine.load().metrics.borrow().last_log_index;
-            let claim = self.0.parts.identity.claim(self.group(), last_log).await;
-            claim.map_err(|error| Unrecognised::Storage(error.to_string()))
+            let claim = self.0.context.identity.claim(self.group(), last_log).await;
+            claim.map_err(|error| IdentityError::Storage(error.to_string()))
         })
     }
 
     /// Verifies a peer's identity. Call before accepting its data, and hold the result while connected.
     ///
     /// # Errors
-    /// Returns [`Unrecognised`]. Send a rejection to the peer, which passes it to [`Store::refused`].
-    pub fn recognise<'a>(&'a self, claim: &'a Claim) -> BoxFuture<'a, Result<Presence, Unrecognised>> {
+    /// Returns [`IdentityError`]. Send a rejection to the peer, which passes it to [`Store::on_rejected`].
+    pub fn verify_peer<'a>(
+        &'a self,
+        claim: &'a IdentityClaim,
+    ) -> BoxFuture<'a, Result<PeerGuard, IdentityError>> {
         Box::pin(async move {
             if self.ensure_intact().is_err() {
                 // The claim cannot be recorded, and this node takes no part in Raft. The link still carries
                 // its status and ephemeral instances. Accepting the link withdraws an earlier refusal, so the
                 // state in memory still applies.
-                let refusal = self.0.parts.identity.known_refusal(claim);
+                let refusal = self.0.context.identity.known_refusal(claim);
                 return refusal
-                    .map_or(Ok(Presence::default()), |refusal| Err(Unrecognised::Refused(refusal)));
+                    .map_or(Ok(PeerGuard::default()), |refusal| Err(IdentityError::Refused(refusal)));
             }
             let (members, replicated) = {
                 let engine = self.0.engine.load();
@@ -57,34 +62,34 @@ impl Store {
                 let matched = metrics.replication.as_ref().and_then(|all| all.get(&claim.node)?.as_ref());
                 let matched = matched.map(|matched| matched.index);
                 let committed = matched.min(metrics.last_applied.map(|id| id.index));
-                (members, Replicated { matched, committed })
+                (members, ReplicationProgress { matched, committed })
             };
-            let ping = |within| self.0.parts.network.ping(claim.node, within);
-            self.0.parts.identity.recognise(claim, &members, replicated, ping).await
+            let ping = |within| self.0.context.network.ping(claim.node, within);
+            self.0.context.identity.verify_peer(claim, &members, replicated, ping).await
         })
     }
 
     /// Call before closing peer connections, so that a waiting copy is not accepted in place of its original.
-    pub fn disconnects(&self) {
-        self.0.parts.identity.stops();
+    pub fn begin_disconnect(&self) {
+        self.0.context.identity.stopping();
     }
 
     /// Records a rejection by member `by`. This member does not participate until `by` has
     /// [accepted](Store::accepted) it.
-    pub fn refused(&self, by: u64, refusal: Refusal) {
-        self.0.standing.send_modify(|standing| {
-            self.0.parts.conduct.refuse(by, refusal.clone());
-            *standing = Standing::Refused(refusal);
+    pub fn on_rejected(&self, by: u64, refusal: IdentityRejection) {
+        self.0.join_state.send_modify(|join_state| {
+            self.0.context.node_state.refuse(by, refusal.clone());
+            *join_state = JoinState::Refused(refusal);
         });
     }
 
     /// Member `by` has accepted a connection of this one, which withdraws an earlier refusal of that member.
-    pub fn accepted(&self, by: u64) {
-        self.0.standing.send_if_modified(|standing| {
-            let conduct = &self.0.parts.conduct;
-            let was_refused = conduct.withdraw_refusal(by);
+    pub fn on_accepted(&self, by: u64) {
+        self.0.join_state.send_if_modified(|join_state| {
+            let node_state = &self.0.context.node_state;
+            let was_refused = node_state.withdraw_refusal(by);
             if was_refused {
-                *standing = conduct.refusal().map_or(Standing::Joining, Standing::Refused);
+                *join_state = node_state.refusal().map_or(JoinState::Joining, JoinState::Refused);
             }
             was_refused
         });
@@ -95,16 +100,20 @@ impl Store {
     ///
     /// # Errors
     /// Returns [`OpenError`] if a sole voter cannot become leader.
-    pub fn introduced(&self) -> BoxFuture<'_, Result<(), OpenError>> {
+    pub fn finish_introduction(&self) -> BoxFuture<'_, Result<(), OpenError>> {
         Box::pin(async move {
-            self.0.parts.conduct.is_introduced();
-            if self.0.parts.conduct.takes_part() { self.take_office().await } else { Ok(()) }
+            self.0.context.node_state.set_introduced();
+            if self.0.context.node_state.is_participating() {
+                self.await_sole_leadership().await
+            } else {
+                Ok(())
+            }
         })
     }
 
     /// Subscribes to the join state.
-    pub fn standing(&self) -> watch::Receiver<Standing> {
-        self.0.standing.subscribe()
+    pub fn join_state(&self) -> watch::Receiver<JoinState> {
+        self.0.join_state.subscribe()
     }
 
     /// Checks, from local knowledge, that a durable write would find a leader and disk space.
@@ -113,36 +122,36 @@ impl Store {
     /// Returns the error that [`Store::propose`] would.
     pub fn is_writable(&self) -> Result<(), ProposeError> {
         self.ensure_intact()?;
-        let conduct = &self.0.parts.conduct;
-        if let Some(refusal) = conduct.refusal() {
+        let node_state = &self.0.context.node_state;
+        if let Some(refusal) = node_state.refusal() {
             return Err(ProposeError::Refused { reason: refusal.to_string() });
         }
         let status = self.status();
         match status.leader {
-            Some(leader) if leader.id == status.node_id => self.can_grow(),
-            Some(_) if conduct.silence() < HEARD_MOST => Ok(()),
+            Some(leader) if leader.id == status.node_id => self.ensure_can_grow(),
+            Some(_) if node_state.since_leader_contact() < LEADER_CONTACT_TIMEOUT => Ok(()),
             Some(_) | None => Err(ProposeError::NoLeader),
         }
     }
 
     /// Returns whether the state is final. A member that has caught up stays so, even if it lags later.
-    pub(crate) async fn look_at_standing(&self) -> bool {
-        let known = self.0.standing.borrow().clone();
-        if matches!(known, Standing::Current | Standing::Refused(_)) {
+    pub(crate) async fn update_join_state(&self) -> bool {
+        let known = self.0.join_state.borrow().clone();
+        if matches!(known, JoinState::CaughtUp | JoinState::Refused(_)) {
             return true;
         }
         let status = self.status();
         let votes = status.members.iter().any(|member| member.id == status.node_id && member.voter);
         let found = if self.group().is_none() {
-            Standing::Outside
+            JoinState::NoGroup
         } else if votes && self.0.fault.load().is_none() && self.read_barrier().await.is_ok() {
-            self.0.parts.conduct.set_loaded();
-            Standing::Current
+            self.0.context.node_state.set_loaded();
+            JoinState::CaughtUp
         } else {
-            Standing::Joining
+            JoinState::Joining
         };
-        self.0.standing.send_if_modified(|known| {
-            let changes = *known != found && !matches!(known, Standing::Refused(_));
+        self.0.join_state.send_if_modified(|known| {
+            let changes = *known != found && !matches!(known, JoinState::Refused(_));
             if changes {
                 *known = found;
             }

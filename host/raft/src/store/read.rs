@@ -1,14 +1,14 @@
 //! Reads rows that are not held in memory.
 
-use crate::schema::tables::{ROWS, past_of, past_places, row_key};
+use crate::schema::tables::{ROWS, history_index_range, history_range, row_key};
 use crate::storage::chunked_content::joined_row;
 use crate::storage::db::{Db, DbError, TxnError, blocking, decode};
-use crate::storage::rows::{LatestRows, change_of};
-use crate::storage::write_back::Waiting;
+use crate::storage::rows::{LatestRows, read_change};
+use crate::storage::write_back::DirtyRows;
 use crate::store::Store;
 use futures_util::future::BoxFuture;
-use muster_core::config::{ConfigKey, Past};
-use muster_core::persist::{Change, Row, RowKey, Rows};
+use muster_core::config::{ConfigKey, HistoryRecord};
+use muster_core::persist::{Row, RowChange, RowKey, Rows};
 use redb::ReadTransaction;
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ pub struct GetError {
 
 /// A page of a configuration's history.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct PastPage {
+pub struct HistoryPage {
     /// Total number of records.
     pub total: usize,
     /// The records of this page with their numbers, newest first.
-    pub records: Vec<(u64, Past)>,
+    pub records: Vec<(u64, HistoryRecord)>,
 }
 
 /// Checks that rows agree with each other. The error describes the contradiction.
@@ -41,7 +41,7 @@ impl Store {
     pub fn get(&self, key: &RowKey) -> BoxFuture<'_, Result<Option<Row>, GetError>> {
         let key = key.clone();
         Box::pin(async move {
-            let read = blocking(&self.0.parts.db, move |db| row(db, &key));
+            let read = blocking(&self.0.context.db, move |db| row(db, &key));
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
@@ -53,9 +53,9 @@ impl Store {
     /// Returns [`GetError`] if the rows cannot be read or `check` fails.
     pub fn verify(&self, keys: Vec<RowKey>, check: RowCheck) -> BoxFuture<'_, Result<(), GetError>> {
         Box::pin(async move {
-            let checked = blocking(&self.0.parts.db, move |db| {
+            let checked = blocking(&self.0.context.db, move |db| {
                 let rows = db.rows(|rows| keys.iter().map(|key| joined_row(rows, key)).collect())?;
-                check(rows).map_err(|reason| db.name(TxnError::Corrupt(reason)))
+                check(rows).map_err(|reason| db.annotate(TxnError::Corrupt(reason)))
             });
             checked.await.map_err(|error| GetError { message: error.to_string() })
         })
@@ -71,7 +71,7 @@ impl Store {
         wants: Arc<dyn Fn(&Row) -> bool + Send + Sync>,
     ) -> BoxFuture<'_, Result<Vec<usize>, GetError>> {
         Box::pin(async move {
-            let read = blocking(&self.0.parts.db, move |db| {
+            let read = blocking(&self.0.context.db, move |db| {
                 let mut found = Vec::new();
                 for (at, key) in keys.iter().enumerate() {
                     found.extend(row(db, key)?.is_some_and(|row| wants(&row)).then_some(at));
@@ -86,15 +86,15 @@ impl Store {
     ///
     /// # Errors
     /// Returns [`GetError`] if reading fails.
-    pub fn past(
+    pub fn history(
         &self,
         config: &ConfigKey,
         skip: usize,
         take: usize,
-    ) -> BoxFuture<'_, Result<PastPage, GetError>> {
+    ) -> BoxFuture<'_, Result<HistoryPage, GetError>> {
         let (config, wanted) = (config.clone(), skip..skip.saturating_add(take));
         Box::pin(async move {
-            let read = blocking(&self.0.parts.db, move |db| db.read(|txn| page(txn, &config, wanted)));
+            let read = blocking(&self.0.context.db, move |db| db.read(|txn| page(txn, &config, wanted)));
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
@@ -106,7 +106,7 @@ impl Store {
     /// [`GetError`].
     pub fn history_sizes(&self, from: u64, count: usize) -> BoxFuture<'_, Result<HistorySizes, GetError>> {
         Box::pin(async move {
-            let read = blocking(&self.0.parts.db, move |db| db.read(|txn| history_sizes(txn, from, count)));
+            let read = blocking(&self.0.context.db, move |db| db.read(|txn| history_sizes(txn, from, count)));
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
@@ -115,16 +115,18 @@ impl Store {
 type HistorySizes = Vec<(u64, ConfigKey, u64)>;
 
 fn history_sizes(txn: &ReadTransaction, from: u64, count: usize) -> Result<HistorySizes, TxnError> {
-    let (range, mut sizes) = (past_places(from), Vec::new());
+    let (range, mut sizes) = (history_index_range(from), Vec::new());
     for entry in
         txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.take(count)
     {
         let (key, value) = entry?;
-        let Change { key, row } = change_of(key.value(), value.value())?;
+        let RowChange { key, row } = read_change(key.value(), value.value())?;
         sizes.push(match (&key, row) {
-            (RowKey::PastPlace(number), Some(Row::PastPlace(place))) => (*number, place.key, place.bytes),
-            (RowKey::PastPlace(number), Some(Row::Appended(record))) => {
-                (*number, record.key, record.past.version.size)
+            (RowKey::HistoryLocator(number), Some(Row::HistoryLocator(place))) => {
+                (*number, place.key, place.bytes)
+            }
+            (RowKey::HistoryLocator(number), Some(Row::Appended(record))) => {
+                (*number, record.key, record.record.version.size)
             }
             _ => return Err(no_record(&key)),
         });
@@ -134,7 +136,7 @@ fn history_sizes(txn: &ReadTransaction, from: u64, count: usize) -> Result<Histo
 
 fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
     let row = db.row(&row_key(key))?.map(|value| decode(&value, || format!("row {key:?}")));
-    match row.transpose().map_err(|error| db.name(error))? {
+    match row.transpose().map_err(|error| db.annotate(error))? {
         // Reread it in one transaction with its chunks.
         Some(Row::Chunked(_)) => db.rows(|rows| joined_row(rows, key)),
         row => Ok(row),
@@ -143,24 +145,25 @@ fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
 
 /// Returns the `wanted` history records, counted from the newest. Appended records outside the page are not
 /// read.
-fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Result<PastPage, TxnError> {
-    let settled = Waiting::default();
-    let rows = LatestRows::new(&settled, txn)?;
-    let oldest = rows.oldest_past(1)?.pop();
-    let is_kept = |number: &u64| oldest.as_ref().is_some_and(|oldest| RowKey::PastPlace(*number) >= *oldest);
-    let mut page = PastPage::default();
-    let mut add = |named: Option<(u64, Past)>, appended: Vec<u64>| {
+fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Result<HistoryPage, TxnError> {
+    let empty_cache = DirtyRows::default();
+    let rows = LatestRows::new(&empty_cache, txn)?;
+    let oldest = rows.oldest_history(1)?.pop();
+    let is_kept =
+        |number: &u64| oldest.as_ref().is_some_and(|oldest| RowKey::HistoryLocator(*number) >= *oldest);
+    let mut page = HistoryPage::default();
+    let mut add = |named: Option<(u64, HistoryRecord)>, appended: Vec<u64>| {
         if let Some(record) = named {
             page.records.extend(wanted.contains(&page.total).then_some(record));
             page.total += 1;
         }
         for number in appended.into_iter().rev().take_while(is_kept) {
             if wanted.contains(&page.total) {
-                let key = RowKey::PastPlace(number);
+                let key = RowKey::HistoryLocator(number);
                 let Some(Row::Appended(record)) = Rows::get(&rows, &key)? else {
                     return Err(no_record(&key));
                 };
-                page.records.push((number, record.past));
+                page.records.push((number, record.record));
             }
             page.total += 1;
         }
@@ -169,11 +172,11 @@ fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Resu
     if let Some(Row::Config(config)) = Rows::get(&rows, &RowKey::Config(config.clone()))? {
         add(None, config.appended)?;
     }
-    let range = past_of(config);
+    let range = history_range(config);
     for entry in txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.rev() {
         let (key, value) = entry?;
-        let Change { key, row } = change_of(key.value(), value.value())?;
-        let (RowKey::Past(_, number), Some(Row::Past(mut past))) = (&key, row) else {
+        let RowChange { key, row } = read_change(key.value(), value.value())?;
+        let (RowKey::History(_, number), Some(Row::History(mut past))) = (&key, row) else {
             return Err(no_record(&key));
         };
         let appended = std::mem::take(&mut past.appended);

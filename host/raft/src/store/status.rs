@@ -1,9 +1,9 @@
 //! Raft status and replication progress.
 
-use crate::consensus::member_state::deserted;
+use crate::consensus::member_state::has_lost_quorum;
 use crate::schema::records::Member;
 use crate::schema::tables::LOG;
-use crate::state::quarantine::{self, QuarantineError, Quarantined};
+use crate::state::quarantine::{self, QuarantineError, QuarantinedCommand};
 use crate::storage::db::blocking;
 use crate::store::Store;
 use crate::types::{LogId, Metrics, NodeId, State};
@@ -19,7 +19,7 @@ pub struct RaftStatus {
     /// This node.
     pub node_id: u64,
     /// Its role.
-    pub role: Role,
+    pub role: RaftRole,
     /// The current term.
     pub term: u64,
     /// The leader, unless it has lost its quorum or is no longer heard.
@@ -38,11 +38,11 @@ pub struct RaftStatus {
 
 /// Replication progress as this node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct ReplicationStatus {
     /// Commit index; `None` if there is none or the query timed out.
     pub committed: Option<u64>,
     /// On the leader: milliseconds since the last quorum acknowledgement.
-    pub majority_ago_ms: Option<u64>,
+    pub since_quorum_ack_ms: Option<u64>,
     /// On the leader: each other member's lag in entries, by id.
     pub lag: BTreeMap<u64, u64>,
 }
@@ -58,18 +58,18 @@ pub struct MeasureError {
 /// Time without a message from the leader after which a follower no longer names it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Raft answers only between two writes.
-const COMMITTED_MOST: Duration = Duration::from_secs(1);
+const COMMIT_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Store {
     /// Returns the replication progress within one second.
-    pub fn progress(&self) -> BoxFuture<'_, Progress> {
+    pub fn progress(&self) -> BoxFuture<'_, ReplicationStatus> {
         Box::pin(async move {
             let committed = |state: &State| state.committed.map(|id| id.index);
             let engine = self.0.engine.load_full();
             let committed =
-                tokio::time::timeout(COMMITTED_MOST, engine.raft.with_raft_state(committed)).await;
+                tokio::time::timeout(COMMIT_QUERY_TIMEOUT, engine.raft.with_raft_state(committed)).await;
             let committed = committed.ok().and_then(Result::ok).flatten();
-            Progress { committed, ..progress(&engine.metrics.borrow()) }
+            ReplicationStatus { committed, ..progress(&engine.metrics.borrow()) }
         })
     }
 
@@ -79,7 +79,7 @@ impl Store {
     /// Returns [`MeasureError`] if the storage fails.
     pub fn log_bytes(&self) -> BoxFuture<'_, Result<u64, MeasureError>> {
         Box::pin(async move {
-            let bytes = blocking(&self.0.parts.db, |db| {
+            let bytes = blocking(&self.0.context.db, |db| {
                 let log = db.view()?;
                 log.read(|txn| Ok(txn.open_table(LOG)?.stats()?.stored_bytes()))
             });
@@ -88,21 +88,21 @@ impl Store {
     }
 }
 
-fn progress(metrics: &Metrics) -> Progress {
+fn progress(metrics: &Metrics) -> ReplicationStatus {
     let entries = |index: Option<u64>| index.map_or(0, |index| index + 1);
     let last = entries(metrics.last_log_index);
     let lacks = |matched: &Option<LogId>| last.saturating_sub(entries(matched.map(|id| id.index)));
     let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
-    Progress {
+    ReplicationStatus {
         committed: None,
-        majority_ago_ms: metrics.millis_since_quorum_ack,
+        since_quorum_ack_ms: metrics.millis_since_quorum_ack,
         lag: others.map(|(id, matched)| (*id, lacks(matched))).collect(),
     }
 }
 
 /// A node's role in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum RaftRole {
     /// Receives entries, does not vote.
     Learner,
     /// Votes and receives entries.
@@ -115,9 +115,9 @@ pub enum Role {
     Stopped,
 }
 
-impl Role {
+impl RaftRole {
     /// Returns the name shown to operators.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Learner => "learner",
             Self::Follower => "follower",
@@ -130,7 +130,7 @@ impl Role {
 
 impl Store {
     /// Returns whether the group has other members. Queries Raft directly, since its metrics lag.
-    pub fn has_others(&self) -> BoxFuture<'_, bool> {
+    pub fn has_peers(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let node = self.node_id();
             let others = move |state: &State| {
@@ -145,16 +145,16 @@ impl Store {
 impl Store {
     /// Returns the number of quarantined commands. Any needs an operator; see `muster raft doctor`.
     pub fn quarantined(&self) -> u64 {
-        self.0.parts.db.quarantined()
+        self.0.context.db.quarantined()
     }
 
     /// Returns up to 1,000 quarantined commands in log order.
     ///
     /// # Errors
     /// Returns [`QuarantineError`] if the storage fails.
-    pub fn quarantine(&self) -> BoxFuture<'_, Result<Vec<Quarantined>, QuarantineError>> {
+    pub fn quarantine(&self) -> BoxFuture<'_, Result<Vec<QuarantinedCommand>, QuarantineError>> {
         Box::pin(async move {
-            let read = blocking(&self.0.parts.db, |db| db.read(quarantine::all)).await;
+            let read = blocking(&self.0.context.db, |db| db.read(quarantine::all)).await;
             read.map_err(|error| QuarantineError { message: error.to_string() })
         })
     }
@@ -165,10 +165,10 @@ impl Store {
     /// Returns [`QuarantineError`] if the storage fails.
     pub fn clear_quarantine(&self) -> BoxFuture<'_, Result<u64, QuarantineError>> {
         Box::pin(async move {
-            let cleared = blocking(&self.0.parts.db, |db| {
+            let cleared = blocking(&self.0.context.db, |db| {
                 let before = db.write(Durability::Immediate, |txn| {
                     let before = quarantine::count(txn)?;
-                    quarantine::forget(txn, u64::MAX)?;
+                    quarantine::remove_up_to(txn, u64::MAX)?;
                     Ok(before)
                 })?;
                 db.count_quarantined()?;
@@ -183,8 +183,9 @@ impl RaftStatus {
     /// `silence` is the time since this node last heard from a leader.
     pub(crate) fn new(metrics: &Metrics, silence: Duration) -> Self {
         let members = members(metrics);
-        let is_alive =
-            |id: &NodeId| if *id == metrics.id { !deserted(metrics) } else { silence < LEADER_TIMEOUT };
+        let is_alive = |id: &NodeId| {
+            if *id == metrics.id { !has_lost_quorum(metrics) } else { silence < LEADER_TIMEOUT }
+        };
         let leader = metrics.current_leader.filter(|id| metrics.running_state.is_ok() && is_alive(id));
         Self {
             node_id: metrics.id,
@@ -200,16 +201,16 @@ impl RaftStatus {
     }
 }
 
-fn role(metrics: &Metrics) -> Role {
+fn role(metrics: &Metrics) -> RaftRole {
     if metrics.running_state.is_err() {
-        return Role::Stopped;
+        return RaftRole::Stopped;
     }
     match metrics.state {
-        ServerState::Learner => Role::Learner,
-        ServerState::Follower => Role::Follower,
-        ServerState::Candidate => Role::Candidate,
-        ServerState::Leader => Role::Leader,
-        ServerState::Shutdown => Role::Stopped,
+        ServerState::Learner => RaftRole::Learner,
+        ServerState::Follower => RaftRole::Follower,
+        ServerState::Candidate => RaftRole::Candidate,
+        ServerState::Leader => RaftRole::Leader,
+        ServerState::Shutdown => RaftRole::Stopped,
     }
 }
 
@@ -231,15 +232,15 @@ mod tests {
     use openraft::CommittedLeaderId;
 
     #[test]
-    fn lag_is_what_a_member_lacks_of_the_log() {
+    fn lag_counts_missing_entries() {
         let at = |index| Some(LogId::new(CommittedLeaderId::new(3, 1), index));
         let mut metrics = Metrics::new_initial(1);
-        assert_eq!(progress(&metrics), Progress::default());
+        assert_eq!(progress(&metrics), ReplicationStatus::default());
         metrics.last_log_index = Some(9);
         metrics.millis_since_quorum_ack = Some(40);
         metrics.replication = Some(BTreeMap::from([(1, at(9)), (2, at(7)), (3, None)]));
-        let Progress { majority_ago_ms, lag, .. } = progress(&metrics);
-        assert_eq!(majority_ago_ms, Some(40));
+        let ReplicationStatus { since_quorum_ack_ms, lag, .. } = progress(&metrics);
+        assert_eq!(since_quorum_ack_ms, Some(40));
         assert_eq!(lag, BTreeMap::from([(2, 2), (3, 10)]));
     }
 }

@@ -4,12 +4,12 @@
 //! is then reopened as after a crash, and the change feed continues where it was. Only errors that reopening
 //! does not fix are permanent. A corrupt file is never reopened; see `corruption`.
 
-use crate::consensus::engine::Engine;
-use crate::consensus::member_state::Conduct;
-use crate::error::{Failure, OpenError};
+use crate::consensus::engine::RaftEngine;
+use crate::consensus::member_state::NodeState;
+use crate::error::{OpenError, StoreFailure};
 use crate::state::recovery::{apply_until, step_down};
 use crate::storage::db::blocking;
-use crate::store::{Shared, Store};
+use crate::store::{Store, StoreInner};
 use openraft::ServerState;
 use std::io::ErrorKind;
 use std::sync::{Arc, Weak};
@@ -17,28 +17,28 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Initial and maximum delay.
-const AGAIN: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
-/// More failures than this within [`OFTEN`] are permanent.
-const OFTEN_MOST: usize = 10;
-const OFTEN: Duration = Duration::from_secs(60);
-const END_MOST: Duration = Duration::from_secs(10);
-const KEEP_EVERY: Duration = Duration::from_millis(250);
+const REOPEN_BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+/// More failures than this within [`FAILURE_WINDOW`] are permanent.
+const MAX_FAILURES: usize = 10;
+const FAILURE_WINDOW: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(250);
 /// Maintenance interval while joining.
-const JOIN_EVERY: Duration = Duration::from_millis(25);
+const JOINING_INTERVAL: Duration = Duration::from_millis(25);
 /// Log size that triggers a snapshot, regardless of the number of entries.
-const LOG_MOST: u64 = 64 << 20;
+const MAX_LOG_BYTES: u64 = 64 << 20;
 /// Log retained behind a snapshot for slightly lagging members.
-const KEPT_MOST: u64 = 16 << 20;
+const MAX_RETAINED_LOG_BYTES: u64 = 16 << 20;
 
 /// Runs until the store is shut down.
-pub(crate) async fn supervise(shared: Weak<Shared>) {
-    let mut breaks: Vec<Instant> = Vec::new();
+pub(crate) async fn supervise(shared: Weak<StoreInner>) {
+    let mut failures: Vec<Instant> = Vec::new();
     loop {
         let Some(current) = shared.upgrade() else { return };
-        let (engine, corruption) = (current.engine.load_full(), current.parts.db.corruption().clone());
+        let (engine, corruption) = (current.engine.load_full(), current.context.db.corruption().clone());
         drop(current);
         let reason = tokio::select! {
-            reason = engine.broken() => reason,
+            reason = engine.wait_for_failure() => reason,
             () = corruption.raised() => String::new(),
         };
         drop(engine);
@@ -47,11 +47,11 @@ pub(crate) async fn supervise(shared: Weak<Shared>) {
             return;
         }
         tracing::error!(reason, "the store failed; reopening it");
-        breaks.retain(|at| at.elapsed() < OFTEN);
-        breaks.push(Instant::now());
+        failures.retain(|at| at.elapsed() < FAILURE_WINDOW);
+        failures.push(Instant::now());
         shared.fault.store(Some(Arc::new(reason.clone())));
-        let often = breaks.len() > OFTEN_MOST && !shared.parts.conduct.is_short_of_room();
-        let opened = if often { Err("it keeps failing".into()) } else { open_again(&shared).await };
+        let is_crash_loop = failures.len() > MAX_FAILURES && !shared.context.node_state.is_low_on_space();
+        let opened = if is_crash_loop { Err("it keeps failing".into()) } else { reopen(&shared).await };
         if Store(shared.clone()).stop_if_corrupt().await {
             return;
         }
@@ -62,7 +62,7 @@ pub(crate) async fn supervise(shared: Weak<Shared>) {
             }
             Err(also) => {
                 let reason = if also.is_empty() { reason } else { format!("{reason}; {also}") };
-                shared.failed.send_replace(Some(Failure { reason }));
+                shared.failed.send_replace(Some(StoreFailure { reason }));
                 return;
             }
         }
@@ -70,18 +70,18 @@ pub(crate) async fn supervise(shared: Weak<Shared>) {
 }
 
 /// Retries until the store is open, or returns the permanent error.
-async fn open_again(shared: &Arc<Shared>) -> Result<(), String> {
-    if !shared.engine.load().stop(END_MOST, END_MOST).await.ended {
+async fn reopen(shared: &Arc<StoreInner>) -> Result<(), String> {
+    if !shared.engine.load().stop(STOP_TIMEOUT, STOP_TIMEOUT).await.ended {
         return Err("a store task did not stop".into());
     }
-    let mut pause = AGAIN.0;
+    let mut pause = REOPEN_BACKOFF.0;
     loop {
         let error = match try_open(shared).await {
             Ok(()) => return Ok(()),
             Err(error) => error,
         };
         if is_full(&error) {
-            shared.parts.conduct.disk_is_full();
+            shared.context.node_state.set_disk_full();
         }
         match &error {
             OpenError::InUse { .. }
@@ -94,31 +94,31 @@ async fn open_again(shared: &Arc<Shared>) -> Result<(), String> {
             OpenError::Corrupt { .. }
             | OpenError::Newer { .. }
             | OpenError::OtherNode { .. }
-            | OpenError::Gone { .. }
+            | OpenError::FileDeleted { .. }
             | OpenError::Undecodable { .. }
             | OpenError::Raft { .. } => return Err(error.to_string()),
         }
         sleep(pause).await;
-        pause = (pause * 2).min(AGAIN.1);
+        pause = (pause * 2).min(REOPEN_BACKOFF.1);
     }
 }
 
-async fn try_open(shared: &Arc<Shared>) -> Result<(), OpenError> {
-    let parts = &shared.parts;
-    let (db, node, known) = (parts.db.clone(), parts.identity.node(), parts.publisher.last());
+async fn try_open(shared: &Arc<StoreInner>) -> Result<(), OpenError> {
+    let context = &shared.context;
+    let (db, node, known) = (context.db.clone(), context.identity.node(), context.publisher.last());
     let reopened = tokio::task::spawn_blocking(move || {
         db.reopen()?;
         step_down(&db, node)?;
         // Published entries are committed, but the failure may have dropped them from the rows.
         Ok::<_, OpenError>(apply_until(&db, known)?)
     });
-    let path = parts.options.path.clone();
+    let path = context.options.path.clone();
     let changes =
         reopened.await.map_err(|error| OpenError::Corrupt { path, reason: error.to_string() })??;
     for committed in changes {
-        parts.publisher.publish(committed).await;
+        context.publisher.publish(committed).await;
     }
-    shared.engine.store(Arc::new(Engine::start(parts).await?));
+    shared.engine.store(Arc::new(RaftEngine::start(context).await?));
     Ok(())
 }
 
@@ -132,49 +132,49 @@ fn is_full(error: &OpenError) -> bool {
 }
 
 /// Checks disk space, log size and join state until shutdown.
-pub(crate) async fn keep(shared: Weak<Shared>) {
+pub(crate) async fn maintain(shared: Weak<StoreInner>) {
     let mut settled = false;
     loop {
-        sleep(if settled { KEEP_EVERY } else { JOIN_EVERY }).await;
+        sleep(if settled { MAINTENANCE_INTERVAL } else { JOINING_INTERVAL }).await;
         let Some(shared) = shared.upgrade() else { return };
         let store = Store(shared);
-        let (parts, engine) = (&store.0.parts, store.0.engine.load_full());
-        if !parts.db.is_in_place() {
-            let error = OpenError::Gone { path: parts.options.path.clone() };
-            store.0.failed.send_replace(Some(Failure { reason: error.to_string() }));
+        let (context, engine) = (&store.0.context, store.0.engine.load_full());
+        if !context.db.is_in_place() {
+            let error = OpenError::FileDeleted { path: context.options.path.clone() };
+            store.0.failed.send_replace(Some(StoreFailure { reason: error.to_string() }));
             return;
         }
-        parts.conduct.look_at_disk();
-        let is_short = parts.conduct.is_short_of_room();
-        if parts.db.hurry(is_short)
-            && let Err(error) = blocking(&parts.db, |db| db.settle()).await
+        context.node_state.check_disk_space();
+        let is_short = context.node_state.is_low_on_space();
+        if context.db.set_write_through(is_short)
+            && let Err(error) = blocking(&context.db, |db| db.flush()).await
         {
             tracing::debug!(%error, "failed to flush the write-back cache");
         }
         if is_short {
-            make_way(&engine, &parts.conduct).await;
+            yield_leadership(&engine, &context.node_state).await;
         }
         if store.0.fault.load().is_none() {
-            bound_log(&engine, is_short).await;
+            limit_log_size(&engine, is_short).await;
             // Failure is harmless: progress is written again with the next change.
-            if let Err(error) = parts.identity.keep().await {
+            if let Err(error) = context.identity.persist_progress().await {
                 tracing::debug!(%error, "failed to persist peer progress");
             }
         }
-        settled = store.look_at_standing().await;
+        settled = store.update_join_state().await;
     }
 }
 
 /// Transfers leadership away from a leader that is low on disk space.
-async fn make_way(engine: &Engine, conduct: &Conduct) {
+async fn yield_leadership(engine: &RaftEngine, node_state: &NodeState) {
     if engine.metrics.borrow().state == ServerState::Leader {
-        let gone = engine.elections.has_heirs() && engine.elections.hand_over().await;
-        conduct.is_stuck(!gone);
+        let gone = engine.elections.can_transfer_leadership() && engine.elections.transfer_leadership().await;
+        node_state.set_no_successor(!gone);
     }
 }
 
 /// Limits the log by bytes; Raft only counts entries.
-async fn bound_log(engine: &Engine, short: bool) {
+async fn limit_log_size(engine: &RaftEngine, short: bool) {
     if let Err(error) = engine.elections.log.measure().await {
         tracing::debug!(%error, "failed to measure the log");
     }
@@ -184,10 +184,10 @@ async fn bound_log(engine: &Engine, short: bool) {
     };
     let sizes = engine.elections.log.sizes();
     // Both are only requests, and fail if Raft has stopped.
-    if sizes.after(covered) > LOG_MOST && !short {
+    if sizes.after(covered) > MAX_LOG_BYTES && !short {
         let _ = engine.raft.trigger().snapshot().await;
     }
-    let surplus = covered.and_then(|covered| sizes.surplus(covered, KEPT_MOST));
+    let surplus = covered.and_then(|covered| sizes.purge_point(covered, MAX_RETAINED_LOG_BYTES));
     if let Some(upto) = surplus.filter(|upto| Some(*upto) > purged) {
         let _ = engine.raft.trigger().purge_log(upto).await;
     }

@@ -1,9 +1,9 @@
 //! Cluster tests on an in-memory network.
 #![allow(clippy::disallowed_methods, reason = "a disk that stands still is a thread that sleeps")]
 
-use super::mock_network::{Connecting, Net, Port};
-use crate::{Committed, ProposeError, RaftOptions, Role, Store};
-use muster_core::persist::{Change, Command, MemoryRows, Row, RowKey};
+use super::mock_network::{Connecting, TestNetwork, TestTransport};
+use crate::{CommittedChanges, ProposeError, RaftOptions, RaftRole, Store};
+use muster_core::persist::{Command, MemoryRows, Row, RowChange, RowKey};
 use muster_core::{Instance, ServiceKey};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,14 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-pub(super) struct Memory {
-    net: Net,
+pub(super) struct MemoryNetwork {
+    net: TestNetwork,
     _connecting: Connecting,
 }
 
-impl Default for Memory {
+impl Default for MemoryNetwork {
     fn default() -> Self {
-        let net = Net::default();
+        let net = TestNetwork::default();
         Self { _connecting: net.connect(), net }
     }
 }
@@ -28,12 +28,12 @@ pub(super) struct Member {
     id: u64,
     pub(super) store: Store,
     rows: BTreeMap<RowKey, Row>,
-    committed: mpsc::Receiver<Committed>,
+    committed: mpsc::Receiver<CommittedChanges>,
     last_index: u64,
 }
 
 impl Member {
-    pub(super) async fn start(network: &Memory, directory: &Path, id: u64) -> Self {
+    pub(super) async fn start(network: &MemoryNetwork, directory: &Path, id: u64) -> Self {
         let options = RaftOptions {
             path: directory.join(format!("{id}.redb")),
             node_id: Some(id),
@@ -44,22 +44,22 @@ impl Member {
             ..RaftOptions::default()
         };
         let (sender, committed) = mpsc::channel(1_000);
-        let port = Arc::new(Port(network.net.clone(), id));
-        let (store, initial) = Store::open_on(Some(port), options, sender).await.unwrap();
+        let port = Arc::new(TestTransport(network.net.clone(), id));
+        let (store, initial) = Store::open_with_transport(Some(port), options, sender).await.unwrap();
         network.net.enter(id, &store);
-        store.introduced().await.unwrap();
+        store.finish_introduction().await.unwrap();
         let initial = initial.all().await.unwrap();
         let rows = initial.into_iter().filter_map(|change| Some((change.key, change.row?))).collect();
         Self { id, store, rows, committed, last_index: 0 }
     }
 
-    pub(super) async fn stop(self, network: &Memory) {
+    pub(super) async fn stop(self, network: &MemoryNetwork) {
         network.net.leave(self.id);
         self.store.shutdown().await.unwrap();
     }
 
     /// The rows are `expected` with what is in the channel already.
-    pub(super) fn reaches_at_once(&mut self, expected: &MemoryRows) {
+    pub(super) fn assert_rows(&mut self, expected: &MemoryRows) {
         self.follow();
         assert_eq!(self.rows, expected.0);
     }
@@ -72,7 +72,7 @@ impl Member {
     }
 
     /// Follows the channel until the rows are `expected`.
-    pub(super) async fn reaches(&mut self, expected: &MemoryRows) {
+    pub(super) async fn wait_for_rows(&mut self, expected: &MemoryRows) {
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         while self.rows != expected.0 {
             let next = tokio::time::timeout_at(deadline, self.committed.recv()).await;
@@ -80,10 +80,10 @@ impl Member {
         }
     }
 
-    fn take(&mut self, Committed { index, changes }: Committed) {
+    fn take(&mut self, CommittedChanges { index, changes }: CommittedChanges) {
         assert!(index > self.last_index, "node {}: {index} after {}", self.id, self.last_index);
         self.last_index = index;
-        for Change { key, row } in changes {
+        for RowChange { key, row } in changes {
             match row {
                 Some(row) => self.rows.insert(key, row),
                 None => self.rows.remove(&key),
@@ -111,7 +111,7 @@ pub(super) async fn write(store: &Store, model: &mut MemoryRows, name: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_join_restart_and_lose_their_leader_and_hold_the_same_rows() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let mut first = Member::start(&network, directory.path(), 1).await;
     write(&first.store, &mut model, "before").await;
     first.store.snapshot_now().await.unwrap();
@@ -121,23 +121,23 @@ async fn members_join_restart_and_lose_their_leader_and_hold_the_same_rows() {
     let mut second = Member::start(&network, directory.path(), 2).await;
     let mut third = Member::start(&network, directory.path(), 3).await;
     for id in [2, 3] {
-        first.store.admit(id, &format!("10.0.0.{id}:7848")).await.unwrap();
+        first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
     }
-    second.reaches(&model).await;
-    third.reaches(&model).await;
+    second.wait_for_rows(&model).await;
+    third.wait_for_rows(&model).await;
     assert_eq!([first.store.group(); 2], [second.store.group(), third.store.group()]);
     // Any member accepts writes, and has applied them when it responds.
     write(&first.store, &mut model, "together").await;
     write(&third.store, &mut model, "through another").await;
-    third.reaches_at_once(&model);
+    third.assert_rows(&model);
     for member in [&mut first, &mut second, &mut third] {
-        member.reaches(&model).await;
+        member.wait_for_rows(&model).await;
     }
 
     third.stop(&network).await;
     write(&first.store, &mut model, "without the third").await;
     let mut third = Member::start(&network, directory.path(), 3).await;
-    third.reaches(&model).await;
+    third.wait_for_rows(&model).await;
 
     first.stop(&network).await;
     let elected = async {
@@ -153,79 +153,82 @@ async fn members_join_restart_and_lose_their_leader_and_hold_the_same_rows() {
     };
     let leader = tokio::time::timeout(Duration::from_secs(20), elected).await.expect("a new leader");
     write(&leader, &mut model, "without the first").await;
-    second.reaches(&model).await;
-    third.reaches(&model).await;
+    second.wait_for_rows(&model).await;
+    third.wait_for_rows(&model).await;
     assert_eq!(second.store.status().members.len(), 3);
     second.stop(&network).await;
     third.stop(&network).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_is_founded_once_and_strangers_are_kept_out() {
+async fn group_bootstraps_once_and_rejects_other_groups() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     // Node 1 is its own group; nodes 2 and 3 bootstrap another.
     let first = Member::start(&network, directory.path(), 1).await;
     let mut second = Member::start(&network, directory.path(), 2).await;
     let mut third = Member::start(&network, directory.path(), 3).await;
     assert_eq!((second.store.group(), third.store.group()), (None, None));
     let members = BTreeMap::from([2, 3].map(|id| (id, format!("10.0.0.{id}:7848"))));
-    let group = second.store.found(members.clone()).await.unwrap();
-    assert!(second.store.found(members).await.is_err());
+    let group = second.store.bootstrap(members.clone()).await.unwrap();
+    assert!(second.store.bootstrap(members).await.is_err());
     write(&third.store, &mut model, "of two").await;
-    second.reaches(&model).await;
+    second.wait_for_rows(&model).await;
     assert_eq!(third.store.group(), Some(group));
     assert_ne!(first.store.group(), Some(group));
 
-    let stranger = first.store.admit(2, "10.0.0.2:7848");
+    let stranger = first.store.add_member(2, "10.0.0.2:7848");
     assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "it never catches up");
     assert_eq!(second.store.status().members.len(), 2);
-    let stranger = second.store.admit(1, "10.0.0.1:7848");
+    let stranger = second.store.add_member(1, "10.0.0.1:7848");
     assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "nor here");
     assert!(second.store.status().members.iter().all(|member| member.voter == (member.id != 1)));
     write(&second.store, &mut model, "still of two").await;
-    third.reaches(&model).await;
+    third.wait_for_rows(&model).await;
 
     // One of two is no quorum: the write fails with the reason.
     second.stop(&network).await;
     let command = Command::DeleteService { service: ServiceKey::new("", "", "of two") };
-    let answer = third.store.propose(command).await;
-    assert!(matches!(answer, Err(ProposeError::NoLeader | ProposeError::Timeout { .. })), "{answer:?}");
+    let response = third.store.propose(command).await;
+    assert!(matches!(response, Err(ProposeError::NoLeader | ProposeError::Timeout { .. })), "{response:?}");
     assert!(third.store.read_barrier().await.is_err());
     first.stop(&network).await;
     third.stop(&network).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_taken_out_is_missed_by_nobody() {
+async fn group_works_after_removing_a_member() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let mut first = Member::start(&network, directory.path(), 1).await;
     let mut second = Member::start(&network, directory.path(), 2).await;
     let third = Member::start(&network, directory.path(), 3).await;
     for id in [2, 3] {
-        first.store.admit(id, &format!("10.0.0.{id}:7848")).await.unwrap();
+        first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
     }
     third.stop(&network).await;
-    assert_eq!(first.store.expel(3, false).await, Ok(2));
-    assert!(matches!(first.store.expel(3, false).await, Err(crate::MembersError::Unknown { id: 3 })));
+    assert_eq!(first.store.remove_member(3, false).await, Ok(2));
+    assert!(matches!(
+        first.store.remove_member(3, false).await,
+        Err(crate::MembershipError::Unknown { id: 3 })
+    ));
     let ids: Vec<u64> = first.store.status().members.iter().map(|member| member.id).collect();
     assert_eq!(ids, [1, 2]);
     write(&second.store, &mut model, "of two").await;
-    first.reaches(&model).await;
+    first.wait_for_rows(&model).await;
     second.store.read_barrier().await.unwrap();
-    second.reaches_at_once(&model);
+    second.assert_rows(&model);
     first.stop(&network).await;
     second.stop(&network).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whom_nobody_answers_says_so_before_a_write_runs_out_of_time() {
+async fn leader_without_quorum_fails_writes_early() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let first = Member::start(&network, directory.path(), 1).await;
     let second = Member::start(&network, directory.path(), 2).await;
-    first.store.admit(2, "10.0.0.2:7848").await.unwrap();
+    first.store.add_member(2, "10.0.0.2:7848").await.unwrap();
     write(&first.store, &mut model, "of two").await;
 
     network.net.cut(2);
@@ -238,7 +241,7 @@ async fn a_leader_whom_nobody_answers_says_so_before_a_write_runs_out_of_time() 
     let command = Command::DeleteService { service: ServiceKey::new("", "", "of two") };
     assert_eq!(first.store.propose(command).await, Err(ProposeError::NoLeader));
 
-    network.net.mend(2);
+    network.net.heal(2);
     let found = async {
         while first.store.status().leader.is_none() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -251,21 +254,21 @@ async fn a_leader_whom_nobody_answers_says_so_before_a_write_runs_out_of_time() 
 }
 
 /// Waits until `member` leads.
-async fn leads(member: &Member) {
+async fn wait_for_leadership(member: &Member) {
     let led = async {
-        while member.store.status().role != Role::Leader {
+        while member.store.status().role != RaftRole::Leader {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(20), led).await.expect("it leads");
 }
 
-async fn three(network: &Memory, directory: &Path) -> [Member; 3] {
+async fn start_three(network: &MemoryNetwork, directory: &Path) -> [Member; 3] {
     let first = Member::start(network, directory, 1).await;
     let second = Member::start(network, directory, 2).await;
     let third = Member::start(network, directory, 3).await;
     for id in [2, 3] {
-        first.store.admit(id, &format!("10.0.0.{id}:7848")).await.unwrap();
+        first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
     }
     [first, second, third]
 }
@@ -274,8 +277,8 @@ async fn three(network: &Memory, directory: &Path) -> [Member; 3] {
 #[tokio::test]
 async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
     let directory = tempfile::tempdir().unwrap();
-    let network = Memory::default();
-    let [first, second, third] = three(&network, directory.path()).await;
+    let network = MemoryNetwork::default();
+    let [first, second, third] = start_three(&network, directory.path()).await;
     let registrations = |name: &str| -> Vec<Command> {
         let service = ServiceKey::new("", "", name);
         let instance = |port| Instance { ephemeral: false, ..Instance::new("127.0.0.1", port) };
@@ -286,7 +289,7 @@ async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
     let together = async |store: &Store, commands: Vec<Command>| {
         futures_util::future::try_join_all(commands.into_iter().map(|command| store.propose(command))).await
     };
-    leads(&first).await;
+    wait_for_leadership(&first).await;
     let before = first.store.status().last_log;
     network.net.cut(1);
     let appended = async {
@@ -295,16 +298,16 @@ async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
         }
     };
     tokio::select! {
-        answer = together(&first.store, registrations("cut off")) => panic!("answered alone: {answer:?}"),
+        response = together(&first.store, registrations("cut off")) => panic!("answered alone: {response:?}"),
         () = appended => {}
     }
     let (mut model, meanwhile) = (MemoryRows::default(), registrations("meanwhile"));
     meanwhile.iter().for_each(|command| drop(model.run(command)));
     together(&second.store, meanwhile).await.unwrap();
-    network.net.mend(1);
+    network.net.heal(1);
     let mut members = [first, second, third];
     for member in &mut members {
-        member.reaches(&model).await;
+        member.wait_for_rows(&model).await;
     }
     for member in members {
         member.stop(&network).await;
@@ -314,22 +317,22 @@ async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it_leads_again() {
     let directory = tempfile::tempdir().unwrap();
-    let network = Memory::default();
-    let [first, mut second, third] = three(&network, directory.path()).await;
-    leads(&first).await;
+    let network = MemoryNetwork::default();
+    let [first, mut second, third] = start_three(&network, directory.path()).await;
+    wait_for_leadership(&first).await;
     network.net.cut(1);
     let service = ServiceKey::new("", "", "cut off");
     let instance = Instance { ephemeral: false, ..Instance::new("10.9.9.9", 1) };
     let command = Command::RegisterInstance { service: service.clone(), instance };
-    let (answer, ()) = tokio::join!(first.store.propose(command), async {
+    let (response, ()) = tokio::join!(first.store.propose(command), async {
         // Enough writes that it receives a snapshot and never learns its entry's outcome.
         write(&second.store, &mut MemoryRows::default(), "meanwhile").await;
         second.store.snapshot_now().await.unwrap();
         write(&third.store, &mut MemoryRows::default(), "later").await;
-        network.net.mend(1);
+        network.net.heal(1);
     });
-    match answer {
-        Err(ProposeError::Lost | ProposeError::Timeout { .. }) => {}
+    match response {
+        Err(ProposeError::LeaderLost | ProposeError::Timeout { .. }) => {}
         // Its entry was truncated, and it retried through the new leader.
         Ok(_) => {
             second.store.read_barrier().await.unwrap();
@@ -340,9 +343,9 @@ async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it
         Err(error) => panic!("{error}"),
     }
 
-    while first.store.status().role != Role::Leader {
+    while first.store.status().role != RaftRole::Leader {
         for other in [&second, &third] {
-            other.store.hand_over().await;
+            other.store.transfer_leadership().await;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -356,10 +359,10 @@ async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_behind_a_slow_line_catches_up() {
+async fn member_on_slow_link_catches_up() {
     let directory = tempfile::tempdir().unwrap();
-    let network = Memory::default();
-    let [first, second, third] = three(&network, directory.path()).await;
+    let network = MemoryNetwork::default();
+    let [first, second, third] = start_three(&network, directory.path()).await;
     third.stop(&network).await;
     let long = |port| Instance {
         ephemeral: false,
@@ -390,14 +393,14 @@ async fn a_member_behind_a_slow_line_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_stands_still_for_a_second_costs_nobody_an_office() {
+async fn short_disk_stall_causes_no_election() {
     let directory = tempfile::tempdir().unwrap();
-    let network = Memory::default();
-    let members = three(&network, directory.path()).await;
-    leads(&members[0]).await;
+    let network = MemoryNetwork::default();
+    let members = start_three(&network, directory.path()).await;
+    wait_for_leadership(&members[0]).await;
     let term = members[0].store.status().term;
     for member in &members {
-        let db = member.store.0.parts.db.clone();
+        let db = member.store.0.context.db.clone();
         let stalled = tokio::task::spawn_blocking(move || {
             db.write(redb::Durability::None, |_| {
                 std::thread::sleep(Duration::from_secs(1));

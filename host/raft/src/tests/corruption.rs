@@ -4,11 +4,11 @@
 //! `SEEDS=50` runs more seeds, `SEED=7` one of them. A seed fixes the order of the faults; timing and file layout still vary.
 
 use super::damage::{self, content, content_key, marker, publish};
-use super::mock_network::{Connecting, Net, Place, Port};
-use super::restore::RowsAlone;
-use crate::backup::{Reader, Writer};
-use crate::storage::snapshot_files::Copies;
-use crate::{OpenError, RaftOptions, Role, Store, offline};
+use super::mock_network::{Connecting, Slot, TestNetwork, TestTransport};
+use super::restore::NoFiles;
+use crate::backup::{BackupReader, BackupWriter};
+use crate::storage::snapshot_files::SnapshotFiles;
+use crate::{OpenError, RaftOptions, RaftRole, Store, offline};
 use muster_core::persist::{Row, RowKey};
 use rand::prelude::*;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-const PLACES: [Place; 3] = [1, 2, 3];
+const SLOTS: [Slot; 3] = [1, 2, 3];
 const DEADLINE: Duration = Duration::from_secs(120);
 /// The page with redb's header, which `tests/store/refused.rs` damages.
 const HEADER_BYTES: usize = 4_096;
@@ -37,9 +37,9 @@ enum Fault {
 
 struct Cluster {
     directory: tempfile::TempDir,
-    net: Net,
+    net: TestNetwork,
     _connecting: Connecting,
-    stores: BTreeMap<Place, Store>,
+    stores: BTreeMap<Slot, Store>,
     random: StdRng,
     /// Configurations below this number have been acknowledged.
     acknowledged: u32,
@@ -47,8 +47,8 @@ struct Cluster {
     findings: u32,
 }
 
-fn address(place: Place) -> String {
-    format!("127.0.0.{place}:7848")
+fn address(slot: Slot) -> String {
+    format!("127.0.0.{slot}:7848")
 }
 
 /// Polls until `attempt` returns a value.
@@ -64,8 +64,8 @@ async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) 
 }
 
 impl Cluster {
-    async fn found(seed: u64) -> Self {
-        let net = Net::default();
+    async fn bootstrap(seed: u64) -> Self {
+        let net = TestNetwork::default();
         let mut cluster = Self {
             directory: tempfile::tempdir().unwrap(),
             _connecting: net.connect(),
@@ -75,31 +75,31 @@ impl Cluster {
             acknowledged: 0,
             findings: 0,
         };
-        for place in PLACES {
-            fs::create_dir(cluster.path(place).parent().unwrap()).unwrap();
-            cluster.start(place).await.unwrap();
+        for slot in SLOTS {
+            fs::create_dir(cluster.path(slot).parent().unwrap()).unwrap();
+            cluster.start(slot).await.unwrap();
         }
-        let members = cluster.stores.iter().map(|(place, store)| (store.node_id(), address(*place)));
-        cluster.stores[&1].found(members.collect()).await.unwrap();
+        let members = cluster.stores.iter().map(|(slot, store)| (store.node_id(), address(*slot)));
+        cluster.stores[&1].bootstrap(members.collect()).await.unwrap();
         cluster
     }
 
-    fn path(&self, place: Place) -> PathBuf {
-        self.directory.path().join(format!("{place}/muster.redb"))
+    fn path(&self, slot: Slot) -> PathBuf {
+        self.directory.path().join(format!("{slot}/muster.redb"))
     }
 
-    async fn start(&mut self, place: Place) -> Result<(), OpenError> {
+    async fn start(&mut self, slot: Slot) -> Result<(), OpenError> {
         let options = RaftOptions {
-            path: self.path(place),
+            path: self.path(slot),
             node_id: None,
-            address: address(place),
+            address: address(slot),
             bootstrap: false,
             snapshot_after: 10,
             keep_entries: 1,
             ..RaftOptions::default()
         };
-        let port = Arc::new(Port(self.net.clone(), place));
-        let (store, rows) = Store::open_on(Some(port), options, mpsc::channel(1).0).await?;
+        let port = Arc::new(TestTransport(self.net.clone(), slot));
+        let (store, rows) = Store::open_with_transport(Some(port), options, mpsc::channel(1).0).await?;
         for change in rows.all().await.unwrap() {
             if let Some(Row::Text(text)) = change.row {
                 assert!(
@@ -108,52 +108,52 @@ impl Cluster {
                 );
             }
         }
-        self.net.enter(place, &store);
-        store.introduced().await.unwrap();
-        self.stores.insert(place, store);
+        self.net.enter(slot, &store);
+        store.finish_introduction().await.unwrap();
+        self.stores.insert(slot, store);
         Ok(())
     }
 
-    async fn stop(&mut self, place: Place) {
-        let store = self.stores.remove(&place).unwrap();
-        store.disconnects();
-        self.net.leave(place);
+    async fn stop(&mut self, slot: Slot) {
+        let store = self.stores.remove(&slot).unwrap();
+        store.begin_disconnect();
+        self.net.leave(slot);
         // Closing may be the first to read a damaged page.
         let _ = store.shutdown().await;
     }
 
     /// Starts a stopped member, and rebuilds it if it refuses its file.
-    async fn start_or_rebuild(&mut self, place: Place) {
+    async fn start_or_rebuild(&mut self, slot: Slot) {
         // A snapshot that was being built keeps the file open for a moment.
         let started = eventually("the file is free", async || {
-            Some(self.start(place).await).filter(|started| !matches!(started, Err(OpenError::InUse { .. })))
+            Some(self.start(slot).await).filter(|started| !matches!(started, Err(OpenError::InUse { .. })))
         });
         match started.await {
             Ok(()) => {}
             Err(OpenError::Corrupt { .. }) => {
                 self.findings += 1;
-                self.rebuild(place).await;
+                self.rebuild(slot).await;
             }
             Err(error) => panic!("{error}"),
         }
     }
 
-    async fn rebuild(&mut self, place: Place) {
-        offline::set_aside(&self.path(place)).unwrap();
-        self.start(place).await.unwrap();
-        let id = self.stores[&place].node_id();
+    async fn rebuild(&mut self, slot: Slot) {
+        offline::set_aside(&self.path(slot)).unwrap();
+        self.start(slot).await.unwrap();
+        let id = self.stores[&slot].node_id();
         eventually("the rebuilt member votes", async || {
             let leader = &self.stores[&self.leader().await];
-            timeout(Duration::from_secs(10), leader.admit(id, &address(place))).await.ok()?.ok()?;
+            timeout(Duration::from_secs(10), leader.add_member(id, &address(slot))).await.ok()?.ok()?;
             let members = leader.status().members;
-            (members.len() == PLACES.len() && members.iter().any(|one| one.id == id && one.voter))
+            (members.len() == SLOTS.len() && members.iter().any(|one| one.id == id && one.voter))
                 .then_some(())
         })
         .await;
     }
 
-    async fn leader(&self) -> Place {
-        let leads = |store: &Store| store.status().role == Role::Leader && store.is_writable().is_ok();
+    async fn leader(&self) -> Slot {
+        let leads = |store: &Store| store.status().role == RaftRole::Leader && store.is_writable().is_ok();
         eventually("a member leads", async || Some(*self.stores.iter().find(|(_, store)| leads(store))?.0))
             .await
     }
@@ -189,8 +189,8 @@ impl Cluster {
     }
 
     /// Reads everything from a member, and from a backup of it. Only a corrupt member may fail.
-    async fn check(&self, place: Place) {
-        let store = &self.stores[&place];
+    async fn check(&self, slot: Slot) {
+        let store = &self.stores[&slot];
         let current =
             async || (store.read_barrier().await.is_ok() || store.corruption().is_some()).then_some(());
         eventually("the member is current", current).await;
@@ -199,9 +199,9 @@ impl Cluster {
             (backup.is_some() || store.corruption().is_some()).then_some(backup)
         });
         let Some(backup) = backup.await else { return };
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("muster.redb");
-        offline::restore(&mut Reader::new(backup.as_slice()), &path, None, &mut RowsAlone).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("muster.redb");
+        offline::restore(&mut BackupReader::new(backup.as_slice()), &path, None, &mut NoFiles).unwrap();
         let restored = damage::open(&path).await.unwrap();
         assert!(self.serves_everything(&restored).await);
         restored.shutdown().await.unwrap();
@@ -217,7 +217,7 @@ impl Cluster {
                 }
                 Err(_) => complete = false,
             }
-            if let Ok(Some(Row::Text(text))) = store.get(&RowKey::PastText(number.into())).await {
+            if let Ok(Some(Row::Text(text))) = store.get(&RowKey::HistoryContent(number.into())).await {
                 assert!(
                     (0..self.acknowledged).any(|number| text == content(number)),
                     "history {number} is wrong"
@@ -229,7 +229,7 @@ impl Cluster {
 
     async fn inject(&mut self, fault: Fault) {
         let leader = self.leader().await;
-        let any = *PLACES.choose(&mut self.random).unwrap();
+        let any = *SLOTS.choose(&mut self.random).unwrap();
         let follower = if any == leader { any % 3 + 1 } else { any };
         let victim = if matches!(fault, Fault::RunningLeader) { leader } else { any };
         match fault {
@@ -256,7 +256,7 @@ impl Cluster {
             Fault::SnapshotFile => {
                 self.stop(follower).await;
                 self.stores[&leader].snapshot_now().await.unwrap();
-                for (_, file) in Copies::beside(&self.path(leader)).list().unwrap() {
+                for (_, file) in SnapshotFiles::beside(&self.path(leader)).list().unwrap() {
                     // An older one may be on its way out.
                     if let Ok(file) = File::options().write(true).open(file) {
                         file.write_all_at(b"x", self.random.random_range(0..50_000)).unwrap();
@@ -278,8 +278,8 @@ impl Cluster {
 }
 
 async fn backup(store: &Store) -> Option<Vec<u8>> {
-    let (moment, mut bytes) = (store.hold(0).await.ok()?, Vec::new());
-    let mut writer = Writer::new(&mut bytes, moment.head()).unwrap();
+    let (moment, mut bytes) = (store.backup_view(0).await.ok()?, Vec::new());
+    let mut writer = BackupWriter::new(&mut bytes, moment.head()).unwrap();
     moment.write(&mut writer).ok()?;
     writer.finish().unwrap();
     Some(bytes)
@@ -287,20 +287,20 @@ async fn backup(store: &Store) -> Option<Vec<u8>> {
 
 /// Injects each fault once, in the order of `seed`. Returns how often a damaged file was refused.
 async fn run(seed: u64) -> u32 {
-    let mut cluster = Cluster::found(seed).await;
+    let mut cluster = Cluster::bootstrap(seed).await;
     cluster.write(25).await;
     let mut faults = [Fault::RunningLeader, Fault::RunningMember, Fault::StoppedMember, Fault::SnapshotFile];
     faults.shuffle(&mut cluster.random);
     for fault in faults {
         println!("seed {seed}: {fault:?}");
         cluster.inject(fault).await;
-        for place in PLACES {
-            cluster.check(place).await;
-            assert_eq!(cluster.stores[&place].corruption(), None, "corruption has spread");
+        for slot in SLOTS {
+            cluster.check(slot).await;
+            assert_eq!(cluster.stores[&slot].corruption(), None, "corruption has spread");
         }
     }
-    for place in PLACES {
-        cluster.stop(place).await;
+    for slot in SLOTS {
+        cluster.stop(slot).await;
     }
     cluster.findings
 }

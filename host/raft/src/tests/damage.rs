@@ -1,13 +1,13 @@
 //! A single node whose file does not hold what was written.
 
-use crate::backup::Writer;
-use crate::offline::{self, Kind};
+use crate::backup::BackupWriter;
+use crate::offline::{self, FindingKind};
 use crate::schema::tables::{LOG, ROWS, row_key};
 use crate::storage::db::{Db, DbError};
 use crate::storage::log_store::entries;
-use crate::{OpenError, ProposeError, RaftOptions, Role, Store};
+use crate::{OpenError, ProposeError, RaftOptions, RaftRole, Store};
 use muster_core::Millis;
-use muster_core::config::{Act, ConfigKey, Edit, Keep, Md5};
+use muster_core::config::{ConfigEdit, ConfigKey, ConfigOp, HistoryRetention, Md5};
 use muster_core::persist::{Command, Row, RowKey};
 use redb::{Durability, ReadableTable};
 use std::fs::{self, File};
@@ -31,7 +31,7 @@ fn config(number: u32) -> ConfigKey {
 }
 
 pub(super) fn content_key(number: u32) -> RowKey {
-    RowKey::ConfigText(config(number), String::new())
+    RowKey::ConfigContent(config(number), String::new())
 }
 
 /// The start of the content of configuration `number`.
@@ -46,9 +46,18 @@ pub(super) fn content(number: u32) -> String {
 
 pub(super) fn publish(number: u32) -> Command {
     let (text, md5) = (content(number), Md5([0; 16]));
-    let act = Act::Publish { text, md5, given: Box::default(), gray: None, only_if: None };
-    let keep = Keep { since: Millis(0), bytes: u64::MAX };
-    Edit { key: config(number), act, at: Millis(1), user: None, ip: "127.0.0.1".into(), keep }.command()
+    let act =
+        ConfigOp::Publish { content: text, md5, metadata: Box::default(), gray: None, expected_md5: None };
+    let keep = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
+    ConfigEdit {
+        key: config(number),
+        op: act,
+        at: Millis(1),
+        user: None,
+        ip: "127.0.0.1".into(),
+        retention: keep,
+    }
+    .command()
 }
 
 /// Flips a bit of `text` wherever it occurs in the file, in place. Some places are in pages that are no longer used.
@@ -61,15 +70,15 @@ pub(super) fn damage(path: &Path, text: &str) {
 
 /// Returns a running node with 10 configurations, all of them on the disk.
 async fn running() -> (TempDir, PathBuf, Store) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("muster.redb");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("muster.redb");
     let store = open(&path).await.unwrap();
     for number in 0..10 {
         store.propose(publish(number)).await.unwrap();
     }
     store.shutdown().await.unwrap();
     let store = open(&path).await.unwrap();
-    (folder, path, store)
+    (directory, path, store)
 }
 
 /// Checks that `store` has stopped serving, and that no later start forgets why.
@@ -80,19 +89,19 @@ async fn assert_disabled_for_good(store: Store, path: &Path) {
     assert!(matches!(store.propose(publish(10)).await, Err(ProposeError::Refused { .. })));
     assert!(store.is_writable().is_err() && store.read_barrier().await.is_err());
     let stopped = async {
-        while store.status().role != Role::Stopped {
+        while store.status().role != RaftRole::Stopped {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(60), stopped).await.expect("it gives up leadership");
     store.shutdown().await.unwrap();
     for _ in 0..2 {
-        let refused = open(path).await.unwrap_err();
-        assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused}");
-        assert!(refused.to_string().contains("muster raft rebuild --data-dir"), "{refused}");
+        let rejected = open(path).await.unwrap_err();
+        assert!(matches!(rejected, OpenError::Corrupt { .. }), "{rejected}");
+        assert!(rejected.to_string().contains("muster raft rebuild --data-dir"), "{rejected}");
     }
     match offline::examine(path) {
-        Ok(seen) => assert_eq!(seen.findings[0].kind, Kind::Damage),
+        Ok(seen) => assert_eq!(seen.findings[0].kind, FindingKind::Damage),
         Err(error) => assert!(matches!(error, OpenError::Corrupt { .. }), "{error}"),
     }
 }
@@ -103,8 +112,8 @@ async fn a_damaged_file_is_refused_by_every_start() {
     store.shutdown().await.unwrap();
     damage(&path, &marker(0));
     for _ in 0..2 {
-        let refused = open(&path).await.unwrap_err();
-        assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused}");
+        let rejected = open(&path).await.unwrap_err();
+        assert!(matches!(rejected, OpenError::Corrupt { .. }), "{rejected}");
     }
 }
 
@@ -149,12 +158,12 @@ async fn a_row_with_a_wrong_checksum_is_neither_served_nor_applied_nor_copied() 
             "apply" => store.propose(publish(0)).await.is_err(),
             "snapshot" => store.snapshot_now().await.is_err(),
             _ => {
-                let moment = store.hold(0).await.unwrap();
-                moment.write(&mut Writer::new(Vec::new(), moment.head()).unwrap()).is_err()
+                let moment = store.backup_view(0).await.unwrap();
+                moment.write(&mut BackupWriter::new(Vec::new(), moment.head()).unwrap()).is_err()
             }
         };
         assert!(failed, "{reader}");
-        assert!(store.db_for_tests().copies().list().unwrap().is_empty(), "{reader}");
+        assert!(store.db_for_tests().snapshot_files().list().unwrap().is_empty(), "{reader}");
         assert_disabled_for_good(store, &path).await;
     }
 }

@@ -4,9 +4,9 @@
 //! Each protection is also disabled once, to show that the simulation detects it.
 #![allow(clippy::disallowed_methods, reason = "a test has tasks of its own")]
 
-use super::mock_network::{Connecting, Net, Place, Port, Trust};
-use crate::{Committed, RaftOptions, Role, Standing, Store};
-use muster_core::persist::{Change, Command, Row, RowKey};
+use super::mock_network::{Connecting, Slot, TestNetwork, TestTransport, Trust};
+use crate::{CommittedChanges, JoinState, RaftOptions, RaftRole, Store};
+use muster_core::persist::{Command, Row, RowChange, RowKey};
 use muster_core::{Instance, ServiceKey};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -20,13 +20,13 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-const PLACES: [Place; 3] = [1, 2, 3];
+const SLOTS: [Slot; 3] = [1, 2, 3];
 /// The slot at which a copy runs next to its original.
-const BESIDE: Place = 9;
-const PATIENCE: Duration = Duration::from_secs(60);
+const COPY_SLOT: Slot = 9;
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn address(place: Place) -> String {
-    format!("127.0.0.{place}:7848")
+fn address(slot: Slot) -> String {
+    format!("127.0.0.{slot}:7848")
 }
 
 fn service() -> ServiceKey {
@@ -41,11 +41,11 @@ struct Running {
 }
 
 impl Running {
-    async fn start(net: &Net, place: Place, path: &Path) -> Self {
+    async fn start(net: &TestNetwork, slot: Slot, path: &Path) -> Self {
         let options = RaftOptions {
             path: path.to_owned(),
             node_id: None,
-            address: address(place),
+            address: address(slot),
             bootstrap: false,
             snapshot_after: 40,
             keep_entries: 5,
@@ -53,30 +53,30 @@ impl Running {
             ..RaftOptions::default()
         };
         let (sender, committed) = mpsc::channel(1_000);
-        let port = Arc::new(Port(net.clone(), place));
-        let (store, initial) = Store::open_on(Some(port), options, sender).await.unwrap();
+        let port = Arc::new(TestTransport(net.clone(), slot));
+        let (store, initial) = Store::open_with_transport(Some(port), options, sender).await.unwrap();
         let rows = Arc::new(Mutex::new(BTreeSet::new()));
         take(&rows, initial.all().await.unwrap());
         let follower = tokio::spawn(follow(rows.clone(), committed));
-        net.enter(place, &store);
+        net.enter(slot, &store);
         // the others need a moment to connect
         sleep(Duration::from_millis(60)).await;
-        store.introduced().await.unwrap();
+        store.finish_introduction().await.unwrap();
         Self { store, rows, follower }
     }
 
-    async fn stop(self, net: &Net, place: Place) {
-        self.store.disconnects();
-        net.leave(place);
+    async fn stop(self, net: &TestNetwork, slot: Slot) {
+        self.store.begin_disconnect();
+        net.leave(slot);
         // A partitioned member may abandon unacknowledged writes.
         let _ = self.store.shutdown().await;
         self.follower.abort();
     }
 }
 
-fn take(rows: &Mutex<BTreeSet<RowKey>>, changes: Vec<Change>) {
+fn take(rows: &Mutex<BTreeSet<RowKey>>, changes: Vec<RowChange>) {
     let mut rows = rows.lock().unwrap();
-    for Change { key, row } in changes {
+    for RowChange { key, row } in changes {
         match row {
             Some(Row::Instance(_)) => drop(rows.insert(key)),
             Some(_) => {}
@@ -85,32 +85,32 @@ fn take(rows: &Mutex<BTreeSet<RowKey>>, changes: Vec<Change>) {
     }
 }
 
-async fn follow(rows: Arc<Mutex<BTreeSet<RowKey>>>, mut committed: mpsc::Receiver<Committed>) {
-    while let Some(Committed { changes, .. }) = committed.recv().await {
+async fn follow(rows: Arc<Mutex<BTreeSet<RowKey>>>, mut committed: mpsc::Receiver<CommittedChanges>) {
+    while let Some(CommittedChanges { changes, .. }) = committed.recv().await {
         take(&rows, changes);
     }
 }
 
-type Stores = Arc<Mutex<BTreeMap<Place, Store>>>;
+type Stores = Arc<Mutex<BTreeMap<Slot, Store>>>;
 
 /// Adds joining members, as the leader's hub does.
-async fn admit(stores: Stores, net: Net, keeps_place: bool) {
+async fn admit(stores: Stores, net: TestNetwork, replaces_member: bool) {
     loop {
         sleep(Duration::from_millis(50)).await;
         let all = stores.lock().unwrap().clone();
-        let leader = all.values().find(|store| store.status().role == Role::Leader);
+        let leader = all.values().find(|store| store.status().role == RaftRole::Leader);
         let Some(leader) = leader else { continue };
         let members = leader.status().members;
-        for (place, store) in &all {
-            let (id, address) = (store.node_id(), address(*place));
+        for (slot, store) in &all {
+            let (id, address) = (store.node_id(), address(*slot));
             let settled = members.iter().any(|one| one.id == id && one.voter && one.address == address);
             let alone = members.iter().all(|one| one.id == id || one.address != address);
-            if *place == BESIDE || (settled && alone) || !net.is_linked(leader, id) {
+            if *slot == COPY_SLOT || (settled && alone) || !net.is_linked(leader, id) {
                 continue;
             }
             // As in earlier releases: a second voter at the same address.
-            let address = if keeps_place { address } else { format!("{address}/{id}") };
-            if timeout(Duration::from_secs(10), leader.admit(id, &address)).await.is_ok() {
+            let address = if replaces_member { address } else { format!("{address}/{id}") };
+            if timeout(Duration::from_secs(10), leader.add_member(id, &address)).await.is_ok() {
                 break;
             }
         }
@@ -136,23 +136,23 @@ async fn write(stores: Stores, next: Arc<AtomicU16>, acknowledged: Arc<Mutex<BTr
     }
 }
 
-struct World {
+struct Simulation {
     directory: tempfile::TempDir,
-    net: Net,
+    net: TestNetwork,
     _connecting: Connecting,
-    running: BTreeMap<Place, Running>,
+    running: BTreeMap<Slot, Running>,
     /// The same stores, shared with the writer and admission tasks.
     stores: Stores,
-    paths: BTreeMap<Place, PathBuf>,
+    paths: BTreeMap<Slot, PathBuf>,
     files: u32,
     acknowledged: Arc<Mutex<BTreeSet<RowKey>>>,
     tasks: Vec<JoinHandle<()>>,
     log: Vec<String>,
 }
 
-impl World {
-    async fn start(seed: u64, trust: Trust, keeps_place: bool) -> Self {
-        let net = Net::default();
+impl Simulation {
+    async fn start(seed: u64, trust: Trust, replaces_member: bool) -> Self {
+        let net = TestNetwork::default();
         net.trust(trust);
         let mut world = Self {
             directory: tempfile::tempdir().unwrap(),
@@ -166,20 +166,20 @@ impl World {
             tasks: Vec::new(),
             log: Vec::new(),
         };
-        for place in PLACES {
+        for slot in SLOTS {
             let path = world.new_path();
-            world.paths.insert(place, path);
-            world.run(place).await;
+            world.paths.insert(slot, path);
+            world.run(slot).await;
         }
-        let ids = world.running.iter().map(|(place, running)| (running.store.node_id(), address(*place)));
-        world.running[&1].store.found(ids.collect()).await.unwrap();
+        let ids = world.running.iter().map(|(slot, running)| (running.store.node_id(), address(*slot)));
+        world.running[&1].store.bootstrap(ids.collect()).await.unwrap();
         world.until_all_are_current().await;
         let next = Arc::new(AtomicU16::new(1));
         for writer in 0..3 {
             let (stores, acknowledged) = (world.stores.clone(), world.acknowledged.clone());
             world.tasks.push(tokio::spawn(write(stores, next.clone(), acknowledged, seed + writer)));
         }
-        world.tasks.push(tokio::spawn(admit(world.stores.clone(), world.net.clone(), keeps_place)));
+        world.tasks.push(tokio::spawn(admit(world.stores.clone(), world.net.clone(), replaces_member)));
         world
     }
 
@@ -188,29 +188,29 @@ impl World {
         self.directory.path().join(format!("{}.redb", self.files))
     }
 
-    async fn run(&mut self, place: Place) {
-        let running = Running::start(&self.net, place, &self.paths[&place]).await;
-        self.stores.lock().unwrap().insert(place, running.store.clone());
-        self.running.insert(place, running);
+    async fn run(&mut self, slot: Slot) {
+        let running = Running::start(&self.net, slot, &self.paths[&slot]).await;
+        self.stores.lock().unwrap().insert(slot, running.store.clone());
+        self.running.insert(slot, running);
     }
 
-    async fn halt(&mut self, place: Place) {
-        self.stores.lock().unwrap().remove(&place);
-        if let Some(running) = self.running.remove(&place) {
-            running.stop(&self.net, place).await;
+    async fn halt(&mut self, slot: Slot) {
+        self.stores.lock().unwrap().remove(&slot);
+        if let Some(running) = self.running.remove(&slot) {
+            running.stop(&self.net, slot).await;
         }
     }
 
     /// Restarts rejected members with an empty directory, as an operator would.
-    async fn obey(&mut self) {
-        for place in PLACES {
-            let standing = self.running[&place].store.standing().borrow().clone();
-            if let Standing::Refused(refusal) = standing {
-                self.log.push(format!("{place} is refused ({refusal}) and started empty"));
-                self.halt(place).await;
+    async fn wipe_rejected(&mut self) {
+        for slot in SLOTS {
+            let standing = self.running[&slot].store.join_state().borrow().clone();
+            if let JoinState::Refused(refusal) = standing {
+                self.log.push(format!("{slot} is refused ({refusal}) and started empty"));
+                self.halt(slot).await;
                 let path = self.new_path();
-                self.paths.insert(place, path);
-                self.run(place).await;
+                self.paths.insert(slot, path);
+                self.run(slot).await;
             }
         }
     }
@@ -218,14 +218,14 @@ impl World {
     /// Waits until all members participate and are connected, so that only one directory is faulty at a time.
     /// A member may learn of its rejection late.
     async fn until_all_are_current(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let known = self.running.values().filter_map(|running| running.store.status().last_log).max();
         loop {
             let current = |running: &Running| {
-                *running.store.standing().borrow() == Standing::Current
+                *running.store.join_state().borrow() == JoinState::CaughtUp
                     && running.store.status().last_applied >= known
             };
-            let all = self.running.len() == PLACES.len() && self.net.is_whole();
+            let all = self.running.len() == SLOTS.len() && self.net.is_fully_connected();
             if all && self.running.values().all(current) {
                 return;
             }
@@ -233,79 +233,79 @@ impl World {
                 let standings: Vec<_> = self
                     .running
                     .iter()
-                    .map(|(place, running)| {
-                        (place, running.store.standing().borrow().clone(), running.store.status())
+                    .map(|(slot, running)| {
+                        (slot, running.store.join_state().borrow().clone(), running.store.status())
                     })
                     .collect();
                 panic!("not all take part again: {standings:?}\n{}", self.log.join("\n"));
             }
-            self.obey().await;
+            self.wipe_rejected().await;
             sleep(Duration::from_millis(50)).await;
         }
     }
 
     /// Copies the file of a member that may be running.
-    fn copy(&mut self, place: Place) -> PathBuf {
+    fn copy(&mut self, slot: Slot) -> PathBuf {
         let path = self.new_path();
-        std::fs::copy(&self.paths[&place], &path).unwrap();
+        std::fs::copy(&self.paths[&slot], &path).unwrap();
         path
     }
 
     async fn step(&mut self, random: &mut StdRng) {
-        let place = *PLACES.choose(random).unwrap();
-        let other = PLACES[(usize::try_from(place).unwrap()) % PLACES.len()];
+        let slot = *SLOTS.choose(random).unwrap();
+        let other = SLOTS[(usize::try_from(slot).unwrap()) % SLOTS.len()];
         let pause = Duration::from_millis(random.random_range(50..500));
         let what = random.random_range(0..6);
-        self.log.push(format!("{what} at {place}, with {other}, for {pause:?}"));
+        self.log.push(format!("{what} at {slot}, with {other}, for {pause:?}"));
         match what {
             // a disk is replaced
             0 => {
-                self.halt(place).await;
+                self.halt(slot).await;
                 let path = self.new_path();
-                self.paths.insert(place, path);
-                self.run(place).await;
+                self.paths.insert(slot, path);
+                self.run(slot).await;
             }
             // A directory is rolled back, and another member restarts.
             1 => {
-                let copy = self.copy(place);
+                let copy = self.copy(slot);
                 sleep(pause).await;
-                self.halt(place).await;
+                self.halt(slot).await;
                 if random.random() {
                     // It kept running in the meantime.
-                    self.run(place).await;
+                    self.run(slot).await;
                     sleep(pause).await;
-                    self.halt(place).await;
+                    self.halt(slot).await;
                 }
-                self.paths.insert(place, copy);
-                self.run(place).await;
+                self.paths.insert(slot, copy);
+                self.run(slot).await;
                 self.halt(other).await;
                 sleep(pause).await;
                 self.run(other).await;
             }
             // A copy is started next to its original.
             2 => {
-                let copy = self.copy(place);
+                let copy = self.copy(slot);
                 sleep(pause).await;
-                let copied = Running::start(&self.net, BESIDE, &copy).await;
+                let copied = Running::start(&self.net, COPY_SLOT, &copy).await;
                 sleep(pause * 2).await;
-                copied.stop(&self.net, BESIDE).await;
+                copied.stop(&self.net, COPY_SLOT).await;
             }
             // A crash: restart from the current disk contents.
             3 => {
-                let copy = self.copy(place);
-                self.halt(place).await;
-                self.paths.insert(place, copy);
-                self.run(place).await;
+                let copy = self.copy(slot);
+                self.halt(slot).await;
+                self.paths.insert(slot, copy);
+                self.run(slot).await;
             }
             4 => {
-                self.net.cut(place);
+                self.net.cut(slot);
                 sleep(pause * 2).await;
-                self.net.mend(place);
+                self.net.heal(slot);
             }
             _ => {
-                self.halt(place).await;
+                self.halt(slot).await;
                 sleep(pause).await;
-                self.run(place).await;
+                self.run(slot).await;
             }
         }
     }
@@ -330,17 +330,17 @@ impl World {
 }
 
 /// Runs one seed. Returns the number of writes, or a description of the lost ones.
-async fn run(seed: u64, steps: usize, trust: Trust, keeps_place: bool) -> Result<usize, String> {
+async fn run(seed: u64, steps: usize, trust: Trust, replaces_member: bool) -> Result<usize, String> {
     let mut random = StdRng::seed_from_u64(seed);
-    let mut world = World::start(seed, trust, keeps_place).await;
+    let mut world = Simulation::start(seed, trust, replaces_member).await;
     for _ in 0..steps {
         world.step(&mut random).await;
         world.until_all_are_current().await;
     }
     let lost = world.lost().await;
     let written = world.acknowledged.lock().unwrap().len();
-    for place in PLACES {
-        world.halt(place).await;
+    for slot in SLOTS {
+        world.halt(slot).await;
     }
     if lost.is_empty() { Ok(written) } else { Err(format!("lost {lost:?}\n{}", world.log.join("\n"))) }
 }
@@ -355,24 +355,25 @@ fn seeds() -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_acknowledged_write_is_lost_whatever_is_done_to_one_folder_at_a_time() {
+async fn single_directory_faults_lose_no_acknowledged_write() {
     let runs: Vec<_> =
         seeds().into_iter().map(|seed| (seed, tokio::spawn(run(seed, STEPS, Trust::Nobody, true)))).collect();
     for (seed, run) in runs {
-        let ended = run.await.unwrap_or_else(|broke| Err(broke.to_string()));
-        let written = ended.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+        let ended = run.await.unwrap_or_else(|panic| Err(panic.to_string()));
+        let written = ended.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
         assert!(written > STEPS, "seed {seed} wrote {written}");
     }
 }
 
 /// Returns whether any seed fails.
-async fn is_found(trust: Trust, keeps_place: bool) -> bool {
+async fn detects_failure(trust: Trust, replaces_member: bool) -> bool {
     let found = Arc::new(AtomicBool::new(false));
     let runs = (0..8).map(|seed| {
         let found = found.clone();
         tokio::spawn(async move {
             let ended =
-                timeout(Duration::from_secs(90), tokio::spawn(run(seed, STEPS, trust, keeps_place))).await;
+                timeout(Duration::from_secs(90), tokio::spawn(run(seed, STEPS, trust, replaces_member)))
+                    .await;
             if !matches!(ended, Ok(Ok(Ok(_)))) {
                 found.store(true, Ordering::Relaxed);
             }
@@ -385,11 +386,11 @@ async fn is_found(trust: Trust, keeps_place: bool) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_that_believe_every_claim_are_found() {
-    assert!(is_found(Trust::Everybody, true).await);
+async fn simulation_detects_disabled_identity_checks() {
+    assert!(detects_failure(Trust::Everybody, true).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_voter_at_the_same_address_is_found() {
-    assert!(is_found(Trust::Nobody, false).await);
+async fn second_voter_at_the_same_address_is_detected() {
+    assert!(detects_failure(Trust::Nobody, false).await);
 }

@@ -1,13 +1,13 @@
 //! Installing a snapshot: the log and the rows never have a gap between them.
 
 use super::damage::{content, content_key, open, publish};
-use super::nobody;
-use crate::consensus::member_state::Conduct;
+use super::unread_feed;
+use crate::consensus::member_state::NodeState;
 use crate::consensus::state_machine::StateMachine;
 use crate::offline::examine;
 use crate::schema::records::{LogIdRecord, VoteRecord};
 use crate::schema::tables::{LOG, meta, row_key};
-use crate::state::change_feed::Publisher;
+use crate::state::change_feed::ChangePublisher;
 use crate::state::recovery::{applied_index, close_gap};
 use crate::storage::db::{Db, DbError, put_meta};
 use crate::storage::log_store::{LogStore, log_state};
@@ -23,7 +23,7 @@ use tokio::io::AsyncWriteExt;
 
 /// A new member, and a leader's snapshot with three configurations.
 struct Receiver {
-    folder: TempDir,
+    directory: TempDir,
     path: PathBuf,
     db: Arc<Db>,
     meta: SnapshotMeta,
@@ -32,8 +32,8 @@ struct Receiver {
 
 impl Receiver {
     async fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let leader = open(&folder.path().join("leader.redb")).await.unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let leader = open(&directory.path().join("leader.redb")).await.unwrap();
         for number in 0..3 {
             leader.propose(publish(number)).await.unwrap();
         }
@@ -43,15 +43,16 @@ impl Receiver {
         file.read_to_end(&mut snapshot).unwrap();
         let vote = VoteRecord::from(&Vote::new_committed(leader.status().term, leader.node_id()));
         leader.shutdown().await.unwrap();
-        let path = folder.path().join("muster.redb");
+        let path = directory.path().join("muster.redb");
         let db = Arc::new(Db::open(&path, None).unwrap().0);
         db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote)).unwrap();
-        Self { folder, path, db, meta: (&record).into(), snapshot }
+        Self { directory, path, db, meta: (&record).into(), snapshot }
     }
 
     async fn install(&self) -> bool {
-        let conduct = Arc::new(Conduct::new(&self.path, true));
-        let (mut rows, _) = StateMachine::new(self.db.clone(), Publisher::new(nobody(), None), conduct);
+        let node_state = Arc::new(NodeState::new(&self.path, true));
+        let (mut rows, _) =
+            StateMachine::new(self.db.clone(), ChangePublisher::new(unread_feed(), None), node_state);
         let mut file = rows.begin_receiving_snapshot().await.unwrap();
         file.write_all(&self.snapshot).await.unwrap();
         file.flush().await.unwrap();
@@ -91,14 +92,14 @@ async fn an_installation_purges_the_log_and_keeps_the_received_file() {
     assert!(receiver.install().await);
     assert_eq!(receiver.ends(), (receiver.last(), receiver.last()));
     assert!(snapshot::current(&receiver.db).unwrap().is_some());
-    assert!(!receiver.folder.path().join("muster.snapshot-incoming").exists());
+    assert!(!receiver.directory.path().join("muster.snapshot-incoming").exists());
     receiver.db.close().unwrap();
     // It is not in the snapshot's membership yet, which is no reason to start it empty.
     assert_eq!(examine(&receiver.path).unwrap().findings, []);
 }
 
 #[tokio::test]
-async fn a_snapshot_that_changed_on_its_way_is_refused() {
+async fn snapshot_damaged_in_transit_is_rejected() {
     let mut receiver = Receiver::new().await;
     let at = receiver.snapshot.windows(8).position(|bytes| bytes == b"content-").unwrap();
     receiver.snapshot[at] ^= 1;
@@ -132,7 +133,7 @@ async fn a_start_does_not_claim_entries_that_were_purged_beyond_the_rows() {
         bootstrap: false,
         ..crate::RaftOptions::default()
     };
-    let (store, _) = crate::Store::open(options, nobody()).await.unwrap();
+    let (store, _) = crate::Store::open(options, unread_feed()).await.unwrap();
     store.shutdown().await.unwrap();
     let seen = examine(&receiver.path).unwrap();
     assert_eq!((seen.facts.purged, seen.facts.last_log, seen.findings), (None, None, Vec::new()));

@@ -38,10 +38,10 @@ fn assert_migrates(path: &Path, expected: &[Vec<u8>]) {
 
 #[test]
 fn files_of_released_formats_get_checksums_and_keep_their_values() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
     for file in ["0.1.0/muster.redb", "0.1.0/killed.redb", "2651325/muster.redb", "2651325/killed.redb"] {
-        let path = folder.path().join(file.replace('/', "-"));
+        let path = directory.path().join(file.replace('/', "-"));
         fs::copy(fixtures.join(file), &path).unwrap();
         let (before, unchecked) = Db::open(&path, None).unwrap().0.read(payloads).unwrap();
         assert!(unchecked > 0 && unchecked == before.len(), "{file}");
@@ -51,8 +51,8 @@ fn files_of_released_formats_get_checksums_and_keep_their_values() {
 
 #[test]
 fn a_migration_that_is_killed_after_any_batch_continues() {
-    let folder = tempfile::tempdir().unwrap();
-    let (path, killed) = (folder.path().join("muster.redb"), folder.path().join("killed.redb"));
+    let directory = tempfile::tempdir().unwrap();
+    let (path, killed) = (directory.path().join("muster.redb"), directory.path().join("killed.redb"));
     let (db, _) = Db::open(&path, Some(1)).unwrap();
     let written = db.write(Durability::Immediate, |txn| {
         for number in 0..500 {

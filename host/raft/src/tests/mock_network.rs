@@ -2,7 +2,7 @@
 //! other's identity.
 #![allow(clippy::disallowed_methods, reason = "a test has tasks of its own")]
 
-use crate::{CallError, Carried, Presence, Store, Transport, Unrecognised};
+use crate::{CallError, CallFuture, IdentityError, PeerGuard, Store, Transport};
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 /// A network address, independent of the store's id.
-pub(super) type Place = u64;
+pub(super) type Slot = u64;
 
 #[derive(Clone, Default)]
-pub(super) struct Net(Arc<Mutex<State>>);
+pub(super) struct TestNetwork(Arc<Mutex<State>>);
 
 /// Which identity claims are accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,31 +27,31 @@ pub(super) enum Trust {
 #[derive(Default)]
 struct State {
     trust: Trust,
-    stores: BTreeMap<Place, Store>,
+    stores: BTreeMap<Slot, Store>,
     /// The links of each address, by member id.
-    links: BTreeMap<(Place, u64), Link>,
-    cut: BTreeSet<Place>,
+    links: BTreeMap<(Slot, u64), Link>,
+    cut: BTreeSet<Slot>,
     /// Extra latency per kilobyte sent to these addresses.
-    slow: BTreeMap<Place, Duration>,
+    slow: BTreeMap<Slot, Duration>,
     /// Handshakes in progress.
-    dialing: BTreeSet<(Place, Place)>,
+    dialing: BTreeSet<(Slot, Slot)>,
 }
 
 #[derive(Clone)]
 struct Link {
-    to: Place,
-    _presence: Presence,
+    to: Slot,
+    _presence: PeerGuard,
 }
 
-pub(super) struct Port(pub(super) Net, pub(super) Place);
+pub(super) struct TestTransport(pub(super) TestNetwork, pub(super) Slot);
 
-impl Transport for Port {
-    fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> Carried {
+impl Transport for TestTransport {
+    fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> CallFuture {
         self.call_attached(target, request, Vec::new(), within)
     }
 
     /// Half of the members are like an older release.
-    fn takes_attachments(&self, target: u64) -> bool {
+    fn supports_attachments(&self, target: u64) -> bool {
         target.is_multiple_of(2)
     }
 
@@ -61,32 +61,32 @@ impl Transport for Port {
         request: Box<RawValue>,
         attachment: Vec<u8>,
         within: Duration,
-    ) -> Carried {
+    ) -> CallFuture {
         let (net, from) = (self.0.clone(), self.1);
         Box::pin(async move {
-            let (to, way_there) = net.reach(from, target).ok_or(CallError::NotSent)?;
+            let (to, delay) = net.reach(from, target).ok_or(CallError::NotSent)?;
             let answered = async {
                 tokio::time::sleep(
-                    way_there * u32::try_from((request.get().len() + attachment.len()) >> 10).unwrap(),
+                    delay * u32::try_from((request.get().len() + attachment.len()) >> 10).unwrap(),
                 )
                 .await;
-                let answer =
-                    to.serve_attached(&request, attachment).await.map_err(|_| CallError::NoAnswer)?;
+                let response =
+                    to.serve_attached(&request, attachment).await.map_err(|_| CallError::NoResponse)?;
                 // A link that went down in the meantime loses the response.
-                net.reach(from, target).ok_or(CallError::NoAnswer)?;
-                Ok(answer)
+                net.reach(from, target).ok_or(CallError::NoResponse)?;
+                Ok(response)
             };
-            tokio::time::timeout(within, answered).await.map_err(|_| CallError::NoAnswer)?
+            tokio::time::timeout(within, answered).await.map_err(|_| CallError::NoResponse)?
         })
     }
 }
 
-impl Net {
+impl TestNetwork {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap()
     }
 
-    fn reach(&self, from: Place, target: u64) -> Option<(Store, Duration)> {
+    fn reach(&self, from: Slot, target: u64) -> Option<(Store, Duration)> {
         let state = self.state();
         let link = state.links.get(&(from, target))?;
         let back = state.stores.get(&from)?.node_id();
@@ -101,42 +101,42 @@ impl Net {
     /// Whether `from` is connected to member `id`.
     pub(super) fn is_linked(&self, from: &Store, id: u64) -> bool {
         let state = self.state();
-        let place =
-            state.stores.iter().find(|(_, store)| Arc::ptr_eq(&store.0, &from.0)).map(|(place, _)| *place);
-        from.node_id() == id || place.is_some_and(|place| state.links.contains_key(&(place, id)))
+        let slot =
+            state.stores.iter().find(|(_, store)| Arc::ptr_eq(&store.0, &from.0)).map(|(slot, _)| *slot);
+        from.node_id() == id || slot.is_some_and(|slot| state.links.contains_key(&(slot, id)))
     }
 
     /// Whether all stores are connected to each other.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_fully_connected(&self) -> bool {
         let state = self.state();
-        let links = |place| state.links.keys().filter(|(from, _)| *from == place).count();
-        state.stores.keys().all(|place| links(*place) + 1 == state.stores.len())
+        let links = |slot| state.links.keys().filter(|(from, _)| *from == slot).count();
+        state.stores.keys().all(|slot| links(*slot) + 1 == state.stores.len())
     }
 
     /// A store begins to run at `place`.
-    pub(super) fn enter(&self, place: Place, store: &Store) {
-        self.state().stores.insert(place, store.clone());
+    pub(super) fn enter(&self, slot: Slot, store: &Store) {
+        self.state().stores.insert(slot, store.clone());
     }
 
     /// Removes a stopped store.
-    pub(super) fn leave(&self, place: Place) {
+    pub(super) fn leave(&self, slot: Slot) {
         let mut state = self.state();
-        state.stores.remove(&place);
-        state.links.retain(|(from, _), link| *from != place && link.to != place);
+        state.stores.remove(&slot);
+        state.links.retain(|(from, _), link| *from != slot && link.to != slot);
     }
 
-    pub(super) fn cut(&self, place: Place) {
+    pub(super) fn cut(&self, slot: Slot) {
         let mut state = self.state();
-        state.cut.insert(place);
-        state.links.retain(|(from, _), link| *from != place && link.to != place);
+        state.cut.insert(slot);
+        state.links.retain(|(from, _), link| *from != slot && link.to != slot);
     }
 
-    pub(super) fn mend(&self, place: Place) {
-        self.state().cut.remove(&place);
+    pub(super) fn heal(&self, slot: Slot) {
+        self.state().cut.remove(&slot);
     }
 
-    pub(super) fn slow(&self, place: Place, each_kilobyte: Duration) {
-        self.state().slow.insert(place, each_kilobyte);
+    pub(super) fn slow(&self, slot: Slot, each_kilobyte: Duration) {
+        self.state().slow.insert(slot, each_kilobyte);
     }
 
     /// Keeps connecting slots until the result is dropped.
@@ -152,10 +152,9 @@ impl Net {
         }))
     }
 
-    fn unconnected(&self) -> Vec<(Place, Place)> {
+    fn unconnected(&self) -> Vec<(Slot, Slot)> {
         let mut state = self.state();
-        let up: Vec<Place> =
-            state.stores.keys().copied().filter(|place| !state.cut.contains(place)).collect();
+        let up: Vec<Slot> = state.stores.keys().copied().filter(|slot| !state.cut.contains(slot)).collect();
         let mut pairs = Vec::new();
         for (nth, one) in up.iter().enumerate() {
             for other in &up[nth + 1..] {
@@ -168,15 +167,15 @@ impl Net {
         pairs
     }
 
-    async fn introduce(self, one: Place, other: Place) {
-        let stores = [one, other].map(|place| self.state().stores.get(&place).cloned());
+    async fn introduce(self, one: Slot, other: Slot) {
+        let stores = [one, other].map(|slot| self.state().stores.get(&slot).cloned());
         if let [Some(first), Some(second)] = stores {
             let trust = self.state().trust;
-            let met = tokio::join!(meets(&first, &second, trust), meets(&second, &first, trust));
+            let met = tokio::join!(handshake(&first, &second, trust), handshake(&second, &first, trust));
             let mut state = self.state();
-            let still = |place, store: &Store| {
-                let there: Option<&Store> = state.stores.get(&place);
-                there.is_some_and(|there| Arc::ptr_eq(&there.0, &store.0)) && !state.cut.contains(&place)
+            let still = |slot, store: &Store| {
+                let there: Option<&Store> = state.stores.get(&slot);
+                there.is_some_and(|there| Arc::ptr_eq(&there.0, &store.0)) && !state.cut.contains(&slot)
             };
             if let (Some(theirs), Some(ours)) = met
                 && still(one, &first)
@@ -191,20 +190,20 @@ impl Net {
 }
 
 /// Has `this` verify `other`, and notifies `other` of the result.
-async fn meets(this: &Store, other: &Store, trust: Trust) -> Option<Presence> {
+async fn handshake(this: &Store, other: &Store, trust: Trust) -> Option<PeerGuard> {
     if trust == Trust::Everybody {
-        return Some(Presence::default());
+        return Some(PeerGuard::default());
     }
-    match this.recognise(&other.claim().await.ok()?).await {
+    match this.verify_peer(&other.claim().await.ok()?).await {
         Ok(presence) => {
-            other.accepted(this.node_id());
+            other.on_accepted(this.node_id());
             Some(presence)
         }
-        Err(Unrecognised::Refused(refusal)) => {
-            other.refused(this.node_id(), refusal);
+        Err(IdentityError::Refused(refusal)) => {
+            other.on_rejected(this.node_id(), refusal);
             None
         }
-        Err(Unrecognised::Itself | Unrecognised::Unsettled | Unrecognised::Storage(_)) => None,
+        Err(IdentityError::Itself | IdentityError::Unsettled | IdentityError::Storage(_)) => None,
     }
 }
 

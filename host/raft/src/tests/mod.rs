@@ -11,17 +11,17 @@ mod quarantine;
 mod recovery;
 mod restore;
 
-use crate::consensus::member_state::Conduct;
+use crate::consensus::member_state::NodeState;
 use crate::consensus::state_machine::StateMachine;
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{ROWS, meta, row_key};
-use crate::state::change_feed::{Feed, Publisher};
+use crate::state::change_feed::{ChangeFeed, ChangePublisher};
 use crate::state::recovery::recover;
 use crate::storage::db::{Db, get_meta};
 use crate::storage::log_store::LogStore;
 use crate::types::{StorageError, TypeConfig};
-use crate::{ProposeError, RaftOptions, Role, Store};
-use muster_core::persist::{Command, HealthFlip, RowKey};
+use crate::{ProposeError, RaftOptions, RaftRole, Store};
+use muster_core::persist::{Command, HealthTransition, RowKey};
 use muster_core::{Instance, ServiceKey};
 use openraft::testing::{StoreBuilder, Suite};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 /// Returns a feed without a reader.
-fn nobody() -> Feed {
+fn unread_feed() -> ChangeFeed {
     mpsc::channel(1).0.into()
 }
 
@@ -42,9 +42,9 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for InTempDir {
         let db = Db::open(&directory.path().join("muster.redb"), Some(1)).expect("a new file opens");
         let db = Arc::new(db.0);
         // The suite's entries hold no commands, so nothing is ever sent.
-        let publisher = Publisher::new(nobody(), None);
-        let conduct = Arc::new(Conduct::new(&directory.path().join("muster.redb"), true));
-        let (rows, _) = StateMachine::new(db.clone(), publisher, conduct);
+        let publisher = ChangePublisher::new(unread_feed(), None);
+        let node_state = Arc::new(NodeState::new(&directory.path().join("muster.redb"), true));
+        let (rows, _) = StateMachine::new(db.clone(), publisher, node_state);
         Ok((directory, LogStore::new(db), rows))
     }
 }
@@ -55,7 +55,7 @@ fn openraft_s_storage_suite_passes() {
 }
 
 #[tokio::test]
-async fn a_row_that_cannot_be_read_stops_the_store_and_says_so() {
+async fn unreadable_row_stops_the_store_with_an_error() {
     let directory = tempfile::tempdir().unwrap();
     let options = RaftOptions { path: directory.path().join("muster.redb"), ..RaftOptions::default() };
     let (committed, _receiver) = mpsc::channel(10);
@@ -68,19 +68,19 @@ async fn a_row_that_cannot_be_read_stops_the_store_and_says_so() {
         Ok(())
     })
     .unwrap();
-    let flip = HealthFlip { service: service.clone(), address: "10.0.0.1:1".into(), healthy: false };
-    let answer = store.propose(Command::SetHealth { flips: vec![flip] }).await;
+    let flip = HealthTransition { service: service.clone(), address: "10.0.0.1:1".into(), healthy: false };
+    let response = store.propose(Command::SetHealth { transitions: vec![flip] }).await;
     let failure = tokio::time::timeout(Duration::from_secs(5), store.failed()).await.unwrap();
     assert!(failure.reason.contains("row Instance(public#DEFAULT_GROUP@@orders"), "{failure}");
-    assert!(matches!(answer, Err(ProposeError::Storage { .. })), "{answer:?}");
+    assert!(matches!(response, Err(ProposeError::Storage { .. })), "{response:?}");
     let later = store.propose(Command::DeleteService { service }).await;
     assert!(matches!(later, Err(ProposeError::Storage { .. })), "{later:?}");
-    assert_eq!(store.status().role, Role::Stopped);
+    assert_eq!(store.status().role, RaftRole::Stopped);
     store.shutdown().await.unwrap();
 }
 
 #[tokio::test]
-async fn rows_that_a_crash_takes_back_are_made_again_from_the_log() {
+async fn rows_lost_in_a_crash_are_replayed_from_the_log() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let (committed, mut changes) = mpsc::channel(10);
@@ -97,6 +97,6 @@ async fn rows_that_a_crash_takes_back_are_made_again_from_the_log() {
     let db = Arc::new(Db::open(&killed, Some(1)).unwrap().0);
     let applied = || db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED)).unwrap().unwrap();
     assert!(applied().last.unwrap().index < acknowledged.index, "this test needs rows that lag");
-    assert_eq!(recover(&db, 1, &nobody()).unwrap().all().await.unwrap(), acknowledged.changes);
+    assert_eq!(recover(&db, 1, &unread_feed()).unwrap().all().await.unwrap(), acknowledged.changes);
     assert_eq!(applied().last.unwrap().index, acknowledged.index);
 }

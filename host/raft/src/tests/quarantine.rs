@@ -1,11 +1,11 @@
 //! Commands that no release knows, in the log.
 
-use super::cluster::{Member, Memory, write};
-use crate::state::quarantine::{self, MOST, MOST_BYTES, Quarantined};
+use super::cluster::{Member, MemoryNetwork, write};
+use crate::state::quarantine::{self, MAX_COMMAND_BYTES, MAX_QUARANTINED, QuarantinedCommand};
 use crate::state::recovery::recover;
 use crate::storage::db::Db;
-use crate::types::{Batch, EncodedCommand};
-use crate::{Committed, ProposeError, RaftOptions, Role, Store};
+use crate::types::{CommandBatch, EncodedCommand};
+use crate::{CommittedChanges, ProposeError, RaftOptions, RaftRole, Store};
 use muster_core::persist::{Command, MemoryRows, Reply};
 use muster_core::{Instance, ServiceKey};
 use redb::Durability;
@@ -26,7 +26,7 @@ fn unknown() -> EncodedCommand {
     encoded(r#"{"Rename":{"to":"invoices"}}"#)
 }
 
-async fn open(path: &Path) -> (Store, usize, mpsc::Receiver<Committed>) {
+async fn open(path: &Path) -> (Store, usize, mpsc::Receiver<CommittedChanges>) {
     let options = RaftOptions { path: path.to_owned(), ..RaftOptions::default() };
     let (committed, changes) = mpsc::channel(2_000);
     let (store, rows) = Store::open(options, committed).await.unwrap();
@@ -34,13 +34,13 @@ async fn open(path: &Path) -> (Store, usize, mpsc::Receiver<Committed>) {
 }
 
 #[tokio::test]
-async fn an_unknown_command_is_passed_over_and_all_others_are_applied() {
+async fn unknown_command_is_skipped_and_others_are_applied() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let (store, _, mut changes) = open(&path).await;
     store.propose(register(1)).await.unwrap();
     let known = |port| EncodedCommand::new(&register(port)).unwrap();
-    let batch = Batch { commands: vec![known(2), unknown(), known(3)] };
+    let batch = CommandBatch { commands: vec![known(2), unknown(), known(3)] };
     let written = store.0.engine.load().raft.client_write(batch).await.unwrap();
     let index = written.log_id.index;
     let replies = written.data.replies;
@@ -53,7 +53,7 @@ async fn an_unknown_command_is_passed_over_and_all_others_are_applied() {
         changed.push(committed.changes.len());
     }
     assert_eq!(changed, [1, 2, 1]);
-    assert_eq!((store.quarantined(), store.status().role), (1, Role::Leader));
+    assert_eq!((store.quarantined(), store.status().role), (1, RaftRole::Leader));
     let kept = store.quarantine().await.unwrap();
     assert_eq!((kept.len(), kept[0].index, kept[0].number), (1, index, 1));
     assert_eq!(kept[0].command, unknown().text());
@@ -76,13 +76,13 @@ async fn an_unknown_command_is_passed_over_and_all_others_are_applied() {
 }
 
 #[tokio::test]
-async fn who_proposed_it_is_told_what_became_of_it() {
+async fn proposer_receives_quarantine_error() {
     let directory = tempfile::tempdir().unwrap();
     let (store, _, _changes) = open(&directory.path().join("muster.redb")).await;
-    let answer = store.attempt(unknown()).await.unwrap_err();
-    let ProposeError::Quarantined { index, reason } = &answer else { panic!("{answer}") };
+    let response = store.write_local(unknown()).await.unwrap_err();
+    let ProposeError::Quarantined { index, reason } = &response else { panic!("{response}") };
     assert_eq!(Some(*index), store.status().last_log);
-    assert!(reason.contains("Rename") && answer.to_string().contains("quarantine"), "{answer}");
+    assert!(reason.contains("Rename") && response.to_string().contains("quarantine"), "{response}");
     store.shutdown().await.unwrap();
 }
 
@@ -91,58 +91,69 @@ async fn entries_that_are_applied_again_after_a_crash_are_there_once() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let (store, _, _changes) = open(&path).await;
-    store.attempt(unknown()).await.unwrap_err();
+    store.write_local(unknown()).await.unwrap_err();
     let killed = directory.path().join("killed.redb");
     std::fs::copy(&path, &killed).unwrap();
     store.shutdown().await.unwrap();
     let db = Arc::new(Db::open(&killed, Some(1)).unwrap().0);
     assert_eq!(db.count_quarantined().unwrap(), 0, "this test needs rows that lag");
     for _ in 0..2 {
-        recover(&db, 1, &super::nobody()).unwrap();
+        recover(&db, 1, &super::unread_feed()).unwrap();
         assert_eq!(db.count_quarantined().unwrap(), 1);
     }
 }
 
 #[tokio::test]
-async fn what_is_kept_is_bounded_and_the_rest_is_counted() {
+async fn quarantine_is_bounded_and_counts_overflow() {
     let directory = tempfile::tempdir().unwrap();
     let (store, _, _changes) = open(&directory.path().join("muster.redb")).await;
-    let long = encoded(&format!(r#"{{"Rename":"{}"}}"#, "é".repeat(MOST_BYTES)));
-    store.0.engine.load().raft.client_write(Batch { commands: vec![long.clone()] }).await.unwrap();
+    let long = encoded(&format!(r#"{{"Rename":"{}"}}"#, "é".repeat(MAX_COMMAND_BYTES)));
+    store.0.engine.load().raft.client_write(CommandBatch { commands: vec![long.clone()] }).await.unwrap();
     let kept = store.quarantine().await.unwrap();
     assert_eq!(kept[0].bytes, long.size() as u64);
-    assert!((MOST_BYTES - 4..=MOST_BYTES).contains(&kept[0].command.len()), "{}", kept[0].command.len());
+    assert!(
+        (MAX_COMMAND_BYTES - 4..=MAX_COMMAND_BYTES).contains(&kept[0].command.len()),
+        "{}",
+        kept[0].command.len()
+    );
     for _ in 0..3 {
-        store.0.engine.load().raft.client_write(Batch { commands: vec![unknown(); 400] }).await.unwrap();
+        store
+            .0
+            .engine
+            .load()
+            .raft
+            .client_write(CommandBatch { commands: vec![unknown(); 400] })
+            .await
+            .unwrap();
     }
     assert_eq!(store.quarantined(), 1_201);
-    assert_eq!(store.quarantine().await.unwrap().len() as u64, MOST);
+    assert_eq!(store.quarantine().await.unwrap().len() as u64, MAX_QUARANTINED);
     assert_eq!(store.propose(register(1)).await, Ok(Reply::Done));
     store.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_members_decide_alike_and_a_snapshot_of_the_leader_heals_one_that_did_not() {
+async fn members_quarantine_identically_and_a_snapshot_repairs_divergence() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let mut first = Member::start(&network, directory.path(), 1).await;
     let mut second = Member::start(&network, directory.path(), 2).await;
     let mut third = Member::start(&network, directory.path(), 3).await;
     for id in [2, 3] {
-        first.store.admit(id, &format!("10.0.0.{id}:7848")).await.unwrap();
+        first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
     }
     write(&first.store, &mut model, "before").await;
     // a leader refuses what it does not know, before it is in the log
-    let follower = if first.store.another_leads().is_some() { &first } else { &second };
-    let refused = follower.store.attempt_anywhere(&unknown()).await;
-    assert!(matches!(refused, Err(ProposeError::Unstorable { .. })), "{refused:?}");
+    let follower = if first.store.remote_leader().is_some() { &first } else { &second };
+    let rejected = follower.store.write_via_leader(&unknown()).await;
+    assert!(matches!(rejected, Err(ProposeError::Unstorable { .. })), "{rejected:?}");
     assert_eq!(follower.store.quarantined(), 0);
 
-    let leader = if first.store.another_leads().is_some() { &second } else { &first };
-    leader.store.attempt(unknown()).await.unwrap_err();
+    let leader = if first.store.remote_leader().is_some() { &second } else { &first };
+    leader.store.write_local(unknown()).await.unwrap_err();
     write(&first.store, &mut model, "after").await;
     for member in [&mut first, &mut second, &mut third] {
-        member.reaches(&model).await;
+        member.wait_for_rows(&model).await;
         assert_eq!(member.store.quarantine().await.unwrap().len(), 1);
     }
 
@@ -154,7 +165,7 @@ async fn all_members_decide_alike_and_a_snapshot_of_the_leader_heals_one_that_di
     }
     let mut third = Member::start(&network, directory.path(), 3).await;
     assert_eq!(third.store.quarantined(), 1);
-    third.reaches(&model).await;
+    third.wait_for_rows(&model).await;
     assert_eq!(third.store.quarantined(), 0);
     for member in [first, second, third] {
         member.stop(&network).await;
@@ -162,13 +173,13 @@ async fn all_members_decide_alike_and_a_snapshot_of_the_leader_heals_one_that_di
 }
 
 #[test]
-fn what_a_snapshot_covers_is_forgotten_and_what_comes_later_is_not() {
+fn snapshot_clears_only_covered_commands() {
     let directory = tempfile::tempdir().unwrap();
     let db = Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap().0;
-    let record = |index| Quarantined::new(index, 0, &unknown(), "unknown".into());
+    let record = |index| QuarantinedCommand::new(index, 0, &unknown(), "unknown".into());
     let records: Vec<_> = [3, 7, 9].map(record).into();
     db.write(Durability::None, |txn| quarantine::put(txn, &records)).unwrap();
-    db.write(Durability::None, |txn| quarantine::forget(txn, 7)).unwrap();
+    db.write(Durability::None, |txn| quarantine::remove_up_to(txn, 7)).unwrap();
     assert_eq!(db.read(quarantine::all).unwrap(), records[2..]);
     assert_eq!(db.count_quarantined().unwrap(), 1);
 }

@@ -1,23 +1,23 @@
 //! Recovery from quorum loss.
 
-use super::cluster::{Member, Memory, write};
-use crate::Role;
-use crate::offline::{self, Recovered};
+use super::cluster::{Member, MemoryNetwork, write};
+use crate::RaftRole;
+use crate::offline::{self, RecoverySummary};
 use muster_core::persist::MemoryRows;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_has_all_rows_leads_and_takes_new_members_and_the_old_ones_are_strangers() {
+async fn recovered_node_leads_a_new_group_with_all_rows() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let first = Member::start(&network, directory.path(), 1).await;
     let second = Member::start(&network, directory.path(), 2).await;
     let mut third = Member::start(&network, directory.path(), 3).await;
     for id in [2, 3] {
-        first.store.admit(id, &format!("10.0.0.{id}:7848")).await.unwrap();
+        first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
     }
     write(&first.store, &mut model, "of three").await;
-    third.reaches(&model).await;
+    third.wait_for_rows(&model).await;
     let lost = first.store.group().unwrap();
     for member in [first, second, third] {
         member.stop(&network).await;
@@ -25,7 +25,7 @@ async fn it_has_all_rows_leads_and_takes_new_members_and_the_old_ones_are_strang
 
     let file = directory.path().join("3.redb");
     let before = std::fs::read(&file).unwrap();
-    let Recovered { backup, node, members, group, last, .. } = offline::recover(&file).unwrap();
+    let RecoverySummary { backup, node, members, group, last, .. } = offline::recover(&file).unwrap();
     assert_eq!((node, members.len()), (3, 3));
     assert!(std::fs::read(backup).unwrap() == before);
     assert_ne!(group, lost);
@@ -36,8 +36,8 @@ async fn it_has_all_rows_leads_and_takes_new_members_and_the_old_ones_are_strang
     // It leads at once with all rows, also after a restart.
     for name in ["of one", "of one again"] {
         let mut third = Member::start(&network, directory.path(), 3).await;
-        third.reaches_at_once(&model);
-        assert_eq!((third.store.status().role, third.store.group()), (Role::Leader, Some(group)));
+        third.assert_rows(&model);
+        assert_eq!((third.store.status().role, third.store.group()), (RaftRole::Leader, Some(group)));
         write(&third.store, &mut model, name).await;
         third.stop(&network).await;
     }
@@ -48,7 +48,7 @@ async fn it_has_all_rows_leads_and_takes_new_members_and_the_old_ones_are_strang
     let first = Member::start(&network, directory.path(), 1).await;
     let mut second = Member::start(&network, directory.path(), 2).await;
     old.0.retain(|key, _| !format!("{key:?}").contains("of one"));
-    second.reaches(&old).await;
+    second.wait_for_rows(&old).await;
     let led = async {
         while first.store.status().leader.is_none() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -57,29 +57,29 @@ async fn it_has_all_rows_leads_and_takes_new_members_and_the_old_ones_are_strang
     tokio::time::timeout(Duration::from_secs(30), led).await.expect("the old ones have a leader");
     write(&first.store, &mut old, "of the old two").await;
     write(&third.store, &mut model, "of the new one").await;
-    third.reaches(&model).await;
-    second.reaches(&old).await;
+    third.wait_for_rows(&model).await;
+    second.wait_for_rows(&old).await;
     assert_eq!((first.store.group(), third.store.group()), (Some(lost), Some(group)));
     assert_eq!((first.store.status().members.len(), third.store.status().members.len()), (3, 1));
 
     let mut fourth = Member::start(&network, directory.path(), 4).await;
-    third.store.admit(4, "10.0.0.4:7848").await.unwrap();
+    third.store.add_member(4, "10.0.0.4:7848").await.unwrap();
     write(&fourth.store, &mut model, "of the new two").await;
-    fourth.reaches(&model).await;
+    fourth.wait_for_rows(&model).await;
     for member in [first, second, third, fourth] {
         member.stop(&network).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_whose_commit_it_never_heard_of_are_kept() {
+async fn unconfirmed_entries_are_kept() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let first = Member::start(&network, directory.path(), 1).await;
     let mut second = Member::start(&network, directory.path(), 2).await;
-    first.store.admit(2, "10.0.0.2:7848").await.unwrap();
+    first.store.add_member(2, "10.0.0.2:7848").await.unwrap();
     write(&first.store, &mut model, "of two").await;
-    second.reaches(&model).await;
+    second.wait_for_rows(&model).await;
     // The state after a kill: the log is durable, but the rows and the commit index lag.
     let file = directory.path().join("killed.redb");
     std::fs::copy(directory.path().join("2.redb"), &file).unwrap();
@@ -91,6 +91,6 @@ async fn entries_whose_commit_it_never_heard_of_are_kept() {
     assert!(Some(recovered.last) == killed.last_log && recovered.unconfirmed > 0, "{recovered:?}");
     std::fs::rename(&file, directory.path().join("2.redb")).unwrap();
     let mut second = Member::start(&network, directory.path(), 2).await;
-    second.reaches_at_once(&model);
+    second.assert_rows(&model);
     second.stop(&network).await;
 }

@@ -1,18 +1,18 @@
 //! Restoring a backup taken during writes.
 
-use super::cluster::{Member, Memory, write};
-use crate::Role;
-use crate::backup::{Piece, Reader, Writer};
-use crate::offline::{self, RestoreError, Watch};
+use super::cluster::{Member, MemoryNetwork, write};
+use crate::RaftRole;
+use crate::backup::{BackupReader, BackupWriter, FileChunk};
+use crate::offline::{self, RestoreError, RestoreObserver};
 use muster_core::persist::MemoryRows;
 use std::io;
 use std::path::Path;
 
 /// Nothing but rows.
-pub(super) struct RowsAlone;
+pub(super) struct NoFiles;
 
-impl Watch for RowsAlone {
-    fn file(&mut self, piece: &Piece) -> io::Result<()> {
+impl RestoreObserver for NoFiles {
+    fn file(&mut self, piece: &FileChunk) -> io::Result<()> {
         Err(io::Error::other(piece.name.clone()))
     }
 
@@ -23,26 +23,26 @@ impl Watch for RowsAlone {
     }
 }
 
-fn restore(bytes: &[u8], path: &Path, node: Option<u64>) -> Result<offline::Restored, RestoreError> {
-    offline::restore(&mut Reader::new(bytes), path, node, &mut RowsAlone)
+fn restore(bytes: &[u8], path: &Path, node: Option<u64>) -> Result<offline::RestoreSummary, RestoreError> {
+    offline::restore(&mut BackupReader::new(bytes), path, node, &mut NoFiles)
 }
 
 async fn backup(member: &Member) -> Vec<u8> {
-    let moment = member.store.hold(1_700_000_000_000).await.unwrap();
+    let moment = member.store.backup_view(1_700_000_000_000).await.unwrap();
     let mut bytes = Vec::new();
-    let mut writer = Writer::new(&mut bytes, moment.head()).unwrap();
+    let mut writer = BackupWriter::new(&mut bytes, moment.head()).unwrap();
     moment.write(&mut writer).unwrap();
     writer.finish().unwrap();
     bytes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn its_first_node_leads_with_all_rows_and_the_others_get_them_from_it() {
+async fn restored_node_leads_and_replicates_all_rows() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let first = Member::start(&network, directory.path(), 1).await;
     let second = Member::start(&network, directory.path(), 2).await;
-    first.store.admit(2, "10.0.0.2:7848").await.unwrap();
+    first.store.add_member(2, "10.0.0.2:7848").await.unwrap();
     write(&first.store, &mut model, "before").await;
     // A follower's backup has every acknowledged write.
     let bytes = backup(&second).await;
@@ -62,16 +62,19 @@ async fn its_first_node_leads_with_all_rows_and_the_others_get_them_from_it() {
     let mut new = saved;
     for name in ["of one", "of one again"] {
         let mut fifth = Member::start(&network, directory.path(), 5).await;
-        fifth.reaches_at_once(&new);
-        assert_eq!((fifth.store.status().role, fifth.store.group()), (Role::Leader, Some(restored.group)));
+        fifth.assert_rows(&new);
+        assert_eq!(
+            (fifth.store.status().role, fifth.store.group()),
+            (RaftRole::Leader, Some(restored.group))
+        );
         write(&fifth.store, &mut new, name).await;
         fifth.stop(&network).await;
     }
     let fifth = Member::start(&network, directory.path(), 5).await;
     let mut sixth = Member::start(&network, directory.path(), 6).await;
-    fifth.store.admit(6, "10.0.0.6:7848").await.unwrap();
+    fifth.store.add_member(6, "10.0.0.6:7848").await.unwrap();
     write(&sixth.store, &mut new, "of two").await;
-    sixth.reaches(&new).await;
+    sixth.wait_for_rows(&new).await;
     assert_eq!(sixth.store.group(), Some(restored.group));
     // The old group does not know the new node.
     assert_eq!(first.store.status().members.len(), 2);
@@ -83,7 +86,7 @@ async fn its_first_node_leads_with_all_rows_and_the_others_get_them_from_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_left_of_a_backup_that_cannot_be_used() {
     let directory = tempfile::tempdir().unwrap();
-    let (network, mut model) = (Memory::default(), MemoryRows::default());
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let first = Member::start(&network, directory.path(), 1).await;
     write(&first.store, &mut model, "some").await;
     let bytes = backup(&first).await;
@@ -98,7 +101,7 @@ async fn nothing_is_left_of_a_backup_that_cannot_be_used() {
         bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| line.starts_with(br#"{"kind":"instance"#));
     let rows: Vec<u8> = rows.flatten().copied().collect();
     let error = restore(&[&rows[..], &rows[..]].concat(), &new, None).unwrap_err();
-    assert!(matches!(error, RestoreError::Twice { line: 21 }), "{error}");
+    assert!(matches!(error, RestoreError::DuplicateRow { line: 21 }), "{error}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), before);
     assert_eq!(restore(&rows, &new, None).unwrap().rows, 20);
 }

@@ -2,8 +2,8 @@
 
 use crate::support::{Node, options};
 use muster_core::Millis;
-use muster_core::audit::{Book, By};
-use muster_raft::{Behalf, RaftOptions, Store};
+use muster_core::audit::{AuditActor, AuditLogKind};
+use muster_raft::{AuditContext, RaftOptions, Store};
 use std::time::Duration;
 
 const BUDGET: usize = 20;
@@ -12,7 +12,8 @@ const BUDGET: usize = 20;
 async fn trimmed(store: &Store) -> Vec<Box<str>> {
     let poll = async {
         loop {
-            let entries = store.recorded_before(Book::Changes, u64::MAX, 1_000).await.expect("it is read");
+            let entries =
+                store.audit_entries_before(AuditLogKind::Changes, u64::MAX, 1_000).await.expect("it is read");
             if entries.len() <= BUDGET {
                 return entries.into_iter().map(|(_, entry)| entry.note).collect();
             }
@@ -24,12 +25,13 @@ async fn trimmed(store: &Store) -> Vec<Box<str>> {
 
 #[tokio::test]
 async fn one_users_loop_evicts_only_its_own_entries() {
-    let folder = tempfile::tempdir().unwrap();
-    let options = RaftOptions { audit_entries: BUDGET as u64, ..options(&folder.path().join("muster.redb")) };
+    let parent_dir = tempfile::tempdir().unwrap();
+    let options =
+        RaftOptions { audit_entries: BUDGET as u64, ..options(&parent_dir.path().join("muster.redb")) };
     let node = Node::open(options).await;
     let note = async |user: &str, text: &str| {
-        let by = By { name: Some(user.into()), from: "127.0.0.1".into() };
-        node.store.note(Behalf::of(by, Millis(1)), text).await.unwrap();
+        let by = AuditActor { name: Some(user.into()), from: "127.0.0.1".into() };
+        node.store.audit_note(AuditContext::new(by, Millis(1)), text).await.unwrap();
     };
     note("admin", "first").await;
     for round in 0..2 {

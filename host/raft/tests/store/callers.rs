@@ -4,7 +4,7 @@
 use crate::support::{Node, model, one_of_each, options, register, service};
 use muster_core::persist::{Command, Reply};
 use muster_core::service::ServiceMetadata;
-use muster_raft::{ProposeError, RaftOptions, Role, Store};
+use muster_raft::{ProposeError, RaftOptions, RaftRole, Store};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -14,7 +14,7 @@ async fn a_new_store_leads_at_once_and_knows_itself() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = Node::open(options(&directory.path().join("muster.redb"))).await;
     let status = node.store.status();
-    assert_eq!(status.role, Role::Leader);
+    assert_eq!(status.role, RaftRole::Leader);
     assert_eq!(status.leader.map(|leader| (leader.id, leader.address)), Some((1, "127.0.0.1:7848".into())));
     assert_eq!(status.members.len(), 1);
     assert!(node.rows().is_empty());
@@ -22,7 +22,7 @@ async fn a_new_store_leads_at_once_and_knows_itself() {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_is_in_the_channel_and_there_after_a_restart() {
+async fn acknowledged_writes_are_published_and_durable() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let mut node = Node::open(options(&path)).await;
@@ -37,7 +37,7 @@ async fn what_was_acknowledged_is_in_the_channel_and_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn refusals_are_answers_and_change_nothing() {
+async fn rejected_commands_change_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = Node::open(options(&directory.path().join("muster.redb"))).await;
     let create = || Command::CreateService { service: service("a"), metadata: ServiceMetadata::default() };
@@ -67,7 +67,7 @@ async fn a_value_that_cannot_be_stored_is_refused_and_the_store_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writers_that_wait_together_share_an_entry() {
+async fn concurrent_writes_share_an_entry() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = Node::open(options(&directory.path().join("muster.redb"))).await;
     let before = node.store.status().last_log.unwrap();
@@ -127,7 +127,7 @@ async fn a_reader_that_stops_reading_slows_writes_down_and_loses_none() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shutting_down_finishes_what_waits_and_refuses_what_comes_after() {
+async fn shutdown_drains_pending_writes_and_rejects_new_ones() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let node = Node::open(options(&path)).await;
@@ -152,7 +152,7 @@ async fn shutting_down_finishes_what_waits_and_refuses_what_comes_after() {
         }
     }
     assert_eq!(store.propose(register("a", "10.0.0.1", 1)).await, Err(ProposeError::ShuttingDown));
-    assert_eq!(store.status().role, Role::Stopped);
+    assert_eq!(store.status().role, RaftRole::Stopped);
     let mut node = Node::open(options(&path)).await;
     assert_eq!(*node.rows(), model(&acknowledged).0);
     node.shutdown().await;
@@ -175,7 +175,7 @@ async fn a_node_that_is_to_join_others_does_not_start_a_cluster_of_its_own() {
     let options = options(&directory.path().join("muster.redb"));
     let waiting = RaftOptions { bootstrap: false, propose_timeout: Duration::from_millis(200), ..options };
     let node = Node::open(waiting).await;
-    assert_eq!(node.store.status().role, Role::Learner);
+    assert_eq!(node.store.status().role, RaftRole::Learner);
     assert_eq!(node.store.propose(register("a", "10.0.0.1", 1)).await, Err(ProposeError::NoLeader));
     node.shutdown().await;
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 /// A file with a little of everything in it.
-pub(crate) async fn written() -> (TempDir, PathBuf) {
+pub(crate) async fn populated_file() -> (TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let node = Node::open(options(&path)).await;
@@ -29,8 +29,8 @@ pub(crate) fn snapshot_of(path: &Path) -> PathBuf {
 
 #[tokio::test]
 async fn a_snapshot_that_is_damaged_or_gone_is_made_again() {
-    let (_directory, path) = written().await;
-    let harms: [fn(&Path); 3] = [
+    let (_directory, path) = populated_file().await;
+    let faults: [fn(&Path); 3] = [
         |file| std::fs::remove_file(file).unwrap(),
         |file| std::fs::write(file, "MUSTROW1").unwrap(),
         |file| {
@@ -40,8 +40,8 @@ async fn a_snapshot_that_is_damaged_or_gone_is_made_again() {
             std::fs::write(file, bytes).unwrap();
         },
     ];
-    for harm in harms {
-        harm(&snapshot_of(&path));
+    for fault in faults {
+        fault(&snapshot_of(&path));
         assert!(examine(&path).unwrap().findings.is_empty());
         let mut node = Node::open(options(&path)).await;
         assert_eq!(*node.rows(), model(&one_of_each()).0);

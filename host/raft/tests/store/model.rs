@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::support::{Node, options, service};
-use muster_core::config::{Act, ConfigKey, Edit, Keep, Md5};
+use muster_core::config::{ConfigEdit, ConfigKey, ConfigOp, HistoryRetention, Md5};
 use muster_core::instance::Metadata;
-use muster_core::persist::{Command, HealthFlip, MemoryRows, MetadataEdit, Reply, Row, RowKey};
+use muster_core::persist::{Command, HealthTransition, MemoryRows, MetadataEdit, Reply, Row, RowKey};
 use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::{Instance, Millis, Overlay};
 use muster_raft::RaftOptions;
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 enum Step {
     Propose(Command),
     /// Concurrent commands, which share entries.
-    Together(Vec<Command>),
+    Concurrent(Vec<Command>),
     Snapshot,
     /// Reads all rows and a configuration's history.
     Read,
@@ -48,7 +48,7 @@ fn finite() -> impl Strategy<Value = f64> {
 }
 
 fn instances() -> impl Strategy<Value = Command> {
-    let flip = (name(), ip(), any::<bool>()).prop_map(|(name, ip, healthy)| HealthFlip {
+    let flip = (name(), ip(), any::<bool>()).prop_map(|(name, ip, healthy)| HealthTransition {
         service: service(&name),
         address: format!("{ip}:1"),
         healthy,
@@ -63,7 +63,7 @@ fn instances() -> impl Strategy<Value = Command> {
             service: service(&name),
             address: format!("{ip}:1"),
         }),
-        2 => vec(flip, 0..4).prop_map(|flips| Command::SetHealth { flips }),
+        2 => vec(flip, 0..4).prop_map(|flips| Command::SetHealth { transitions: flips }),
     ]
 }
 
@@ -134,14 +134,20 @@ fn configurations() -> impl Strategy<Value = Command> {
     let act = prop_oneof![
         3 => text.prop_map(|text| {
             let (md5, given) = (Md5([u8::try_from(text.len() % 256).unwrap_or_default(); 16]), Box::default());
-            Act::Publish { text, md5, given, gray: None, only_if: None }
+            ConfigOp::Publish { content: text, md5, metadata: given, gray: None, expected_md5: None }
         }),
-        1 => Just(Act::Remove { gray: None }),
+        1 => Just(ConfigOp::Remove { gray: None }),
     ];
     (name(), act).prop_map(|(name, act)| {
-        let keep = Keep { since: Millis(0), bytes: 4_000 };
-        let edit =
-            Edit { key: configuration(&name), act, at: Millis(1), user: None, ip: "127.0.0.1".into(), keep };
+        let keep = HistoryRetention { since: Millis(0), max_bytes: 4_000 };
+        let edit = ConfigEdit {
+            key: configuration(&name),
+            op: act,
+            at: Millis(1),
+            user: None,
+            ip: "127.0.0.1".into(),
+            retention: keep,
+        };
         edit.command()
     })
 }
@@ -150,9 +156,10 @@ fn configurations() -> impl Strategy<Value = Command> {
 fn series(bytes: usize, count: u64) -> Vec<Command> {
     let publish = |at| {
         let (text, md5, given) = ("x".repeat(bytes), Md5([0; 16]), Box::default());
-        let act = Act::Publish { text, md5, given, gray: None, only_if: None };
-        let keep = Keep { since: at - Millis(30), bytes: 4_000 };
-        Edit { key: configuration("a"), act, at, user: None, ip: "".into(), keep }.command()
+        let act = ConfigOp::Publish { content: text, md5, metadata: given, gray: None, expected_md5: None };
+        let keep = HistoryRetention { since: at - Millis(30), max_bytes: 4_000 };
+        ConfigEdit { key: configuration("a"), op: act, at, user: None, ip: "".into(), retention: keep }
+            .command()
     };
     (0..count).map(Millis).map(publish).collect()
 }
@@ -168,9 +175,9 @@ fn command() -> impl Strategy<Value = Command> {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         12 => command().prop_map(Step::Propose),
-        3 => vec(command(), 1..20).prop_map(Step::Together),
-        1 => Just(Step::Propose(Command::AppendPast)),
-        1 => (0..100_usize, 1..40_u64).prop_map(|(bytes, count)| Step::Together(series(bytes, count))),
+        3 => vec(command(), 1..20).prop_map(Step::Concurrent),
+        1 => Just(Step::Propose(Command::EnableHistoryAppend)),
+        1 => (0..100_usize, 1..40_u64).prop_map(|(bytes, count)| Step::Concurrent(series(bytes, count))),
         1 => Just(Step::Snapshot),
         2 => Just(Step::Read),
         1 => Just(Step::Restart),
@@ -209,21 +216,21 @@ impl Run {
         }
         let key = configuration("a");
         let past = self.unappended.0.iter().rev().filter_map(|(row, past)| match (row, past) {
-            (RowKey::Past(config, number), Row::Past(past)) if *config == key => {
+            (RowKey::History(config, number), Row::History(past)) if *config == key => {
                 Some((*number, (**past).clone()))
             }
             _ => None,
         });
         let past: Vec<_> = past.collect();
         for (skip, take) in [(0, usize::MAX), (3, 20)] {
-            let page = self.node.store.past(&key, skip, take).await.unwrap();
+            let page = self.node.store.history(&key, skip, take).await.unwrap();
             let wanted: Vec<_> = past.iter().skip(skip).take(take).cloned().collect();
             assert_eq!((page.total, page.records), (past.len(), wanted));
         }
     }
 
     fn expect(&mut self, command: &Command) -> Reply {
-        if *command != Command::AppendPast {
+        if *command != Command::EnableHistoryAppend {
             self.unappended.run(command);
         }
         self.model.run(command).0
@@ -235,12 +242,12 @@ impl Run {
                 let expected = self.expect(&command);
                 assert_eq!(self.node.store.propose(command).await, Ok(expected));
             }
-            Step::Together(commands) => {
+            Step::Concurrent(commands) => {
                 // polled in order, so queued in order
                 let writes = commands.iter().map(|command| self.node.store.propose(command.clone()));
                 let answers = futures_util::future::join_all(writes).await;
-                for (command, answer) in commands.iter().zip(answers) {
-                    assert_eq!(answer, Ok(self.expect(command)));
+                for (command, response) in commands.iter().zip(answers) {
+                    assert_eq!(response, Ok(self.expect(command)));
                 }
             }
             Step::Snapshot => self.node.store.snapshot_now().await.unwrap(),

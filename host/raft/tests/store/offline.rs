@@ -1,9 +1,9 @@
 //! Tests for offline examination, export and recovery.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test")]
 
-use crate::files::{damaged, snapshot_of, written};
+use crate::files::{damaged, populated_file, snapshot_of};
 use crate::support::{Node, model, one_of_each, options, register};
-use muster_raft::offline::{Examination, Kind, RecoverError, examine, export, recover};
+use muster_raft::offline::{Examination, FindingKind, RecoverError, examine, export, recover};
 use muster_raft::{OpenError, RaftOptions};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use serde_json::Value;
@@ -26,7 +26,7 @@ fn last_entry(path: &Path) -> u64 {
 }
 
 #[track_caller]
-fn finds(path: &Path, kind: Kind, words: &[&str]) {
+fn assert_finding(path: &Path, kind: FindingKind, words: &[&str]) {
     let Examination { findings, .. } = examine(path).unwrap();
     let found = findings
         .iter()
@@ -36,7 +36,7 @@ fn finds(path: &Path, kind: Kind, words: &[&str]) {
 
 #[tokio::test]
 async fn a_good_file_has_no_findings_and_stays_byte_for_byte() {
-    let (_directory, path) = written().await;
+    let (_directory, path) = populated_file().await;
     let before = std::fs::read(&path).unwrap();
     let Examination { facts, findings, quarantine } = examine(&path).unwrap();
     assert!(findings.is_empty() && quarantine.is_empty(), "{findings:?}");
@@ -74,8 +74,8 @@ async fn a_killed_node_s_file_is_good_and_its_log_is_exported_too() {
 }
 
 #[tokio::test]
-async fn a_row_of_each_kind_is_a_line() {
-    let (_directory, path) = written().await;
+async fn export_has_one_line_per_row() {
+    let (_directory, path) = populated_file().await;
     let mut lines = Vec::new();
     let exported = export(&path, &mut lines).unwrap();
     let text = String::from_utf8(lines).unwrap();
@@ -117,7 +117,7 @@ async fn a_row_of_each_kind_is_a_line() {
 
 #[tokio::test]
 async fn a_damaged_byte_is_found_or_does_not_matter() {
-    let (_directory, path) = written().await;
+    let (_directory, path) = populated_file().await;
     let mut found = 0;
     for (at, damaged, bytes) in damaged(&path) {
         let looked = examine(&damaged);
@@ -141,8 +141,8 @@ async fn a_damaged_byte_is_found_or_does_not_matter() {
 }
 
 #[tokio::test]
-async fn a_file_that_contradicts_itself() {
-    let (directory, whole) = written().await;
+async fn inconsistent_file_is_reported() {
+    let (directory, whole) = populated_file().await;
     let copy = |name: &str| {
         let path = directory.path().join(name);
         std::fs::copy(&whole, &path).unwrap();
@@ -152,19 +152,19 @@ async fn a_file_that_contradicts_itself() {
 
     let gap = copy("gap");
     change(&gap, |txn| drop(txn.open_table(LOG).unwrap().remove(last - 2).unwrap()));
-    finds(&gap, Kind::Damage, &[&format!("entry {} where {} should", last - 1, last - 2)]);
+    assert_finding(&gap, FindingKind::Damage, &[&format!("entry {} where {} should", last - 1, last - 2)]);
     assert!(matches!(recover(&gap), Err(RecoverError::Damaged { .. })));
 
     let entry = copy("entry");
     change(&entry, |txn| drop(txn.open_table(LOG).unwrap().insert(last - 1, &br#"{"id":1}"#[..]).unwrap()));
-    finds(&entry, Kind::Damage, &[&format!("log entry {}", last - 1), "cannot be decoded"]);
+    assert_finding(&entry, FindingKind::Damage, &[&format!("log entry {}", last - 1), "cannot be decoded"]);
 
     let short = copy("short");
     change(&short, |txn| {
         txn.open_table(LOG).unwrap().retain_in(last - 1.., |_, _| false).unwrap();
         drop(txn.open_table(META).unwrap().remove("copy").unwrap());
     });
-    finds(&short, Kind::Damage, &["no snapshot covers the rest"]);
+    assert_finding(&short, FindingKind::Damage, &["no snapshot covers the rest"]);
 
     let row = copy("row");
     change(&row, |txn| {
@@ -173,13 +173,13 @@ async fn a_file_that_contradicts_itself() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&whole), directory.path().join("row.snapshot-1")).unwrap();
-    finds(&row, Kind::Damage, &["row Quota", "Sidecar"]);
-    finds(&row, Kind::Damage, &["the snapshot and the rows contain the same entries"]);
+    assert_finding(&row, FindingKind::Damage, &["row Quota", "Sidecar"]);
+    assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
 }
 
 #[tokio::test]
-async fn a_command_in_quarantine_and_one_that_will_be() {
-    let (_directory, path) = written().await;
+async fn quarantined_and_undecodable_commands_are_reported() {
+    let (_directory, path) = populated_file().await;
     let last = last_entry(&path);
     change(&path, |txn| {
         let entry = format!(
@@ -189,12 +189,12 @@ async fn a_command_in_quarantine_and_one_that_will_be() {
         drop(txn.open_table(LOG).unwrap().insert(last + 1, entry.as_bytes()).unwrap());
     });
     let named = format!("command 0 of log entry {}", last + 1);
-    finds(&path, Kind::Quarantine, &["does not know", &named, "Rename"]);
+    assert_finding(&path, FindingKind::Quarantine, &["does not know", &named, "Rename"]);
     let node = Node::open(options(&path)).await;
     assert_eq!(node.store.quarantined(), 1);
     node.shutdown().await;
     for _ in 0..2 {
-        finds(&path, Kind::Quarantine, &["is in quarantine", &named, "Rename"]);
+        assert_finding(&path, FindingKind::Quarantine, &["is in quarantine", &named, "Rename"]);
         let seen = examine(&path).unwrap();
         assert_eq!((seen.findings.len(), seen.quarantine.len()), (1, 1), "{:?}", seen.findings);
         Node::open(options(&path)).await.shutdown().await;
@@ -203,7 +203,7 @@ async fn a_command_in_quarantine_and_one_that_will_be() {
 }
 
 #[tokio::test]
-async fn what_is_no_file_of_ours_is_refused() {
+async fn foreign_files_are_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     std::fs::write(path("text"), "listen = \"127.0.0.1:8848\"\n".repeat(1_000)).unwrap();
@@ -221,14 +221,14 @@ async fn what_is_no_file_of_ours_is_refused() {
 }
 
 #[tokio::test]
-async fn nobody_is_made_alone_who_is() {
-    let (directory, path) = written().await;
+async fn recover_rejects_sole_voter_and_empty_node() {
+    let (directory, path) = populated_file().await;
     let error = recover(&path).unwrap_err();
-    assert!(matches!(error, RecoverError::Alone { .. }), "{error:?}");
+    assert!(matches!(error, RecoverError::SingleVoter { .. }), "{error:?}");
     let path = directory.path().join("new.redb");
     Node::open(RaftOptions { bootstrap: false, ..options(&path) }).await.shutdown().await;
     let error = recover(&path).unwrap_err();
-    assert!(matches!(error, RecoverError::Nothing { .. }), "{error:?}");
+    assert!(matches!(error, RecoverError::Uninitialized { .. }), "{error:?}");
     let names = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().file_name());
     let copies = names.filter(|name| name.to_string_lossy().contains("before-recover"));
     assert_eq!(copies.count(), 0);

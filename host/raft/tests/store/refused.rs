@@ -1,9 +1,9 @@
 //! Unusable files are rejected with an error that names the file and the remedy.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use crate::files::{damaged, written};
+use crate::files::{damaged, populated_file};
 use crate::support::{Node, RowMap, model, one_of_each, options, register};
-use muster_raft::{Committed, OpenError, RaftOptions, Store};
+use muster_raft::{CommittedChanges, OpenError, RaftOptions, Store};
 use redb::{Database, ReadableTable, TableDefinition};
 use std::path::Path;
 use tokio::sync::mpsc;
@@ -12,7 +12,7 @@ const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
 
 async fn open(options: RaftOptions) -> Result<RowMap, OpenError> {
-    let (sender, _receiver) = mpsc::channel::<Committed>(100);
+    let (sender, _receiver) = mpsc::channel::<CommittedChanges>(100);
     let (store, initial) = Store::open(options, sender).await?;
     let mut rows = RowMap::new();
     crate::support::apply(&mut rows, initial.all().await?);
@@ -35,7 +35,7 @@ fn put_meta(path: &Path, key: &str, value: &str) {
 }
 
 #[tokio::test]
-async fn a_file_that_is_none_of_ours() {
+async fn foreign_file_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     std::fs::write(&path, "listen = \"127.0.0.1:8848\"\n".repeat(1_000)).unwrap();
@@ -45,8 +45,8 @@ async fn a_file_that_is_none_of_ours() {
 }
 
 #[tokio::test]
-async fn a_file_that_was_cut_off() {
-    let (_directory, path) = written().await;
+async fn truncated_file_is_rejected() {
+    let (_directory, path) = populated_file().await;
     let length = std::fs::metadata(&path).unwrap().len();
     for part in [1, 3, 7] {
         let cut = path.with_extension(format!("cut{part}"));
@@ -58,8 +58,8 @@ async fn a_file_that_was_cut_off() {
 }
 
 #[tokio::test]
-async fn a_file_with_a_damaged_byte_is_refused_or_was_not_damaged_where_it_matters() {
-    let (_directory, path) = written().await;
+async fn damaged_byte_is_detected_or_harmless() {
+    let (_directory, path) = populated_file().await;
     let mut refusals = 0;
     for (at, damaged, _) in damaged(&path) {
         match open(options(&damaged)).await {
@@ -103,22 +103,22 @@ async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
 }
 
 #[tokio::test]
-async fn a_file_of_a_newer_version() {
-    let (_directory, path) = written().await;
+async fn newer_format_is_rejected() {
+    let (_directory, path) = populated_file().await;
     put_meta(&path, "format", "4");
     let error = refused(&path).await;
     assert!(matches!(error, OpenError::Newer { found: 4, supported: 3, .. }), "{error:?}");
 }
 
 #[tokio::test]
-async fn a_file_of_another_node() {
-    let (_directory, path) = written().await;
+async fn file_of_another_node_is_rejected() {
+    let (_directory, path) = populated_file().await;
     let error = open(RaftOptions { node_id: Some(2), ..options(&path) }).await.unwrap_err();
     assert!(matches!(error, OpenError::OtherNode { found: 1, wanted: 2, .. }), "{error:?}");
 }
 
 #[tokio::test]
-async fn a_file_that_is_open_already() {
+async fn locked_file_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let node = Node::open(options(&path)).await;
@@ -129,15 +129,15 @@ async fn a_file_that_is_open_already() {
 }
 
 #[tokio::test]
-async fn a_directory_that_does_not_exist() {
+async fn missing_directory_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let error = refused(&directory.path().join("missing/muster.redb")).await;
     assert!(matches!(error, OpenError::Io { .. }), "{error:?}");
 }
 
 #[tokio::test]
-async fn a_row_that_cannot_be_decoded() {
-    let (_directory, path) = written().await;
+async fn undecodable_row_is_rejected() {
+    let (_directory, path) = populated_file().await;
     let database = Database::open(&path).unwrap();
     let txn = database.begin_write().unwrap();
     let mut rows = txn.open_table(ROWS).unwrap();

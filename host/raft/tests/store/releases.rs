@@ -3,7 +3,7 @@
 
 use crate::support::{Node, RowsAlone, options, register};
 use muster_core::persist::Reply;
-use muster_raft::backup::Reader;
+use muster_raft::backup::BackupReader;
 use muster_raft::offline;
 use serde_json::Value;
 use std::fs::File;
@@ -17,14 +17,14 @@ fn releases() -> Vec<PathBuf> {
 }
 
 /// Returns whether `found` contains all recorded fields; later releases may add more.
-fn holds(found: &Value, recorded: &Value) -> bool {
+fn contains_recorded(found: &Value, recorded: &Value) -> bool {
     match (found, recorded) {
         (Value::Object(found), Value::Object(recorded)) => recorded
             .iter()
-            .all(|(name, recorded)| found.get(name).is_some_and(|found| holds(found, recorded))),
+            .all(|(name, recorded)| found.get(name).is_some_and(|found| contains_recorded(found, recorded))),
         (Value::Array(found), Value::Array(recorded)) => {
             found.len() == recorded.len()
-                && found.iter().zip(recorded).all(|(found, recorded)| holds(found, recorded))
+                && found.iter().zip(recorded).all(|(found, recorded)| contains_recorded(found, recorded))
         }
         (found, recorded) => found == recorded,
     }
@@ -34,20 +34,20 @@ async fn opens_as_it_was(release: &Path, file: &str) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     std::fs::copy(release.join(file), &path).unwrap();
-    is_as_it_was(release, file, &path, |_| true).await;
+    assert_rows_preserved(release, file, &path, |_| true).await;
 }
 
 async fn is_restored_as_it_was(release: &Path, file: &str) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
-    let mut backup = Reader::new(BufReader::new(File::open(release.join(file)).unwrap()));
+    let mut backup = BackupReader::new(BufReader::new(File::open(release.join(file)).unwrap()));
     offline::restore(&mut backup, &path, Some(1), &mut RowsAlone).unwrap();
     // A restored cluster generates a new token key.
     let is_of_tokens = |row: &Value| row[0]["Access"] == "Tokens";
-    is_as_it_was(release, file, &path, |row| !is_of_tokens(row)).await;
+    assert_rows_preserved(release, file, &path, |row| !is_of_tokens(row)).await;
 }
 
-async fn is_as_it_was(release: &Path, file: &str, path: &Path, is_kept: impl Fn(&Value) -> bool) {
+async fn assert_rows_preserved(release: &Path, file: &str, path: &Path, is_kept: impl Fn(&Value) -> bool) {
     let recorded = std::fs::read_to_string(release.join("rows.json")).unwrap();
     let recorded: Vec<Value> = serde_json::from_str(&recorded).unwrap();
     let recorded: Value = recorded.into_iter().filter(|row| is_kept(row)).collect();
@@ -56,7 +56,11 @@ async fn is_as_it_was(release: &Path, file: &str, path: &Path, is_kept: impl Fn(
         let rows: Vec<_> = node.rows().clone().into_iter().collect();
         // by way of text: a value would widen the 32-bit floats
         let found: Value = serde_json::from_str(&serde_json::to_string(&rows).unwrap()).unwrap();
-        assert!(holds(&found, &recorded), "{} {file}, {start} start: {found:#}", release.display());
+        assert!(
+            contains_recorded(&found, &recorded),
+            "{} {file}, {start} start: {found:#}",
+            release.display()
+        );
         node.store.snapshot_now().await.unwrap();
         let again = node.store.propose(register("after-the-snapshot", "2001:db8::1", 5432)).await;
         assert_eq!(again, Ok(Reply::Done));
@@ -65,7 +69,7 @@ async fn is_as_it_was(release: &Path, file: &str, path: &Path, is_kept: impl Fn(
 }
 
 #[tokio::test]
-async fn files_of_every_release_hold_what_they_held() {
+async fn files_of_every_release_keep_their_rows() {
     let releases = releases();
     for first_of_its_format in ["0.1.0", "0.1.0-appended", "2651325", "0.1.0-checksums"] {
         assert!(releases.iter().any(|release| release.ends_with(first_of_its_format)), "{releases:?}");
@@ -81,7 +85,7 @@ async fn files_of_every_release_hold_what_they_held() {
 #[test]
 fn a_field_that_is_lost_is_noticed() {
     let recorded = serde_json::json!([{"a": 1, "b": {"c": [1, 2]}}]);
-    assert!(holds(&serde_json::json!([{"a": 1, "b": {"c": [1, 2], "new": 0}}]), &recorded));
-    assert!(!holds(&serde_json::json!([{"a": 1, "b": {}}]), &recorded));
-    assert!(!holds(&serde_json::json!([{"a": 1, "b": {"c": [1]}}]), &recorded));
+    assert!(contains_recorded(&serde_json::json!([{"a": 1, "b": {"c": [1, 2], "new": 0}}]), &recorded));
+    assert!(!contains_recorded(&serde_json::json!([{"a": 1, "b": {}}]), &recorded));
+    assert!(!contains_recorded(&serde_json::json!([{"a": 1, "b": {"c": [1]}}]), &recorded));
 }

@@ -2,9 +2,9 @@
 
 use crate::support::{Node, options};
 use muster_core::Millis;
-use muster_core::config::{Act, ConfigKey, Edit, Keep, Md5, Pieces};
-use muster_core::persist::{Command, Reply, Row, RowKey, UploadAct, split};
-use muster_raft::backup::Writer;
+use muster_core::config::{ConfigEdit, ConfigKey, ConfigOp, HistoryRetention, Md5, StagedPieces};
+use muster_core::persist::{Command, Reply, Row, RowKey, UploadOp, split};
+use muster_raft::backup::BackupWriter;
 use muster_raft::{RaftOptions, Store};
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ fn key() -> ConfigKey {
 
 async fn upload(store: &Store, id: u64, content: &str) {
     let chunks = split(content);
-    let begin = UploadAct::Begin {
+    let begin = UploadOp::Begin {
         id,
         chunks: chunks.len().try_into().expect("few chunks"),
         bytes: content.len() as u64,
     };
-    let chunks = (0..).zip(chunks).map(|(number, text)| UploadAct::Chunk { id, number, text: text.into() });
+    let chunks = (0..).zip(chunks).map(|(number, text)| UploadOp::Chunk { id, number, text: text.into() });
     for act in [begin].into_iter().chain(chunks) {
         assert_eq!(store.propose(Command::Upload(act)).await.expect("it is written"), Reply::Done);
     }
@@ -27,22 +27,30 @@ async fn upload(store: &Store, id: u64, content: &str) {
 
 #[tokio::test]
 async fn failed_uploads_are_in_no_backup_and_are_collected() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("muster.redb");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("muster.redb");
     let node = Node::open(RaftOptions { upload_timeout: Duration::from_secs(3_600), ..options(&path) }).await;
     let (published, failed) = ("published ".repeat(30_000), "failed ".repeat(30_000));
     upload(&node.store, 1, &published).await;
-    let act = Act::Commit { upload: 1, md5: Md5([1; 16]), given: Box::default(), gray: None, only_if: None };
-    let keep = Keep { since: Millis(0), bytes: u64::MAX };
-    let commit = Edit { key: key(), act, at: Millis(1), user: None, ip: "".into(), keep }.command();
+    let act = ConfigOp::CommitUpload {
+        upload: 1,
+        md5: Md5([1; 16]),
+        metadata: Box::default(),
+        gray: None,
+        expected_md5: None,
+    };
+    let keep = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
+    let commit =
+        ConfigEdit { key: key(), op: act, at: Millis(1), user: None, ip: "".into(), retention: keep }
+            .command();
     assert_eq!(node.store.propose(commit).await.unwrap(), Reply::Done);
     upload(&node.store, 2, &failed).await;
-    for piece in Pieces::of("7-0".into(), 3, &split(&failed)).1 {
+    for piece in StagedPieces::stage("7-0".into(), 3, &split(&failed)).1 {
         node.store.propose(piece).await.unwrap();
     }
 
-    let (moment, mut backup) = (node.store.hold(1).await.unwrap(), Vec::new());
-    let mut writer = Writer::new(&mut backup, moment.head()).unwrap();
+    let (moment, mut backup) = (node.store.backup_view(1).await.unwrap(), Vec::new());
+    let mut writer = BackupWriter::new(&mut backup, moment.head()).unwrap();
     moment.write(&mut writer).unwrap();
     writer.finish().unwrap();
     drop(moment);
@@ -61,7 +69,7 @@ async fn failed_uploads_are_in_no_backup_and_are_collected() {
         }
     };
     tokio::time::timeout(Duration::from_secs(60), collected).await.expect("the leftovers are removed");
-    let content = node.store.get(&RowKey::ConfigText(key(), String::new())).await.unwrap();
+    let content = node.store.get(&RowKey::ConfigContent(key(), String::new())).await.unwrap();
     assert!(content == Some(Row::Text(published)));
     node.shutdown().await;
 }

@@ -1,27 +1,30 @@
 //! Shared helpers of the store's tests.
 #![allow(dead_code, reason = "each test file uses its part")]
 
-use muster_core::access::{self, Hidden, MachineKey, Permission, Policy, User};
-use muster_core::audit::{Altered, By, Entry, Field};
+use muster_core::access::{self, ApiKey, AuthPolicy, Permission, RedactedString, User};
+use muster_core::audit::{AuditActor, AuditEntry, FieldChange, ResourceChange};
 use muster_core::config::{
-    Act, ConfigKey, Edit, Given, GrayRule, Keep, Kind, Md5, Namespace, NamespaceAct, Quota, Scope,
+    ConfigEdit, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace, NamespaceOp,
+    PublishMetadata, Quota, QuotaScope,
 };
-use muster_core::persist::{Change, Command, HealthFlip, MemoryRows, MetadataEdit, Recorded, Row, RowKey};
+use muster_core::persist::{
+    AuditedCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange, RowKey,
+};
 use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::{Instance, Metadata, Millis, Overlay, ServiceKey};
-use muster_raft::backup::Piece;
-use muster_raft::offline::Watch;
-use muster_raft::{Committed, RaftOptions, Store};
+use muster_raft::backup::FileChunk;
+use muster_raft::offline::RestoreObserver;
+use muster_raft::{CommittedChanges, RaftOptions, Store};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use tokio::sync::mpsc;
 
 /// Follows the restoration of a backup without files.
-pub(crate) struct RowsAlone;
+pub(crate) struct NoFiles;
 
-impl Watch for RowsAlone {
-    fn file(&mut self, piece: &Piece) -> io::Result<()> {
+impl RestoreObserver for NoFiles {
+    fn file(&mut self, piece: &FileChunk) -> io::Result<()> {
         Err(io::Error::other(piece.name.clone()))
     }
 
@@ -38,7 +41,7 @@ pub(crate) type RowMap = BTreeMap<RowKey, Row>;
 pub(crate) struct Node {
     pub(crate) store: Store,
     rows: RowMap,
-    committed: mpsc::Receiver<Committed>,
+    committed: mpsc::Receiver<CommittedChanges>,
     last_index: u64,
 }
 
@@ -57,7 +60,7 @@ impl Node {
 
     /// Returns the rows as a consumer of the channel sees them.
     pub(crate) fn rows(&mut self) -> &RowMap {
-        while let Ok(Committed { index, changes }) = self.committed.try_recv() {
+        while let Ok(CommittedChanges { index, changes }) = self.committed.try_recv() {
             assert!(index > self.last_index, "{index} after {}", self.last_index);
             self.last_index = index;
             apply(&mut self.rows, changes);
@@ -70,8 +73,8 @@ impl Node {
     }
 }
 
-pub(crate) fn apply(rows: &mut RowMap, changes: Vec<Change>) {
-    for Change { key, row } in changes {
+pub(crate) fn apply(rows: &mut RowMap, changes: Vec<RowChange>) {
+    for RowChange { key, row } in changes {
         match row {
             Some(row) => rows.insert(key, row),
             None => rows.remove(&key),
@@ -112,7 +115,11 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         register("orders", "10.0.0.3", 3306),
         Command::DeregisterInstance { service: orders(), address: "10.0.0.3:3306".into() },
         Command::SetHealth {
-            flips: vec![HealthFlip { service: orders(), address: "10.0.0.1:3306".into(), healthy: false }],
+            transitions: vec![HealthTransition {
+                service: orders(),
+                address: "10.0.0.1:3306".into(),
+                healthy: false,
+            }],
         },
         Command::CreateService { service: orders(), metadata: ServiceMetadata::default() },
         Command::CreateService { service: service("gone"), metadata: ServiceMetadata::default() },
@@ -146,53 +153,59 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::SetSwitch { entry: "tcpHealthParams".into(), value: tcp.into() },
         Command::Namespace {
             id: "dev".into(),
-            act: NamespaceAct::Create(Namespace {
-                name: "Entwicklung".into(),
-                description: Some("é".into()),
+            act: NamespaceOp::Create(Namespace {
+                name: "Entwicklung".into(), description: Some("é".into())
             }),
         },
         configure("a: 1\r\n", None),
         configure("a: 2\u{1F600}\n", None),
         configure("a: beta", GrayRule::beta("127.0.0.1,127.0.0.2")),
-        access(access::Act::Begin { tokens: Hidden("drawn".into()), policy: Policy { login: true } }),
-        access(access::Act::CreateUser { name: "dana".into(), user: user() }),
-        access(access::Act::CreateUser { name: "lee".into(), user: user() }),
-        access(access::Act::SetPassword {
+        access(access::AccessCommand::Initialize {
+            token_secret: RedactedString("drawn".into()),
+            policy: AuthPolicy { login_required: true },
+        }),
+        access(access::AccessCommand::CreateUser { name: "dana".into(), user: user() }),
+        access(access::AccessCommand::CreateUser { name: "lee".into(), user: user() }),
+        access(access::AccessCommand::SetPassword {
             name: "dana".into(),
-            password: Hidden("$2b$".into()),
+            password: RedactedString("$2b$".into()),
             epoch: u64::MAX,
         }),
-        access(access::Act::Bind { role: "readers".into(), user: "dana".into() }),
-        access(access::Act::Allow { role: "readers".into(), permission: permission() }),
-        access(access::Act::DeleteUser { name: "lee".into() }),
-        access(access::Act::CreateKey { name: "ci".into(), key: key() }),
-        recorded(register("orders", "127.0.0.9", 3306)),
+        access(access::AccessCommand::AssignRole { role: "readers".into(), user: "dana".into() }),
+        access(access::AccessCommand::Grant { role: "readers".into(), permission: permission() }),
+        access(access::AccessCommand::DeleteUser { name: "lee".into() }),
+        access(access::AccessCommand::CreateKey { name: "ci".into(), key: key() }),
+        audited(register("orders", "127.0.0.9", 3306)),
         Command::SetLabels {
             network: "10.1.0.0/16".into(),
             labels: Some([("zone".to_owned(), "é".to_owned())].into()),
         },
-        turned(Command::SetHealth {
-            flips: vec![HealthFlip { service: orders(), address: "10.0.0.2:3306".into(), healthy: false }],
+        with_transition(Command::SetHealth {
+            transitions: vec![HealthTransition {
+                service: orders(),
+                address: "10.0.0.2:3306".into(),
+                healthy: false,
+            }],
         }),
-        Command::SetQuota { scope: Scope::Group("G".into()), quota: Some(QUOTA) },
-        Command::SetQuota { scope: Scope::Cluster, quota: Some(QUOTA) },
-        Command::SetQuota { scope: Scope::Cluster, quota: None },
-        Command::AppendPast,
+        Command::SetQuota { scope: QuotaScope::Group("G".into()), quota: Some(QUOTA) },
+        Command::SetQuota { scope: QuotaScope::Cluster, quota: Some(QUOTA) },
+        Command::SetQuota { scope: QuotaScope::Cluster, quota: None },
+        Command::EnableHistoryAppend,
         configure("a: 3", None),
-        edit(Act::Remove { gray: None }),
+        edit(ConfigOp::Remove { gray: None }),
         configure("a: 4", None),
     ]
 }
 
 const QUOTA: Quota = Quota { quota: 9, max_size: 99, max_aggr_count: 999, max_aggr_size: 9_999 };
 
-fn access(act: access::Act) -> Command {
+fn access(act: access::AccessCommand) -> Command {
     Command::Access(Box::new(act))
 }
 
 fn user() -> User {
     User {
-        password: Hidden("$2b$10$".into()),
+        password: RedactedString("$2b$10$".into()),
         epoch: 7,
         roles: ["writers".to_owned()].into(),
         created: Millis(1_800_000_000_000),
@@ -203,36 +216,41 @@ fn permission() -> Permission {
     Permission::new("dev:*:config/app*", "rw").expect("a permission")
 }
 
-fn key() -> MachineKey {
+fn key() -> ApiKey {
     let (created, until) = (Millis(1_800_000_000_000), Some(Millis(1_900_000_000_000)));
-    MachineKey { digest: "00ff".into(), permissions: [permission()].into(), until, created }
+    ApiKey { digest: "00ff".into(), permissions: [permission()].into(), expires_at: until, created }
 }
 
 /// Wraps `command` in an audit entry that uses every field.
-fn recorded(command: Command) -> Command {
-    Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(command) }))
+fn audited(command: Command) -> Command {
+    Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(command) }))
 }
 
 /// Wraps `command` in a health log entry.
-fn turned(command: Command) -> Command {
-    Command::Turned(Box::new(Recorded { entry: entry(), command: Some(command) }))
+fn with_transition(command: Command) -> Command {
+    Command::AuditedHealth(Box::new(AuditedCommand { entry: entry(), command: Some(command) }))
 }
 
-fn entry() -> Entry {
-    let field = Field { name: "weight".into(), before: "1".into(), after: "2".into() };
-    Entry {
+fn entry() -> AuditEntry {
+    let field = FieldChange { name: "weight".into(), before: "1".into(), after: "2".into() };
+    AuditEntry {
         at: Millis(1_800_000_000_000),
-        by: By { name: Some("dana".into()), from: "127.0.0.1".into() },
+        actor: AuditActor { name: Some("dana".into()), from: "127.0.0.1".into() },
         note: "by hand".into(),
-        altered: vec![Altered { what: "instance".into(), was: false, is: true, fields: vec![field] }],
-        more: 3,
+        changes: vec![ResourceChange {
+            resource: "instance".into(),
+            existed: false,
+            exists: true,
+            fields: vec![field],
+        }],
+        omitted: 3,
     }
 }
 
 /// Publishes a configuration with every field used.
 fn configure(text: &str, gray: Option<GrayRule>) -> Command {
-    let given = Given {
-        kind: Some(Kind::Yaml),
+    let given = PublishMetadata {
+        kind: Some(ConfigType::Yaml),
         app: Some("shop".into()),
         tags: Some(vec!["a".into(), "b".into()]),
         description: Some("what it is".into()),
@@ -242,13 +260,20 @@ fn configure(text: &str, gray: Option<GrayRule>) -> Command {
         encrypted_key: "key".into(),
     };
     let md5 = Md5([text.len().try_into().expect("a short text"); 16]);
-    edit(Act::Publish { text: text.into(), md5, given: given.into(), gray, only_if: None })
+    edit(ConfigOp::Publish { content: text.into(), md5, metadata: given.into(), gray, expected_md5: None })
 }
 
-fn edit(act: Act) -> Command {
-    let (at, keep) = (Millis(1_800_000_000_000), Keep { since: Millis(0), bytes: u64::MAX });
+fn edit(act: ConfigOp) -> Command {
+    let (at, keep) = (Millis(1_800_000_000_000), HistoryRetention { since: Millis(0), max_bytes: u64::MAX });
     let key = ConfigKey::new("dev", "G", "app.yaml");
-    Command::Config(Box::new(Edit { key, act, at, user: Some("dana".into()), ip: "127.0.0.1".into(), keep }))
+    Command::Config(Box::new(ConfigEdit {
+        key,
+        op: act,
+        at,
+        user: Some("dana".into()),
+        ip: "127.0.0.1".into(),
+        retention: keep,
+    }))
 }
 
 /// Applies `commands` to empty rows in memory.

@@ -9,10 +9,10 @@ mod slots;
 pub(crate) use pattern::{NamePattern, PatternError};
 pub(crate) use slots::Busy;
 
-use crate::naming::{Published, SortedKeys};
+use crate::naming::{PublishedServices, SortedKeys};
 use muster_core::ServiceKey;
-use muster_core::access::{Action, Place, Thing, Who};
-use muster_protocols::http::Page;
+use muster_core::access::{Action, Principal, ResourceKind, ResourceRef};
+use muster_protocols::http::PageRequest;
 use slots::{Slot, Slots};
 use std::ops::Range;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub(crate) enum SearchError {
 /// The sender of a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
-    pub(crate) who: Who,
+    pub(crate) who: Principal,
     pub(crate) address: String,
 }
 
@@ -74,14 +74,14 @@ pub(crate) struct ServicePage {
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Catalog {
-    published: Arc<Published>,
+    published: Arc<PublishedServices>,
     searches: Slots,
     /// Separate from `searches`, because a slow reader holds these.
     downloads: Slots,
 }
 
 impl Catalog {
-    pub(crate) fn new(published: Arc<Published>) -> Self {
+    pub(crate) fn new(published: Arc<PublishedServices>) -> Self {
         Self { published, searches: Slots::new(16, 2), downloads: Slots::new(32, 4) }
     }
 
@@ -90,7 +90,7 @@ impl Catalog {
         &self,
         caller: &Caller,
         search: Search,
-        page: Page,
+        page: PageRequest,
     ) -> Result<ServicePage, SearchError> {
         let start = page.number.saturating_sub(1).saturating_mul(page.size);
         let wanted = start..start.saturating_add(page.size);
@@ -126,15 +126,17 @@ impl Search {
     /// Runs the search if that is cheap; returns none otherwise.
     fn run_inline(
         &self,
-        published: &Published,
-        who: &Who,
+        published: &PublishedServices,
+        who: &Principal,
         wanted: Range<usize>,
     ) -> Option<Result<ServicePage, SearchError>> {
         let namespace = self.namespace.as_deref()?;
         let (keys, positions) = self.candidates(published, namespace);
         let group = self.group.as_deref().unwrap_or("*");
-        let may_read_all =
-            who.may(Action::Read, &Place { group, ..Place::all_in(Thing::Services, namespace) });
+        let may_read_all = who.allows(
+            Action::Read,
+            &ResourceRef { group, ..ResourceRef::all_in(ResourceKind::Services, namespace) },
+        );
         let patterns = [&self.group_pattern, &self.name_pattern];
         if may_read_all && patterns.into_iter().all(NamePattern::is_empty) {
             let position = |offset: usize| positions.start + offset.min(positions.len());
@@ -152,18 +154,19 @@ impl Search {
     /// Looks at every candidate, and keeps the matches at the `wanted` positions.
     fn scan(
         &self,
-        published: &Published,
-        who: &Who,
+        published: &PublishedServices,
+        who: &Principal,
         wanted: Range<usize>,
         is_cancelled: impl Fn() -> bool,
     ) -> Result<ServicePage, SearchError> {
         let (group, name) = (self.group_pattern.compile()?, self.name_pattern.compile()?);
         let mut page = ServicePage::default();
-        for namespace in self.namespace.clone().map_or_else(|| published.namespaces(), |one| [one].into()) {
+        for namespace in self.namespace.clone().map_or_else(|| published.namespaces(), |item| [item].into()) {
             let (keys, positions) = self.candidates(published, &namespace);
-            let may_read_all = who.may(Action::Read, &Place::all_in(Thing::Services, &namespace));
+            let may_read_all =
+                who.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, &namespace));
             for key in
-                keys.range(positions).filter(|key| may_read_all || who.may(Action::Read, &(*key).into()))
+                keys.range(positions).filter(|key| may_read_all || who.allows(Action::Read, &(*key).into()))
             {
                 if is_cancelled() {
                     return Err(SearchError::TimedOut);
@@ -178,7 +181,7 @@ impl Search {
     }
 
     /// Returns the index to read, and the positions of the selected group in it.
-    fn candidates(&self, published: &Published, namespace: &str) -> (SortedKeys, Range<usize>) {
+    fn candidates(&self, published: &PublishedServices, namespace: &str) -> (SortedKeys, Range<usize>) {
         let index = published.index(namespace);
         let keys = if self.skip_empty { index.with_instances } else { index.all };
         let positions = match self.group.as_deref() {

@@ -1,14 +1,14 @@
 use super::*;
 use futures_util::FutureExt;
 use muster_core::Instance;
-use muster_core::access::{Account, Permission, Rights};
+use muster_core::access::{Account, Permission, PermissionSet};
 use muster_core::naming::ServiceSnapshot;
 
 const COUNT: usize = 3 * MAX_INLINE_ITEMS;
 
 /// Services `s0000`... of the namespace `a`, alternately in the groups `G0` and `G1`. Every third has an instance.
 fn catalog() -> Catalog {
-    let published = Arc::new(Published::default());
+    let published = Arc::new(PublishedServices::default());
     for number in 0..COUNT {
         let key = ServiceKey::new("a", &format!("G{}", number % 2), &format!("s{number:04}"));
         let instances =
@@ -20,9 +20,12 @@ fn catalog() -> Catalog {
 }
 
 fn reader(resource: &str) -> Caller {
-    let rights = Rights::default().and("role", &[Permission::new(resource, "r").unwrap()]);
-    let account = Account { name: "rita".into(), all: false, rights };
-    Caller { who: Who { account: Some(Arc::new(account)), ..Who::default() }, address: "127.0.0.1".into() }
+    let rights = PermissionSet::default().with("role", &[Permission::new(resource, "r").unwrap()]);
+    let account = Account { name: "rita".into(), is_admin: false, permissions: rights };
+    Caller {
+        who: Principal { account: Some(Arc::new(account)), ..Principal::default() },
+        address: "127.0.0.1".into(),
+    }
 }
 
 fn in_a() -> Search {
@@ -30,7 +33,7 @@ fn in_a() -> Search {
 }
 
 async fn second_page(catalog: &Catalog, resource: &str, search: Search) -> (usize, String) {
-    let found = catalog.find(&reader(resource), search, Page { number: 2, size: 2 }).await.unwrap();
+    let found = catalog.find(&reader(resource), search, PageRequest { number: 2, size: 2 }).await.unwrap();
     (found.total, found.keys.iter().map(ServiceKey::name).collect::<Vec<_>>().join(" "))
 }
 
@@ -45,7 +48,8 @@ async fn a_page_is_read_from_the_index_without_a_slot() {
     let empty = Search { namespace: Some("c".into()), ..Search::default() };
     assert_eq!(second_page(&catalog, "a:*:*", empty).await, (0, String::new()));
 
-    let all = catalog.find(&reader("a:*:*"), in_a(), Page { number: 1, size: usize::MAX }).now_or_never();
+    let all =
+        catalog.find(&reader("a:*:*"), in_a(), PageRequest { number: 1, size: usize::MAX }).now_or_never();
     assert!(all.is_none(), "a whole catalog needs a slot");
 }
 

@@ -1,44 +1,44 @@
 //! Binds a filter plugin and its settings to a scope of services.
 
 use super::error::FilterError;
-use super::{Filters, lock};
-use crate::secrets::Secrets;
+use super::{PushFilters, lock};
+use crate::secrets::SecretStore;
 use muster_core::ServiceKey;
-use muster_core::health::Scope;
+use muster_core::health::ServiceScope;
 use muster_core::plugin::{PluginKind, Settings};
 use muster_settings::{self as settings, FilterPolicy};
 use muster_wasm::{OnFault, PluginHost, PushFilter};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) struct Binding {
+pub(super) struct ActiveBinding {
     pub(super) plugin: String,
     /// Whether the binding is replicated to all members.
-    pub(super) is_agreed: bool,
-    pub(super) scope: Scope,
+    pub(super) is_cluster_wide: bool,
+    pub(super) scope: ServiceScope,
     pub(super) filter: PushFilter,
     pub(super) settings: Arc<Settings>,
     /// The settings as configured, without secrets.
-    pub(super) shown: Settings,
+    pub(super) redacted_settings: Settings,
     /// The configured policy; `None` defers to the manifest.
     pub(super) on_fault: Option<FilterPolicy>,
     pub(super) timeout: Duration,
 }
 
-impl Binding {
+impl ActiveBinding {
     /// Returns whether both bindings behave the same.
-    fn is_as(&self, other: &Self) -> bool {
-        let of = |one: &Self| (one.policy(), one.timeout, one.is_agreed);
+    fn is_equivalent(&self, other: &Self) -> bool {
+        let key = |item: &Self| (item.policy(), item.timeout, item.is_cluster_wide);
         self.plugin == other.plugin
             && self.scope == other.scope
-            && self.shown == other.shown
-            && of(self) == of(other)
+            && self.redacted_settings == other.redacted_settings
+            && key(self) == key(other)
     }
 
     /// Describes the scope and source of the binding.
     pub(super) fn describe(&self) -> String {
         let scope = self.scope.describe();
-        if self.is_agreed { scope.replacen("settings", "all members", 1) } else { scope }
+        if self.is_cluster_wide { scope.replacen("settings", "all members", 1) } else { scope }
     }
 
     pub(super) fn policy(&self) -> FilterPolicy {
@@ -49,64 +49,69 @@ impl Binding {
     }
 }
 
-impl Filters {
+impl PushFilters {
     /// Replaces the cluster-wide bindings, which take precedence over local ones. Returns the scopes that
     /// changed.
-    pub(super) fn bound(&self, agreed: Vec<Binding>) -> Vec<Scope> {
+    pub(super) fn set_cluster_bindings(&self, cluster_wide: Vec<ActiveBinding>) -> Vec<ServiceScope> {
         let before = self.0.bindings.load_full();
-        let known = |new: &Binding| before.iter().find(|old| new.is_as(old)).cloned();
-        let agreed = agreed.into_iter().map(|new| known(&new).unwrap_or_else(|| Arc::new(new)));
-        let mut bindings: Vec<_> = agreed.chain(self.0.by_file.iter().cloned()).collect();
-        bindings.sort_by_key(|binding| std::cmp::Reverse(narrowness(&binding.scope)));
-        let missing =
-            |one: &&Arc<Binding>, among: &[Arc<Binding>]| !among.iter().any(|other| Arc::ptr_eq(one, other));
-        let came = bindings.iter().filter(|one| missing(one, &before));
-        let gone = before.iter().filter(|one| missing(one, &bindings));
-        let changed: Vec<_> = came.chain(gone).map(|binding| binding.scope.clone()).collect();
+        let known = |new: &ActiveBinding| before.iter().find(|old| new.is_equivalent(old)).cloned();
+        let cluster_wide = cluster_wide.into_iter().map(|new| known(&new).unwrap_or_else(|| Arc::new(new)));
+        let mut bindings: Vec<_> = cluster_wide.chain(self.0.local_bindings.iter().cloned()).collect();
+        bindings.sort_by_key(|binding| std::cmp::Reverse(specificity(&binding.scope)));
+        let missing = |item: &&Arc<ActiveBinding>, among: &[Arc<ActiveBinding>]| {
+            !among.iter().any(|other| Arc::ptr_eq(item, other))
+        };
+        let added = bindings.iter().filter(|item| missing(item, &before));
+        let removed = before.iter().filter(|item| missing(item, &bindings));
+        let changed: Vec<_> = added.chain(removed).map(|binding| binding.scope.clone()).collect();
         self.0.bindings.store(Arc::new(bindings));
         // The last results in these scopes came from a different filter.
-        lock(&self.0.lasts).forget(|service| changed.iter().any(|scope| covers(scope, service)));
+        lock(&self.0.last_results)
+            .remove_services(|service| changed.iter().any(|scope| covers(scope, service)));
         changed
     }
 
     /// Returns all bindings, most specific first, each with whether it is cluster-wide.
-    pub fn in_force(&self) -> Vec<(settings::Filter, bool)> {
-        let shown = |binding: &Arc<Binding>| {
-            let filter = settings::Filter {
+    pub fn active_bindings(&self) -> Vec<(settings::FilterSettings, bool)> {
+        let to_settings = |binding: &Arc<ActiveBinding>| {
+            let filter = settings::FilterSettings {
                 plugin: binding.plugin.clone(),
                 scope: binding.scope.clone(),
                 on_fault: Some(binding.policy()),
                 timeout: binding.timeout,
-                settings: binding.shown.clone(),
+                settings: binding.redacted_settings.clone(),
             };
-            (filter, binding.is_agreed)
+            (filter, binding.is_cluster_wide)
         };
-        self.0.bindings.load().iter().map(shown).collect()
+        self.0.bindings.load().iter().map(to_settings).collect()
     }
 
     /// Returns whether a filter is bound to `service`.
-    pub fn narrows(&self, service: &ServiceKey) -> bool {
+    pub fn applies_to(&self, service: &ServiceKey) -> bool {
         self.0.bindings.load().iter().any(|binding| covers(&binding.scope, service))
     }
 
-    pub(super) fn binding(&self, service: &ServiceKey) -> Option<Arc<Binding>> {
+    pub(super) fn binding(&self, service: &ServiceKey) -> Option<Arc<ActiveBinding>> {
         self.0.bindings.load().iter().find(|binding| covers(&binding.scope, service)).cloned()
     }
 }
 
 /// Returns the plugin that a configured filter names.
-fn loaded(host: &PluginHost, filter: &settings::Filter) -> Result<PushFilter, FilterError> {
+fn find_plugin(host: &PluginHost, filter: &settings::FilterSettings) -> Result<PushFilter, FilterError> {
     let unknown = || FilterError::Unknown {
         plugin: filter.plugin.clone(),
-        known: host.names(PluginKind::PushFilter).join(", "),
+        available: host.names(PluginKind::PushFilter).join(", "),
     };
     host.push_filter(&filter.plugin).ok_or_else(unknown)
 }
 
 /// Has the plugin validate its settings.
-pub(super) async fn judge(host: &PluginHost, filter: &settings::Filter) -> Result<(), FilterError> {
+pub(super) async fn validate_settings(
+    host: &PluginHost,
+    filter: &settings::FilterSettings,
+) -> Result<(), FilterError> {
     let plugin = filter.plugin.clone();
-    match loaded(host, filter)?.validate(&filter.settings).await {
+    match find_plugin(host, filter)?.validate(&filter.settings).await {
         Ok(problems) if problems.is_empty() => Ok(()),
         Ok(problems) => {
             let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
@@ -118,29 +123,40 @@ pub(super) async fn judge(host: &PluginHost, filter: &settings::Filter) -> Resul
 
 pub(super) fn bind(
     host: &PluginHost,
-    secrets: &Secrets,
-    filter: &settings::Filter,
-) -> Result<Binding, FilterError> {
-    let (plugin, loaded) = (filter.plugin.clone(), loaded(host, filter)?);
-    let descriptor = loaded.descriptor();
+    secrets: &SecretStore,
+    filter: &settings::FilterSettings,
+) -> Result<ActiveBinding, FilterError> {
+    let (plugin, push_filter) = (filter.plugin.clone(), find_plugin(host, filter)?);
+    let descriptor = push_filter.descriptor();
     let settings = match secrets.resolve(&descriptor, &filter.settings) {
         Ok(settings) => Arc::new(settings),
         Err(source) => return Err(FilterError::Secret { plugin, source }),
     };
-    let mut shown = filter.settings.clone();
-    shown.retain(|key, _| descriptor.secrets().all(|secret| secret != key));
-    let settings::Filter { scope, on_fault, timeout, .. } = filter.clone();
-    Ok(Binding { plugin, is_agreed: false, scope, filter: loaded, settings, shown, on_fault, timeout })
+    let mut redacted_settings = filter.settings.clone();
+    redacted_settings.retain(|key, _| descriptor.secrets().all(|secret| secret != key));
+    let settings::FilterSettings { scope, on_fault, timeout, .. } = filter.clone();
+    Ok(ActiveBinding {
+        plugin,
+        is_cluster_wide: false,
+        scope,
+        filter: push_filter,
+        settings,
+        redacted_settings,
+        on_fault,
+        timeout,
+    })
 }
 
-pub(crate) fn covers(scope: &Scope, service: &ServiceKey) -> bool {
-    let fits = |wanted: &Option<String>, is: &str| wanted.as_deref().is_none_or(|wanted| wanted == is);
-    fits(&scope.namespace, service.namespace())
-        && fits(&scope.group, service.group())
-        && fits(&scope.service, service.name())
+pub(crate) fn covers(scope: &ServiceScope, service: &ServiceKey) -> bool {
+    let matches = |expected: &Option<String>, actual: &str| {
+        expected.as_deref().is_none_or(|expected| expected == actual)
+    };
+    matches(&scope.namespace, service.namespace())
+        && matches(&scope.group, service.group())
+        && matches(&scope.service, service.name())
 }
 
 /// Sort key: service outranks group, which outranks namespace, which outranks the global scope.
-fn narrowness(scope: &Scope) -> (bool, bool, bool) {
+fn specificity(scope: &ServiceScope) -> (bool, bool, bool) {
     (scope.service.is_some(), scope.group.is_some(), scope.namespace.is_some())
 }

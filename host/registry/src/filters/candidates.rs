@@ -2,20 +2,20 @@
 //! snapshot.
 
 use muster_core::{Instance, ServiceKey};
-use muster_wasm::{Candidate, Candidates, Column};
+use muster_wasm::{Candidate, CandidateColumn, Candidates};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// Maximum number of cached metadata columns per list. Filters typically read one or two; further ones are
 /// rebuilt each time.
-const KEPT_COLUMNS: usize = 16;
+const MAX_CACHED_COLUMNS: usize = 16;
 
 /// The instances of one list, with their cached columns.
 pub(super) struct SnapshotCandidates {
     service: ServiceKey,
     instances: Vec<Arc<Instance>>,
-    metadata: Mutex<HashMap<String, Arc<Column>>>,
-    clusters: OnceLock<Arc<Column>>,
+    metadata: Mutex<HashMap<String, Arc<CandidateColumn>>>,
+    clusters: OnceLock<Arc<CandidateColumn>>,
     addresses: OnceLock<Arc<[String]>>,
     ports: OnceLock<Arc<[u16]>>,
     weights: OnceLock<Arc<[f64]>>,
@@ -40,8 +40,8 @@ impl SnapshotCandidates {
         &self.instances
     }
 
-    fn of_each<T>(&self, kept: &OnceLock<Arc<[T]>>, read: impl Fn(&Instance) -> T) -> Arc<[T]> {
-        kept.get_or_init(|| self.instances.iter().map(|instance| read(instance)).collect()).clone()
+    fn cached_column<T>(&self, cache: &OnceLock<Arc<[T]>>, read: impl Fn(&Instance) -> T) -> Arc<[T]> {
+        cache.get_or_init(|| self.instances.iter().map(|instance| read(instance)).collect()).clone()
     }
 }
 
@@ -50,38 +50,38 @@ impl Candidates for SnapshotCandidates {
         u32::try_from(self.instances.len()).unwrap_or(u32::MAX)
     }
 
-    fn metadata(&self, key: &str) -> Arc<Column> {
-        let mut kept = self.metadata.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(column) = kept.get(key) {
+    fn metadata(&self, key: &str) -> Arc<CandidateColumn> {
+        let mut cache = self.metadata.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(column) = cache.get(key) {
             return column.clone();
         }
         let column = Arc::new(column(self.instances.iter().map(|i| i.metadata.get(key))));
-        if kept.len() < KEPT_COLUMNS {
-            kept.insert(key.to_owned(), column.clone());
+        if cache.len() < MAX_CACHED_COLUMNS {
+            cache.insert(key.to_owned(), column.clone());
         }
         column
     }
 
-    fn clusters(&self) -> Arc<Column> {
+    fn clusters(&self) -> Arc<CandidateColumn> {
         self.clusters
             .get_or_init(|| Arc::new(column(self.instances.iter().map(|i| Some(&*i.cluster)))))
             .clone()
     }
 
     fn addresses(&self) -> Arc<[String]> {
-        self.of_each(&self.addresses, |instance| instance.ip.to_string())
+        self.cached_column(&self.addresses, |instance| instance.ip.to_string())
     }
 
     fn ports(&self) -> Arc<[u16]> {
-        self.of_each(&self.ports, |instance| instance.port)
+        self.cached_column(&self.ports, |instance| instance.port)
     }
 
     fn weights(&self) -> Arc<[f64]> {
-        self.of_each(&self.weights, |instance| instance.weight)
+        self.cached_column(&self.weights, |instance| instance.weight)
     }
 
     fn states(&self) -> Arc<[u8]> {
-        self.of_each(&self.states, state)
+        self.cached_column(&self.states, state)
     }
 
     fn instance(&self, index: u32) -> Option<Candidate> {
@@ -104,12 +104,12 @@ fn state(instance: &Instance) -> u8 {
     u8::from(instance.healthy) | u8::from(instance.enabled) << 1 | u8::from(instance.ephemeral) << 2
 }
 
-fn column<'a>(values: impl Iterator<Item = Option<&'a str>>) -> Column {
-    let mut codes_of: HashMap<&str, u32> = HashMap::new();
-    let mut column = Column::default();
+fn column<'a>(values: impl Iterator<Item = Option<&'a str>>) -> CandidateColumn {
+    let mut code_by_value: HashMap<&str, u32> = HashMap::new();
+    let mut column = CandidateColumn::default();
     for value in values {
         let code = value.map_or(0, |value| {
-            *codes_of.entry(value).or_insert_with(|| {
+            *code_by_value.entry(value).or_insert_with(|| {
                 column.values.push(value.to_owned());
                 u32::try_from(column.values.len()).unwrap_or(u32::MAX)
             })
@@ -132,7 +132,7 @@ mod tests {
         let instances =
             vec![instance(1, Some("a")), instance(2, None), instance(3, Some("b")), instance(4, Some("a"))];
         let list = SnapshotCandidates::new(ServiceKey::new("", "", "s"), instances);
-        let zones = Column { values: vec!["a".into(), "b".into()], codes: vec![1, 0, 2, 1] };
+        let zones = CandidateColumn { values: vec!["a".into(), "b".into()], codes: vec![1, 0, 2, 1] };
         assert_eq!(*list.metadata("zone"), zones);
         assert!(Arc::ptr_eq(&list.metadata("zone"), &list.metadata("zone")));
         assert_eq!(list.clusters().codes, [1; 4]);

@@ -7,12 +7,12 @@ use muster_wasm::PluginError;
 #[derive(Debug, thiserror::Error)]
 pub enum FilterError {
     /// No such plugin.
-    #[error("filter {plugin:?}: unknown push filter; available: {known}")]
+    #[error("filter {plugin:?}: unknown push filter; available: {available}")]
     Unknown {
         /// The configured name.
         plugin: String,
         /// The available filters.
-        known: String,
+        available: String,
     },
     /// The plugin rejects its settings.
     #[error("filter {plugin:?}: {problems}")]

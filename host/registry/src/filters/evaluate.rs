@@ -1,37 +1,37 @@
 //! Calls filters for subscribers, and applies the fault policy when a call fails.
 
-use super::binding::Binding;
-use super::cache::{List, ListKey};
+use super::binding::ActiveBinding;
+use super::cache::{CachedList, ListKey};
 use super::candidates::SnapshotCandidates;
-use super::subscribers::{Reader, Who};
-use super::{Filters, lock};
-use crate::encoded::Which;
-use muster_core::naming::{Query, ServiceSnapshot};
+use super::subscribers::{ListRecipient, SubscriberInfo};
+use super::{PushFilters, lock};
+use crate::encoded::InstanceIndices;
+use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_core::plugin::{Selection, Settings};
 use muster_settings::{self as settings, FilterPolicy};
-use muster_wasm::{Asked, FilterCall, FilterSubscriber, PluginError, PluginVersion};
+use muster_wasm::{FilterCall, FilterSubscriber, PluginError, PluginVersion, SubscriberReads};
 use std::sync::Arc;
 
 /// Maximum number of subscribers evaluated in one batch. The first is notified only when the last has a
 /// result.
-pub const TOGETHER: usize = 16;
+pub const FILTER_BATCH_SIZE: usize = 16;
 
 /// The result of filtering one list for one subscriber.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Narrowed {
+pub struct FilterResult {
     /// The selected instances.
-    pub which: Which,
+    pub indices: InstanceIndices,
     /// How the result was obtained.
-    pub how: How,
+    pub outcome: FilterOutcome,
 }
 
 /// How a filter result was obtained.
 #[derive(Clone, Debug, PartialEq)]
-pub enum How {
+pub enum FilterOutcome {
     /// The filter returned a selection, now or for an equivalent subscriber.
     Answered {
         /// The subscriber attributes that it read, with their values.
-        asked: Asked,
+        inputs: SubscriberReads,
     },
     /// The filter call failed.
     Fault {
@@ -40,134 +40,142 @@ pub enum How {
         /// The policy that was applied.
         policy: FilterPolicy,
         /// Whether a last good result was available. Without one, `last` behaves like `all`.
-        remembered: bool,
+        used_last_result: bool,
     },
 }
 
-impl Filters {
+impl PushFilters {
     /// Returns, for each client, the instances of `query` that it receives: all of them if no filter is
     /// bound.
     ///
     /// Each client's own clusters override those of `query`.
-    pub async fn narrow(
+    pub async fn apply(
         &self,
         snapshot: &Arc<ServiceSnapshot>,
-        query: &Query<'_>,
-        to: &[(&str, Who<'_>)],
-    ) -> Vec<Which> {
-        let Some(binding) = self.binding(&snapshot.key) else { return vec![None; to.len()] };
-        let readers = to.iter().map(|(clusters, who)| self.reader(clusters, who));
-        let answers = self.answers(&binding, snapshot, query, readers.collect()).await;
-        answers.into_iter().map(|narrowed| narrowed.which).collect()
+        query: &InstanceQuery<'_>,
+        clients: &[(&str, SubscriberInfo<'_>)],
+    ) -> Vec<InstanceIndices> {
+        let Some(binding) = self.binding(&snapshot.key) else { return vec![None; clients.len()] };
+        let recipients = clients.iter().map(|(clusters, client)| self.recipient(clusters, client));
+        let results = self.evaluate_batch(&binding, snapshot, query, recipients.collect()).await;
+        results.into_iter().map(|result| result.indices).collect()
     }
 
     /// Returns the result for each recipient. On any cache miss, the whole batch is evaluated on the guest
     /// threads.
-    pub(super) async fn answers(
+    pub(super) async fn evaluate_batch(
         &self,
-        binding: &Arc<Binding>,
+        binding: &Arc<ActiveBinding>,
         snapshot: &Arc<ServiceSnapshot>,
-        query: &Query<'_>,
-        readers: Arc<[Reader]>,
-    ) -> Vec<Narrowed> {
-        let Query { healthy_only, enabled_only, protection, .. } = *query;
-        let query = Query { clusters: "", healthy_only, enabled_only, protection };
-        let known = |reader| self.known(binding, &self.list(binding, snapshot, &query, reader).1, reader);
-        let known: Option<Vec<_>> = readers.iter().map(known).collect();
-        if let Some(all) = known {
+        query: &InstanceQuery<'_>,
+        recipients: Arc<[ListRecipient]>,
+    ) -> Vec<FilterResult> {
+        let InstanceQuery { healthy_only, enabled_only, protection, .. } = *query;
+        let query = InstanceQuery { clusters: "", healthy_only, enabled_only, protection };
+        let cached = |recipient| {
+            self.cached_result(binding, &self.list(binding, snapshot, &query, recipient).1, recipient)
+        };
+        let cached: Option<Vec<_>> = recipients.iter().map(cached).collect();
+        if let Some(all) = cached {
             return all;
         }
-        let (filters, bound, of, asked) = (self.clone(), binding.clone(), snapshot.clone(), readers.clone());
-        let asking = async move {
-            let mut all = Vec::with_capacity(asked.len());
+        let (filters, bound, shared_snapshot, batch) =
+            (self.clone(), binding.clone(), snapshot.clone(), recipients.clone());
+        let evaluation = async move {
+            let mut all = Vec::with_capacity(batch.len());
             // The threads are shared: a guest yields every millisecond.
-            for reader in &*asked {
-                all.push(filters.answer(&bound, &of, &query, reader).await);
+            for recipient in &*batch {
+                all.push(filters.evaluate(&bound, &shared_snapshot, &query, recipient).await);
             }
             all
         };
-        binding.filter.on_guest_threads(asking).await.unwrap_or_else(|error| {
-            let left = |reader| {
-                let (key, list) = self.list(binding, snapshot, &query, reader);
-                let known = self.known(binding, &list, reader);
-                known.unwrap_or_else(|| self.without(binding, &key, reader, &list, &error))
+        binding.filter.on_guest_threads(evaluation).await.unwrap_or_else(|error| {
+            let fallback = |recipient| {
+                let (key, list) = self.list(binding, snapshot, &query, recipient);
+                let cached = self.cached_result(binding, &list, recipient);
+                cached.unwrap_or_else(|| self.fallback_result(binding, &key, recipient, &list, &error))
             };
-            readers.iter().map(left).collect()
+            recipients.iter().map(fallback).collect()
         })
     }
 
     /// Returns the cached result for an equivalent subscriber.
-    fn known(&self, binding: &Binding, list: &List, reader: &Reader) -> Option<Narrowed> {
-        let (asked, which) = binding.filter.memoise().then(|| list.known(&reader.subscriber))??;
-        Some(Narrowed { which, how: How::Answered { asked } })
+    fn cached_result(
+        &self,
+        binding: &ActiveBinding,
+        list: &CachedList,
+        recipient: &ListRecipient,
+    ) -> Option<FilterResult> {
+        let (inputs, indices) = binding.filter.memoise().then(|| list.get(&recipient.subscriber))??;
+        Some(FilterResult { indices, outcome: FilterOutcome::Answered { inputs } })
     }
 
     /// Calls the filter unless the result is cached. Must run on the guest threads.
-    async fn answer(
+    async fn evaluate(
         &self,
-        binding: &Arc<Binding>,
+        binding: &Arc<ActiveBinding>,
         snapshot: &Arc<ServiceSnapshot>,
-        query: &Query<'static>,
-        reader: &Reader,
-    ) -> Narrowed {
-        let (key, list) = self.list(binding, snapshot, query, reader);
-        if let Some(known) = self.known(binding, &list, reader) {
-            return known;
+        query: &InstanceQuery<'static>,
+        recipient: &ListRecipient,
+    ) -> FilterResult {
+        let (key, list) = self.list(binding, snapshot, query, recipient);
+        if let Some(cached) = self.cached_result(binding, &list, recipient) {
+            return cached;
         }
         let call = FilterCall {
             service: snapshot.key.clone(),
-            subscriber: reader.subscriber.clone(),
+            subscriber: recipient.subscriber.clone(),
             candidates: list.candidates.clone(),
             settings: binding.settings.clone(),
             deadline: binding.timeout,
         };
-        match binding.filter.select_here(call).await {
-            Ok((selection, asked)) => {
+        match binding.filter.select_inline(call).await {
+            Ok((selection, inputs)) => {
                 let which = match selection {
                     Selection::All => None,
                     Selection::Only(indices) => Some(indices.into()),
                 };
                 if binding.policy() == FilterPolicy::Last {
-                    lock(&self.0.lasts).remember(&key, &asked, &which, list.candidates.instances());
+                    lock(&self.0.last_results).record(&key, &inputs, &which, list.candidates.instances());
                 }
                 if binding.filter.memoise() {
-                    list.remember(asked.clone(), which.clone());
+                    list.insert(inputs.clone(), which.clone());
                 }
-                Narrowed { which, how: How::Answered { asked } }
+                FilterResult { indices: which, outcome: FilterOutcome::Answered { inputs } }
             }
-            Err(error) => self.without(binding, &key, reader, &list, &error),
+            Err(error) => self.fallback_result(binding, &key, recipient, &list, &error),
         }
     }
 
     /// Applies the fault policy after a failed call.
-    fn without(
+    fn fallback_result(
         &self,
-        binding: &Binding,
+        binding: &ActiveBinding,
         key: &ListKey,
-        reader: &Reader,
-        list: &List,
+        recipient: &ListRecipient,
+        list: &CachedList,
         error: &PluginError,
-    ) -> Narrowed {
+    ) -> FilterResult {
         tracing::debug!(service = %key.0, error = error as &dyn std::error::Error, "push filter call failed");
-        lock(&self.0.unanswered).note(&key.0, error);
+        lock(&self.0.retries).record_failure(&key.0, error);
         let (policy, instances) = (binding.policy(), list.candidates.instances());
         let last = match policy {
             FilterPolicy::All | FilterPolicy::None => None,
-            FilterPolicy::Last => lock(&self.0.lasts).find(key, &reader.subscriber, instances),
+            FilterPolicy::Last => lock(&self.0.last_results).find(key, &recipient.subscriber, instances),
         };
-        let how = How::Fault { code: error.code(), policy, remembered: last.is_some() };
-        let which = match policy {
+        let outcome = FilterOutcome::Fault { code: error.code(), policy, used_last_result: last.is_some() };
+        let indices = match policy {
             FilterPolicy::All => None,
             FilterPolicy::None => Some(Arc::from([])),
             FilterPolicy::Last => last.flatten(),
         };
-        Narrowed { which, how }
+        FilterResult { indices, outcome }
     }
 }
 
 /// Returns how many instances a filter version selects for an anonymous subscriber, or `None` if the call
 /// fails.
-pub(crate) async fn left_by(
+pub(crate) async fn count_selected(
     version: &PluginVersion,
     snapshot: &ServiceSnapshot,
     settings: &Arc<Settings>,
@@ -177,5 +185,5 @@ pub(crate) async fn left_by(
         Arc::new(SnapshotCandidates::new(service.clone(), snapshot.instances.iter().cloned().collect()));
     let (subscriber, settings) = (FilterSubscriber::default(), settings.clone());
     let call = FilterCall { service, subscriber, candidates, settings, deadline: settings::FILTER_TIMEOUT };
-    version.leaves(call)?.await.ok()
+    version.count_selected(call)?.await.ok()
 }

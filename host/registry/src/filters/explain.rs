@@ -1,10 +1,10 @@
 //! Explains to an operator why a subscriber receives the instances that it does.
 
-use super::Filters;
-use super::evaluate::Narrowed;
-use super::subscribers::Who;
+use super::PushFilters;
+use super::evaluate::FilterResult;
+use super::subscribers::SubscriberInfo;
 use ipnet::IpNet;
-use muster_core::naming::{Query, ServiceSnapshot};
+use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_core::plugin::Settings;
 use muster_settings::FilterPolicy;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// Explains a filter's effect on the list of one subscriber.
 #[derive(Clone, Debug)]
-pub struct FilterExplained {
+pub struct FilterExplanation {
     /// Plugin name.
     pub plugin: String,
     /// Plugin version.
@@ -31,31 +31,31 @@ pub struct FilterExplained {
     /// The labels of that network.
     pub labels: BTreeMap<String, String>,
     /// The filter's result.
-    pub narrowed: Narrowed,
+    pub result: FilterResult,
 }
 
-impl Filters {
+impl PushFilters {
     /// Filters the list for one client and explains the result. Returns `None` if no filter is bound to the
     /// service.
     pub async fn explain(
         &self,
         snapshot: &Arc<ServiceSnapshot>,
-        query: &Query<'_>,
-        who: &Who<'_>,
-    ) -> Option<FilterExplained> {
+        query: &InstanceQuery<'_>,
+        client: &SubscriberInfo<'_>,
+    ) -> Option<FilterExplanation> {
         let binding = self.binding(&snapshot.key)?;
-        let reader = self.reader(query.clusters, who);
-        let labels = reader.subscriber.labels.clone();
-        Some(FilterExplained {
+        let recipient = self.recipient(query.clusters, client);
+        let labels = recipient.subscriber.labels.clone();
+        Some(FilterExplanation {
             plugin: binding.plugin.clone(),
             version: binding.filter.descriptor().version.clone(),
             scope: binding.describe(),
-            settings: binding.shown.clone(),
+            settings: binding.redacted_settings.clone(),
             policy: binding.policy(),
             timeout: binding.timeout,
-            network: self.network(who.ip).map(|network| network.cidr),
+            network: self.network(client.ip).map(|network| network.cidr),
             labels,
-            narrowed: self.answers(&binding, snapshot, query, [reader].into()).await.pop()?,
+            result: self.evaluate_batch(&binding, snapshot, query, [recipient].into()).await.pop()?,
         })
     }
 }

@@ -1,39 +1,41 @@
 use super::*;
-use crate::lists::Lists;
-use crate::naming::Published;
+use crate::lists::ListBuilder;
+use crate::naming::PublishedServices;
 use crate::{plugins, wire};
-use muster_core::health::Scope;
-use muster_core::naming::{Protection, Query, ServiceSnapshot};
+use muster_core::health::ServiceScope;
+use muster_core::naming::{InstanceQuery, Protection, ServiceSnapshot};
 use muster_core::plugin::PluginKind;
 use muster_core::{Instance, ServiceKey};
 use muster_settings::FilterPolicy;
-use muster_wasm::HostOptions;
+use muster_wasm::PluginHostOptions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const PLUGIN: &str = "same-cluster-first";
 
 async fn host() -> PluginHost {
-    let host = PluginHost::new(HostOptions { pool: 16, max_in_flight: 8, ..HostOptions::default() }).unwrap();
+    let host =
+        PluginHost::new(PluginHostOptions { pool: 16, max_in_flight: 8, ..PluginHostOptions::default() })
+            .unwrap();
     let bundled = plugins::bundled().unwrap();
-    let filter = bundled.into_iter().filter(|one| one.manifest.plugin.name == PLUGIN).collect();
+    let filter = bundled.into_iter().filter(|item| item.manifest.plugin.name == PLUGIN).collect();
     plugins::load(&host, filter).await.unwrap();
     host
 }
 
-fn filter(service: Option<&str>, settings: &[(&str, &str)]) -> settings::Filter {
-    settings::Filter {
+fn filter(service: Option<&str>, settings: &[(&str, &str)]) -> settings::FilterSettings {
+    settings::FilterSettings {
         plugin: PLUGIN.into(),
-        scope: Scope { service: service.map(Into::into), ..Scope::default() },
+        scope: ServiceScope { service: service.map(Into::into), ..ServiceScope::default() },
         on_fault: None,
         timeout: Duration::from_secs(5),
         settings: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
     }
 }
 
-fn network(cidr: &str, cluster: &str) -> settings::Subscriber {
+fn network(cidr: &str, cluster: &str) -> settings::SubscriberSettings {
     let labels = BTreeMap::from([("cluster".to_owned(), cluster.to_owned())]);
-    settings::Subscriber { cidr: cidr.parse().unwrap(), labels }
+    settings::SubscriberSettings { cidr: cidr.parse().unwrap(), labels }
 }
 
 fn snapshot(revision: u64, healthy: bool) -> Arc<ServiceSnapshot> {
@@ -46,57 +48,55 @@ fn snapshot(revision: u64, healthy: bool) -> Arc<ServiceSnapshot> {
     Arc::new(ServiceSnapshot { key, ephemeral: true, revision, metadata: None, instances: instances.into() })
 }
 
-async fn narrowed(filters: &Filters, snapshot: &Arc<ServiceSnapshot>, ip: &str) -> Option<Vec<u32>> {
-    let query = Query { enabled_only: true, ..Query::default() };
-    let who = Who { ip, app: "", agent: "" };
-    let which = filters.narrow(snapshot, &query, &[("", who)]).await.remove(0);
-    which.map(|indices| indices.to_vec())
+async fn filtered(filters: &PushFilters, snapshot: &Arc<ServiceSnapshot>, ip: &str) -> Option<Vec<u32>> {
+    let query = InstanceQuery { enabled_only: true, ..InstanceQuery::default() };
+    let client = SubscriberInfo { ip, app: "", agent: "" };
+    let indices = filters.apply(snapshot, &query, &[("", client)]).await.remove(0);
+    indices.map(|indices| indices.to_vec())
 }
 
 #[tokio::test]
-async fn subscribers_get_their_own_cluster_and_all_when_it_is_sick() {
+async fn subscribers_get_their_cluster_or_all_when_it_is_unhealthy() {
     let host = host().await;
     let subscribers = [network("10.0.0.0/8", "SH"), network("10.1.0.0/16", "HZ")];
-    let filters = Filters::load(&host, &Secrets::default(), &[filter(Some("orders"), &[])], &subscribers)
-        .await
-        .unwrap();
-    assert!(filters.narrows(&ServiceKey::new("", "", "orders")));
-    assert!(!filters.narrows(&ServiceKey::new("", "", "other")));
+    let filters =
+        PushFilters::load(&host, &SecretStore::default(), &[filter(Some("orders"), &[])], &subscribers)
+            .await
+            .unwrap();
+    assert!(filters.applies_to(&ServiceKey::new("", "", "orders")));
+    assert!(!filters.applies_to(&ServiceKey::new("", "", "other")));
     let healthy = snapshot(1, true);
-    assert_eq!(narrowed(&filters, &healthy, "10.1.2.3").await, Some(vec![0, 2]), "the narrowest network");
-    assert_eq!(narrowed(&filters, &healthy, "10.2.2.3").await, Some(vec![1]));
-    assert_eq!(narrowed(&filters, &healthy, "::ffff:10.2.2.3").await, Some(vec![1]));
-    assert_eq!(narrowed(&filters, &healthy, "192.168.0.1").await, None);
-    assert_eq!(narrowed(&filters, &snapshot(2, false), "10.1.2.3").await, None, "spill-over");
+    assert_eq!(filtered(&filters, &healthy, "10.1.2.3").await, Some(vec![0, 2]), "the narrowest network");
+    assert_eq!(filtered(&filters, &healthy, "10.2.2.3").await, Some(vec![1]));
+    assert_eq!(filtered(&filters, &healthy, "::ffff:10.2.2.3").await, Some(vec![1]));
+    assert_eq!(filtered(&filters, &healthy, "192.168.0.1").await, None);
+    assert_eq!(filtered(&filters, &snapshot(2, false), "10.1.2.3").await, None, "spill-over");
 }
 
 #[tokio::test]
-async fn a_filter_is_asked_once_for_subscribers_that_are_alike() {
+async fn filter_is_called_once_for_equivalent_subscribers() {
     let host = host().await;
     let (bound, networks) = ([filter(None, &[])], [network("10.0.0.0/8", "HZ")]);
-    let filters = Filters::load(&host, &Secrets::default(), &bound, &networks).await.unwrap();
+    let filters = PushFilters::load(&host, &SecretStore::default(), &bound, &networks).await.unwrap();
     let calls = || host.list().iter().map(|info| info.counters.calls).sum::<u64>();
     let before = calls();
     for nth in 0..50 {
         let ip = format!("10.0.0.{nth}");
-        assert_eq!(narrowed(&filters, &snapshot(1, true), &ip).await, Some(vec![0, 2]));
+        assert_eq!(filtered(&filters, &snapshot(1, true), &ip).await, Some(vec![0, 2]));
     }
     assert_eq!(calls() - before, 1);
-    narrowed(&filters, &snapshot(2, true), "10.0.0.1").await;
+    filtered(&filters, &snapshot(2, true), "10.0.0.1").await;
     assert_eq!(calls() - before, 2, "a new snapshot needs a new call");
 }
 
 #[tokio::test]
-async fn what_cannot_be_used_is_refused_before_the_start() {
+async fn invalid_filters_are_rejected_at_startup() {
     let host = host().await;
-    let load = async |filter: settings::Filter| {
-        Filters::load(&host, &Secrets::default(), &[filter], &[]).await.unwrap_err().to_string()
+    let load = async |filter: settings::FilterSettings| {
+        PushFilters::load(&host, &SecretStore::default(), &[filter], &[]).await.unwrap_err().to_string()
     };
-    let unknown = settings::Filter { plugin: "nearest".into(), ..filter(None, &[]) };
-    assert_eq!(
-        load(unknown).await,
-        "filter \"nearest\": unknown push filter; available: same-cluster-first"
-    );
+    let unknown = settings::FilterSettings { plugin: "nearest".into(), ..filter(None, &[]) };
+    assert_eq!(load(unknown).await, "filter \"nearest\": unknown push filter; available: same-cluster-first");
     let error = load(filter(None, &[("min-healthy", "many")])).await;
     assert!(
         error.starts_with("filter \"same-cluster-first\": setting 'min-healthy': must be a whole number"),
@@ -105,7 +105,7 @@ async fn what_cannot_be_used_is_refused_before_the_start() {
 }
 
 /// Deterministic pseudo-random numbers, so that failures are reproducible.
-fn numbers(mut seed: u64) -> impl FnMut(u64) -> u64 {
+fn random_numbers(mut seed: u64) -> impl FnMut(u64) -> u64 {
     move |below| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (seed >> 33) % below
@@ -113,17 +113,21 @@ fn numbers(mut seed: u64) -> impl FnMut(u64) -> u64 {
 }
 
 #[tokio::test]
-async fn what_is_explained_is_what_is_sent() {
+async fn explanation_matches_the_sent_list() {
     let host = host().await;
     let subscribers =
         [network("10.1.0.0/16", "SH"), network("10.2.0.0/16", "HZ"), network("10.3.0.0/16", "XX")];
-    let filters =
-        Filters::load(&host, &Secrets::default(), &[filter(None, &[("min-healthy", "2")])], &subscribers)
-            .await
-            .unwrap();
-    let published = Arc::<Published>::default();
-    let lists = Lists::new(published.clone(), filters, Protection::Nacos);
-    let mut next = numbers(7);
+    let filters = PushFilters::load(
+        &host,
+        &SecretStore::default(),
+        &[filter(None, &[("min-healthy", "2")])],
+        &subscribers,
+    )
+    .await
+    .unwrap();
+    let published = Arc::<PublishedServices>::default();
+    let lists = ListBuilder::new(published.clone(), filters, Protection::Nacos);
+    let mut next = random_numbers(7);
     for revision in 0..300 {
         let mut instances = Vec::new();
         for port in 0..next(12) {
@@ -141,54 +145,55 @@ async fn what_is_explained_is_what_is_sent() {
         });
         let (clusters, healthy_only) = (["", "HZ", "SH,BJ"][usize::try_from(next(3)).unwrap()], next(2) == 0);
         let ip = format!("10.{}.0.9", next(5));
-        let who = Who { ip: &ip, app: "", agent: "" };
+        let client = SubscriberInfo { ip: &ip, app: "", agent: "" };
         let query = lists.query(clusters, healthy_only);
-        let explained = lists.explain(&snapshot, &query, &who).await;
+        let explained = lists.explain(&snapshot, &query, &client).await;
         published.publish(snapshot.clone());
-        let sent = lists.hosts(&snapshot.key, clusters, healthy_only, &who).await;
-        let shown = wire::hosts(&snapshot.key, &explained.shown.instances, explained.shown.protected);
-        let shown = (shown, explained.shown.protected);
+        let sent = lists.hosts(&snapshot.key, clusters, healthy_only, &client).await;
+        let shown = wire::hosts(&snapshot.key, &explained.result.instances, explained.result.protected);
+        let shown = (shown, explained.result.protected);
         assert_eq!(sent, shown, "revision {revision}, {ip} asks for {query:?} of {snapshot:?}");
         if !healthy_only {
-            let which = lists.which(&snapshot, &[(clusters, who)]).await.remove(0);
-            assert_eq!(lists.encode(&snapshot, clusters, &which), shown, "as it is pushed");
+            let indices = lists.select_for(&snapshot, &[(clusters, client)]).await.remove(0);
+            assert_eq!(lists.encode(&snapshot, clusters, &indices), shown, "as it is pushed");
         }
     }
 }
 
 #[tokio::test]
-async fn a_filter_that_fails_leaves_what_its_policy_says() {
+async fn failed_filter_applies_its_fault_policy() {
     let host = host().await;
     let plugin = host.active(PluginKind::PushFilter, PLUGIN).unwrap();
     let networks = [network("10.0.0.0/8", "HZ")];
     let load = async |on_fault| {
-        plugin.call_off(false);
-        let bound = [settings::Filter { on_fault, ..filter(None, &[]) }];
-        Filters::load(&host, &Secrets::default(), &bound, &networks).await.unwrap()
+        plugin.set_disabled(false);
+        let bound = [settings::FilterSettings { on_fault, ..filter(None, &[]) }];
+        PushFilters::load(&host, &SecretStore::default(), &bound, &networks).await.unwrap()
     };
-    for (policy, left) in [
+    for (policy, expected) in [
         (None, None), // The manifest's default.
         (Some(FilterPolicy::All), None),
         (Some(FilterPolicy::None), Some(vec![])),
         (Some(FilterPolicy::Last), Some(vec![0, 2])),
     ] {
         let filters = load(policy).await;
-        assert_eq!(narrowed(&filters, &snapshot(1, true), "10.0.0.1").await, Some(vec![0, 2]));
-        plugin.call_off(true);
-        assert_eq!(
-            narrowed(&filters, &snapshot(1, true), "10.0.0.2").await,
-            Some(vec![0, 2]),
-            "cached"
-        );
-        assert_eq!(narrowed(&filters, &snapshot(2, true), "10.0.0.2").await, left, "{policy:?}");
+        assert_eq!(filtered(&filters, &snapshot(1, true), "10.0.0.1").await, Some(vec![0, 2]));
+        plugin.set_disabled(true);
+        assert_eq!(filtered(&filters, &snapshot(1, true), "10.0.0.2").await, Some(vec![0, 2]), "cached");
+        assert_eq!(filtered(&filters, &snapshot(2, true), "10.0.0.2").await, expected, "{policy:?}");
     }
     let filters = load(Some(FilterPolicy::Last)).await;
-    plugin.call_off(true);
-    let (snapshot, query) = (snapshot(1, true), Query { enabled_only: true, ..Query::default() });
-    let who = Who { ip: "10.0.0.1", app: "", agent: "" };
-    let explained = filters.explain(&snapshot, &query, &who).await.unwrap();
+    plugin.set_disabled(true);
+    let (snapshot, query) =
+        (snapshot(1, true), InstanceQuery { enabled_only: true, ..InstanceQuery::default() });
+    let client = SubscriberInfo { ip: "10.0.0.1", app: "", agent: "" };
+    let explained = filters.explain(&snapshot, &query, &client).await.unwrap();
     let code = "plugin.called-off";
-    let how = How::Fault { code, policy: FilterPolicy::Last, remembered: false };
-    assert_eq!(explained.narrowed, Narrowed { which: None, how }, "without a last result all instances are selected");
+    let outcome = FilterOutcome::Fault { code, policy: FilterPolicy::Last, used_last_result: false };
+    assert_eq!(
+        explained.result,
+        FilterResult { indices: None, outcome },
+        "without a last result all instances are selected"
+    );
     assert_eq!(explained.labels["cluster"], "HZ");
 }

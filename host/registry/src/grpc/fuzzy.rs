@@ -3,11 +3,11 @@
 mod budget;
 mod pattern;
 
-pub(super) use pattern::service_of;
+pub(super) use pattern::parse_service_key;
 
 use arcstr::ArcStr;
 use budget::{Admission, OwnedPattern};
-use muster_core::fuzzy::Pattern;
+use muster_core::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use muster_core::{Millis, ServiceKey};
 use pattern::service_key;
@@ -18,18 +18,18 @@ use std::sync::Arc;
 /// Services that one pattern may match. Source: Nacos `nacos.naming.fuzzy.watch.max.pattern.match.service.count`.
 pub(super) const MAX_MATCHES: usize = 500;
 /// Maximum length of a client's service key that can be reported as deleted.
-const LONGEST_KEY: usize = 1_024;
+const MAX_KEY_BYTES: usize = 1_024;
 /// Services in one message. Source: Nacos `NamingFuzzyWatchSyncNotifier`.
-const BATCH: usize = 10;
+const SYNC_BATCH_SIZE: usize = 10;
 /// Delay from a request to its first sync. Source: Nacos `PushConfig`, fuzzy watch delay.
 const SYNC_DELAY: Millis = Millis(1_000);
 /// Delay from the last acknowledgement to the finish message.
 const FINISH_DELAY: Millis = Millis(500);
 /// Delay from the end of the restart hold to the held deletions, so that the registry's own notifications go
 /// first.
-const AFTER_HOLD: Millis = Millis(1_000);
+const HOLD_RELEASE_DELAY: Millis = Millis(1_000);
 /// Maximum number of held deletions. Further ones are sent at once.
-const MOST_HELD: usize = 1 << 17;
+const MAX_HELD_DELETIONS: usize = 1 << 17;
 /// Delay before a failed message is retried.
 const RETRY_DELAY: Millis = Millis(1_000);
 
@@ -45,7 +45,7 @@ pub(super) enum WatchMessage {
         /// The pattern.
         group_key_pattern: ArcStr,
         /// At most ten entries.
-        contexts: Vec<Context>,
+        contexts: Vec<SyncEntry>,
         /// Number of messages in this sync.
         total_batch: usize,
         /// Position of this message, from 1.
@@ -66,7 +66,7 @@ pub(super) enum WatchMessage {
 /// One service of a sync message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Context {
+pub(super) struct SyncEntry {
     service_key: String,
     changed_type: &'static str,
 }
@@ -95,10 +95,10 @@ impl WatchMessage {
     }
 
     /// Returns whether a change notification still reflects the service's state.
-    fn is_true(&self, there: &impl Fn(&str) -> bool) -> bool {
+    fn is_current(&self, exists: &impl Fn(&str) -> bool) -> bool {
         match self {
             Self::Sync { .. } => true,
-            Self::Change { service_key, changed_type, .. } => there(service_key) == (*changed_type == ADD),
+            Self::Change { service_key, changed_type, .. } => exists(service_key) == (*changed_type == ADD),
         }
     }
 
@@ -109,25 +109,25 @@ impl WatchMessage {
 
 /// The state of an accepted watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Watched {
-    Yes,
+pub(super) enum WatchStatus {
+    Active,
     /// The pattern matches the maximum number of services.
-    Full,
+    AtMatchLimit,
 }
 
 /// A connection and one of its patterns.
 type WatcherId = (ArcStr, ArcStr);
 /// A message and its connection id.
-pub(super) type Addressed = (ArcStr, Arc<WatchMessage>);
+pub(super) type OutgoingMessage = (ArcStr, Arc<WatchMessage>);
 
 /// The fuzzy watches of this node. The caller passes the time and polls [`FuzzyWatches::due`].
 #[derive(Debug, Default)]
-pub(super) struct Watches {
+pub(super) struct FuzzyWatches {
     patterns: BTreeMap<ArcStr, OwnedPattern>,
     watchers: BTreeMap<WatcherId, Watcher>,
     /// Delayed messages and retries.
-    timers: BTreeMap<(Millis, u64), Addressed>,
-    syncs: BTreeMap<WatcherId, Difference>,
+    timers: BTreeMap<(Millis, u64), OutgoingMessage>,
+    syncs: BTreeMap<WatcherId, PendingSync>,
     /// Deletions held until the restart hold ends, since the service may still register again.
     held: BTreeMap<WatcherId, Vec<String>>,
     held_until: Millis,
@@ -136,27 +136,27 @@ pub(super) struct Watches {
 
 /// The difference between a watcher's set and the registry. It is checked again before it is sent.
 #[derive(Debug)]
-struct Difference {
+struct PendingSync {
     due: Millis,
     initializing: bool,
     added: Vec<String>,
-    gone: Vec<String>,
+    removed: Vec<String>,
 }
 
 #[derive(Debug)]
 struct Watcher {
     initializing: bool,
     /// Unacknowledged messages of the initial sync.
-    open: usize,
+    unacknowledged: usize,
 }
 
-impl Watches {
+impl FuzzyWatches {
     /// Creates watches that hold back inferred deletions until `until`.
-    pub(super) fn holding(until: Millis) -> Self {
-        Self { held_until: until + AFTER_HOLD, ..Self::default() }
+    pub(super) fn with_hold(until: Millis) -> Self {
+        Self { held_until: until + HOLD_RELEASE_DELAY, ..Self::default() }
     }
 
-    /// Starts a watch of connection `id`. Call [`Watches::compare`] next, with services that were looked up after this call, so
+    /// Starts a watch of connection `id`. Call [`FuzzyWatches::compare`] next, with services that were looked up after this call, so
     /// that nothing is missed in between.
     ///
     /// Returns the connections that lost a watch to make room for this one; none if there are too many patterns.
@@ -164,7 +164,7 @@ impl Watches {
         &mut self,
         id: &ArcStr,
         user: Option<&str>,
-        pattern: Pattern,
+        pattern: FuzzyPattern,
         initializing: bool,
         quotas: &Quotas,
     ) -> Option<Vec<ArcStr>> {
@@ -184,7 +184,7 @@ impl Watches {
             }
             self.patterns.insert(text.clone(), new);
         }
-        self.watchers.insert((id.clone(), text), Watcher { initializing, open: 0 });
+        self.watchers.insert((id.clone(), text), Watcher { initializing, unacknowledged: 0 });
         Some(displaced)
     }
 
@@ -193,48 +193,49 @@ impl Watches {
         &mut self,
         now: Millis,
         id: &ArcStr,
-        pattern: &Pattern,
+        pattern: &FuzzyPattern,
         received: &BTreeSet<String>,
         services: impl Iterator<Item = &'a ServiceKey>,
-    ) -> Watched {
-        let matches = services.filter(|service| fits(pattern, service)).map(service_key);
+    ) -> WatchStatus {
+        let matches = services.filter(|service| pattern_matches(pattern, service)).map(service_key);
         let matches: BTreeSet<String> = matches.take(MAX_MATCHES).collect();
         let full = matches.len() >= MAX_MATCHES;
         let watcher = (id.clone(), pattern.text().clone());
         let added: Vec<String> = matches.difference(received).cloned().collect();
         // At the limit, a deleted service cannot be told from one beyond the limit.
-        let gone = received.difference(&matches).filter(|key| !full && key.len() <= LONGEST_KEY);
-        let mut gone: Vec<String> = gone.take(MAX_MATCHES).cloned().collect();
+        let removed = received.difference(&matches).filter(|key| !full && key.len() <= MAX_KEY_BYTES);
+        let mut removed: Vec<String> = removed.take(MAX_MATCHES).cloned().collect();
         self.held.remove(&watcher);
-        let room = || self.held.values().map(Vec::len).sum::<usize>() + gone.len() <= MOST_HELD;
-        if now < self.held_until && !gone.is_empty() && room() {
-            self.held.insert(watcher.clone(), std::mem::take(&mut gone));
+        let has_capacity =
+            || self.held.values().map(Vec::len).sum::<usize>() + removed.len() <= MAX_HELD_DELETIONS;
+        if now < self.held_until && !removed.is_empty() && has_capacity() {
+            self.held.insert(watcher.clone(), std::mem::take(&mut removed));
         }
         let initializing = self.watchers.get(&watcher).is_some_and(|watcher| watcher.initializing);
-        if initializing || !added.is_empty() || !gone.is_empty() {
-            self.syncs.insert(watcher, Difference { due: now + SYNC_DELAY, initializing, added, gone });
+        if initializing || !added.is_empty() || !removed.is_empty() {
+            self.syncs.insert(watcher, PendingSync { due: now + SYNC_DELAY, initializing, added, removed });
         }
-        if full { Watched::Full } else { Watched::Yes }
+        if full { WatchStatus::AtMatchLimit } else { WatchStatus::Active }
     }
 
     /// Builds the messages for the part of a difference that still holds. Deletions are repeated as separate
     /// messages, because nacos-client 3.2.1 ignores them in a sync.
-    fn tell(
+    fn sync_messages(
         &mut self,
         watcher: &WatcherId,
-        sync: Difference,
-        there: &impl Fn(&str) -> bool,
-    ) -> Vec<Addressed> {
+        sync: PendingSync,
+        exists: &impl Fn(&str) -> bool,
+    ) -> Vec<OutgoingMessage> {
         let (id, text) = watcher;
-        let added = sync.added.iter().filter(|key| there(key)).map(|key| context(key, ADD));
-        let gone: Vec<&String> = sync.gone.iter().filter(|key| !there(key)).collect();
-        let contexts: Vec<Context> = added.chain(gone.iter().map(|key| context(key, DELETE))).collect();
+        let added = sync.added.iter().filter(|key| exists(key)).map(|key| context(key, ADD));
+        let removed: Vec<&String> = sync.removed.iter().filter(|key| !exists(key)).collect();
+        let contexts: Vec<SyncEntry> = added.chain(removed.iter().map(|key| context(key, DELETE))).collect();
         let sync_type = if sync.initializing { INIT } else { DIFF };
-        let total_batch = contexts.len().div_ceil(BATCH);
+        let total_batch = contexts.len().div_ceil(SYNC_BATCH_SIZE);
         if let Some(watcher) = self.watchers.get_mut(watcher) {
-            watcher.open = total_batch;
+            watcher.unacknowledged = total_batch;
         }
-        let batches = contexts.chunks(BATCH).enumerate().map(|(index, batch)| WatchMessage::Sync {
+        let batches = contexts.chunks(SYNC_BATCH_SIZE).enumerate().map(|(index, batch)| WatchMessage::Sync {
             sync_type,
             group_key_pattern: text.clone(),
             contexts: batch.to_vec(),
@@ -242,36 +243,38 @@ impl Watches {
             current_batch: index + 1,
         });
         let finish = (sync.initializing && contexts.is_empty()).then(|| finish(text));
-        let alone = gone.iter().map(|key| WatchMessage::Change {
+        let deletions = removed.iter().map(|key| WatchMessage::Change {
             sync_type: CHANGED,
             service_key: (*key).clone(),
             changed_type: DELETE,
         });
-        batches.chain(finish).chain(alone).map(|message| (id.clone(), Arc::new(message))).collect()
+        batches.chain(finish).chain(deletions).map(|message| (id.clone(), Arc::new(message))).collect()
     }
 
-    fn at(&mut self, due: Millis, id: &ArcStr, message: Arc<WatchMessage>) {
+    fn schedule(&mut self, due: Millis, id: &ArcStr, message: Arc<WatchMessage>) {
         self.serial += 1;
         self.timers.insert((due, self.serial), (id.clone(), message));
     }
 
     /// Ends one watch of a connection.
     pub(super) fn cancel(&mut self, id: &ArcStr, pattern: &str) {
-        let ours = |(who, what): &(ArcStr, ArcStr)| who == id && &**what == pattern;
-        self.watchers.retain(|key, _| !ours(key));
-        self.syncs.retain(|key, _| !ours(key));
-        self.held.retain(|key, _| !ours(key));
-        self.timers
-            .retain(|_, (who, message)| who != id || message.pattern().is_none_or(|text| &**text != pattern));
+        let is_cancelled =
+            |(connection, watched): &(ArcStr, ArcStr)| connection == id && &**watched == pattern;
+        self.watchers.retain(|key, _| !is_cancelled(key));
+        self.syncs.retain(|key, _| !is_cancelled(key));
+        self.held.retain(|key, _| !is_cancelled(key));
+        self.timers.retain(|_, (connection, message)| {
+            connection != id || message.pattern().is_none_or(|text| &**text != pattern)
+        });
         self.drop_unused();
     }
 
     /// Removes all watches of a connection.
-    pub(super) fn forget(&mut self, id: &ArcStr) {
-        self.watchers.retain(|(who, _), _| who != id);
-        self.syncs.retain(|(who, _), _| who != id);
-        self.held.retain(|(who, _), _| who != id);
-        self.timers.retain(|_, (who, _)| who != id);
+    pub(super) fn remove_connection(&mut self, id: &ArcStr) {
+        self.watchers.retain(|(connection, _), _| connection != id);
+        self.syncs.retain(|(connection, _), _| connection != id);
+        self.held.retain(|(connection, _), _| connection != id);
+        self.timers.retain(|_, (connection, _)| connection != id);
         self.drop_unused();
     }
 
@@ -281,24 +284,24 @@ impl Watches {
     }
 
     /// Returns the notifications for a service that got its first instance or lost its last.
-    pub(super) fn changed(&self, service: &ServiceKey, added: bool) -> Vec<Addressed> {
+    pub(super) fn changed(&self, service: &ServiceKey, added: bool) -> Vec<OutgoingMessage> {
         let matching: BTreeSet<&ArcStr> = self
             .patterns
             .values()
             .map(|owned| &owned.pattern)
-            .filter(|pattern| fits(pattern, service))
-            .map(Pattern::text)
+            .filter(|pattern| pattern_matches(pattern, service))
+            .map(FuzzyPattern::text)
             .collect();
         if matching.is_empty() {
             return Vec::new();
         }
-        let who: BTreeSet<&ArcStr> =
+        let connection: BTreeSet<&ArcStr> =
             self.watchers.keys().filter(|(_, p)| matching.contains(p)).map(|(id, _)| id).collect();
         let changed_type = if added { ADD } else { DELETE };
         let message =
             WatchMessage::Change { sync_type: CHANGED, service_key: service_key(service), changed_type };
         let message = Arc::new(message);
-        who.into_iter().map(|id| (id.clone(), message.clone())).collect()
+        connection.into_iter().map(|id| (id.clone(), message.clone())).collect()
     }
 
     /// Records an acknowledgement. The last one of an initial sync schedules the finish message.
@@ -309,21 +312,21 @@ impl Watches {
             watcher.initializing = false;
             return;
         }
-        watcher.open = watcher.open.saturating_sub(1);
-        if watcher.open == 0 && watcher.initializing {
+        watcher.unacknowledged = watcher.unacknowledged.saturating_sub(1);
+        if watcher.unacknowledged == 0 && watcher.initializing {
             let message = Arc::new(finish(pattern));
-            self.at(now + FINISH_DELAY, id, message);
+            self.schedule(now + FINISH_DELAY, id, message);
         }
     }
 
     /// Schedules a retry, if the watch still exists.
     pub(super) fn failed(&mut self, now: Millis, id: &ArcStr, message: Arc<WatchMessage>) {
-        let wanted = match message.pattern() {
+        let is_watched = match message.pattern() {
             Some(pattern) => self.watchers.contains_key(&(id.clone(), pattern.clone())),
-            None => self.watchers.keys().any(|(who, _)| who == id),
+            None => self.watchers.keys().any(|(connection, _)| connection == id),
         };
-        if wanted {
-            self.at(now + RETRY_DELAY, id, message);
+        if is_watched {
+            self.schedule(now + RETRY_DELAY, id, message);
         }
     }
 
@@ -336,30 +339,31 @@ impl Watches {
 
     /// Removes and returns the messages that are due. Entries that `exists` shows to be outdated are dropped;
     /// their change has been notified separately.
-    pub(super) fn due(&mut self, now: Millis, there: impl Fn(&str) -> bool) -> Vec<Addressed> {
+    pub(super) fn due(&mut self, now: Millis, exists: impl Fn(&str) -> bool) -> Vec<OutgoingMessage> {
         let later = self.timers.split_off(&(now + Millis(1), 0));
-        let again = std::mem::replace(&mut self.timers, later).into_values();
-        let mut due: Vec<Addressed> = again.filter(|(_, message)| message.is_true(&there)).collect();
+        let retries = std::mem::replace(&mut self.timers, later).into_values();
+        let mut due: Vec<OutgoingMessage> =
+            retries.filter(|(_, message)| message.is_current(&exists)).collect();
         let syncs: Vec<_> = self.syncs.extract_if(.., |_, sync| sync.due <= now).collect();
         for (watcher, sync) in syncs {
-            due.extend(self.tell(&watcher, sync, &there));
+            due.extend(self.sync_messages(&watcher, sync, &exists));
         }
         if now >= self.held_until {
-            for (watcher, gone) in std::mem::take(&mut self.held) {
-                let sync = Difference { due: now, initializing: false, added: Vec::new(), gone };
-                due.extend(self.tell(&watcher, sync, &there));
+            for (watcher, removed) in std::mem::take(&mut self.held) {
+                let sync = PendingSync { due: now, initializing: false, added: Vec::new(), removed };
+                due.extend(self.sync_messages(&watcher, sync, &exists));
             }
         }
         due
     }
 }
 
-fn fits(pattern: &Pattern, service: &ServiceKey) -> bool {
+fn pattern_matches(pattern: &FuzzyPattern, service: &ServiceKey) -> bool {
     pattern.matches(service.namespace(), service.group(), service.name())
 }
 
-fn context(key: &str, changed_type: &'static str) -> Context {
-    Context { service_key: key.to_owned(), changed_type }
+fn context(key: &str, changed_type: &'static str) -> SyncEntry {
+    SyncEntry { service_key: key.to_owned(), changed_type }
 }
 
 fn finish(pattern: &ArcStr) -> WatchMessage {

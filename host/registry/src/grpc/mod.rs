@@ -1,86 +1,86 @@
 //! The naming module of the gRPC server: requests, pushes and fuzzy watches.
 
+mod errors;
 mod fuzzy;
 mod messages;
 mod push;
-mod refusal;
 mod requests;
 mod watch;
 
-use crate::filters::Who;
-use crate::http::Limits;
-use crate::lists::Lists;
+use crate::filters::SubscriberInfo;
+use crate::http::ParamLimits;
+use crate::lists::ListBuilder;
 use crate::naming::{NamingError, NamingHandle};
-use crate::udp::Turns;
-use crate::wire::Head;
+use crate::udp::PushQueue;
+use crate::wire::ServiceInfoHead;
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use futures_util::future::BoxFuture;
-use fuzzy::Watches;
+use fuzzy::FuzzyWatches;
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
-use muster_core::access::Thing;
+use muster_core::access::ResourceKind;
 use muster_core::switches::Switches;
 use muster_core::{ClientId, Millis, ServiceKey};
 use muster_protocols::answers;
-use muster_protocols::grpc::{Connection, Module, Server, Setup, Table};
+use muster_protocols::grpc::{ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-use watch::Watching;
+use watch::WatchNotification;
 
 /// Maximum number of subscribers queued for a push.
-const MOST_WAITING: usize = 1 << 20;
+const MAX_QUEUED_SUBSCRIBERS: usize = 1 << 20;
 /// Delay before a step is retried when the naming executor is overloaded.
-const PAUSE: Duration = Duration::from_millis(100);
+const OVERLOAD_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The module label of naming connections.
 const NAMING: &str = "naming";
 
 /// Settings of the naming module.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub struct GrpcNamingOptions {
     /// How long after the start deletions of services are held back.
     pub restart_hold: Millis,
     /// Parameter limits.
-    pub limits: Limits,
+    pub limits: ParamLimits,
 }
 
-impl Default for Options {
+impl Default for GrpcNamingOptions {
     fn default() -> Self {
-        Self { restart_hold: muster_core::naming::RESTART_HOLD, limits: Limits::default() }
+        Self { restart_hold: muster_core::naming::RESTART_HOLD, limits: ParamLimits::default() }
     }
 }
 
 /// The naming module, shared by all connections.
-pub struct Services {
+pub struct GrpcNaming {
     this: Weak<Self>,
     naming: NamingHandle,
-    lists: Lists,
+    lists: ListBuilder,
     switches: Arc<ArcSwap<Switches>>,
     clock: Clock,
-    options: Options,
-    server: Arc<Server>,
-    turns: Turns,
-    watches: Mutex<Watches>,
+    options: GrpcNamingOptions,
+    server: Arc<GrpcServer>,
+    push_queue: PushQueue,
+    watches: Mutex<FuzzyWatches>,
     watch_work: Notify,
 }
 
-impl std::fmt::Debug for Services {
+impl std::fmt::Debug for GrpcNaming {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("grpc::Services").finish_non_exhaustive()
     }
 }
 
-impl Services {
+impl GrpcNaming {
     /// Creates the module for the connections of `server`.
     pub fn new(
         naming: NamingHandle,
-        lists: Lists,
+        lists: ListBuilder,
         switches: Arc<ArcSwap<Switches>>,
         clock: Clock,
-        options: Options,
-        server: Arc<Server>,
+        options: GrpcNamingOptions,
+        server: Arc<GrpcServer>,
     ) -> Arc<Self> {
         let held_until = clock.now() + options.restart_hold;
         Arc::new_cyclic(|this| Self {
@@ -91,15 +91,15 @@ impl Services {
             clock,
             options,
             server,
-            turns: Turns::new(MOST_WAITING),
-            watches: Mutex::new(Watches::holding(held_until)),
+            push_queue: PushQueue::new(MAX_QUEUED_SUBSCRIBERS),
+            watches: Mutex::new(FuzzyWatches::with_hold(held_until)),
             watch_work: Notify::new(),
         })
     }
 
     /// Registers the naming requests.
-    pub fn requests(self: &Arc<Self>, table: &mut Table) {
-        let mut of_services = table.of(self, Thing::Services);
+    pub fn requests(self: &Arc<Self>, table: &mut GrpcRouteTable) {
+        let mut of_services = table.scope(self, ResourceKind::Services);
         of_services.write("InstanceRequest", "InstanceResponse", answers!(requests::ephemeral));
         of_services.write("PersistentInstanceRequest", "InstanceResponse", answers!(requests::persistent));
         of_services.write("BatchInstanceRequest", "BatchInstanceResponse", answers!(requests::batch));
@@ -116,14 +116,14 @@ impl Services {
     /// Spawns the push tasks.
     pub fn start(self: &Arc<Self>, push: &Tasks) {
         let services = self.clone();
-        push.spawn("grpc-push", |stop| services.push_all(stop));
+        push.spawn("grpc-push", |stop| services.run_pushes(stop));
         let services = self.clone();
         push.spawn("grpc-fuzzy", |stop| services.sync_watches(stop));
     }
 
-    fn tell(&self, id: &ArcStr, message: Arc<fuzzy::WatchMessage>) {
+    fn notify_watcher(&self, id: &ArcStr, message: Arc<fuzzy::WatchMessage>) {
         if let Some((connection, services)) = self.server.connection(id).zip(self.this.upgrade()) {
-            connection.ask(self.clock.now(), Arc::new(Watching { services, message }));
+            connection.send_request(self.clock.now(), Arc::new(WatchNotification { services, message }));
         }
     }
 
@@ -131,26 +131,26 @@ impl Services {
         loop {
             let due = self.watches().next_deadline();
             tokio::select! {
-                () = self.clock.reach(due) => {}
+                () = self.clock.sleep_until(due) => {}
                 () = self.watch_work.notified() => {}
                 () = stop.cancelled() => return Ok(()),
             }
             // Send while holding the lock, so that later changes are sent later.
             let mut watches = self.watches();
-            let due = watches.due(self.clock.now(), |key| self.is_there(key));
-            due.into_iter().for_each(|(id, message)| self.tell(&id, message));
+            let due = watches.due(self.clock.now(), |key| self.has_instances(key));
+            due.into_iter().for_each(|(id, message)| self.notify_watcher(&id, message));
         }
     }
 
-    fn is_there(&self, key: &str) -> bool {
-        let service = fuzzy::service_of(key);
+    fn has_instances(&self, key: &str) -> bool {
+        let service = fuzzy::parse_service_key(key);
         let found = service.and_then(|service| self.naming.published().get(&service));
         found.is_some_and(|found| !found.snapshot.instances.is_empty())
     }
 
-    fn who<'a>(&self, connection: &'a Connection) -> Who<'a> {
+    fn subscriber_identity<'a>(&self, connection: &'a Connection) -> SubscriberInfo<'a> {
         let setup = connection.setup();
-        Who {
+        SubscriberInfo {
             ip: &connection.ip,
             app: setup.map_or("", |setup| &setup.app),
             agent: setup.map_or("", |setup| &setup.agent),
@@ -158,8 +158,8 @@ impl Services {
     }
 
     /// Writes the head of a ServiceInfo, with the bare service name that gRPC clients expect (N022).
-    fn head(&self, service: &ServiceKey, clusters: &str, protected: bool, out: &mut Vec<u8>) {
-        let head = Head {
+    fn write_head(&self, service: &ServiceKey, clusters: &str, protected: bool, out: &mut Vec<u8>) {
+        let head = ServiceInfoHead {
             service,
             clusters,
             cache_millis: self.switches.load().default_push_cache_millis,
@@ -169,21 +169,24 @@ impl Services {
         head.write_bare(out);
     }
 
-    fn watches(&self) -> MutexGuard<'_, Watches> {
+    fn watches(&self) -> MutexGuard<'_, FuzzyWatches> {
         self.watches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn forget_client(&self, connection: &Connection) {
+    async fn remove_client(&self, connection: &Connection) {
         loop {
             let client = client(connection);
             match self.naming.step(move |naming, now| naming.disconnect(now, &client)).await {
                 Ok(()) => return,
                 Err(NamingError::Stopped) => {
-                    tracing::debug!(connection = &*connection.id, "client not removed: the node is shutting down");
+                    tracing::debug!(
+                        connection = &*connection.id,
+                        "client not removed: the node is shutting down"
+                    );
                     return;
                 }
                 // Keep retrying: nothing else removes a connection's instances.
-                Err(NamingError::Overloaded) => tokio::time::sleep(PAUSE).await,
+                Err(NamingError::Overloaded) => tokio::time::sleep(OVERLOAD_RETRY_DELAY).await,
             }
         }
     }
@@ -193,9 +196,13 @@ fn client(connection: &Connection) -> ClientId {
     ClientId::Connection(connection.id.clone())
 }
 
-impl Module for Services {
+impl ConnectionObserver for GrpcNaming {
     /// Creates the client before its first request is handled.
-    fn comes<'a>(&'a self, connection: &'a Arc<Connection>, setup: &'a Setup) -> BoxFuture<'a, bool> {
+    fn on_connect<'a>(
+        &'a self,
+        connection: &'a Arc<Connection>,
+        setup: &'a ClientInfo,
+    ) -> BoxFuture<'a, bool> {
         let client = client(connection);
         Box::pin(async move {
             &*setup.module != NAMING
@@ -205,11 +212,11 @@ impl Module for Services {
 
     /// Removes the client and its instances at once (N225). Not during shutdown, when the remaining
     /// subscribers would see every provider disappear.
-    fn goes<'a>(&'a self, connection: &'a Arc<Connection>, stopping: bool) -> BoxFuture<'a, ()> {
+    fn on_disconnect<'a>(&'a self, connection: &'a Arc<Connection>, stopping: bool) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            self.watches().forget(&connection.id);
+            self.watches().remove_connection(&connection.id);
             if !stopping && connection.setup().is_some_and(|setup| &*setup.module == NAMING) {
-                self.forget_client(connection).await;
+                self.remove_client(connection).await;
             }
         })
     }

@@ -3,130 +3,132 @@
 //! A list is encoded once for all subscribers that get the same one, and queued in one slot per connection
 //! and service.
 
-use super::{Services, client};
-use crate::encoded::Which;
-use crate::filters::TOGETHER;
+use super::{GrpcNaming, client};
+use crate::encoded::InstanceIndices;
+use crate::filters::FILTER_BATCH_SIZE;
 use crate::naming::Pusher;
-use crate::udp::Turn;
+use crate::udp::PushBatch;
 use arcstr::ArcStr;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::tasks::TaskResult;
 use muster_core::naming::{ServiceSnapshot, Subscription};
 use muster_core::{ClientId, Millis, ServiceKey};
-use muster_protocols::grpc::{Connection, Place, Question, start};
+use muster_protocols::grpc::{Connection, PushKey, ServerRequest, encode_prefix};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// An encoded list, shared by its recipients.
-struct List {
-    services: Arc<Services>,
+struct EncodedPush {
+    services: Arc<GrpcNaming>,
     service: ServiceKey,
     /// The message from the ServiceInfo to the end.
-    rest: Bytes,
+    tail: Bytes,
 }
 
-impl std::fmt::Debug for List {
+impl std::fmt::Debug for EncodedPush {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("List").field("service", &self.service).finish_non_exhaustive()
     }
 }
 
-impl Question for List {
-    fn framed(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        let own = format!(r#"{{"headers":{{}},"requestId":"{id}","module":"naming","serviceInfo":"#);
-        let length = own.len() + self.rest.len();
-        let mut message = start("NotifySubscriberRequest", length, own.len());
-        message.extend_from_slice(own.as_bytes());
-        (message.into(), self.rest.clone())
+impl ServerRequest for EncodedPush {
+    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
+        let prefix = format!(r#"{{"headers":{{}},"requestId":"{id}","module":"naming","serviceInfo":"#);
+        let length = prefix.len() + self.tail.len();
+        let mut message = encode_prefix("NotifySubscriberRequest", length, prefix.len());
+        message.extend_from_slice(prefix.as_bytes());
+        (message.into(), self.tail.clone())
     }
 
-    fn taken(&self, _: &Arc<Connection>, after: Millis) {
-        self.services.server.pushes().acknowledged(after);
+    fn on_ack(&self, _: &Arc<Connection>, after: Millis) {
+        self.services.server.push_metrics().record_ack(after);
     }
 
     /// Schedules a retry for this client only.
-    fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
+    fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            self.services.server.pushes().failed();
-            let (client, service) = (client(by), self.service.clone());
-            let again =
+            self.services.server.push_metrics().failed();
+            let (client, service) = (client(connection), self.service.clone());
+            let retry =
                 self.services.naming.step(move |naming, now| naming.push_failed(now, &client, &service));
-            if again.await.is_err() {
-                tracing::warn!(connection = &*by.id, "push not retried: the node is shutting down");
+            if retry.await.is_err() {
+                tracing::warn!(connection = &*connection.id, "push not retried: the node is shutting down");
             }
         })
     }
 }
 
-impl Pusher for Services {
+impl Pusher for GrpcNaming {
     fn push(&self, since: Millis, snapshot: Arc<ServiceSnapshot>, to: Vec<Arc<Subscription>>) {
-        let ours = to.into_iter().filter(|to| matches!(to.client, ClientId::Connection(_)));
-        let dropped = self.turns.put(since, snapshot, ours);
+        let connections = to.into_iter().filter(|to| matches!(to.client, ClientId::Connection(_)));
+        let dropped = self.push_queue.put(since, snapshot, connections);
         if dropped > 0 {
-            self.server.pushes().dropped(dropped);
+            self.server.push_metrics().dropped(dropped);
             tracing::warn!(dropped, "push queue is full; some subscribers were not notified");
         }
     }
 
-    fn existence(&self, service: &ServiceKey, exists: bool) {
+    fn existence_changed(&self, service: &ServiceKey, exists: bool) {
         let to = self.watches().changed(service, exists);
-        let hears = |id: &str| self.server.connection(id).is_some_and(|to| to.may_hear_of(service));
-        for (id, message) in to.into_iter().filter(|(id, _)| hears(id)) {
-            self.tell(&id, message);
+        let may_read = |id: &str| self.server.connection(id).is_some_and(|to| to.may_read(service));
+        for (id, message) in to.into_iter().filter(|(id, _)| may_read(id)) {
+            self.notify_watcher(&id, message);
         }
     }
 }
 
-impl Services {
+impl GrpcNaming {
     /// Fans out pushes until `stop` is cancelled.
-    pub(super) async fn push_all(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
-        self.turns.each(stop, |turn| self.fan_out(turn)).await;
+    pub(super) async fn run_pushes(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
+        self.push_queue.run(stop, |batch| self.fan_out(batch)).await;
         Ok(())
     }
 
-    async fn fan_out(self: &Arc<Self>, Turn { since, snapshot, to }: Turn) {
+    async fn fan_out(self: &Arc<Self>, PushBatch { since, snapshot, to }: PushBatch) {
         let snapshot = self.lists.newest(snapshot);
-        let place: Place = format!("{}@@{}", snapshot.key.namespace(), snapshot.key.grouped()).into();
-        let mut lists: HashMap<(ArcStr, Which), Arc<dyn Question>> = HashMap::new();
+        let slot: PushKey = format!("{}@@{}", snapshot.key.namespace(), snapshot.key.grouped()).into();
+        let mut lists: HashMap<(ArcStr, InstanceIndices), Arc<dyn ServerRequest>> = HashMap::new();
         let connected = |to: &Arc<Subscription>| match &to.client {
             ClientId::Connection(id) => {
                 let connection = self.server.connection(id)?;
-                connection.may_hear_of(&snapshot.key).then(|| (to.clusters.clone(), connection))
+                connection.may_read(&snapshot.key).then(|| (to.clusters.clone(), connection))
             }
             ClientId::Address { .. } => None,
         };
-        for some in to.chunks(TOGETHER) {
-            let some: Vec<_> = some.iter().filter_map(connected).collect();
-            let who: Vec<_> =
-                some.iter().map(|(clusters, connection)| (&**clusters, self.who(connection))).collect();
-            let which = self.lists.which(&snapshot, &who).await;
-            for ((clusters, connection), which) in some.iter().zip(which) {
-                let key = (clusters.clone(), which);
+        for chunk in to.chunks(FILTER_BATCH_SIZE) {
+            let chunk: Vec<_> = chunk.iter().filter_map(connected).collect();
+            let identities: Vec<_> = chunk
+                .iter()
+                .map(|(clusters, connection)| (&**clusters, self.subscriber_identity(connection)))
+                .collect();
+            let selections = self.lists.select_for(&snapshot, &identities).await;
+            for ((clusters, connection), selections) in chunk.iter().zip(selections) {
+                let key = (clusters.clone(), selections);
                 let list = match lists.get(&key) {
                     Some(list) => list.clone(),
                     None => {
-                        let list = self.pushed(&snapshot, &key.0, &key.1);
+                        let list = self.encode_push(&snapshot, &key.0, &key.1);
                         lists.entry(key).or_insert(list).clone()
                     }
                 };
-                connection.push(self.clock.now(), place.clone(), list, since);
+                connection.push(self.clock.now(), slot.clone(), list, since);
             }
         }
     }
 
-    fn pushed(
+    fn encode_push(
         self: &Arc<Self>,
         snapshot: &ServiceSnapshot,
         clusters: &str,
-        which: &Which,
-    ) -> Arc<dyn Question> {
-        let (hosts, protected) = self.lists.encode(snapshot, clusters, which);
-        let mut rest = Vec::with_capacity(hosts.len() + 320);
-        self.head(&snapshot.key, clusters, protected, &mut rest);
-        rest.extend_from_slice(&hosts);
-        rest.push(b'}');
-        Arc::new(List { services: self.clone(), service: snapshot.key.clone(), rest: rest.into() })
+        selections: &InstanceIndices,
+    ) -> Arc<dyn ServerRequest> {
+        let (hosts, protected) = self.lists.encode(snapshot, clusters, selections);
+        let mut tail = Vec::with_capacity(hosts.len() + 320);
+        self.write_head(&snapshot.key, clusters, protected, &mut tail);
+        tail.extend_from_slice(&hosts);
+        tail.push(b'}');
+        Arc::new(EncodedPush { services: self.clone(), service: snapshot.key.clone(), tail: tail.into() })
     }
 }

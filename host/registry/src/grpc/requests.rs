@@ -1,14 +1,14 @@
 //! Handlers of naming requests. Source: Nacos `…naming.remote.rpc.handler`.
 
+use super::errors::{invalid_instance, over_quota, registration_error};
 use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
-use super::refusal::{not_registered, over_quota, unfit};
-use super::{Services, client};
+use super::{GrpcNaming, client};
 use crate::catalog::{Caller, Search};
 use crate::json;
 use muster_core::naming::Subscription;
 use muster_core::{Instance, ServiceKey, validate};
-use muster_protocols::grpc::{Ask, Connection, Failure, Outcome, Refusal, codes};
-use muster_protocols::http::Page;
+use muster_protocols::grpc::{Connection, GrpcContext, GrpcFailure, GrpcResult, HandlerError, codes};
+use muster_protocols::http::PageRequest;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -20,33 +20,33 @@ const DEREGISTER: &str = "deregisterInstance";
 const BATCH_REGISTER: &str = "batchRegisterInstance";
 
 /// Maximum page size, as in the v2 HTTP list. Nacos's `ServiceListRequestHandler` has no limit.
-const LONGEST_PAGE: usize = 500;
+const MAX_PAGE_SIZE: usize = 500;
 
 #[derive(Serialize)]
-struct Echo<'a> {
+struct OperationResponse<'a> {
     r#type: &'a str,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Names {
+struct ServiceListResponse {
     count: usize,
     service_names: Vec<String>,
 }
 
 /// `InstanceRequest`.
-pub(super) async fn ephemeral(ask: &Ask<'_, Services>, request: InstanceRequest) -> Outcome {
-    let done = instance(ask, &request, false).await?;
-    Ok(ask.reply(Echo { r#type: done }))
+pub(super) async fn ephemeral(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
+    let done = instance(call, &request, false).await?;
+    Ok(call.reply(OperationResponse { r#type: done }))
 }
 
 /// `PersistentInstanceRequest`.
-pub(super) async fn persistent(ask: &Ask<'_, Services>, request: InstanceRequest) -> Outcome {
-    let done = instance(ask, &request, true).await?;
-    Ok(ask.reply(Echo { r#type: done }))
+pub(super) async fn persistent(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
+    let done = instance(call, &request, true).await?;
+    Ok(call.reply(OperationResponse { r#type: done }))
 }
 
-fn checked(services: &Services, key: ServiceKey) -> Result<ServiceKey, Refusal> {
+fn validate_service(services: &GrpcNaming, key: ServiceKey) -> Result<ServiceKey, HandlerError> {
     if services.options.limits.check {
         validate::namespace(key.namespace())?;
         validate::group(key.group())?;
@@ -55,8 +55,8 @@ fn checked(services: &Services, key: ServiceKey) -> Result<ServiceKey, Refusal> 
     Ok(key)
 }
 
-fn checked_instance(services: &Services, body: &InstanceBody) -> Result<Instance, Refusal> {
-    let instance = body.instance().ok_or(validate::ParamProblem::Port)?;
+fn validate_instance(services: &GrpcNaming, body: &InstanceBody) -> Result<Instance, HandlerError> {
+    let instance = body.instance().ok_or(validate::InvalidParam::Port)?;
     if services.options.limits.check {
         validate::ip(&instance.ip)?;
         validate::instance_id(&body.instance_id)?;
@@ -67,20 +67,20 @@ fn checked_instance(services: &Services, body: &InstanceBody) -> Result<Instance
 }
 
 async fn instance(
-    ask: &Ask<'_, Services>,
+    call: &GrpcContext<'_, GrpcNaming>,
     request: &InstanceRequest,
     persistent: bool,
-) -> Result<&'static str, Refusal> {
-    let (services, connection, key) = (ask.app, ask.connection, request.key());
-    ask.allow(&key)?;
-    let key = checked(services, key)?;
-    let instance = request.instance.as_ref().map(|body| checked_instance(services, body)).transpose()?;
-    let needed =
-        |instance: Option<Instance>| instance.ok_or_else(|| Failure::coded(codes::INVALID, NO_INSTANCE));
+) -> Result<&'static str, HandlerError> {
+    let (services, connection, key) = (call.app, call.connection, request.key());
+    call.authorize(&key)?;
+    let key = validate_service(services, key)?;
+    let instance = request.instance.as_ref().map(|body| validate_instance(services, body)).transpose()?;
+    let require =
+        |instance: Option<Instance>| instance.ok_or_else(|| GrpcFailure::coded(codes::INVALID, NO_INSTANCE));
     match request.kind.as_str() {
         REGISTER => {
-            let instance = needed(instance)?;
-            validate::instance(&instance.cluster, &instance.metadata).map_err(unfit)?;
+            let instance = require(instance)?;
+            validate::instance(&instance.cluster, &instance.metadata).map_err(invalid_instance)?;
             if persistent {
                 services
                     .naming
@@ -93,7 +93,7 @@ async fn instance(
         }
         DEREGISTER => {
             if persistent {
-                let instance = needed(instance)?;
+                let instance = require(instance)?;
                 services.naming.deregister(key, &instance.ip, instance.port, false).await?;
             } else {
                 withdraw(services, connection, key, instance).await?;
@@ -104,15 +104,15 @@ async fn instance(
     }
 }
 
-fn unsupported(kind: &str) -> Refusal {
-    Failure::coded(codes::INVALID, format!("Unsupported request type {kind}")).into()
+fn unsupported(kind: &str) -> HandlerError {
+    GrpcFailure::coded(codes::INVALID, format!("Unsupported request type {kind}")).into()
 }
 
 /// `BatchInstanceRequest`.
-pub(super) async fn batch(ask: &Ask<'_, Services>, request: InstanceRequest) -> Outcome {
-    let services = ask.app;
-    let key = checked(services, request.key())?;
-    ask.allow(&key)?;
+pub(super) async fn batch(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
+    let services = call.app;
+    let key = validate_service(services, request.key())?;
+    call.authorize(&key)?;
     if request.kind != BATCH_REGISTER {
         return Err(unsupported(&request.kind));
     }
@@ -123,26 +123,26 @@ pub(super) async fn batch(ask: &Ask<'_, Services>, request: InstanceRequest) -> 
     let instances = elements.iter().map(|element| serde_json::from_str(element.get()));
     let instances = instances.collect::<Result<Vec<InstanceBody>, _>>()?;
     if instances.iter().any(|body| !body.ephemeral) {
-        return Err(Failure::coded(codes::INVALID, "a batch may contain only ephemeral instances").into());
+        return Err(GrpcFailure::coded(codes::INVALID, "a batch may contain only ephemeral instances").into());
     }
-    let instances = instances.iter().map(|body| checked_instance(services, body));
-    publish(services, ask.connection, key, instances.collect::<Result<_, _>>()?).await?;
-    Ok(ask.reply(Echo { r#type: BATCH_REGISTER }))
+    let instances = instances.iter().map(|body| validate_instance(services, body));
+    publish(services, call.connection, key, instances.collect::<Result<_, _>>()?).await?;
+    Ok(call.reply(OperationResponse { r#type: BATCH_REGISTER }))
 }
 
 /// Registers instances for a connection, unless it has closed or is not a naming client.
 async fn publish(
-    services: &Services,
+    services: &GrpcNaming,
     connection: &Arc<Connection>,
     key: ServiceKey,
     instances: Vec<Instance>,
-) -> Result<(), Refusal> {
+) -> Result<(), HandlerError> {
     let (client, address) = (client(connection), connection.ip.clone());
     let result = services.naming.step(move |naming, now| {
         naming.last_seen(&client).map(|_| naming.register_from(now, Some(&address), &client, &key, instances))
     });
     match result.await? {
-        Some(result) => result.map_err(|error| not_registered(&error)),
+        Some(result) => result.map_err(|error| registration_error(&error)),
         None => Err(disconnected(connection, "register ephemeral instance").into()),
     }
 }
@@ -150,11 +150,11 @@ async fn publish(
 /// Removes a connection's instances from a service, whatever address the request names (N238). Also removes
 /// stale copies at that address, which the client may have registered over an earlier connection.
 async fn withdraw(
-    services: &Services,
+    services: &GrpcNaming,
     connection: &Connection,
     key: ServiceKey,
     named: Option<Instance>,
-) -> Result<(), Refusal> {
+) -> Result<(), HandlerError> {
     let client = client(connection);
     let step = services.naming.step(move |naming, now| {
         naming.deregister_at(now, &client, &key, named.as_ref().map(|named| (&*named.ip, named.port)));
@@ -162,18 +162,18 @@ async fn withdraw(
     Ok(step.await?)
 }
 
-fn disconnected(connection: &Connection, what: &str) -> Failure {
-    let text = format!("Client [{}] connection already disconnect, can't {what}.", connection.id);
-    Failure::unchecked(codes::DISCONNECTED, &text)
+fn disconnected(connection: &Connection, operation: &str) -> GrpcFailure {
+    let text = format!("Client [{}] connection already disconnect, can't {operation}.", connection.id);
+    GrpcFailure::unchecked(codes::DISCONNECTED, &text)
 }
 
 /// `SubscribeServiceRequest`.
-pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest) -> Outcome {
-    let (services, connection) = (ask.app, ask.connection);
-    let app = ask.request.header("app").filter(|app| !app.is_empty()).map(validate::truncate_label);
+pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: SubscribeRequest) -> GrpcResult {
+    let (services, connection) = (call.app, call.connection);
+    let app = call.request.header("app").filter(|app| !app.is_empty()).map(validate::truncate_label);
     let app = app.map_or_else(|| connection.setup().map(|s| s.app.clone()).unwrap_or_default(), Into::into);
-    let key = checked(services, request.key())?;
-    ask.allow(&key)?;
+    let key = validate_service(services, request.key())?;
+    call.authorize(&key)?;
     if services.options.limits.check {
         validate::clusters(&request.clusters)?;
     }
@@ -190,63 +190,63 @@ pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest
         app,
     };
     let service = key.clone();
-    let (wanted, address) = (request.subscribe, connection.ip.clone());
+    let (is_subscribe, address) = (request.subscribe, connection.ip.clone());
     let known = services.naming.step(move |naming, now| {
         let known = naming.last_seen(&client).is_some();
-        match (known, wanted) {
+        match (known, is_subscribe) {
             (true, true) => naming.subscribe_from(now, Some(&address), subscription)?,
             (_, false) => naming.unsubscribe(&client, &service),
             (false, true) => {}
         }
         Ok(known)
     });
-    if !known.await?.map_err(over_quota)? && wanted {
+    if !known.await?.map_err(over_quota)? && is_subscribe {
         return Err(disconnected(connection, "subscribe service").into());
     }
-    service_info(ask, &key, &request.clusters, false).await
+    service_info(call, &key, &request.clusters, false).await
 }
 
 /// `ServiceQueryRequest`.
-pub(super) async fn query(ask: &Ask<'_, Services>, request: QueryRequest) -> Outcome {
-    let key = checked(ask.app, request.key())?;
-    ask.allow(&key)?;
-    if ask.app.options.limits.check {
+pub(super) async fn query(call: &GrpcContext<'_, GrpcNaming>, request: QueryRequest) -> GrpcResult {
+    let key = validate_service(call.app, request.key())?;
+    call.authorize(&key)?;
+    if call.app.options.limits.check {
         validate::clusters(&request.cluster)?;
     }
     let healthy_only = request.healthy_only || request.health_only;
-    service_info(ask, &key, &request.cluster, healthy_only).await
+    service_info(call, &key, &request.cluster, healthy_only).await
 }
 
 /// Builds a successful response from a service's pre-encoded hosts.
 async fn service_info(
-    ask: &Ask<'_, Services>,
+    call: &GrpcContext<'_, GrpcNaming>,
     key: &ServiceKey,
     clusters: &str,
     healthy_only: bool,
-) -> Outcome {
-    let (services, connection) = (ask.app, ask.connection);
-    services.lists.is_known(key)?;
+) -> GrpcResult {
+    let (services, connection) = (call.app, call.connection);
+    services.lists.ensure_current(key)?;
     let (hosts, protected) =
-        services.lists.hosts(key, clusters, healthy_only, &services.who(connection)).await;
+        services.lists.hosts(key, clusters, healthy_only, &services.subscriber_identity(connection)).await;
     let mut json = Vec::with_capacity(512);
     json.extend_from_slice(br#"{"resultCode":200,"errorCode":0,"message":"success","serviceInfo":"#);
-    services.head(key, clusters, protected, &mut json);
-    Ok(ask.encoded(&json, hosts, r#","success":true}"#.into()))
+    services.write_head(key, clusters, protected, &mut json);
+    Ok(call.reply_encoded(&json, hosts, r#","success":true}"#.into()))
 }
 
 /// `ServiceListRequest`.
-pub(super) async fn list(ask: &Ask<'_, Services>, request: ListRequest) -> Outcome {
+pub(super) async fn list(call: &GrpcContext<'_, GrpcNaming>, request: ListRequest) -> GrpcResult {
     let scope = ServiceKey::new(&request.namespace, &request.group_name, "");
-    if ask.app.options.limits.check {
+    if call.app.options.limits.check {
         validate::namespace(scope.namespace())?;
         validate::group(scope.group())?;
     }
     let number = usize::try_from(request.page_no).unwrap_or(1);
-    let size = usize::try_from(request.page_size).unwrap_or(0).min(LONGEST_PAGE);
+    let size = usize::try_from(request.page_size).unwrap_or(0).min(MAX_PAGE_SIZE);
     let (namespace, group) = (Some(scope.namespace().to_owned()), Some(scope.group().to_owned()));
     let search = Search { namespace, group, ..Search::default() };
-    let caller = Caller { who: ask.who.clone(), address: ask.connection.ip.to_string() };
-    let found = ask.app.lists.catalog().find(&caller, search, Page { number, size }).await?;
+    let caller = Caller { who: call.principal.clone(), address: call.connection.ip.to_string() };
+    let found = call.app.lists.catalog().find(&caller, search, PageRequest { number, size }).await?;
     let service_names = found.keys.iter().map(|key| key.name().to_owned()).collect();
-    Ok(ask.reply(Names { count: found.total, service_names }))
+    Ok(call.reply(ServiceListResponse { count: found.total, service_names }))
 }

@@ -1,75 +1,80 @@
 //! `NamingFuzzyWatchRequest`: watching services by a pattern.
 
-use super::Services;
-use super::fuzzy::{WatchMessage, Watched};
+use super::GrpcNaming;
+use super::fuzzy::{WatchMessage, WatchStatus};
 use super::messages::WatchRequest;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
-use muster_core::access::Thing;
-use muster_core::fuzzy::Pattern;
-use muster_protocols::grpc::{Ask, Connection, Empty, Failure, Outcome, Question, asked, codes};
+use muster_core::access::ResourceKind;
+use muster_core::fuzzy::FuzzyPattern;
+use muster_protocols::grpc::{
+    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, ServerRequest, codes, encode_server_request,
+};
 use std::sync::Arc;
 
 /// Consecutive unacknowledged messages after which the connection is closed.
-const MOST_UNTAKEN: u32 = 1_000;
+const MAX_UNACKNOWLEDGED: u32 = 1_000;
 
 /// Maximum length of an invalid pattern in an error message.
-const SHOWN: usize = 256;
+const MAX_QUOTED_CHARS: usize = 256;
 
-pub(super) struct Watching {
-    pub(super) services: Arc<Services>,
+pub(super) struct WatchNotification {
+    pub(super) services: Arc<GrpcNaming>,
     pub(super) message: Arc<WatchMessage>,
 }
 
-impl std::fmt::Debug for Watching {
+impl std::fmt::Debug for WatchNotification {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.message.fmt(f)
     }
 }
 
-impl Question for Watching {
-    fn framed(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        (asked(self.message.kind(), "naming", id, &*self.message), Bytes::new())
+impl ServerRequest for WatchNotification {
+    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
+        (encode_server_request(self.message.kind(), "naming", id, &*self.message), Bytes::new())
     }
 
-    fn taken(&self, by: &Arc<Connection>, _: Millis) {
-        by.taken();
-        self.services.watches().acknowledged(self.services.clock.now(), &by.id, &self.message);
+    fn on_ack(&self, connection: &Arc<Connection>, _: Millis) {
+        connection.reset_push_failures();
+        self.services.watches().acknowledged(self.services.clock.now(), &connection.id, &self.message);
         self.services.watch_work.notify_one();
     }
 
-    fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
-        if by.not_taken() > MOST_UNTAKEN {
-            tracing::info!(connection = &*by.id, "closing connection: fuzzy watch messages are not acknowledged");
-            by.close.cancel();
+    fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
+        if connection.record_push_failure() > MAX_UNACKNOWLEDGED {
+            tracing::info!(
+                connection = &*connection.id,
+                "closing connection: fuzzy watch messages are not acknowledged"
+            );
+            connection.close.cancel();
         } else {
-            self.services.watches().failed(self.services.clock.now(), &by.id, self.message.clone());
+            self.services.watches().failed(self.services.clock.now(), &connection.id, self.message.clone());
             self.services.watch_work.notify_one();
         }
         Box::pin(std::future::ready(()))
     }
 }
 
-pub(super) async fn watch(ask: &Ask<'_, Services>, request: WatchRequest) -> Outcome {
-    let (services, connection, kind) = (ask.app, ask.connection, ask.answer);
+pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequest) -> GrpcResult {
+    let (services, connection, kind) = (call.app, call.connection, call.response_type);
     if request.watch_type == "CANCEL_WATCH" {
         services.watches().cancel(&connection.id, &request.group_key_pattern);
-        return Ok(ask.reply(Empty {}));
+        return Ok(call.reply(EmptyBody {}));
     }
     let text = request.group_key_pattern.as_str();
-    let pattern = Pattern::parse(text).ok_or_else(|| {
-        let text = text.chars().take(SHOWN).collect::<String>();
-        Failure::coded(codes::INVALID, format!("{text} is no namespace>>group>>service pattern"))
+    let pattern = FuzzyPattern::parse(text).ok_or_else(|| {
+        let text = text.chars().take(MAX_QUOTED_CHARS).collect::<String>();
+        GrpcFailure::coded(codes::INVALID, format!("{text} is no namespace>>group>>service pattern"))
     })?;
-    ask.allow(pattern.place(Thing::Services))?;
+    call.authorize(pattern.resource(ResourceKind::Services))?;
     let failure = |error_code, message: &str| {
-        Failure { result_code: codes::FAIL, error_code, message: message.into() }.payload(kind).into()
+        GrpcFailure { result_code: codes::FAIL, error_code, message: message.into() }.payload(kind).into()
     };
     let quotas = &services.options.limits.quotas;
     let displaced = services.watches().watch(
         &connection.id,
-        ask.who.name(),
+        call.principal.name(),
         pattern.clone(),
         request.initializing,
         quotas,
@@ -83,18 +88,19 @@ pub(super) async fn watch(ask: &Ask<'_, Services>, request: WatchRequest) -> Out
         );
         other.close.cancel();
     }
-    let alive = services.naming.published().index(pattern.place(Thing::Services).namespace).with_instances;
+    let alive =
+        services.naming.published().index(pattern.resource(ResourceKind::Services).namespace).with_instances;
     let now = services.clock.now();
-    let nothing = std::collections::BTreeSet::new();
-    let received = request.received_group_keys.as_ref().unwrap_or(&nothing);
+    let empty = std::collections::BTreeSet::new();
+    let received = request.received_group_keys.as_ref().unwrap_or(&empty);
     let watched = services.watches().compare(now, &connection.id, &pattern, received, alive.iter());
     if services.server.connection(&connection.id).is_none() {
         // The connection closed in the meantime, perhaps before the watch was added.
-        services.watches().forget(&connection.id);
+        services.watches().remove_connection(&connection.id);
     }
     services.watch_work.notify_one();
     Ok(match watched {
-        Watched::Yes => ask.reply(Empty {}),
-        Watched::Full => failure(50311, "fuzzy watch pattern matched count over limit"),
+        WatchStatus::Active => call.reply(EmptyBody {}),
+        WatchStatus::AtMatchLimit => failure(50311, "fuzzy watch pattern matched count over limit"),
     })
 }

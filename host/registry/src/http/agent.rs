@@ -7,7 +7,7 @@ pub(crate) const SERVER_PREFIX: &str = "Nacos-Server";
 
 /// Returns whether a client with this user agent gets UDP pushes. Source: Nacos
 /// `UdpPushService.canEnablePush`.
-pub(crate) fn hears_udp(agent: &str, switches: &Switches) -> bool {
+pub(crate) fn supports_udp_push(agent: &str, switches: &Switches) -> bool {
     if !switches.push_enabled {
         return false;
     }
@@ -19,15 +19,15 @@ pub(crate) fn hears_udp(agent: &str, switches: &Switches) -> bool {
         ("Nacos-Go-Client", &switches.push_go_version),
         ("Nacos-CSharp-Client", &switches.push_csharp_version),
     ];
-    let least = kinds.iter().find(|(prefix, _)| agent.starts_with(prefix)).map(|(_, least)| *least);
+    let minimum = kinds.iter().find(|(prefix, _)| agent.starts_with(prefix)).map(|(_, minimum)| *minimum);
     // This runs for every poll, and `str::find` takes longer to set up than to scan a user agent.
     let mark = agent.as_bytes().windows(2).position(|two| two == b":v");
-    least.zip(mark).is_some_and(|(least, mark)| at_least(&agent[mark + 2..], least))
+    minimum.zip(mark).is_some_and(|(minimum, mark)| at_least(&agent[mark + 2..], minimum))
 }
 
 /// Compares versions numerically; missing components are 0.
-fn at_least(version: &str, least: &str) -> bool {
-    numbers(version).cmp(numbers(least)) != std::cmp::Ordering::Less
+fn at_least(version: &str, minimum: &str) -> bool {
+    numbers(version).cmp(numbers(minimum)) != std::cmp::Ordering::Less
 }
 
 fn numbers(version: &str) -> impl Iterator<Item = u32> + '_ {
@@ -42,26 +42,26 @@ fn numbers(version: &str) -> impl Iterator<Item = u32> + '_ {
 mod tests {
     use super::*;
 
-    fn hears(agent: &str) -> bool {
-        hears_udp(agent, &Switches::default())
+    fn supports_udp(agent: &str) -> bool {
+        supports_udp_push(agent, &Switches::default())
     }
 
     #[test]
-    fn n191_n192_n193_only_agents_with_a_listener_hear_udp() {
-        assert!(hears("Nacos-Java-Client:v1.4.3") && hears("Nacos-Go-Client:v1.0.0"));
-        assert!(hears("Nacos-C-Client:v1.0.12") && !hears("Nacos-C-Client:v1.0.9"));
+    fn n191_n192_n193_only_known_agents_get_udp_pushes() {
+        assert!(supports_udp("Nacos-Java-Client:v1.4.3") && supports_udp("Nacos-Go-Client:v1.0.0"));
+        assert!(supports_udp("Nacos-C-Client:v1.0.12") && !supports_udp("Nacos-C-Client:v1.0.9"));
         for silent in ["Nacos-Python-Client:v0.1.16", "curl/8.0", "", "Nacos-Java-Client"] {
-            assert!(!hears(silent), "{silent}");
+            assert!(!supports_udp(silent), "{silent}");
         }
     }
 
     #[test]
-    fn n179_n202_switches_decide_which_versions_hear() {
+    fn n179_n202_switches_set_the_minimum_versions() {
         let mut switches = Switches::default();
         switches.set("pushVersion", "java:9.9.9").unwrap();
-        assert!(!hears_udp("Nacos-Java-Client:v1.4.3", &switches));
-        assert!(hears_udp("Nacos-Java-Client:v10.0.0", &switches), "versions compare as numbers");
+        assert!(!supports_udp_push("Nacos-Java-Client:v1.4.3", &switches));
+        assert!(supports_udp_push("Nacos-Java-Client:v10.0.0", &switches), "versions compare as numbers");
         switches.set("pushEnabled", "false").unwrap();
-        assert!(!hears_udp("Nacos-Java-Client:v10.0.0", &switches));
+        assert!(!supports_udp_push("Nacos-Java-Client:v10.0.0", &switches));
     }
 }

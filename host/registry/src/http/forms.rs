@@ -5,14 +5,14 @@ use super::codes;
 use super::error::ApiError;
 pub(crate) use muster_protocols::http::{page, required_page};
 
-use super::lenient::{Number, Text};
-use super::params::Spelling;
-use super::problems::{no_selector, over_quota, unfit};
-use super::router::Version;
+use super::errors::{invalid_instance, invalid_selector, over_quota};
+use super::lenient::{LenientNumber, LenientString};
+use super::params::BoolSyntax;
+use super::router::ApiVersion;
 use crate::json;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, ServiceKey, split_grouped};
 use muster_core::instance::{Instance, Metadata};
-use muster_core::naming::Beat;
+use muster_core::naming::Heartbeat;
 use muster_core::service::{Selector, SelectorError};
 use muster_core::validate;
 use serde::{Deserialize, Deserializer};
@@ -49,12 +49,12 @@ fn service_named(call: &Call<'_>, name: &str) -> Result<ServiceKey, ApiError> {
         Some((group, name)) => ServiceKey::new(namespace, group, name),
         None => ServiceKey::new(namespace, call.params.or("groupName", DEFAULT_GROUP), name),
     };
-    call.allow(&key)?;
+    call.authorize(&key)?;
     Ok(key)
 }
 
-fn bad_name(why: &str) -> ApiError {
-    ApiError::illegal(format!("Param 'serviceName' is illegal, {why}"))
+fn bad_name(reason: &str) -> ApiError {
+    ApiError::illegal(format!("Param 'serviceName' is illegal, {reason}"))
 }
 
 /// `namespaceId`, `public` when it is blank.
@@ -74,28 +74,28 @@ pub(crate) fn address<'s>(call: &'s Call<'_>) -> Result<(&'s str, u16), ApiError
 
 /// Returns `aggregation`: whether to query the other members too. Default: `true`.
 pub(crate) fn aggregation(call: &Call<'_>) -> Result<bool, ApiError> {
-    Ok(call.params.flag("aggregation", call.spelling())?.unwrap_or(true))
+    Ok(call.params.flag("aggregation", call.bool_syntax())?.unwrap_or(true))
 }
 
 /// Returns `ephemeral`. Default: the switch `defaultInstanceEphemeral` (N060).
 pub(crate) fn ephemeral(call: &Call<'_>) -> Result<bool, ApiError> {
-    let given = call.params.flag("ephemeral", call.spelling())?;
-    Ok(given.unwrap_or_else(|| call.app.naming.switches().default_instance_ephemeral))
+    let value = call.params.flag("ephemeral", call.bool_syntax())?;
+    Ok(value.unwrap_or_else(|| call.app.naming.switches().default_instance_ephemeral))
 }
 
 /// Returns the validated `weight`, if given.
 pub(crate) fn weight(call: &Call<'_>) -> Result<Option<f64>, ApiError> {
     let weight = call.params.number("weight")?;
-    weight.map_or(Ok(()), validate::weight).map_err(unfit)?;
+    weight.map_or(Ok(()), validate::weight).map_err(invalid_instance)?;
     Ok(weight)
 }
 
 /// Returns `enabled`, or `enable` on v1, if given.
 pub(crate) fn enabled(call: &Call<'_>) -> Result<Option<bool>, ApiError> {
-    let given = call.params.flag("enabled", call.spelling())?;
+    let value = call.params.flag("enabled", call.bool_syntax())?;
     match call.version {
-        Version::V1 if given.is_none() => call.params.flag("enable", Spelling::Loose),
-        Version::V1 | Version::V2 | Version::V3 => Ok(given),
+        ApiVersion::V1 if value.is_none() => call.params.flag("enable", BoolSyntax::Loose),
+        ApiVersion::V1 | ApiVersion::V2 | ApiVersion::V3 => Ok(value),
     }
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn instance(call: &Call<'_>) -> Result<(ServiceKey, Instance), ApiErr
     let instance = Instance {
         cluster: muster_core::ids::cluster(cluster(call)),
         weight,
-        healthy: call.params.flag("healthy", call.spelling())?.unwrap_or(true),
+        healthy: call.params.flag("healthy", call.bool_syntax())?.unwrap_or(true),
         enabled: enabled(call)?.unwrap_or(true),
         ephemeral: ephemeral(call)?,
         metadata: metadata(call.params.get("metadata"))?,
@@ -121,9 +121,9 @@ pub(crate) fn instance(call: &Call<'_>) -> Result<(ServiceKey, Instance), ApiErr
 /// ignored.
 pub(crate) fn metadata(text: Option<&str>) -> Result<Metadata, ApiError> {
     let Some(text) = text.filter(|text| *text != "null") else { return Ok(Metadata::new()) };
-    let incorrect = |why: &str| {
-        let text = format!("metadata format incorrect:{text}{why}");
-        ApiError::refused(codes::INSTANCE_METADATA_ERROR, text)
+    let incorrect = |reason: &str| {
+        let text = format!("metadata format incorrect:{text}{reason}");
+        ApiError::bad_request(codes::INSTANCE_METADATA_ERROR, text)
     };
     if text.starts_with('{') {
         let json = serde_json::from_str(text).map(|MetadataJson(metadata)| metadata);
@@ -147,7 +147,7 @@ struct MetadataJson(Metadata);
 
 impl<'de> Deserialize<'de> for MetadataJson {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Metadata::read(deserializer, |value: Option<Text>| Some(value?.0)).map(Self)
+        Metadata::deserialize_with(deserializer, |value: Option<LenientString>| Some(value?.0)).map(Self)
     }
 }
 
@@ -155,29 +155,29 @@ impl<'de> Deserialize<'de> for MetadataJson {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct BeatJson {
-    ip: Option<Text>,
-    port: Option<Number>,
-    cluster: Option<Text>,
-    weight: Option<Number>,
+    ip: Option<LenientString>,
+    port: Option<LenientNumber>,
+    cluster: Option<LenientString>,
+    weight: Option<LenientNumber>,
     metadata: Option<MetadataJson>,
 }
 
 /// Parses a heartbeat. The `beat` JSON takes precedence over the other parameters (N091).
-pub(crate) fn beat(call: &Call<'_>) -> Result<Beat, ApiError> {
+pub(crate) fn beat(call: &Call<'_>) -> Result<Heartbeat, ApiError> {
     let Some(text) = call.params.get("beat") else {
         let (ip, port) = address(call)?;
-        return Ok(Beat { ip: ip.to_owned(), port, full: None });
+        return Ok(Heartbeat { ip: ip.to_owned(), port, instance: None });
     };
     let json =
         json::object(text).map_err(|error| ApiError::illegal(format!("beat is malformed: {error}")))?;
-    beat_of(call, json)
+    beat_from_json(call, json)
 }
 
-fn beat_of(call: &Call<'_>, json: BeatJson) -> Result<Beat, ApiError> {
-    let given = |text: &Option<Text>| {
+fn beat_from_json(call: &Call<'_>, json: BeatJson) -> Result<Heartbeat, ApiError> {
+    let value = |text: &Option<LenientString>| {
         text.as_ref().map(|text| text.0.trim()).filter(|text| !text.is_empty()).map(str::to_owned)
     };
-    let ip = match given(&json.ip) {
+    let ip = match value(&json.ip) {
         Some(ip) => ip,
         None => call.params.required("ip")?.to_owned(),
     };
@@ -185,13 +185,13 @@ fn beat_of(call: &Call<'_>, json: BeatJson) -> Result<Beat, ApiError> {
         Some(port) => port.as_port()?,
         None => call.params.required_number("port")?,
     };
-    let cluster = given(&json.cluster).unwrap_or_else(|| cluster(call).to_owned());
+    let cluster = value(&json.cluster).unwrap_or_else(|| cluster(call).to_owned());
     let MetadataJson(metadata) = json.metadata.unwrap_or_default();
     check_beat(call, &ip, &cluster, &metadata)?;
     let weight = json.weight.map_or(1.0, |weight| weight.0);
-    validate::weight(weight).map_err(unfit)?;
+    validate::weight(weight).map_err(invalid_instance)?;
     let full = Instance { cluster: cluster.as_str().into(), weight, metadata, ..Instance::new(&ip, port) };
-    Ok(Beat { ip, port, full: Some(full) })
+    Ok(Heartbeat { ip, port, instance: Some(full) })
 }
 
 /// Applies the parameter limits to the values in the JSON.
@@ -202,7 +202,7 @@ fn check_beat(call: &Call<'_>, ip: &str, cluster: &str, metadata: &Metadata) -> 
         validate::clusters(cluster)?;
         validate::metadata(metadata, limits.metadata_length)?;
     }
-    validate::instance(cluster, metadata).map_err(unfit)?;
+    validate::instance(cluster, metadata).map_err(invalid_instance)?;
     Ok(())
 }
 
@@ -226,8 +226,10 @@ pub(crate) fn service_form(call: &Call<'_>, service: ServiceKey) -> Result<Servi
         metadata: metadata(call.params.get("metadata"))?,
         selector: selector(call.params.get("selector"))?,
         ephemeral: match call.version {
-            Version::V1 => false,
-            Version::V2 | Version::V3 => call.params.flag("ephemeral", call.spelling())?.unwrap_or(false),
+            ApiVersion::V1 => false,
+            ApiVersion::V2 | ApiVersion::V3 => {
+                call.params.flag("ephemeral", call.bool_syntax())?.unwrap_or(false)
+            }
         },
     })
 }
@@ -255,10 +257,10 @@ pub(crate) fn selector(text: Option<&str>) -> Result<Selector, ApiError> {
         let decoded = percent_encoding::percent_decode_str(text).decode_utf8().ok()?;
         read_selector(&decoded)
     });
-    let unknown = || no_selector(SelectorError::UnknownType);
+    let unknown = || invalid_selector(SelectorError::UnknownType);
     let SelectorJson { kind, expression } = json.ok_or_else(unknown)?;
     let kind = kind.ok_or_else(unknown)?;
-    Selector::parse(&kind, expression.as_deref().unwrap_or_default()).map_err(no_selector)
+    Selector::parse(&kind, expression.as_deref().unwrap_or_default()).map_err(invalid_selector)
 }
 
 fn read_selector(text: &str) -> Option<SelectorJson> {
@@ -269,10 +271,10 @@ fn read_selector(text: &str) -> Option<SelectorJson> {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct BatchEntry {
-    ip: Text,
-    port: Number,
-    cluster_name: Option<Text>,
-    cluster: Option<Text>,
+    ip: LenientString,
+    port: LenientNumber,
+    cluster_name: Option<LenientString>,
+    cluster: Option<LenientString>,
 }
 
 /// Returns ip, port and cluster of the `instances` of a batch. An empty set stands for all of the service.
@@ -303,15 +305,15 @@ mod tests {
 
     #[test]
     fn n054_metadata_is_json_or_pairs() {
-        let wanted = Metadata::from([("k".into(), "v".into()), ("k2".into(), "v2".into())]);
-        assert_eq!(metadata(Some("k=v,k2=v2")).unwrap(), wanted);
-        assert_eq!(metadata(Some(r#"{"k":"v","k2":"v2"}"#)).unwrap(), wanted);
+        let expected = Metadata::from([("k".into(), "v".into()), ("k2".into(), "v2".into())]);
+        assert_eq!(metadata(Some("k=v,k2=v2")).unwrap(), expected);
+        assert_eq!(metadata(Some(r#"{"k":"v","k2":"v2"}"#)).unwrap(), expected);
         assert_eq!(
             metadata(Some(r#"{"n":5,"b":true,"x":null}"#)).unwrap(),
             metadata(Some("n=5,b=true")).unwrap()
         );
         for text in ["k=v,k2=v2,", "k=v, k2 = v2 ,, "] {
-            assert_eq!(metadata(Some(text)).unwrap(), wanted, "{text}");
+            assert_eq!(metadata(Some(text)).unwrap(), expected, "{text}");
         }
         for text in [None, Some("{}"), Some("null"), Some(",")] {
             assert_eq!(metadata(text).unwrap(), Metadata::new());
@@ -320,16 +322,16 @@ mod tests {
 
     #[test]
     fn n053_text_that_is_neither_is_refused() {
-        let refused = |text| metadata(Some(text)).unwrap_err().text().into_owned();
+        let rejected = |text| metadata(Some(text)).unwrap_err().text().into_owned();
         for bad in ["k", "k=", "k=v=w", "k=v,,l=w", ",k=v"] {
-            assert_eq!(refused(bad), format!("metadata format incorrect:{bad}"));
+            assert_eq!(rejected(bad), format!("metadata format incorrect:{bad}"));
         }
-        for (bad, why) in
+        for (bad, reason) in
             [(r#"{"k":{}}"#, "expected text"), (r#"{"k":"v",}"#, "trailing comma"), (r#"{"k":"a=b","#, "EOF")]
         {
-            let text = refused(bad);
+            let text = rejected(bad);
             assert!(text.starts_with(&format!("metadata format incorrect:{bad} (as JSON: ")), "{text}");
-            assert!(text.contains(why), "{text}");
+            assert!(text.contains(reason), "{text}");
         }
     }
 
@@ -338,9 +340,9 @@ mod tests {
         assert_eq!(selector(None).unwrap(), Selector::None);
         assert_eq!(selector(Some(r#"{"type":"none"}"#)).unwrap(), Selector::None);
         assert_eq!(selector(Some("%7B%22type%22%3A%22none%22%7D")).unwrap(), Selector::None);
-        let refused = |text| selector(Some(text)).unwrap_err().text().into_owned();
-        assert_eq!(refused(r#"{"type":"zone"}"#), "not match any type of selector!");
-        assert_eq!(refused(r#"{"type":"label","expression":"x"}"#), "parse expression failed!");
+        let rejected = |text| selector(Some(text)).unwrap_err().text().into_owned();
+        assert_eq!(rejected(r#"{"type":"zone"}"#), "not match any type of selector!");
+        assert_eq!(rejected(r#"{"type":"label","expression":"x"}"#), "parse expression failed!");
     }
 
     #[test]

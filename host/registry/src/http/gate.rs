@@ -1,41 +1,43 @@
 //! Filters in front of the naming routes: the v1 traffic filter and parameter limits.
 
-use super::Limits;
+use super::ParamLimits;
 use super::agent::SERVER_PREFIX;
 use super::error::ApiError;
 use super::forms;
 use super::params::Params;
-use super::reply::{self, Reply};
+use super::reply::{self, HttpResponse};
 use crate::naming::NamingHandle;
 use http::request::Parts;
 use http::{Method, StatusCode};
-use muster_base::status::{NodeStatus, Status};
+use muster_base::status::{NodeStatus, ServerStatus};
 use muster_core::ids::split_grouped;
 use muster_core::switches::Switches;
-use muster_core::validate::{self, ParamProblem};
-use muster_protocols::http::{Gate, agent};
+use muster_core::validate::{self, InvalidParam};
+use muster_protocols::http::{RequestFilter, agent};
 use std::sync::Arc;
 
 /// Paths that the v1 filter chain covers.
 pub const V1_NAMING: &str = "/v1/ns/";
 
 /// Filters requests to the naming routes.
-pub struct Traffic {
+pub struct NamingGate {
     /// Provides the switches.
     pub naming: NamingHandle,
     /// Whether this node is serving.
     pub status: Arc<NodeStatus>,
     /// Parameter limits.
-    pub limits: Limits,
+    pub check_limits: ParamLimits,
 }
 
-impl Gate for Traffic {
-    fn before(&self, head: &Parts, path: &str) -> Option<Reply> {
-        path.starts_with(V1_NAMING).then(|| traffic(head, &self.naming.switches(), &self.status)).flatten()
+impl RequestFilter for NamingGate {
+    fn before(&self, head: &Parts, path: &str) -> Option<HttpResponse> {
+        path.starts_with(V1_NAMING)
+            .then(|| check_traffic(head, &self.naming.switches(), &self.status))
+            .flatten()
     }
 
     fn check(&self, path: &str, params: &Params<'_>) -> Result<(), ApiError> {
-        if is_naming(path) { Ok(limits(params, &self.limits)?) } else { Ok(()) }
+        if is_naming(path) { Ok(check_limits(params, &self.check_limits)?) } else { Ok(()) }
     }
 }
 
@@ -44,17 +46,17 @@ fn is_naming(path: &str) -> bool {
 }
 
 /// The v1 traffic filter: limited URLs first, then the node's status. Source: Nacos `TrafficReviseFilter`.
-fn traffic(head: &Parts, switches: &Switches, status: &NodeStatus) -> Option<Reply> {
-    if let Some(limited) = limited(head, switches) {
+fn check_traffic(head: &Parts, switches: &Switches, status: &NodeStatus) -> Option<HttpResponse> {
+    if let Some(limited) = limited_status(head, switches) {
         return Some(reply::empty(limited));
     }
     let now = status.effective(switches);
     let reading = matches!(head.method, Method::GET | Method::HEAD);
     let passes = match now {
-        Status::Up => true,
-        Status::WriteOnly => !reading,
-        Status::ReadOnly => reading,
-        Status::Starting | Status::Down | Status::Paused => false,
+        ServerStatus::Up => true,
+        ServerStatus::WriteOnly => !reading,
+        ServerStatus::ReadOnly => reading,
+        ServerStatus::Starting | ServerStatus::Down | ServerStatus::Paused => false,
     };
     if passes || agent(&head.headers).starts_with(SERVER_PREFIX) {
         return None;
@@ -63,11 +65,11 @@ fn traffic(head: &Parts, switches: &Switches, status: &NodeStatus) -> Option<Rep
         Some(reason) => format!("detailed error message: {reason}"),
         None => "please try again later!".into(),
     };
-    Some(reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("server is {}now, {detail}", now.word())))
+    Some(reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("server is {}now, {detail}", now.as_str())))
 }
 
 /// Returns the configured status if the path and query start with an entry of the switch `limitedUrlMap`.
-fn limited(head: &Parts, switches: &Switches) -> Option<StatusCode> {
+fn limited_status(head: &Parts, switches: &Switches) -> Option<StatusCode> {
     if switches.limited_url_map.is_empty() {
         return None;
     }
@@ -77,7 +79,7 @@ fn limited(head: &Parts, switches: &Switches) -> Option<StatusCode> {
 }
 
 /// Validates the naming parameters and returns the first problem. Source: Nacos `ParamCheckerFilter`.
-fn limits(params: &Params<'_>, applied: &Limits) -> Result<(), ParamProblem> {
+fn check_limits(params: &Params<'_>, applied: &ParamLimits) -> Result<(), InvalidParam> {
     if !applied.check {
         return Ok(());
     }
@@ -94,7 +96,7 @@ fn limits(params: &Params<'_>, applied: &Limits) -> Result<(), ParamProblem> {
     })
 }
 
-fn service_name(value: &str) -> Result<(), ParamProblem> {
+fn service_name(value: &str) -> Result<(), InvalidParam> {
     match split_grouped(value) {
         Some((group, name)) => validate::group(group).and_then(|()| validate::service(name)),
         None => validate::service(value),
@@ -102,7 +104,7 @@ fn service_name(value: &str) -> Result<(), ParamProblem> {
 }
 
 /// Parses only values whose raw length exceeds the limit.
-fn metadata(value: &str, max: usize) -> Result<(), ParamProblem> {
+fn metadata(value: &str, max: usize) -> Result<(), InvalidParam> {
     if value.len() <= max {
         return Ok(());
     }
@@ -115,15 +117,17 @@ mod tests {
     use super::*;
     use http::Request;
 
-    fn passes(method: Method, agent: &str, word: &str) -> bool {
+    fn passes(method: Method, agent: &str, server_status: &str) -> bool {
         let request =
             Request::builder().method(method).uri("/nacos/v1/ns/instance").header("user-agent", agent);
         let (head, ()) = request.body(()).unwrap().into_parts();
         let mut switches = Switches::default();
-        switches.set("overriddenServerStatus", word).unwrap();
-        let answer = traffic(&head, &switches, &NodeStatus::default());
-        assert!(answer.as_ref().is_none_or(|answer| answer.status() == StatusCode::SERVICE_UNAVAILABLE));
-        answer.is_none()
+        switches.set("overriddenServerStatus", server_status).unwrap();
+        let response = check_traffic(&head, &switches, &NodeStatus::default());
+        assert!(
+            response.as_ref().is_none_or(|response| response.status() == StatusCode::SERVICE_UNAVAILABLE)
+        );
+        response.is_none()
     }
 
     #[test]
@@ -140,29 +144,30 @@ mod tests {
     }
 
     #[test]
-    fn n182_a_limited_address_answers_its_status_before_anything_else() {
+    fn n182_limited_url_returns_its_configured_status() {
         let (head, ()) =
             Request::get("/nacos/v1/ns/instance/list?serviceName=x").body(()).unwrap().into_parts();
         let mut switches = Switches::default();
         switches.set("limitedUrlMap", "/nacos/v1/ns/instance/list:501").unwrap();
-        let answer = traffic(&head, &switches, &NodeStatus::default()).unwrap();
-        assert_eq!(answer.status(), StatusCode::NOT_IMPLEMENTED);
+        let response = check_traffic(&head, &switches, &NodeStatus::default()).unwrap();
+        assert_eq!(response.status(), StatusCode::NOT_IMPLEMENTED);
     }
 
     #[test]
     fn n049_limits_apply_unless_they_are_switched_off() {
         let params = Params::parse(Some("groupName=a%20b&serviceName=G@@s"), b"").unwrap();
-        let mut settings = Limits::default();
-        assert_eq!(limits(&params, &settings), Err(ParamProblem::Characters { label: "group" }));
+        let mut settings = ParamLimits::default();
+        assert_eq!(check_limits(&params, &settings), Err(InvalidParam::Characters { label: "group" }));
         settings.check = false;
-        assert_eq!(limits(&params, &settings), Ok(()));
+        assert_eq!(check_limits(&params, &settings), Ok(()));
     }
 
     #[test]
     fn grouped_names_are_checked_part_by_part() {
-        let problem = |query| limits(&Params::parse(Some(query), b"").unwrap(), &Limits::default());
+        let problem =
+            |query| check_limits(&Params::parse(Some(query), b"").unwrap(), &ParamLimits::default());
         assert_eq!(problem("serviceName=G1@@orders"), Ok(()));
-        assert_eq!(problem("serviceName=G%201@@orders"), Err(ParamProblem::Characters { label: "group" }));
-        assert_eq!(problem("serviceName=G@@a@@b"), Err(ParamProblem::Characters { label: "serviceName" }));
+        assert_eq!(problem("serviceName=G%201@@orders"), Err(InvalidParam::Characters { label: "group" }));
+        assert_eq!(problem("serviceName=G@@a@@b"), Err(InvalidParam::Characters { label: "serviceName" }));
     }
 }

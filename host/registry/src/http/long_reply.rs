@@ -3,23 +3,27 @@
 use super::call::Call;
 use super::error::ApiError;
 use super::reply;
-use super::router::Outcome;
+use super::router::HttpResult;
 use crate::catalog::{Caller, MAX_INLINE_ITEMS};
 use serde::Serialize;
 
 /// Returns the sender of the request.
 pub(crate) fn caller(call: &Call<'_>) -> Caller {
-    Caller { who: call.who.clone(), address: call.client() }
+    Caller { who: call.principal.clone(), address: call.client() }
 }
 
 /// Responds with `value`, which takes about as long to encode as `items` instances.
-pub(crate) async fn json(call: &Call<'_>, items: usize, value: impl Serialize + Send + 'static) -> Outcome {
+pub(crate) async fn json(
+    call: &Call<'_>,
+    items: usize,
+    value: impl Serialize + Send + 'static,
+) -> HttpResult {
     if items <= MAX_INLINE_ITEMS {
         return reply::json(&value);
     }
     let slot = call.app.lists.catalog().download_slot(&caller(call)).await;
     let slot = slot.map_err(|busy| ApiError::unavailable(&busy))?;
-    Ok(reply::json_while_sent(move |source| {
+    Ok(reply::json_streamed(move |source| {
         let _slot = slot;
         serde_json::to_writer(source, &value)
     }))

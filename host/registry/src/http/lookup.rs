@@ -5,20 +5,22 @@
 //! node contact any host, and would be lost at the next start.
 
 use super::error::ApiError;
-use super::error::Dialect;
+use super::error::ErrorFormat;
 use super::reply;
-use super::router::{Family, Gate, Outcome, POST, PUT, Routes, Version};
+use super::router::{ApiVersion, CompatSwitch, HttpResult, HttpRoutes, POST, PUT, RouteFamily};
 use crate::lookup::{LookupError, LookupHandle, SwitchError};
-use muster_protocols::http::Call;
+use muster_protocols::http::HttpCall;
 use muster_protocols::later;
 use serde::Deserialize;
 use serde_json::Value;
 
-const V1: Family = Family::new(Version::V1, Dialect::Rest).behind(Gate::Admin, "/v3/admin/core/cluster");
-const V2: Family = Family::new(Version::V2, Dialect::Envelope).behind(Gate::Admin, "/v3/admin/core/cluster");
-const V3: Family = Family::new(Version::V3, Dialect::Envelope);
+const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
+    .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
+const V2: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
+    .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
+const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
-pub(super) fn routes(table: &mut Routes<'_, LookupHandle>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, LookupHandle>) {
     let families = [
         (V1, POST, "/v1/core/cluster/switch/lookup"),
         (V2, PUT, "/v2/core/cluster/lookup"),
@@ -31,17 +33,17 @@ pub(super) fn routes(table: &mut Routes<'_, LookupHandle>) {
 
 /// A JSON body, as an alternative to the `type` parameter.
 #[derive(Default, Deserialize)]
-struct Asked {
+struct SwitchBody {
     #[serde(rename = "type")]
     kind: Option<String>,
 }
 
-async fn switch(call: &Call<'_, LookupHandle>) -> Outcome {
-    let asked: Asked = serde_json::from_slice(call.body).unwrap_or_default();
-    let kind = call.params.get("type").or(asked.kind.as_deref()).map(str::trim);
+async fn switch(call: &HttpCall<'_, LookupHandle>) -> HttpResult {
+    let body: SwitchBody = serde_json::from_slice(call.body).unwrap_or_default();
+    let kind = call.params.get("type").or(body.kind.as_deref()).map(str::trim);
     let kind = kind.filter(|kind| !kind.is_empty()).ok_or_else(|| ApiError::missing("type"))?;
     call.app.switch(kind).await?;
-    if call.version == Version::V1 { reply::rest(&Value::Null) } else { reply::data(&true) }
+    if call.version == ApiVersion::V1 { reply::rest(&Value::Null) } else { reply::data(&true) }
 }
 
 impl From<SwitchError> for ApiError {
@@ -52,15 +54,15 @@ impl From<SwitchError> for ApiError {
             ),
             SwitchError::NoFile
             | SwitchError::Plugins(_)
-            | SwitchError::NotWritten { .. }
+            | SwitchError::NotConfigured { .. }
             | SwitchError::Standalone
             | SwitchError::Lookup(
                 LookupError::Unknown { .. } | LookupError::Settings { .. } | LookupError::Secret { .. },
             )
-            | SwitchError::Alone { .. } => Self::illegal(error.to_string()),
+            | SwitchError::NotClustered { .. } => Self::illegal(error.to_string()),
             SwitchError::Lookup(LookupError::Plugin { .. } | LookupError::NoMembers(_))
-            | SwitchError::NoAnswer { .. }
-            | SwitchError::Nobody { .. }
+            | SwitchError::SourceFailed { .. }
+            | SwitchError::EmptyList { .. }
             | SwitchError::TimedOut { .. }
             | SwitchError::Busy
             | SwitchError::Stopping => Self::unavailable(&error),

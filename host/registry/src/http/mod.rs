@@ -4,37 +4,37 @@
 //! themselves are in `muster-core`.
 
 mod agent;
+mod errors;
 mod forms;
 mod gate;
 mod long_reply;
 mod lookup;
 mod ops;
-mod problems;
 mod v1;
 mod v2;
 mod v3;
 mod views;
 
-pub use gate::{Traffic, V1_NAMING};
+pub use gate::{NamingGate, V1_NAMING};
 
 pub(crate) use muster_protocols::http::{codes, error, lenient, params, reply};
 
-use crate::filters::Binder;
-use crate::grants::Grants;
-use crate::lists::Lists;
+use crate::filters::FilterBinder;
+use crate::grants::PluginGrants;
+use crate::lists::ListBuilder;
 use crate::lookup::LookupHandle;
-use crate::naming::{NamingHandle, Published};
-use crate::rollout::{Lives, Rollouts};
+use crate::naming::{NamingHandle, PublishedServices};
+use crate::rollout::{Rollouts, VersionReporter};
 use crate::udp::UdpPush;
 use muster_base::clock::Clock;
-use muster_base::machine::Machine;
+use muster_base::machine::LoadSampler;
 use muster_base::status::NodeStatus;
-use muster_cluster::{Answers, Links, Peers, Roster, Subject};
-use muster_core::access::Thing;
+use muster_cluster::{MemberClient, MemberLinks, MemberRoster, RequestHandlers, RequestKind};
+use muster_core::access::ResourceKind;
 use muster_core::naming::Quotas;
-use muster_core::validate::METADATA_LENGTH;
-use muster_protocols::grpc::Server;
-use muster_protocols::http::Table;
+use muster_core::validate::MAX_METADATA_LEN;
+use muster_protocols::grpc::GrpcServer;
+use muster_protocols::http::HttpRouteTable;
 use muster_wasm::PluginHost;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -44,18 +44,18 @@ use std::sync::Arc;
 pub(crate) mod router {
     pub(crate) use muster_protocols::http::router::*;
     /// Routes with access to [`NamingApi`](super::NamingApi).
-    pub(crate) type Table<'t> = Routes<'t, super::Services>;
+    pub(crate) type Table<'t> = HttpRoutes<'t, super::NamingApi>;
 }
 
 /// Requests of the naming API.
 pub(crate) mod call {
     /// A request with access to [`NamingApi`](super::NamingApi).
-    pub(crate) type Call<'a> = muster_protocols::http::Call<'a, super::Services>;
+    pub(crate) type Call<'a> = muster_protocols::http::HttpCall<'a, super::NamingApi>;
 }
 
 /// Limits of naming parameters.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct ParamLimits {
     /// Whether parameters are validated. Source: Nacos `nacos.core.param.check.enabled`.
     pub check: bool,
     /// Maximum metadata length in UTF-16 units. Source: Nacos `nacos.naming.service.metadata.length`.
@@ -64,102 +64,102 @@ pub struct Limits {
     pub quotas: Quotas,
 }
 
-impl Default for Limits {
+impl Default for ParamLimits {
     fn default() -> Self {
-        Self { check: true, metadata_length: METADATA_LENGTH, quotas: Quotas::default() }
+        Self { check: true, metadata_length: MAX_METADATA_LEN, quotas: Quotas::default() }
     }
 }
 
 /// Shared state of the naming routes.
-pub struct Services {
+pub struct NamingApi {
     /// The naming executor.
     pub naming: NamingHandle,
     /// Builds instance lists.
-    pub lists: Lists,
+    pub lists: ListBuilder,
     /// UDP push statistics.
     pub pushes: UdpPush,
     /// Validates checker settings.
     pub plugins: PluginHost,
     /// Grants of plugins.
-    pub grants: Grants,
+    pub grants: PluginGrants,
     /// The member list.
-    pub members: Roster,
+    pub members: MemberRoster,
     /// Sends requests to other members.
-    pub peers: Peers,
+    pub peers: MemberClient,
     /// The gRPC server, for connection details.
-    pub grpc: Arc<Server>,
+    pub grpc: Arc<GrpcServer>,
     /// Whether this node is serving.
     pub status: Arc<NodeStatus>,
     /// Machine load.
-    pub machine: Arc<Machine>,
+    pub machine: Arc<LoadSampler>,
     /// The clock.
     pub clock: Clock,
     /// Parameter limits.
-    pub limits: Limits,
+    pub limits: ParamLimits,
     /// The advertised HTTP port.
     pub port: u16,
 }
 
-impl Services {
+impl NamingApi {
     /// Returns the published snapshots.
-    pub fn published(&self) -> &Published {
+    pub fn published(&self) -> &PublishedServices {
         self.naming.published()
     }
 }
 
 /// Shared state of the plugin routes.
-pub struct Plugins {
+pub struct PluginApi {
     /// The loaded plugins.
     pub plugins: PluginHost,
     /// Grants of plugins.
-    pub grants: Grants,
+    pub grants: PluginGrants,
     /// Bindings of push filters.
-    pub binder: Binder,
+    pub binder: FilterBinder,
     /// Controls rollouts.
     pub rollouts: Rollouts,
     /// Status of plugin versions.
-    pub lives: Lives,
+    pub plugin_status: VersionReporter,
     /// Proposes cluster-wide changes.
     pub naming: NamingHandle,
     /// The member list.
-    pub members: Roster,
+    pub members: MemberRoster,
     /// Connections to the members; `None` on a standalone node.
-    pub links: Option<Links>,
+    pub links: Option<MemberLinks>,
 }
 
 /// Registers all routes of the registry.
 pub fn routes(
-    table: &mut Table,
-    services: &Arc<Services>,
-    plugins: &Arc<Plugins>,
+    table: &mut HttpRouteTable,
+    services: &Arc<NamingApi>,
+    plugins: &Arc<PluginApi>,
     lookup: &Arc<LookupHandle>,
 ) {
-    let mut of_services = table.of(services, Thing::Services);
-    v1::routes(&mut of_services);
-    v2::routes(&mut of_services);
-    v3::routes(&mut of_services);
-    v3::plugin_routes(&mut table.of(plugins, Thing::Plugins));
-    lookup::routes(&mut table.of(lookup, Thing::Members));
+    let mut naming_routes = table.scope(services, ResourceKind::Services);
+    v1::routes(&mut naming_routes);
+    v2::routes(&mut naming_routes);
+    v3::routes(&mut naming_routes);
+    v3::plugin_routes(&mut table.scope(plugins, ResourceKind::Plugins));
+    lookup::routes(&mut table.scope(lookup, ResourceKind::Members));
 }
 
 /// Registers the member requests behind the cluster-wide routes.
-pub fn member_requests(answers: &mut Answers, services: &Arc<Services>) {
-    on(answers, services, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
-    on(answers, services, ops::client::CONNECTION, ops::client::respond);
-    on(answers, services, v3::explain::INSTANCE, v3::explain::respond_instance);
-    on(answers, services, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);
+pub fn member_requests(handlers: &mut RequestHandlers, services: &Arc<NamingApi>) {
+    register_handler(handlers, services, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
+    register_handler(handlers, services, ops::client::CONNECTION, ops::client::respond);
+    register_handler(handlers, services, v3::explain::INSTANCE, v3::explain::respond_instance);
+    register_handler(handlers, services, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);
 }
 
-fn on<Q, A, F>(
-    answers: &mut Answers,
-    services: &Arc<Services>,
-    subject: Subject,
-    respond: fn(Arc<Services>, Q) -> F,
+fn register_handler<Q, A, F>(
+    handlers: &mut RequestHandlers,
+    services: &Arc<NamingApi>,
+    subject: RequestKind,
+    respond: fn(Arc<NamingApi>, Q) -> F,
 ) where
     Q: DeserializeOwned + 'static,
     A: Serialize + 'static,
     F: Future<Output = Option<A>> + Send + 'static,
 {
     let services = services.clone();
-    answers.on(subject, move |request| respond(services.clone(), request));
+    handlers.register(subject, move |request| respond(services.clone(), request));
 }

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 /// Consecutive failures after which a source is unhealthy. Source: Nacos `maxHealthCheckFailCount` (12).
-const UNHEALTHY_AFTER: u32 = 12;
+const UNHEALTHY_THRESHOLD: u32 = 12;
 
 /// Status of the lookup. Written only by its task.
 #[derive(Debug)]
 pub struct LookupProgress {
     kind: ArcSwap<String>,
     failures: AtomicU64,
-    in_a_row: AtomicU32,
+    consecutive_failures: AtomicU32,
     switches: AtomicU64,
-    from_kept: AtomicBool,
+    from_cache: AtomicBool,
 }
 
 impl LookupProgress {
@@ -22,34 +22,34 @@ impl LookupProgress {
         Self {
             kind: ArcSwap::from_pointee(kind.to_owned()),
             failures: AtomicU64::new(0),
-            in_a_row: AtomicU32::new(0),
+            consecutive_failures: AtomicU32::new(0),
             switches: AtomicU64::new(0),
-            from_kept: AtomicBool::new(false),
+            from_cache: AtomicBool::new(false),
         }
     }
 
-    pub(super) fn failed(&self) {
+    pub(super) fn record_failure(&self) {
         self.failures.fetch_add(1, Ordering::Relaxed);
-        let before = self.in_a_row.fetch_add(1, Ordering::Relaxed);
-        if before + 1 == UNHEALTHY_AFTER {
+        let before = self.consecutive_failures.fetch_add(1, Ordering::Relaxed);
+        if before + 1 == UNHEALTHY_THRESHOLD {
             let lookup = self.kind.load();
-            tracing::error!(%lookup, failures = UNHEALTHY_AFTER, "member source is unavailable; keeping the last list");
+            tracing::error!(%lookup, failures = UNHEALTHY_THRESHOLD, "member source is unavailable; keeping the last list");
         }
     }
 
-    pub(super) fn answered(&self) {
-        self.in_a_row.store(0, Ordering::Relaxed);
-        self.from_kept.store(false, Ordering::Relaxed);
+    pub(super) fn record_success(&self) {
+        self.consecutive_failures.store(0, Ordering::Relaxed);
+        self.from_cache.store(false, Ordering::Relaxed);
     }
 
-    pub(super) fn started_from_kept(&self) {
-        self.from_kept.store(true, Ordering::Relaxed);
+    pub(super) fn record_cached_start(&self) {
+        self.from_cache.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn switched(&self, kind: &str) {
+    pub(super) fn record_switch(&self, kind: &str) {
         self.kind.store(Arc::new(kind.to_owned()));
         self.switches.fetch_add(1, Ordering::Relaxed);
-        self.answered();
+        self.record_success();
     }
 
     /// Returns the `lookup.type` of the current source.
@@ -63,18 +63,18 @@ impl LookupProgress {
     }
 
     /// Returns the number of failed lookups since the last success.
-    pub fn failures_in_a_row(&self) -> u32 {
-        self.in_a_row.load(Ordering::Relaxed)
+    pub fn consecutive_failures(&self) -> u32 {
+        self.consecutive_failures.load(Ordering::Relaxed)
     }
 
     /// Returns whether one of the last twelve lookups succeeded.
     pub fn is_healthy(&self) -> bool {
-        self.failures_in_a_row() < UNHEALTHY_AFTER
+        self.consecutive_failures() < UNHEALTHY_THRESHOLD
     }
 
     /// Returns whether the current list is the cached one, because no lookup has succeeded since startup.
-    pub fn is_from_kept_list(&self) -> bool {
-        self.from_kept.load(Ordering::Relaxed)
+    pub fn is_from_cache(&self) -> bool {
+        self.from_cache.load(Ordering::Relaxed)
     }
 
     /// Returns how often an operator has switched the source.

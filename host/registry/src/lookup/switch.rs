@@ -11,11 +11,11 @@ use tokio::sync::{mpsc, oneshot};
 
 /// Commands that may wait while one runs. Further ones are refused, so that concurrent operators notice each
 /// other.
-const WAITING: usize = 1;
+const QUEUE_CAPACITY: usize = 1;
 /// Timeout for creating a new source and getting its first response.
-pub(super) const MOST: Duration = Duration::from_secs(20);
+pub(super) const SWITCH_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for a command. Covers a queued command before it and a lookup in progress.
-const COMMAND_MOST: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Error returned when the lookup cannot be switched.
 #[derive(Debug, thiserror::Error)]
@@ -34,14 +34,14 @@ pub enum SwitchError {
     Plugins(#[from] PluginsError),
     /// The settings name another lookup, which the next start would use.
     #[error(
-        "lookup.type is {written:?} in the settings; set it to {asked:?} first, so that a restart \
+        "lookup.type is {configured:?} in the settings; set it to {requested:?} first, so that a restart \
          finds the same members"
     )]
-    NotWritten {
+    NotConfigured {
         /// The requested lookup.
-        asked: String,
+        requested: String,
         /// The lookup in the settings.
-        written: String,
+        configured: String,
     },
     /// A cluster member shares data with others and cannot become standalone.
     #[error("a running cluster member cannot become standalone")]
@@ -51,7 +51,7 @@ pub enum SwitchError {
     Lookup(#[from] LookupError),
     /// The new source failed.
     #[error("lookup {kind}: {reason}; keeping the members found by {running}")]
-    NoAnswer {
+    SourceFailed {
         /// The requested lookup.
         kind: String,
         /// The source's error.
@@ -61,7 +61,7 @@ pub enum SwitchError {
     },
     /// The new source returned no members.
     #[error("lookup {kind} returned no members")]
-    Nobody {
+    EmptyList {
         /// The requested lookup.
         kind: String,
     },
@@ -70,7 +70,7 @@ pub enum SwitchError {
         "lookup {kind} returned other members, but this node was started standalone; set \
          cluster.secret and restart it"
     )]
-    Alone {
+    NotClustered {
         /// The lookup.
         kind: String,
     },
@@ -91,7 +91,7 @@ pub enum SwitchError {
 /// Handle to the lookup task. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct LookupHandle {
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<SwitchCommand>,
     progress: Arc<LookupProgress>,
 }
 
@@ -103,15 +103,15 @@ impl LookupHandle {
     /// Returns a [`SwitchError`], and the previous lookup stays in use. After [`SwitchError::TimedOut`] of a
     /// command that was still queued, the outcome is unknown.
     pub async fn switch(&self, kind: &str) -> Result<(), SwitchError> {
-        let (reply, answer) = oneshot::channel();
-        let command = Command { kind: kind.to_owned(), reply };
+        let (reply, response) = oneshot::channel();
+        let command = SwitchCommand { kind: kind.to_owned(), reply };
         self.commands.try_send(command).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => SwitchError::Busy,
             mpsc::error::TrySendError::Closed(_) => SwitchError::Stopping,
         })?;
-        match tokio::time::timeout(COMMAND_MOST, answer).await {
-            Ok(answered) => answered.unwrap_or(Err(SwitchError::Stopping)),
-            Err(_) => Err(SwitchError::TimedOut { after: COMMAND_MOST }),
+        match tokio::time::timeout(COMMAND_TIMEOUT, response).await {
+            Ok(result) => result.unwrap_or(Err(SwitchError::Stopping)),
+            Err(_) => Err(SwitchError::TimedOut { after: COMMAND_TIMEOUT }),
         }
     }
 
@@ -123,29 +123,29 @@ impl LookupHandle {
 
 /// A request to switch the lookup.
 #[derive(Debug)]
-pub(super) struct Command {
+pub(super) struct SwitchCommand {
     kind: String,
     reply: oneshot::Sender<Result<(), SwitchError>>,
 }
 
-impl Command {
+impl SwitchCommand {
     pub(super) fn kind(&self) -> &str {
         &self.kind
     }
 
-    pub(super) fn answer(self, answer: Result<(), SwitchError>) {
+    pub(super) fn respond(self, result: Result<(), SwitchError>) {
         // The caller may have gone.
-        let _ = self.reply.send(answer);
+        let _ = self.reply.send(result);
     }
 }
 
 /// The queue of switch commands.
 #[derive(Debug)]
-pub(super) struct Commands(mpsc::Receiver<Command>);
+pub(super) struct SwitchCommands(mpsc::Receiver<SwitchCommand>);
 
-impl Commands {
+impl SwitchCommands {
     /// Returns the next command whose caller is still waiting.
-    pub(super) async fn next(&mut self) -> Command {
+    pub(super) async fn next(&mut self) -> SwitchCommand {
         loop {
             match self.0.recv().await {
                 Some(command) if command.reply.is_closed() => {}
@@ -156,7 +156,7 @@ impl Commands {
     }
 }
 
-pub(super) fn channel(progress: Arc<LookupProgress>) -> (LookupHandle, Commands) {
-    let (commands, queue) = mpsc::channel(WAITING);
-    (LookupHandle { commands, progress }, Commands(queue))
+pub(super) fn channel(progress: Arc<LookupProgress>) -> (LookupHandle, SwitchCommands) {
+    let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
+    (LookupHandle { commands, progress }, SwitchCommands(queue))
 }

@@ -1,7 +1,7 @@
 //! Serialises edits of a service that are checked against a limit before they are proposed.
 
 use muster_core::ServiceKey;
-use muster_core::ids::Prehashed;
+use muster_core::ids::PassThroughHasher;
 use std::hash::{BuildHasher, BuildHasherDefault};
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -13,7 +13,7 @@ pub(super) struct EditLocks([Mutex<()>; STRIPES]);
 
 impl EditLocks {
     pub(super) async fn lock(&self, service: &ServiceKey) -> MutexGuard<'_, ()> {
-        let hash = BuildHasherDefault::<Prehashed>::default().hash_one(service);
+        let hash = BuildHasherDefault::<PassThroughHasher>::default().hash_one(service);
         self.0[(hash % STRIPES as u64) as usize].lock().await
     }
 }

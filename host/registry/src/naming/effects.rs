@@ -1,11 +1,11 @@
 //! Dispatches effects to their executors. Nothing here waits; each queue has its own overflow policy.
 
-use super::Published;
-use crate::agreed::Agreed;
-use crate::grants::Grants;
+use super::PublishedServices;
+use crate::agreed::DesiredPlugins;
+use crate::grants::PluginGrants;
 use arc_swap::ArcSwap;
-use muster_cluster::Links;
-use muster_core::audit::Altered;
+use muster_cluster::MemberLinks;
+use muster_core::audit::ResourceChange;
 use muster_core::cluster::NodeId;
 use muster_core::naming::{Effect, ProbeJob, ServiceSnapshot, Subscription};
 use muster_core::persist::Command;
@@ -21,12 +21,12 @@ pub trait Pusher: Send + Sync {
     fn push(&self, since: Millis, snapshot: Arc<ServiceSnapshot>, to: Vec<Arc<Subscription>>);
 
     /// Called when a service gets its first instance or loses its last.
-    fn existence(&self, _service: &ServiceKey, _exists: bool) {}
+    fn existence_changed(&self, _service: &ServiceKey, _exists: bool) {}
 }
 
 /// A request for second opinions on a target.
 #[derive(Debug)]
-pub struct Ask {
+pub struct OpinionRequest {
     /// The probe.
     pub job: Box<ProbeJob>,
     /// The members to ask.
@@ -39,59 +39,59 @@ pub struct Proposal {
     /// The write.
     pub command: Command,
     /// The health transitions that it causes.
-    pub turned: Vec<Altered>,
+    pub transitions: Vec<ResourceChange>,
 }
 
 /// The destinations of effects.
-pub struct Executors {
+pub struct EffectExecutors {
     /// The snapshots that readers see.
-    pub published: Arc<Published>,
+    pub published: Arc<PublishedServices>,
     /// The effective switches.
     pub switches: Arc<ArcSwap<Switches>>,
     /// The cluster's desired state of plugins.
-    pub agreed: Agreed,
+    pub desired: DesiredPlugins,
     /// Grants of plugins; `None` on a node without plugins.
-    pub grants: Option<Grants>,
+    pub grants: Option<PluginGrants>,
     /// Each pusher is offered every push and takes the subscribers of its protocol.
     pub pushers: Vec<Arc<dyn Pusher>>,
     /// Probes. The queue holds the maximum number of concurrent probes, so it is never full.
     pub probes: mpsc::Sender<Box<ProbeJob>>,
     /// Connections to other members; `None` on a standalone node.
-    pub links: Option<Links>,
+    pub links: Option<MemberLinks>,
     /// Requests for second opinions. Dropped when the queue is full; the naming state retries.
-    pub asks: mpsc::Sender<Ask>,
+    pub opinion_requests: mpsc::Sender<OpinionRequest>,
     /// Durable writes. Dropped when the queue is full; the naming state retries.
     pub proposals: mpsc::Sender<Proposal>,
 }
 
-impl std::fmt::Debug for Executors {
+impl std::fmt::Debug for EffectExecutors {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Executors").finish_non_exhaustive()
     }
 }
 
-impl Executors {
+impl EffectExecutors {
     /// Executes effects in order.
-    pub(super) fn carry_out(&self, effects: Vec<Effect>) {
+    pub(super) fn execute(&self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
                 Effect::Publish(snapshot) => {
                     let (key, exists) = (snapshot.key.clone(), !snapshot.instances.is_empty());
                     let existed = self.published.publish(snapshot);
-                    self.tell(&key, existed, exists);
+                    self.notify_existence(&key, existed, exists);
                 }
                 Effect::Unpublish(key) => {
                     let existed = self.published.remove(&key);
-                    self.tell(&key, existed, false);
+                    self.notify_existence(&key, existed, false);
                 }
                 Effect::Switches(switches) => self.switches.store(switches),
-                Effect::Plugin(kind, name, wanted) => {
+                Effect::Plugin(kind, name, expected) => {
                     if let Some(grants) = &self.grants {
-                        grants.agreed(kind, &name, &wanted.granted);
+                        grants.apply_cluster_grants(kind, &name, &expected.grants);
                     }
-                    self.agreed.put((kind, name), *wanted);
+                    self.desired.put((kind, name), *expected);
                 }
-                Effect::Labels(labels) => self.agreed.label(labels),
+                Effect::Labels(labels) => self.desired.set_labels(labels),
                 Effect::Push { since, snapshot, to } => {
                     self.pushers.iter().for_each(|pusher| pusher.push(since, snapshot.clone(), to.clone()));
                 }
@@ -100,19 +100,19 @@ impl Executors {
                         links.send(to, message);
                     }
                 }
-                Effect::Loaded => self.links.iter().for_each(Links::loaded),
+                Effect::Loaded => self.links.iter().for_each(MemberLinks::notify_loaded),
                 Effect::Probe(job) => {
                     if self.probes.try_send(job).is_err() {
                         tracing::error!("probe not started: the queue is full or closed");
                     }
                 }
-                Effect::Ask { job, members } => {
-                    if self.asks.try_send(Ask { job, members }).is_err() {
+                Effect::RequestOpinions { job, members } => {
+                    if self.opinion_requests.try_send(OpinionRequest { job, members }).is_err() {
                         tracing::warn!("too many pending second opinions; postponing one");
                     }
                 }
-                Effect::Propose { command, turned } => {
-                    if self.proposals.try_send(Proposal { command, turned }).is_err() {
+                Effect::Propose { command, transitions } => {
+                    if self.proposals.try_send(Proposal { command, transitions }).is_err() {
                         tracing::warn!("too many pending durable writes; postponing one");
                     }
                 }
@@ -120,9 +120,9 @@ impl Executors {
         }
     }
 
-    fn tell(&self, service: &ServiceKey, existed: bool, exists: bool) {
+    fn notify_existence(&self, service: &ServiceKey, existed: bool, exists: bool) {
         if existed != exists {
-            self.pushers.iter().for_each(|pusher| pusher.existence(service, exists));
+            self.pushers.iter().for_each(|pusher| pusher.existence_changed(service, exists));
         }
     }
 }

@@ -1,16 +1,17 @@
 //! The handle through which front ends and executors use the naming state.
 
-use super::desk::{Step, Work};
 use super::edit_locks::EditLocks;
-use super::{Published, Requests};
+use super::executor::{NamingWork, QueuedStep};
+use super::{NamingSender, PublishedServices};
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use muster_base::histogram::DurationHistogram;
 use muster_core::naming::{
-    Beat, BeatReply, DeleteServiceError, Naming, QuotaExceeded, RegisterError, Report, Subscription, TargetId,
+    DeleteServiceError, Heartbeat, HeartbeatReply, Naming, ProbeReport, QuotaExceeded, RegisterError,
+    Subscription, TargetId,
 };
 use muster_core::persist::outcome::{CommandOutcome, CreateOutcome, DeleteOutcome};
-use muster_core::persist::{Command, HealthFlip, MetadataEdit};
+use muster_core::persist::{Command, HealthTransition, MetadataEdit};
 use muster_core::service::{ClusterSettings, ServiceMetadata};
 use muster_core::switches::{SwitchError, Switches};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
@@ -20,34 +21,34 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Maximum wait for a slot in the queue before the node reports overload.
-const PATIENCE: Duration = Duration::from_secs(3);
+const ENQUEUE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bucket bounds for the lateness of health checks, in milliseconds.
 const LATENESS_BOUNDS: [u64; 9] = [1, 5, 10, 20, 50, 100, 200, 500, 1_000];
 
-struct Call<F, T> {
+struct InlineCall<F, T> {
     work: Option<F>,
     result: Option<T>,
 }
 
-impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> Work for Call<F, T> {
+impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> NamingWork for InlineCall<F, T> {
     fn run(&mut self, naming: &mut Naming, now: Millis) {
         self.result = self.work.take().map(|work| work(naming, now));
     }
 }
 
-struct Waiting<F, T> {
-    call: Call<F, T>,
+struct QueuedCall<F, T> {
+    call: InlineCall<F, T>,
     reply: oneshot::Sender<T>,
 }
 
-impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> Work for Waiting<F, T> {
+impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> NamingWork for QueuedCall<F, T> {
     fn run(&mut self, naming: &mut Naming, now: Millis) {
         self.call.run(naming, now);
     }
 }
 
-impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> Step for Waiting<F, T> {
-    fn answer(self: Box<Self>) {
+impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> QueuedStep for QueuedCall<F, T> {
+    fn respond(self: Box<Self>) {
         if let Some(result) = self.call.result {
             // The caller may have gone.
             let _ = self.reply.send(result);
@@ -98,9 +99,9 @@ impl From<QuotaExceeded> for WriteError {
 /// Handle to the naming state. Cheap to clone.
 #[derive(Clone)]
 pub struct NamingHandle {
-    requests: Requests,
+    requests: NamingSender,
     store: Store,
-    published: Arc<Published>,
+    published: Arc<PublishedServices>,
     switches: Arc<ArcSwap<Switches>>,
     check_lateness: DurationHistogram,
     edit_locks: Arc<EditLocks>,
@@ -115,9 +116,9 @@ impl std::fmt::Debug for NamingHandle {
 impl NamingHandle {
     /// Creates a handle.
     pub fn new(
-        requests: Requests,
+        requests: NamingSender,
         store: Store,
-        published: Arc<Published>,
+        published: Arc<PublishedServices>,
         switches: Arc<ArcSwap<Switches>>,
     ) -> Self {
         let check_lateness = DurationHistogram::new(LATENESS_BOUNDS.map(Duration::from_millis));
@@ -130,7 +131,7 @@ impl NamingHandle {
     }
 
     /// Returns the published snapshots.
-    pub fn published(&self) -> &Arc<Published> {
+    pub fn published(&self) -> &Arc<PublishedServices> {
         &self.published
     }
 
@@ -148,34 +149,34 @@ impl NamingHandle {
         T: Send + 'static,
         F: FnOnce(&mut Naming, Millis) -> T + Send + 'static,
     {
-        let mut call = Call { work: Some(work), result: None };
-        self.requests.run(&mut call);
+        let mut call = InlineCall { work: Some(work), result: None };
+        self.requests.try_run(&mut call);
         if let Some(result) = call.result {
             return Ok(result);
         }
-        let (reply, answer) = oneshot::channel();
-        let call = Box::new(Waiting { call, reply });
+        let (reply, response) = oneshot::channel();
+        let call = Box::new(QueuedCall { call, reply });
         match self.requests.queue.try_reserve() {
-            Ok(room) => room.send(call),
-            Err(_) => self.wait_for_room().await?.send(call),
+            Ok(permit) => permit.send(call),
+            Err(_) => self.reserve_slot().await?.send(call),
         }
-        answer.await.map_err(|_| NamingError::Stopped)
+        response.await.map_err(|_| NamingError::Stopped)
     }
 
     /// Runs `work` inline, or returns `None` without running it if it would have to wait.
-    fn at_once<T, F>(&self, work: F) -> Option<T>
+    fn try_step<T, F>(&self, work: F) -> Option<T>
     where
         T: Send,
         F: FnOnce(&mut Naming, Millis) -> T + Send,
     {
-        let mut call = Call { work: Some(work), result: None };
-        self.requests.run(&mut call);
+        let mut call = InlineCall { work: Some(work), result: None };
+        self.requests.try_run(&mut call);
         call.result
     }
 
-    async fn wait_for_room(&self) -> Result<tokio::sync::mpsc::Permit<'_, Box<dyn Step>>, NamingError> {
-        let room = tokio::time::timeout(PATIENCE, self.requests.queue.reserve()).await;
-        room.map_err(|_| NamingError::Overloaded)?.map_err(|_| NamingError::Stopped)
+    async fn reserve_slot(&self) -> Result<tokio::sync::mpsc::Permit<'_, Box<dyn QueuedStep>>, NamingError> {
+        let permit = tokio::time::timeout(ENQUEUE_TIMEOUT, self.requests.queue.reserve()).await;
+        permit.map_err(|_| NamingError::Overloaded)?.map_err(|_| NamingError::Stopped)
     }
 
     /// Commits a write and waits until this node's readers see it.
@@ -218,14 +219,14 @@ impl NamingHandle {
     }
 
     /// Registers an ephemeral instance inline, or returns `None` if that would have to wait.
-    pub fn register_at_once(
+    pub fn try_register(
         &self,
         address: &str,
         service: &ServiceKey,
         instance: Instance,
     ) -> Option<Result<(), WriteError>> {
         let client = ClientId::address(&instance.ip, instance.port, true);
-        let registered = self.at_once(|naming, now| {
+        let registered = self.try_step(|naming, now| {
             naming.register_from(now, Some(address), &client, service, vec![instance])
         })?;
         Some(registered.map_err(WriteError::from))
@@ -254,20 +255,20 @@ impl NamingHandle {
         &self,
         address: Option<String>,
         service: ServiceKey,
-        beat: Beat,
-    ) -> Result<BeatReply, WriteError> {
+        beat: Heartbeat,
+    ) -> Result<HeartbeatReply, WriteError> {
         Ok(self.step(move |naming, now| naming.beat_from(now, address.as_deref(), &service, beat)).await??)
     }
 
     /// Handles a heartbeat inline, or returns `None` if that would have to wait.
-    pub fn beat_at_once(
+    pub fn try_beat(
         &self,
         address: Option<&str>,
         service: &ServiceKey,
-        beat: Beat,
-    ) -> Option<Result<BeatReply, WriteError>> {
-        let taken = self.at_once(|naming, now| naming.beat_from(now, address, service, beat))?;
-        Some(taken.map_err(WriteError::from))
+        beat: Heartbeat,
+    ) -> Option<Result<HeartbeatReply, WriteError>> {
+        let result = self.try_step(|naming, now| naming.beat_from(now, address, service, beat))?;
+        Some(result.map_err(WriteError::from))
     }
 
     /// Remembers a subscriber that polls, unless `address` has reached its quota. The rules log that, and the client still sees
@@ -280,8 +281,8 @@ impl NamingHandle {
     }
 
     /// Adds a subscription inline, or returns `false` if that would have to wait.
-    pub fn subscribe_at_once(&self, address: &str, subscription: Subscription) -> bool {
-        self.at_once(|naming, now| naming.subscribe_from(now, Some(address), subscription)).is_some()
+    pub fn try_subscribe(&self, address: &str, subscription: Subscription) -> bool {
+        self.try_step(|naming, now| naming.subscribe_from(now, Some(address), subscription)).is_some()
     }
 
     /// Returns whether the service exists.
@@ -339,8 +340,8 @@ impl NamingHandle {
         cluster: String,
         host: ArcStr,
     ) -> Result<(), WriteError> {
-        let judged = self.step(move |naming, _| naming.admit_target(&service, &cluster, &host)).await?;
-        Ok(judged.map_err(RegisterError::from)?)
+        let admitted = self.step(move |naming, _| naming.admit_target(&service, &cluster, &host)).await?;
+        Ok(admitted.map_err(RegisterError::from)?)
     }
 
     /// Replaces the settings of a service cluster.
@@ -415,29 +416,29 @@ impl NamingHandle {
         port: u16,
         healthy: bool,
     ) -> Result<(), WriteError> {
-        let flips = vec![HealthFlip { service, address: format!("{ip}:{port}"), healthy }];
-        self.propose(Command::SetHealth { flips }).await
+        let flips = vec![HealthTransition { service, address: format!("{ip}:{port}"), healthy }];
+        self.propose(Command::SetHealth { transitions: flips }).await
     }
 
     /// Sets a switch, on this node only if `is_local` (N181). An unknown entry changes nothing (N180).
-    pub async fn set_switch(&self, entry: String, value: String, here_only: bool) -> Result<(), WriteError> {
+    pub async fn set_switch(&self, entry: String, value: String, is_local: bool) -> Result<(), WriteError> {
         let mut switches = Switches::clone(&self.switches());
         if !switches.set(&entry, &value)? {
             return Ok(());
         }
-        if here_only {
+        if is_local {
             return Ok(self.step(move |naming, now| naming.override_switches(now, switches)).await?);
         }
         self.propose(Command::SetSwitch { entry, value }).await
     }
 
     /// Reports the result of a probe.
-    pub async fn probed(&self, id: TargetId, report: Report) -> Result<(), NamingError> {
-        self.step(move |naming, now| naming.probed(now, id, report)).await
+    pub async fn complete_probe(&self, id: TargetId, report: ProbeReport) -> Result<(), NamingError> {
+        self.step(move |naming, now| naming.complete_probe(now, id, report)).await
     }
 
     /// Commits a write without waiting for readers to see it.
-    pub(crate) async fn carry_out<O: CommandOutcome>(&self, command: Command) -> Result<O, ProposeError> {
+    pub(crate) async fn propose_raw<O: CommandOutcome>(&self, command: Command) -> Result<O, ProposeError> {
         self.store.execute(command).await
     }
 }

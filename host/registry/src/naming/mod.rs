@@ -3,50 +3,54 @@
 //! Requests and committed writes go in, and effects come out. Snapshots are published before the caller gets
 //! its response.
 
-mod desk;
 mod edit_locks;
 mod effects;
+mod executor;
 mod handle;
 mod published;
-mod rules;
+mod replication;
 mod sorted_keys;
 
-pub use desk::Requests;
-pub use effects::{Ask, Executors, Proposal, Pusher};
+pub use effects::{EffectExecutors, OpinionRequest, Proposal, Pusher};
+pub use executor::NamingSender;
 pub use handle::{NamingError, NamingHandle, WriteError};
-pub use published::{Published, PublishedService};
+pub use published::{PublishedService, PublishedServices};
 pub(crate) use sorted_keys::SortedKeys;
 
-use desk::{Desk, QUEUE, State, Step};
+use executor::{ExecutorState, NamingExecutor, QUEUE_CAPACITY, QueuedStep};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskError, Tasks};
 use muster_core::naming::Naming;
-use muster_raft::{Committed, InitialRows, OpenError};
+use muster_raft::{CommittedChanges, InitialRows, OpenError};
 use std::future::poll_fn;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 /// The loop's receivers, created before the store is opened.
-pub struct Inbox {
-    requests: mpsc::Receiver<Box<dyn Step>>,
-    committed: mpsc::Receiver<Committed>,
-    desk: Arc<Desk>,
+pub struct NamingInbox {
+    requests: mpsc::Receiver<Box<dyn QueuedStep>>,
+    committed: mpsc::Receiver<CommittedChanges>,
+    executor: Arc<NamingExecutor>,
 }
 
-impl std::fmt::Debug for Inbox {
+impl std::fmt::Debug for NamingInbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Inbox").finish_non_exhaustive()
     }
 }
 
 /// Creates the senders for requests and for committed writes, and the loop's receivers.
-pub fn queues() -> (Requests, mpsc::Sender<Committed>, Inbox) {
-    let (queue, requests) = mpsc::channel(QUEUE);
+pub fn queues() -> (NamingSender, mpsc::Sender<CommittedChanges>, NamingInbox) {
+    let (queue, requests) = mpsc::channel(QUEUE_CAPACITY);
     // A full queue blocks the store, so a write is acknowledged only once the loop can see it.
-    let (commit, committed) = mpsc::channel(QUEUE);
-    let desk = Arc::new(Desk::default());
-    (Requests { queue, desk: Arc::clone(&desk) }, commit, Inbox { requests, committed, desk })
+    let (commit, committed) = mpsc::channel(QUEUE_CAPACITY);
+    let executor = Arc::new(NamingExecutor::default());
+    (
+        NamingSender { queue, executor: Arc::clone(&executor) },
+        commit,
+        NamingInbox { requests, committed, executor },
+    )
 }
 
 /// Loads the stored rows and starts the loop, which ends once it is stopped and its queue is empty.
@@ -58,41 +62,48 @@ pub async fn start(
     clock: Clock,
     mut naming: Naming,
     mut rows: InitialRows,
-    inbox: Inbox,
-    executors: Executors,
+    inbox: NamingInbox,
+    executors: EffectExecutors,
 ) -> Result<(), OpenError> {
-    while let Some(portion) = rows.next().await? {
+    while let Some(batch) = rows.next().await? {
         // Read the clock for each batch: a million rows take seconds, and first probes are scheduled from
         // here.
         let now = clock.now();
-        portion.into_iter().for_each(|change| naming.committed(now, change));
+        batch.into_iter().for_each(|change| naming.apply_committed(now, change));
     }
     // The first tick schedules housekeeping.
     naming.tick(clock.now());
-    let Inbox { requests, committed, desk } = inbox;
-    let mut state =
-        State { naming, clock: clock.clone(), executors, requests, committed, until: None, dated: None };
-    state.turn(|_, _| ());
+    let NamingInbox { requests, committed, executor } = inbox;
+    let mut state = ExecutorState {
+        naming,
+        clock: clock.clone(),
+        executors,
+        requests,
+        committed,
+        sleep_until: None,
+        wall_time_set_at: None,
+    };
+    state.run_iteration(|_, _| ());
     tasks.spawn("naming", |stop| async move {
-        desk.open(state)?;
-        let ended = run(&desk, &clock, &stop).await;
-        desk.end();
-        ended
+        executor.open(state)?;
+        let result = run(&executor, &clock, &stop).await;
+        executor.finish();
+        result
     });
     Ok(())
 }
 
-async fn run(desk: &Desk, clock: &Clock, stop: &CancellationToken) -> Result<(), TaskError> {
+async fn run(executor: &NamingExecutor, clock: &Clock, stop: &CancellationToken) -> Result<(), TaskError> {
     loop {
-        let until = desk.until()?;
+        let until = executor.next_wakeup()?;
         tokio::select! {
             biased;
-            more = poll_fn(|cx| desk.poll(cx)) => if !more? {
+            more = poll_fn(|cx| executor.poll(cx)) => if !more? {
                 return Ok(());
             },
-            () = clock.reach(until) => desk.tick()?,
-            () = desk.sooner() => {}
-            () = stop.cancelled() => if desk.close()? {
+            () = clock.sleep_until(until) => executor.tick()?,
+            () = executor.reschedule() => {}
+            () = stop.cancelled() => if executor.close()? {
                 return Ok(());
             },
         }

@@ -2,10 +2,10 @@
 //! state.
 
 use super::sorted_keys::SortedKeys;
-use crate::encoded::Encoded;
+use crate::encoded::EncodedLists;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
-use muster_core::ids::Prehashed;
+use muster_core::ids::PassThroughHasher;
 use muster_core::naming::ServiceSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
@@ -14,10 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// All services of this node.
 #[derive(Debug, Default)]
-pub struct Published {
-    services: DashMap<ServiceKey, Arc<PublishedService>, BuildHasherDefault<Prehashed>>,
+pub struct PublishedServices {
+    services: DashMap<ServiceKey, Arc<PublishedService>, BuildHasherDefault<PassThroughHasher>>,
     namespaces: Mutex<BTreeMap<String, NamespaceIndex>>,
-    changes: AtomicU64,
+    change_count: AtomicU64,
 }
 
 /// The services of one namespace, sorted by group and name. Cheap to clone.
@@ -33,17 +33,17 @@ pub struct PublishedService {
     /// The service.
     pub snapshot: Arc<ServiceSnapshot>,
     /// Its encoded lists.
-    pub lists: Encoded,
+    pub lists: EncodedLists,
 }
 
 impl PublishedService {
     /// Wraps a snapshot with an empty cache.
     pub fn new(snapshot: Arc<ServiceSnapshot>) -> Self {
-        Self { snapshot, lists: Encoded::default() }
+        Self { snapshot, lists: EncodedLists::default() }
     }
 }
 
-impl Published {
+impl PublishedServices {
     /// Returns the current snapshot of a service.
     pub fn get(&self, key: &ServiceKey) -> Option<Arc<PublishedService>> {
         self.services.get(key).map(|entry| entry.value().clone())
@@ -65,8 +65,8 @@ impl Published {
     }
 
     /// Returns a counter that increases with every change, for polling.
-    pub fn changes(&self) -> u64 {
-        self.changes.load(Ordering::Acquire)
+    pub fn change_count(&self) -> u64 {
+        self.change_count.load(Ordering::Acquire)
     }
 
     /// Returns the number of services.
@@ -82,21 +82,21 @@ impl Published {
     /// Returns whether the service had instances before.
     pub(crate) fn publish(&self, snapshot: Arc<ServiceSnapshot>) -> bool {
         let (key, has_instances) = (snapshot.key.clone(), !snapshot.instances.is_empty());
-        let former = self.services.insert(key.clone(), Arc::new(PublishedService::new(snapshot)));
-        let had_instances = former.map(|former| !former.snapshot.instances.is_empty());
+        let previous = self.services.insert(key.clone(), Arc::new(PublishedService::new(snapshot)));
+        let had_instances = previous.map(|previous| !previous.snapshot.instances.is_empty());
         if had_instances != Some(has_instances) {
             self.update_index(&key, true, has_instances);
         }
-        self.changes.fetch_add(1, Ordering::Release);
+        self.change_count.fetch_add(1, Ordering::Release);
         had_instances == Some(true)
     }
 
     /// Returns whether the service had instances before.
     pub(super) fn remove(&self, key: &ServiceKey) -> bool {
         self.update_index(key, false, false);
-        let former = self.services.remove(key);
-        self.changes.fetch_add(1, Ordering::Release);
-        former.is_some_and(|(_, former)| !former.snapshot.instances.is_empty())
+        let previous = self.services.remove(key);
+        self.change_count.fetch_add(1, Ordering::Release);
+        previous.is_some_and(|(_, previous)| !previous.snapshot.instances.is_empty())
     }
 
     fn update_index(&self, key: &ServiceKey, exists: bool, has_instances: bool) {

@@ -9,17 +9,17 @@ pub(super) struct Ack {
 }
 
 #[derive(Deserialize)]
-struct Wire<'a> {
+struct AckJson<'a> {
     #[serde(borrow, rename = "type")]
     kind: std::borrow::Cow<'a, str>,
     #[serde(rename = "lastRefTime")]
-    key: Key,
+    key: AckKey,
 }
 
 /// The Java and Go clients send a string, the Node.js client a number.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Key {
+enum AckKey {
     Number(u64),
     Text(String),
 }
@@ -27,13 +27,13 @@ enum Key {
 impl Ack {
     /// Returns `None` for anything but a push acknowledgement.
     pub(super) fn parse(datagram: &[u8]) -> Option<Self> {
-        let wire: Wire<'_> = serde_json::from_slice(datagram).ok()?;
+        let wire: AckJson<'_> = serde_json::from_slice(datagram).ok()?;
         if wire.kind != "push-ack" {
             return None;
         }
         let key = match wire.key {
-            Key::Number(number) => number,
-            Key::Text(text) => text.trim().parse().ok()?,
+            AckKey::Number(number) => number,
+            AckKey::Text(text) => text.trim().parse().ok()?,
         };
         Some(Self { key })
     }

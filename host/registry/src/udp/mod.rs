@@ -6,12 +6,12 @@
 mod ack;
 mod packet;
 mod pending;
-mod waiting;
+mod queue;
 
-use crate::encoded::Hosts;
-use crate::encoded::Which;
-use crate::filters::{TOGETHER, Who};
-use crate::lists::Lists;
+use crate::encoded::EncodedHosts;
+use crate::encoded::InstanceIndices;
+use crate::filters::{FILTER_BATCH_SIZE, SubscriberInfo};
+use crate::lists::ListBuilder;
 use crate::naming::Pusher;
 use ack::Ack;
 use arc_swap::ArcSwap;
@@ -21,9 +21,10 @@ use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::naming::{ServiceSnapshot, Subscription};
 use muster_core::switches::Switches;
 use muster_core::{Millis, ServiceKey};
-use muster_protocols::access::Guard;
+use muster_protocols::access::Authenticator;
 use packet::Packet;
-use pending::{Due, Pending};
+use pending::{PendingPackets, Timeout};
+pub(crate) use queue::{PushBatch, PushQueue};
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -35,13 +36,12 @@ use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-pub(crate) use waiting::{Turn, Turns};
 
 /// Fits the largest datagram; acknowledgements of `dump` packets carry data.
-const RECEIVE: usize = 65_536;
+const RECEIVE_BUFFER_BYTES: usize = 65_536;
 
 /// Maximum number of queued subscribers over all services. Further pushes are dropped.
-const MOST_WAITING: usize = 65_536;
+const MAX_QUEUED_SUBSCRIBERS: usize = 65_536;
 
 /// Options of [`UdpPush`].
 #[derive(Clone)]
@@ -51,11 +51,11 @@ pub struct UdpOptions {
     /// Maximum number of unacknowledged packets.
     pub max_pending: NonZeroUsize,
     /// Builds the lists.
-    pub lists: Lists,
+    pub lists: ListBuilder,
     /// The effective switches, for `cacheMillis`.
     pub switches: Arc<ArcSwap<Switches>>,
     /// Decides whether a subscriber may still be notified.
-    pub guard: Arc<dyn Guard>,
+    pub guard: Arc<dyn Authenticator>,
     /// The clock.
     pub clock: Clock,
 }
@@ -78,7 +78,7 @@ pub struct PushCounters {
 }
 
 #[derive(Debug, Default)]
-struct Counts {
+struct AtomicCounters {
     total: AtomicU64,
     succeeded: AtomicU64,
     failed: AtomicU64,
@@ -88,16 +88,16 @@ struct Counts {
 
 /// Sends pushes by UDP. Cheap to clone.
 #[derive(Clone)]
-pub struct UdpPush(Arc<Shared>);
+pub struct UdpPush(Arc<UdpPushInner>);
 
-struct Shared {
+struct UdpPushInner {
     socket: UdpSocket,
     options: UdpOptions,
-    turns: Turns,
-    pending: Mutex<Pending>,
+    queue: PushQueue,
+    pending: Mutex<PendingPackets>,
     resend: Notify,
     keys: AtomicU64,
-    counts: Counts,
+    counts: AtomicCounters,
 }
 
 impl std::fmt::Debug for UdpPush {
@@ -108,8 +108,8 @@ impl std::fmt::Debug for UdpPush {
 
 impl Pusher for UdpPush {
     fn push(&self, since: Millis, snapshot: Arc<ServiceSnapshot>, to: Vec<Arc<Subscription>>) {
-        let turned_away = self.0.turns.put(since, snapshot, to.into_iter().filter(|to| to.port > 0));
-        self.0.counts.failed.fetch_add(turned_away, Ordering::Relaxed);
+        let dropped = self.0.queue.put(since, snapshot, to.into_iter().filter(|to| to.port > 0));
+        self.0.counts.failed.fetch_add(dropped, Ordering::Relaxed);
     }
 }
 
@@ -122,15 +122,15 @@ impl UdpPush {
         let socket = UdpSocket::bind(address).await?;
         // Unique for packets in flight, also across a restart, and below 2^53 until the year 2255.
         let keys = AtomicU64::new(options.clock.date().0 * 1_000);
-        let pending = Mutex::new(Pending::new(options.max_pending.get(), options.ack_timeout));
-        Ok(Self(Arc::new(Shared {
+        let pending = Mutex::new(PendingPackets::new(options.max_pending.get(), options.ack_timeout));
+        Ok(Self(Arc::new(UdpPushInner {
             socket,
             options,
-            turns: Turns::new(MOST_WAITING),
+            queue: PushQueue::new(MAX_QUEUED_SUBSCRIBERS),
             pending,
             resend: Notify::new(),
             keys,
-            counts: Counts::default(),
+            counts: AtomicCounters::default(),
         })))
     }
 
@@ -165,26 +165,26 @@ impl UdpPush {
     }
 }
 
-impl Shared {
+impl UdpPushInner {
     async fn send_all(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
-        self.turns.each(stop, |turn| self.push_service(turn)).await;
+        self.queue.run(stop, |batch| self.push_service(batch)).await;
         Ok(())
     }
 
     /// Encodes once for all subscribers that get the same list.
-    async fn push_service(&self, Turn { snapshot, mut to, .. }: Turn) {
+    async fn push_service(&self, PushBatch { snapshot, mut to, .. }: PushBatch) {
         to.retain(|to| self.may_receive(to));
         let lists = &self.options.lists;
         let snapshot = lists.newest(snapshot);
-        let mut packets: HashMap<(ArcStr, Which), Arc<Packet>> = HashMap::new();
-        for some in to.chunks(TOGETHER) {
-            let who = some.iter().map(|to| {
+        let mut packets: HashMap<(ArcStr, InstanceIndices), Arc<Packet>> = HashMap::new();
+        for chunk in to.chunks(FILTER_BATCH_SIZE) {
+            let identities = chunk.iter().map(|to| {
                 let Subscription { ip, app, agent, clusters, .. } = &**to;
-                (&**clusters, Who { ip, app, agent })
+                (&**clusters, SubscriberInfo { ip, app, agent })
             });
-            let who: Vec<_> = who.collect();
-            for (to, which) in some.iter().zip(lists.which(&snapshot, &who).await) {
-                let key = (to.clusters.clone(), which);
+            let identities: Vec<_> = identities.collect();
+            for (to, selection) in chunk.iter().zip(lists.select_for(&snapshot, &identities).await) {
+                let key = (to.clusters.clone(), selection);
                 let packet = match packets.get(&key) {
                     Some(packet) => packet.clone(),
                     None => {
@@ -205,8 +205,8 @@ impl Shared {
             || self.options.guard.may_receive(to.login.as_deref(), address(), &(&to.service).into())
     }
 
-    fn packet(&self, service: &ServiceKey, clusters: &str, (hosts, protected): &Hosts) -> Arc<Packet> {
-        let head = crate::wire::Head {
+    fn packet(&self, service: &ServiceKey, clusters: &str, (hosts, protected): &EncodedHosts) -> Arc<Packet> {
+        let head = crate::wire::ServiceInfoHead {
             service,
             clusters,
             cache_millis: self.options.switches.load().default_push_cache_millis,
@@ -228,9 +228,9 @@ impl Shared {
         };
         let address = SocketAddr::new(ip.to_canonical(), to.port);
         // Track the packet first, since the acknowledgement may arrive before `send_to` returns.
-        let noted = lock(&self.pending).sent(Instant::now(), address, to, packet.clone());
-        self.counts.replaced.fetch_add(noted.replaced, Ordering::Relaxed);
-        self.counts.failed.fetch_add(noted.given_up, Ordering::Relaxed);
+        let tracked = lock(&self.pending).packets(Instant::now(), address, to, packet.clone());
+        self.counts.replaced.fetch_add(tracked.replaced, Ordering::Relaxed);
+        self.counts.failed.fetch_add(tracked.dropped, Ordering::Relaxed);
         self.resend.notify_one();
         if let Err(error) = self.transmit(&packet, address).await {
             tracing::debug!(client = %to.client, %service, %error, "failed to send a push");
@@ -249,7 +249,7 @@ impl Shared {
     }
 
     async fn listen(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
-        let mut buffer = vec![0; RECEIVE];
+        let mut buffer = vec![0; RECEIVE_BUFFER_BYTES];
         loop {
             let received = tokio::select! {
                 received = self.socket.recv_from(&mut buffer) => received,
@@ -293,11 +293,11 @@ impl Shared {
                 let due = lock(&self.pending).due(Instant::now());
                 match due {
                     None => break,
-                    Some(Due::GivenUp) => {
+                    Some(Timeout::Expired) => {
                         self.counts.failed.fetch_add(1, Ordering::Relaxed);
                     }
-                    Some(Due::Again(_, _, to)) if !self.may_receive(&to) => {}
-                    Some(Due::Again(address, packet, _)) => {
+                    Some(Timeout::Resend(_, _, to)) if !self.may_receive(&to) => {}
+                    Some(Timeout::Resend(address, packet, _)) => {
                         self.counts.resent.fetch_add(1, Ordering::Relaxed);
                         if let Err(error) = self.transmit(&packet, address).await {
                             tracing::debug!(%address, %error, "failed to resend a push");

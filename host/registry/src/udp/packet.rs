@@ -5,7 +5,7 @@ use flate2::write::GzEncoder;
 use std::io::Write;
 
 /// Length from which packets are compressed, in bytes. Source: Nacos `UdpPushService.compressIfNecessary`.
-const COMPRESS: usize = 1_024;
+const COMPRESSION_THRESHOLD: usize = 1_024;
 
 /// An encoded push and its acknowledgement key, shared by all recipients of a list.
 #[derive(Debug)]
@@ -19,7 +19,8 @@ impl Packet {
     /// is long.
     pub(super) fn new(key: u64, data: &[u8]) -> Self {
         let plain = plain(key, data);
-        let bytes = if plain.len() < COMPRESS { plain } else { compressed(&plain).unwrap_or(plain) };
+        let bytes =
+            if plain.len() < COMPRESSION_THRESHOLD { plain } else { compressed(&plain).unwrap_or(plain) };
         Self { key, bytes }
     }
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::filters::Filters;
+use crate::filters::PushFilters;
 use muster_core::naming::Protection;
 use muster_core::{ClientId, Instance, Millis};
 use serde_json::Value;
@@ -29,22 +29,22 @@ pub(super) fn subscription(name: &str, port: u16) -> Arc<Subscription> {
 }
 
 const ACK_TIMEOUT: Duration = Duration::from_millis(150);
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-struct Setup {
+struct Fixture {
     push: UdpPush,
     tasks: Tasks,
     client: UdpSocket,
 }
 
-impl Setup {
+impl Fixture {
     async fn new() -> Self {
         let options = UdpOptions {
             ack_timeout: ACK_TIMEOUT,
             max_pending: NonZeroUsize::new(100).unwrap(),
-            lists: Lists::new(Arc::default(), Filters::default(), Protection::Nacos),
+            lists: ListBuilder::new(Arc::default(), PushFilters::default(), Protection::Nacos),
             switches: Arc::default(),
-            guard: Arc::new(muster_protocols::access::Everybody),
+            guard: Arc::new(muster_protocols::access::AllowAll),
             clock: Clock::starting_at(Millis(1_700_000_000_000)),
         };
         let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -60,20 +60,20 @@ impl Setup {
     }
 
     async fn receive(&self) -> (Vec<u8>, SocketAddr) {
-        let mut buffer = vec![0; RECEIVE];
-        let received = tokio::time::timeout(PATIENCE, self.client.recv_from(&mut buffer)).await;
+        let mut buffer = vec![0; RECEIVE_BUFFER_BYTES];
+        let received = tokio::time::timeout(TIMEOUT, self.client.recv_from(&mut buffer)).await;
         let (length, from) = received.unwrap().unwrap();
         buffer.truncate(length);
         (buffer, from)
     }
 
-    async fn reach(&self, wanted: impl Fn(PushCounters) -> bool) {
+    async fn wait_for(&self, expected: impl Fn(PushCounters) -> bool) {
         let reached = async {
-            while !wanted(self.push.counters()) {
+            while !expected(self.push.counters()) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        assert!(tokio::time::timeout(PATIENCE, reached).await.is_ok(), "{:?}", self.push.counters());
+        assert!(tokio::time::timeout(TIMEOUT, reached).await.is_ok(), "{:?}", self.push.counters());
     }
 }
 
@@ -83,7 +83,7 @@ fn json(datagram: &[u8]) -> Value {
 
 #[tokio::test]
 async fn n194_n195_n197_a_change_is_pushed_with_the_grouped_name_and_a_small_key() {
-    let setup = Setup::new().await;
+    let setup = Fixture::new().await;
     setup.push(1);
     let packet = json(&setup.receive().await.0);
     assert_eq!(packet["type"], "dom");
@@ -97,14 +97,14 @@ async fn n194_n195_n197_a_change_is_pushed_with_the_grouped_name_and_a_small_key
 #[tokio::test]
 async fn n198_n199_an_acknowledgement_as_text_or_number_stops_the_resend() {
     for text in [true, false] {
-        let setup = Setup::new().await;
+        let setup = Fixture::new().await;
         setup.push(1);
         let (packet, from) = setup.receive().await;
         let key = &json(&packet)["lastRefTime"];
         let key = if text { Value::from(key.to_string()) } else { key.clone() };
         let ack = serde_json::json!({"type": "push-ack", "lastRefTime": key, "data": ""}).to_string();
         setup.client.send_to(ack.as_bytes(), from).await.unwrap();
-        setup.reach(|counters| counters.succeeded == 1 && counters.pending == 0).await;
+        setup.wait_for(|counters| counters.succeeded == 1 && counters.pending == 0).await;
         let silence = tokio::time::timeout(2 * ACK_TIMEOUT, setup.client.recv_from(&mut [0; 8])).await;
         assert!(silence.is_err());
         assert_eq!(setup.push.counters(), PushCounters { total: 1, succeeded: 1, ..PushCounters::default() });
@@ -113,11 +113,11 @@ async fn n198_n199_an_acknowledgement_as_text_or_number_stops_the_resend() {
 
 #[tokio::test]
 async fn n200_without_an_acknowledgement_the_same_packet_comes_exactly_once_more() {
-    let setup = Setup::new().await;
+    let setup = Fixture::new().await;
     setup.push(1);
     let first = setup.receive().await.0;
     assert_eq!(setup.receive().await.0, first);
-    setup.reach(|counters| counters.failed == 1).await;
+    setup.wait_for(|counters| counters.failed == 1).await;
     let silence = tokio::time::timeout(2 * ACK_TIMEOUT, setup.client.recv_from(&mut [0; 8])).await;
     assert!(silence.is_err());
     let counters = PushCounters { total: 1, failed: 1, resent: 1, ..PushCounters::default() };
@@ -125,20 +125,20 @@ async fn n200_without_an_acknowledgement_the_same_packet_comes_exactly_once_more
 }
 
 #[tokio::test]
-async fn what_waits_is_sent_before_the_end() {
-    let setup = Setup::new().await;
+async fn queued_pushes_are_sent_at_shutdown() {
+    let setup = Fixture::new().await;
     setup.push(1);
-    setup.tasks.drain(Instant::now() + PATIENCE).await.unwrap();
+    setup.tasks.drain(Instant::now() + TIMEOUT).await.unwrap();
     assert_eq!(json(&setup.receive().await.0)["type"], "dom");
 }
 
 #[tokio::test]
-async fn a_subscriber_without_an_address_or_port_harms_nobody() {
-    let setup = Setup::new().await;
+async fn invalid_subscriber_does_not_affect_others() {
+    let setup = Fixture::new().await;
     let mut named = Subscription::clone(&subscription("orders", 7));
     named.ip = "not an address".into();
     setup.push.push(Millis(0), snapshot("orders", 1), vec![Arc::new(named), subscription("orders", 0)]);
-    setup.reach(|counters| counters.failed == 1).await;
+    setup.wait_for(|counters| counters.failed == 1).await;
     setup.push(2);
     assert_eq!(json(&setup.receive().await.0)["type"], "dom");
 }

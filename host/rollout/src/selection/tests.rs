@@ -1,23 +1,23 @@
 use super::*;
 use bytes::Bytes;
-use muster_core::rollout::Digests;
-use muster_trust::{self as trust, Unsigned};
+use muster_core::rollout::PluginDigests;
+use muster_trust::{self as trust, UnsignedPolicy};
 use std::fs;
 use tempfile::TempDir;
 
 const MANIFEST: &str = "[plugin]\nname = \"own\"\nkind = \"member-lookup\"\n";
 
-fn own() -> Identity {
+fn own() -> PluginIdentity {
     (PluginKind::MemberLookup, "own".into())
 }
 
 /// The directories and settings of a node.
-struct Node {
+struct TestNode {
     root: TempDir,
     settings: Settings,
 }
 
-impl Node {
+impl TestNode {
     fn new() -> Self {
         let (root, mut settings) = (tempfile::tempdir().unwrap(), Settings::default());
         fs::create_dir(root.path().join("F")).unwrap();
@@ -45,37 +45,39 @@ impl Node {
 
     /// Starts the node without compiling, and returns the bytes of the active version of `own`.
     fn start(&self) -> Result<Option<Bytes>, String> {
-        let selection = Selection::of(&self.settings).map_err(|error| self.message(&error))?;
-        let wasm = selection.components.iter().find(|one| one.manifest.plugin.name == "own");
-        let wasm = wasm.map(|one| one.wasm.clone());
-        selection.store().unwrap().save().unwrap();
+        let selection =
+            PluginSelection::from_settings(&self.settings).map_err(|error| self.message(&error))?;
+        let wasm = selection.components.iter().find(|item| item.manifest.plugin.name == "own");
+        let wasm = wasm.map(|item| item.wasm.clone());
+        selection.store_new_files().unwrap().save().unwrap();
         Ok(wasm)
     }
 
     fn warnings(&self) -> Vec<String> {
-        let selection = Selection::of(&self.settings).unwrap();
-        selection.passed_over.iter().map(|file| self.message(&file.error)).collect()
+        let selection = PluginSelection::from_settings(&self.settings).unwrap();
+        selection.skipped.iter().map(|file| self.message(&file.error)).collect()
     }
 
-    fn kept(&self) -> Kept {
-        Kept::load(&self.settings.node.data_dir).unwrap()
+    fn store(&self) -> PluginStore {
+        PluginStore::load(&self.settings.node.data_dir).unwrap()
     }
 
     /// Records a file as refused, as a running node would.
     fn refuse(&self, name: &str) {
-        let (package, mut kept) = (Package::of_file(&self.file(name)).unwrap(), self.kept());
-        kept.entry(&package.component.identity(), Origin::Folder).folder = Some(package.digests());
-        kept.save().unwrap();
+        let (package, mut store) = (PluginPackage::read(&self.file(name)).unwrap(), self.store());
+        store.entry(&package.component.identity(), VersionOrigin::Folder).directory_file =
+            Some(package.digests());
+        store.save().unwrap();
     }
 
     /// Records an unsigned version as installed over the API.
-    fn install(&mut self, wasm: &'static str) -> Digests {
-        self.settings.plugins.unsigned = Some(Unsigned::Warn);
+    fn install(&mut self, wasm: &'static str) -> PluginDigests {
+        self.settings.plugins.unsigned = Some(UnsignedPolicy::Warn);
         let files = trust::Package { wasm: wasm.into(), manifest: MANIFEST.into(), signature: None };
-        let mut kept = self.kept();
-        let digests = kept.store(&Package::new("own".into(), files).unwrap()).unwrap();
-        kept.entry(&own(), Origin::Installed).active = Some(digests.clone());
-        kept.save().unwrap();
+        let mut store = self.store();
+        let digests = store.store(&PluginPackage::new("own".into(), files).unwrap()).unwrap();
+        store.entry(&own(), VersionOrigin::Installed).active = Some(digests.clone());
+        store.save().unwrap();
         digests
     }
 }
@@ -85,16 +87,16 @@ fn runs(wasm: &'static str) -> Result<Option<Bytes>, String> {
 }
 
 #[test]
-fn an_installed_version_is_there_after_a_restart() {
-    let mut node = Node::new();
+fn installed_version_survives_a_restart() {
+    let mut node = TestNode::new();
     node.install("one");
     node.settings.lookup.kind = "own".into();
     assert_eq!(node.start(), runs("one"));
 }
 
 #[test]
-fn a_broken_or_missing_stored_file_is_an_error_that_names_it_and_the_fix() {
-    let mut node = Node::new();
+fn corrupt_or_missing_stored_file_error_names_file_and_fix() {
+    let mut node = TestNode::new();
     let digests = node.install("one");
     let stored = node.settings.node.data_dir.join("plugins");
     let file = stored.join(format!("{}.wasm", digests.component));
@@ -111,15 +113,15 @@ fn a_broken_or_missing_stored_file_is_an_error_that_names_it_and_the_fix() {
 
 #[test]
 fn an_installed_version_that_is_no_longer_trusted_stops_the_start() {
-    let mut node = Node::new();
+    let mut node = TestNode::new();
     node.install("one");
-    node.settings.plugins.unsigned = Some(Unsigned::Deny);
+    node.settings.plugins.unsigned = Some(UnsignedPolicy::Deny);
     assert!(node.start().unwrap_err().contains("it is not signed"));
 }
 
 #[test]
-fn stored_files_that_nobody_wants_are_removed() {
-    let mut node = Node::new();
+fn unreferenced_stored_files_are_removed() {
+    let mut node = TestNode::new();
     node.install("one");
     node.install("two");
     let files = fs::read_dir(node.settings.node.data_dir.join("plugins")).unwrap().count();
@@ -128,21 +130,22 @@ fn stored_files_that_nobody_wants_are_removed() {
 
 #[test]
 fn a_file_that_was_signed_later_replaces_the_stored_one() {
-    let mut node = Node::new();
+    let mut node = TestNode::new();
     node.put("own", "one", MANIFEST);
     assert_eq!(node.start(), runs("one"));
     let key = trust::SigningKey::create(&node.file("key")).unwrap();
     node.settings.plugins.trust_keys = vec![trust::TrustKey { key: key.public(), name: "team".into() }];
     assert!(node.start().unwrap_err().starts_with("plugin F/own.wasm: it is not signed"));
-    let signature = trust::Signatures::sign(&key, &trust::Statement::of(b"one", MANIFEST.as_bytes()), None);
+    let signature =
+        trust::Signatures::sign(&key, &trust::PackageStatement::new(b"one", MANIFEST.as_bytes()), None);
     fs::write(node.file("own.sig"), signature.to_string()).unwrap();
     assert_eq!(node.start(), runs("one"));
-    assert!(node.kept().get(&own()).unwrap().active.as_ref().unwrap().signature.is_some());
+    assert!(node.store().get(&own()).unwrap().active.as_ref().unwrap().signature.is_some());
 }
 
 #[test]
 fn the_active_version_stays_until_its_file_is_gone() {
-    let node = Node::new();
+    let node = TestNode::new();
     node.put("a", "one", MANIFEST);
     assert_eq!(node.start(), runs("one"));
     node.remove("a.toml");
@@ -157,15 +160,15 @@ fn the_active_version_stays_until_its_file_is_gone() {
 
 #[test]
 fn selecting_writes_nothing() {
-    let node = Node::new();
+    let node = TestNode::new();
     node.put("own", "one", MANIFEST);
-    assert!(Selection::of(&node.settings).unwrap().take_new(&own()).is_some());
+    assert!(PluginSelection::from_settings(&node.settings).unwrap().take_new(&own()).is_some());
     assert!(!node.settings.node.data_dir.exists());
 }
 
 #[test]
-fn unusable_files_are_passed_over_with_the_fix() {
-    let node = Node::new();
+fn unusable_files_are_skipped_with_a_hint() {
+    let node = TestNode::new();
     node.put("own", "one", MANIFEST);
     assert_eq!(node.start(), runs("one"));
     fs::write(node.file("a.wasm"), "").unwrap();
@@ -187,8 +190,8 @@ fn unusable_files_are_passed_over_with_the_fix() {
 
 #[test]
 fn an_unsigned_file_stops_only_the_start_that_sees_it_first() {
-    let mut node = Node::new();
-    node.settings.plugins.unsigned = Some(Unsigned::Deny);
+    let mut node = TestNode::new();
+    node.settings.plugins.unsigned = Some(UnsignedPolicy::Deny);
     node.put("own", "one", MANIFEST);
     assert!(node.start().unwrap_err().contains("it is not signed"));
     node.refuse("own.wasm");
@@ -197,19 +200,19 @@ fn an_unsigned_file_stops_only_the_start_that_sees_it_first() {
     node.put("taken", "other", &MANIFEST.replace("own", "file"));
     assert_eq!((node.start(), node.start()), (Ok(None), Ok(None)));
     node.remove("copy.wasm");
-    node.settings.plugins.unsigned = Some(Unsigned::Warn);
+    node.settings.plugins.unsigned = Some(UnsignedPolicy::Warn);
     node.put("own", "two", MANIFEST);
     assert_eq!(node.start(), runs("two"));
 }
 
 #[test]
-fn a_refused_file_is_judged_again_when_the_settings_name_its_plugin() {
+fn refused_file_is_reevaluated_when_the_settings_name_its_plugin() {
     let filter = "[[filter]]\nplugin = \"own\"\n";
     for (kind, setting, text) in [
         ("member-lookup", "lookup.type", "[lookup]\ntype = \"own\"\n"),
         ("push-filter", "filter.plugin", filter),
     ] {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         node.put("a", "one", &MANIFEST.replace("member-lookup", kind));
         node.refuse("a.wasm");
         assert_eq!(node.start(), Ok(None));
@@ -218,11 +221,11 @@ fn a_refused_file_is_judged_again_when_the_settings_name_its_plugin() {
         fs::write(node.file("muster.toml"), text).unwrap();
         let named = Settings::load(&node.file("muster.toml")).unwrap();
         (node.settings.lookup, node.settings.filters) = (named.lookup, named.filters);
-        node.settings.plugins.unsigned = Some(Unsigned::Deny);
+        node.settings.plugins.unsigned = Some(UnsignedPolicy::Deny);
         let error = node.start().unwrap_err();
-        let wanted =
+        let expected =
             format!("{setting}: the file of \"own\" cannot be used: plugin F/a.wasm: it is not signed");
-        assert!(error.starts_with(&wanted), "{error}");
+        assert!(error.starts_with(&expected), "{error}");
         node.settings.plugins.unsigned = None;
         assert_eq!(node.start(), runs("one"));
     }
@@ -230,7 +233,7 @@ fn a_refused_file_is_judged_again_when_the_settings_name_its_plugin() {
 
 #[test]
 fn a_named_plugin_without_a_manifest_is_an_error_that_names_the_file() {
-    let mut node = Node::new();
+    let mut node = TestNode::new();
     node.settings.lookup.kind = "own".into();
     fs::write(node.file("own.wasm"), "one").unwrap();
     assert!(node.start().unwrap_err().ends_with("F/own.wasm has no manifest; write F/own.toml"));
@@ -238,26 +241,26 @@ fn a_named_plugin_without_a_manifest_is_an_error_that_names_the_file() {
 
 #[test]
 fn a_file_replaces_a_bundled_plugin_if_the_settings_allow_it() {
-    let mut node = Node::new();
+    let mut node = TestNode::new();
     node.put("a", "mine", &MANIFEST.replace("own", "dns"));
     node.settings.plugins.replace_bundled = true;
-    let all = Selection::of(&node.settings).unwrap().components;
-    assert!(all.iter().any(|one| one.manifest.plugin.name == "dns" && one.wasm == "mine"));
+    let all = PluginSelection::from_settings(&node.settings).unwrap().components;
+    assert!(all.iter().any(|item| item.manifest.plugin.name == "dns" && item.wasm == "mine"));
     assert_eq!(all.len(), plugins::bundled().unwrap().len());
 }
 
 #[test]
-fn a_missing_directory_is_named() {
-    let node = Node::new();
+fn missing_directory_error_names_it() {
+    let node = TestNode::new();
     fs::remove_dir(node.file("")).unwrap();
     assert!(node.start().unwrap_err().starts_with("plugins: cannot read F: "));
 }
 
 #[test]
-fn the_file_of_the_member_list_is_granted_by_naming_it() {
-    let mut node = Node::new();
+fn configured_member_file_is_granted() {
+    let mut node = TestNode::new();
     node.settings.lookup.settings.insert("file".into(), "members.txt".into());
-    let all = Selection::of(&node.settings).unwrap().components;
-    let file = all.iter().find(|one| one.manifest.plugin.name == "file").unwrap();
+    let all = PluginSelection::from_settings(&node.settings).unwrap().components;
+    let file = all.iter().find(|item| item.manifest.plugin.name == "file").unwrap();
     assert!(file.manifest.grants.files.contains(&"members.txt".to_owned()));
 }

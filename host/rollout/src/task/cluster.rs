@@ -2,120 +2,121 @@
 //! results.
 
 use crate::RolloutError;
-use crate::candidate::{Bond, Plugin};
-use crate::handle::Reply;
-use crate::package::Origin;
-use crate::plugins::Identity;
+use crate::candidate::{PluginRollouts, RolloutScope};
+use crate::handle::ReplySender;
+use crate::package::VersionOrigin;
+use crate::plugins::PluginIdentity;
 use crate::registry::Registry;
 use crate::status::MembersView;
-use crate::task::Task;
-use crate::task::rollback::failed;
+use crate::task::RolloutTask;
+use crate::task::rollback::failure_record;
 use muster_core::Millis;
-use muster_core::audit::By;
+use muster_core::audit::AuditActor;
 use muster_core::persist::Command;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
-    Act, Coming, Decision, Digests, Push, Reason, Stage, Wanted, Withdrawn, may_activate,
+    CandidateVersion, DesiredPlugin, PluginDigests, PluginOp, Promotion, RollbackReason, RolledBackVersion,
+    RolloutDecision, RolloutStage, may_activate,
 };
-use muster_raft::{Behalf, ProposeError, Role, Store};
+use muster_raft::{AuditContext, ProposeError, RaftRole, Store};
 use std::collections::BTreeSet;
 
 /// The actor recorded in the audit log for automatic rollout steps.
-const ITSELF: &str = "plugin rollout";
+const SYSTEM_ACTOR: &str = "plugin rollout";
 
 /// An action to propose through Raft.
-pub(crate) struct Saying {
-    pub(crate) whom: Identity,
-    pub(crate) act: Act,
+pub(crate) struct RolloutProposal {
+    pub(crate) identity: PluginIdentity,
+    pub(crate) action: PluginOp,
     /// The operator waiting for the result, if any.
-    pub(crate) reply: Option<Reply>,
+    pub(crate) reply: Option<ReplySender>,
 }
 
 /// A proposal and its result.
-pub(crate) struct Said {
-    saying: Saying,
-    told: Result<(), ProposeError>,
+pub(crate) struct FinishedProposal {
+    proposal: RolloutProposal,
+    result: Result<(), ProposeError>,
 }
 
-impl Saying {
+impl RolloutProposal {
     /// Submits the proposal. `date` is the current time, for the audit log. Operator requests are audited by
     /// the API layer.
-    pub(crate) async fn run(self, store: &Store, registry: &dyn Registry, date: Millis) -> Said {
-        let (kind, name) = self.whom.clone();
-        let is_change = !matches!(self.act, Act::Ready { .. });
-        let telling = store.execute(Command::Plugin { kind, name, act: self.act.clone() });
-        let told = if self.reply.is_none() && is_change {
-            let by = By { name: Some(ITSELF.into()), from: "".into() };
-            Behalf::of(by, date).cover(telling).await
+    pub(crate) async fn run(self, store: &Store, registry: &dyn Registry, date: Millis) -> FinishedProposal {
+        let (kind, name) = self.identity.clone();
+        let is_change = !matches!(self.action, PluginOp::Ready { .. });
+        let write = store.execute(Command::Plugin { kind, name, act: self.action.clone() });
+        let result = if self.reply.is_none() && is_change {
+            let actor = AuditActor { name: Some(SYSTEM_ACTOR.into()), from: "".into() };
+            AuditContext::new(actor, date).scope(write).await
         } else {
-            telling.await
+            write.await
         };
         // Once the loop responds, the change is visible in the rows. Fails only during shutdown.
         registry.sync().await;
-        Said { saying: self, told }
+        FinishedProposal { proposal: self, result }
     }
 }
 
 /// The members that vote on a rollout.
-pub(crate) struct Group {
+pub(crate) struct VoterSet {
     node: u64,
-    leads: bool,
+    is_leader: bool,
     /// This node and the connected voters of the Raft group.
     alive: BTreeSet<u64>,
     voters: usize,
 }
 
-impl Task {
-    pub(crate) fn group(&self) -> Group {
-        let status = self.parts.store.status();
-        let connected = self.parts.links.as_ref().map(|links| links.connected()).unwrap_or_default();
+impl RolloutTask {
+    pub(crate) fn voter_set(&self) -> VoterSet {
+        let status = self.context.store.status();
+        let connected = self.context.links.as_ref().map(|links| links.connected()).unwrap_or_default();
         let is_alive = |id: &u64| *id == status.node_id || connected.contains(id);
         let voters = status.members.iter().filter(|member| member.voter).map(|member| member.id);
-        Group {
+        VoterSet {
             node: status.node_id,
-            leads: status.role == Role::Leader && status.leader.is_some(),
+            is_leader: status.role == RaftRole::Leader && status.leader.is_some(),
             voters: voters.clone().count(),
             alive: voters.filter(is_alive).collect(),
         }
     }
 
     /// Returns the members' progress with the candidate of a plugin.
-    pub(crate) fn members(&self, whom: &Identity, group: &Group) -> Option<MembersView> {
-        let row = self.parts.agreed.get(whom)?;
-        let coming = row.candidate.as_ref().filter(|_| group.voters > 1)?;
-        let waiting = group.alive.iter().filter(|id| !coming.ready.contains_key(id));
+    pub(crate) fn members(&self, identity: &PluginIdentity, group: &VoterSet) -> Option<MembersView> {
+        let row = self.context.desired.get(identity)?;
+        let pending = row.candidate.as_ref().filter(|_| group.voters > 1)?;
+        let waiting = group.alive.iter().filter(|id| !pending.ready.contains_key(id));
         Some(MembersView {
-            ready: coming.ready.keys().copied().collect(),
+            ready: pending.ready.keys().copied().collect(),
             waiting: waiting.copied().collect(),
         })
     }
 
     /// Returns whether this version is already the cluster's active version or candidate.
-    pub(crate) fn is_wanted(&self, whom: &Identity, digests: &Digests) -> bool {
-        let row = self.parts.agreed.get(whom);
+    pub(crate) fn is_desired(&self, identity: &PluginIdentity, digests: &PluginDigests) -> bool {
+        let row = self.context.desired.get(identity);
         row.is_some_and(|row| {
-            let coming = row.candidate.as_ref().map(|coming| &coming.version);
-            row.active.as_ref() == Some(digests) || coming == Some(digests)
+            let pending = row.candidate.as_ref().map(|pending| &pending.version);
+            row.active.as_ref() == Some(digests) || pending == Some(digests)
         })
     }
 
     /// Handles the result of a proposal.
-    pub(crate) async fn said(&mut self, Said { saying, told }: Said) {
-        let Saying { whom, act, reply } = saying;
-        self.speaking.remove(&whom);
-        self.follow(&whom).await;
+    pub(crate) async fn finish_proposal(&mut self, FinishedProposal { proposal, result }: FinishedProposal) {
+        let RolloutProposal { identity, action, reply } = proposal;
+        self.proposing.remove(&identity);
+        self.reconcile(&identity).await;
         self.publish();
-        match (reply, told) {
+        match (reply, result) {
             // The caller may have gone.
-            (Some(reply), told) => drop(reply.send(told.map_err(RolloutError::from))),
-            (None, Err(error)) if matches!(act, Act::Install { .. }) => {
-                tracing::error!(plugin = whom.1, %error, "failed to propose the file to the other members; modify it to retry");
+            (Some(reply), result) => drop(reply.send(result.map_err(RolloutError::from))),
+            (None, Err(error)) if matches!(action, PluginOp::Install { .. }) => {
+                tracing::error!(plugin = identity.1, %error, "failed to propose the file to the other members; modify it to retry");
             }
-            (None, Err(error)) if matches!(act, Act::CallOff { .. }) => {
-                tracing::error!(plugin = whom.1, %error, "failed to release the new version from quarantine; run `muster plugin quarantine NAME --release`");
+            (None, Err(error)) if matches!(action, PluginOp::SetDisabled { .. }) => {
+                tracing::error!(plugin = identity.1, %error, "failed to release the new version from quarantine; run `muster plugin quarantine NAME --release`");
             }
             // It is proposed again if it still applies.
-            (None, Err(error)) => tracing::debug!(plugin = whom.1, %error, "rollout proposal failed"),
+            (None, Err(error)) => tracing::debug!(plugin = identity.1, %error, "rollout proposal failed"),
             (None, Ok(())) => {}
         }
     }
@@ -123,219 +124,255 @@ impl Task {
     // Local results.
 
     /// Proposes the local results that are not committed yet.
-    pub(crate) fn speak(&mut self) {
-        let group = self.group();
-        for (whom, row) in self.parts.agreed.all().iter() {
-            let Some(plugin) = self.plugins.get_mut(whom) else { continue };
-            if let Some(act) = to_say(plugin, row, &group)
-                && self.speaking.insert(whom.clone())
+    pub(crate) fn propose_updates(&mut self) {
+        let group = self.voter_set();
+        for (identity, row) in self.context.desired.all().iter() {
+            let Some(plugin) = self.plugins.get_mut(identity) else { continue };
+            if let Some(action) = next_proposal(plugin, row, &group)
+                && self.proposing.insert(identity.clone())
             {
-                self.sayings.push(Saying { whom: whom.clone(), act, reply: None });
+                self.proposals.push(RolloutProposal { identity: identity.clone(), action, reply: None });
             }
         }
     }
 
     /// Returns the cluster action for an operator's rollback, or `None` if the rollback is local.
-    pub(crate) fn withdrawal(&mut self, whom: &Identity) -> Result<Option<Act>, RolloutError> {
-        let why = || Reason::Operator.to_string();
-        let candidate = self.candidate(whom);
-        if let Some(serial) = candidate.as_ref().and_then(|candidate| candidate.agreed()) {
-            return Ok(Some(Act::Withdraw { serial, by: None, why: why() }));
+    pub(crate) fn rollback_action(
+        &mut self,
+        identity: &PluginIdentity,
+    ) -> Result<Option<PluginOp>, RolloutError> {
+        let reason = || RollbackReason::Operator.to_string();
+        let candidate = self.candidate(identity);
+        if let Some(serial) = candidate.as_ref().and_then(|candidate| candidate.cluster_serial()) {
+            return Ok(Some(PluginOp::RollBack { serial, by: None, reason: reason() }));
         }
-        let is_own = candidate.is_some_and(|candidate| candidate.bond == Bond::Own);
-        match self.parts.agreed.get(whom).filter(|row| row.active.is_some() && !is_own) {
+        let is_local = candidate.is_some_and(|candidate| candidate.scope == RolloutScope::Own);
+        match self.context.desired.get(identity).filter(|row| row.active.is_some() && !is_local) {
             None => Ok(None),
             Some(row) if row.has_previous => {
-                Ok(Some(Act::Withdraw { serial: row.active_serial, by: None, why: why() }))
+                Ok(Some(PluginOp::RollBack { serial: row.active_serial, by: None, reason: reason() }))
             }
-            Some(_) => Err(RolloutError::NoPrevious { name: whom.1.clone() }),
+            Some(_) => Err(RolloutError::NoPrevious { name: identity.1.clone() }),
         }
     }
 
     // Replicated state.
 
-    pub(crate) async fn follow_all(&mut self) {
-        for whom in self.parts.agreed.all().keys() {
-            self.follow(whom).await;
+    pub(crate) async fn reconcile_all(&mut self) {
+        for identity in self.context.desired.all().keys() {
+            self.reconcile(identity).await;
         }
     }
 
     /// Reconciles one plugin with the cluster's desired state.
-    pub(crate) async fn follow(&mut self, whom: &Identity) {
-        let Some(row) = self.parts.agreed.get(whom) else { return };
-        if let Some(plugin) = self.plugins.get_mut(whom) {
+    pub(crate) async fn reconcile(&mut self, identity: &PluginIdentity) {
+        let Some(row) = self.context.desired.get(identity) else { return };
+        if let Some(plugin) = self.plugins.get_mut(identity) {
             let is_over = |serial: u64| !can_withdraw(&row, serial);
             plugin.refused.take_if(|(serial, _)| is_over(*serial));
         }
-        self.follow_call_off(whom, row.called_off).await;
-        self.follow_active(whom, &row).await;
-        self.follow_candidate(whom, &row).await;
-        if whom.0 == PluginKind::PushFilter {
-            self.parts.registry.rebind_filters().await;
+        self.reconcile_disabled(identity, row.disabled).await;
+        self.reconcile_active(identity, &row).await;
+        self.reconcile_candidate(identity, &row).await;
+        if identity.0 == PluginKind::PushFilter {
+            self.context.registry.rebind_filters().await;
         }
     }
 
-    async fn follow_call_off(&mut self, whom: &Identity, off: bool) {
-        let is_off = self.kept.get(whom).is_some_and(|entry| entry.called_off);
-        let Some(active) = self.active(whom).filter(|_| off != is_off) else { return };
-        active.call_off(off);
+    async fn reconcile_disabled(&mut self, identity: &PluginIdentity, disabled: bool) {
+        let is_disabled = self.store.get(identity).is_some_and(|entry| entry.disabled);
+        let Some(active) = self.active(identity).filter(|_| disabled != is_disabled) else { return };
+        active.set_disabled(disabled);
         // A bundled plugin has no files; its entry holds only this flag.
-        self.kept.entry(whom, Origin::Installed).called_off = off;
+        self.store.entry(identity, VersionOrigin::Installed).disabled = disabled;
         self.save().await;
-        self.parts.registry.push_filtered_lists(whom).await;
-        tracing::warn!(plugin = whom.1, off, "plugin quarantine changed");
+        self.context.registry.push_filtered_lists(identity).await;
+        tracing::warn!(plugin = identity.1, disabled, "plugin quarantine changed");
     }
 
-    async fn follow_active(&mut self, whom: &Identity, row: &Wanted) {
-        let entry = self.kept.get(whom);
-        let here = entry.and_then(|entry| entry.active.as_ref());
+    async fn reconcile_active(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
+        let entry = self.store.get(identity);
+        let local = entry.and_then(|entry| entry.active.as_ref());
         let before = entry.filter(|entry| entry.has_previous).and_then(|entry| entry.previous.as_ref());
         match &row.active {
-            Some(wanted) if here == Some(wanted) || self.refused(whom) == Some(row.active_serial) => {}
-            Some(wanted) if before == Some(wanted) && self.is_free_of(whom, wanted) => {
-                self.leave(whom, row.withdrawn.as_ref()).await;
+            Some(desired)
+                if local == Some(desired) || self.refused_serial(identity) == Some(row.active_serial) => {}
+            Some(desired) if before == Some(desired) && self.is_not_candidate(identity, desired) => {
+                self.withdraw_active(identity, row.rolled_back.as_ref()).await;
             }
-            Some(wanted) => self.catch_up(whom, wanted, row.active_serial).await,
+            Some(desired) => self.catch_up(identity, desired, row.active_serial).await,
             None => {
-                let gone = row.withdrawn.as_ref().filter(|gone| gone.was_active);
-                if gone.is_some_and(|gone| here == Some(&gone.version)) {
-                    self.leave(whom, gone).await;
+                let withdrawn = row.rolled_back.as_ref().filter(|withdrawn| withdrawn.was_active);
+                if withdrawn.is_some_and(|withdrawn| local == Some(&withdrawn.version)) {
+                    self.withdraw_active(identity, withdrawn).await;
                 }
             }
         }
     }
 
-    fn refused(&self, whom: &Identity) -> Option<u64> {
-        self.plugins.get(whom)?.refused.as_ref().map(|(serial, _)| *serial)
+    fn refused_serial(&self, identity: &PluginIdentity) -> Option<u64> {
+        self.plugins.get(identity)?.refused.as_ref().map(|(serial, _)| *serial)
     }
 
     /// Returns whether `version` is not the current candidate.
-    fn is_free_of(&self, whom: &Identity, version: &Digests) -> bool {
-        let candidate = self.plugins.get(whom).and_then(|plugin| plugin.candidate.as_ref());
+    fn is_not_candidate(&self, identity: &PluginIdentity, version: &PluginDigests) -> bool {
+        let candidate = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref());
         candidate.is_none_or(|candidate| candidate.digests != *version)
     }
 
     /// Activates, as soon as possible, a version that the cluster has activated.
-    async fn catch_up(&mut self, whom: &Identity, wanted: &Digests, serial: u64) {
-        let now = self.parts.clock.now();
-        let candidate = self.candidate(whom).filter(|one| one.digests == *wanted && one.bond != Bond::Own);
+    async fn catch_up(&mut self, identity: &PluginIdentity, desired: &PluginDigests, serial: u64) {
+        let now = self.context.clock.now();
+        let candidate = self
+            .candidate(identity)
+            .filter(|item| item.digests == *desired && item.scope != RolloutScope::Own);
         let Some(candidate) = candidate else {
-            if self.plugins.get(whom).is_none_or(|plugin| plugin.missed != Some(serial)) {
-                self.kept.entry(whom, Origin::Installed).candidate = Some(wanted.clone());
-                self.begin(whom, wanted.clone(), Origin::Installed, Bond::Behind(serial));
-                self.fetch(whom);
+            if self.plugins.get(identity).is_none_or(|plugin| plugin.missed != Some(serial)) {
+                self.store.entry(identity, VersionOrigin::Installed).candidate = Some(desired.clone());
+                self.begin(
+                    identity,
+                    desired.clone(),
+                    VersionOrigin::Installed,
+                    RolloutScope::CatchUp(serial),
+                );
+                self.fetch(identity);
             }
             return;
         };
-        if matches!(candidate.rollout.stage(), Stage::Shadow | Stage::Canary { .. }) {
+        if matches!(candidate.rollout.stage(), RolloutStage::Shadow | RolloutStage::Canary { .. }) {
             // The other members did not wait for this one.
             let _ = candidate.rollout.promote(now, true);
         }
-        let decision = candidate.rollout.agreed(now);
-        if decision == Decision::Stay {
-            candidate.bond = Bond::Behind(serial);
+        let decision = candidate.rollout.on_cluster_ready(now);
+        if decision == RolloutDecision::Stay {
+            candidate.scope = RolloutScope::CatchUp(serial);
         }
-        self.carry_out(whom, decision).await;
+        self.apply_decision(identity, decision).await;
     }
 
     /// Handles the withdrawal of the active version.
-    async fn leave(&mut self, whom: &Identity, gone: Option<&Withdrawn>) {
-        let Some(plugin) = self.plugins.get_mut(whom) else {
-            return self.go_back(whom).await;
+    async fn withdraw_active(&mut self, identity: &PluginIdentity, withdrawn: Option<&RolledBackVersion>) {
+        let Some(plugin) = self.plugins.get_mut(identity) else {
+            return self.roll_back_active(identity).await;
         };
-        let on_probation = |one: &mut crate::candidate::Candidate| one.rollout.stage() == Stage::Probation;
+        let on_probation =
+            |item: &mut crate::candidate::LocalCandidate| item.rollout.stage() == RolloutStage::Probation;
         if let Some(mut candidate) = plugin.candidate.take_if(on_probation) {
-            candidate.rollout.withdraw(self.parts.clock.now());
-            if let Some(gone) = gone {
-                plugin.gave_up(self.parts.clock.date(), failed(&candidate, reason_of(gone)));
+            candidate.rollout.cancel(self.context.clock.now());
+            if let Some(withdrawn) = withdrawn {
+                plugin.record_rollback(
+                    self.context.clock.date(),
+                    failure_record(&candidate, withdrawal_reason(withdrawn)),
+                );
             }
-            self.end_trial(whom);
+            self.end_trial(identity);
         }
-        self.go_back(whom).await;
+        self.roll_back_active(identity).await;
     }
 
-    async fn go_back(&mut self, whom: &Identity) {
-        match self.return_to_previous(whom).await {
-            Ok(()) => tracing::warn!(plugin = whom.1, "rolled back the active version"),
-            Err(error) => tracing::error!(plugin = whom.1, %error, "failed to roll back; the version stays active"),
+    async fn roll_back_active(&mut self, identity: &PluginIdentity) {
+        match self.restore_previous(identity).await {
+            Ok(()) => tracing::warn!(plugin = identity.1, "rolled back the active version"),
+            Err(error) => {
+                tracing::error!(plugin = identity.1, %error, "failed to roll back; the version stays active")
+            }
         }
     }
 
-    async fn follow_candidate(&mut self, whom: &Identity, row: &Wanted) {
-        let here = self.candidate(whom).and_then(|candidate| candidate.agreed());
+    async fn reconcile_candidate(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
+        let local = self.candidate(identity).and_then(|candidate| candidate.cluster_serial());
         match &row.candidate {
-            Some(coming) if self.refused(whom) == Some(coming.serial) => {}
-            Some(coming) if here == Some(coming.serial) => self.follow_push(whom, coming.pushed).await,
-            Some(coming) => self.take_up(whom, coming).await,
+            Some(pending) if self.refused_serial(identity) == Some(pending.serial) => {}
+            Some(pending) if local == Some(pending.serial) => {
+                self.reconcile_promotion(identity, pending.promotion).await
+            }
+            Some(pending) => self.start_candidate(identity, pending).await,
             None => {
-                if let Some(serial) = here.filter(|serial| *serial != row.active_serial) {
-                    let gone = row.withdrawn.as_ref().filter(|gone| gone.serial == serial);
-                    self.give_up(whom, gone.map_or(Reason::Replaced, reason_of)).await;
+                if let Some(serial) = local.filter(|serial| *serial != row.active_serial) {
+                    let withdrawn = row.rolled_back.as_ref().filter(|withdrawn| withdrawn.serial == serial);
+                    self.abort_candidate(
+                        identity,
+                        withdrawn.map_or(RollbackReason::Replaced, withdrawal_reason),
+                    )
+                    .await;
                 }
             }
         }
     }
 
     /// Starts the rollout of the cluster's candidate.
-    async fn take_up(&mut self, whom: &Identity, coming: &Coming) {
-        if self.candidate(whom).is_some_and(|one| one.rollout.stage() != Stage::Probation) {
-            self.give_up(whom, Reason::Replaced).await;
+    async fn start_candidate(&mut self, identity: &PluginIdentity, pending: &CandidateVersion) {
+        if self.candidate(identity).is_some_and(|item| item.rollout.stage() != RolloutStage::Probation) {
+            self.abort_candidate(identity, RollbackReason::Replaced).await;
         }
-        let entry = self.kept.entry(whom, Origin::Installed);
-        entry.sending.take_if(|sending| *sending == coming.version);
-        entry.candidate = Some(coming.version.clone());
-        entry.approved.clone_from(&coming.approved);
+        let entry = self.store.entry(identity, VersionOrigin::Installed);
+        entry.proposed.take_if(|sending| *sending == pending.version);
+        entry.candidate = Some(pending.version.clone());
+        entry.approved.clone_from(&pending.approved);
         self.save().await;
-        self.begin(whom, coming.version.clone(), Origin::Installed, Bond::Agreed(coming.serial));
-        self.fetch(whom);
+        self.begin(
+            identity,
+            pending.version.clone(),
+            VersionOrigin::Installed,
+            RolloutScope::Cluster(pending.serial),
+        );
+        self.fetch(identity);
     }
 
-    async fn follow_push(&mut self, whom: &Identity, to: Push) {
-        let now = self.parts.clock.now();
-        let Some(candidate) = self.candidate(whom).filter(|candidate| candidate.pushed < to) else { return };
+    async fn reconcile_promotion(&mut self, identity: &PluginIdentity, to: Promotion) {
+        let now = self.context.clock.now();
+        let Some(candidate) = self.candidate(identity).filter(|candidate| candidate.pushed < to) else {
+            return;
+        };
         let decision = match (to, candidate.rollout.stage()) {
-            (Push::Canary, Stage::Shadow) => candidate.rollout.promote(now, false),
-            (Push::Active, Stage::Shadow | Stage::Canary { .. } | Stage::Ready) => {
+            (Promotion::Canary, RolloutStage::Shadow) => candidate.rollout.promote(now, false),
+            (Promotion::Active, RolloutStage::Shadow | RolloutStage::Canary { .. } | RolloutStage::Ready) => {
                 candidate.rollout.promote(now, true)
             }
-            (Push::Canary, Stage::Canary { .. } | Stage::Ready) => Ok(Decision::Stay),
+            (Promotion::Canary, RolloutStage::Canary { .. } | RolloutStage::Ready) => {
+                Ok(RolloutDecision::Stay)
+            }
             // Reconciled again after validation.
             _ => return,
         };
         candidate.pushed = to;
-        self.carry_out(whom, decision.unwrap_or(Decision::Stay)).await;
+        self.apply_decision(identity, decision.unwrap_or(RolloutDecision::Stay)).await;
     }
 }
 
 /// Returns the next action to propose for this plugin, if any.
-fn to_say(plugin: &mut Plugin, row: &Wanted, group: &Group) -> Option<Act> {
-    if let Some((serial, why)) = &plugin.refused {
-        let (serial, why) = (*serial, why.clone());
-        return can_withdraw(row, serial).then_some(Act::Withdraw { serial, by: Some(group.node), why });
+fn next_proposal(plugin: &mut PluginRollouts, row: &DesiredPlugin, group: &VoterSet) -> Option<PluginOp> {
+    if let Some((serial, reason)) = &plugin.refused {
+        let (serial, reason) = (*serial, reason.clone());
+        return can_withdraw(row, serial).then_some(PluginOp::RollBack {
+            serial,
+            by: Some(group.node),
+            reason,
+        });
     }
-    let coming = row.candidate.as_ref()?;
-    let candidate = plugin.candidate.as_ref().filter(|one| one.agreed() == Some(coming.serial))?;
-    let serial = coming.serial;
+    let pending = row.candidate.as_ref()?;
+    let candidate = plugin.candidate.as_ref().filter(|item| item.cluster_serial() == Some(pending.serial))?;
+    let serial = pending.serial;
     if let Some(tried) = candidate.rollout.ready()
-        && coming.ready.get(&group.node) != Some(&tried)
+        && pending.ready.get(&group.node) != Some(&tried)
     {
-        return Some(Act::Ready { serial, node: group.node, tried });
+        return Some(PluginOp::Ready { serial, node: group.node, exercised: tried });
     }
     // Require two consecutive checks, because a member may be reconnecting.
-    let is_unanimous = group.leads && may_activate(coming, &group.alive);
+    let is_unanimous = group.is_leader && may_activate(pending, &group.alive);
     let was_unanimous = std::mem::replace(&mut plugin.unanimous, is_unanimous);
-    (is_unanimous && was_unanimous).then_some(Act::Activate { serial })
+    (is_unanimous && was_unanimous).then_some(PluginOp::Activate { serial })
 }
 
 /// Returns whether the version with this serial can be withdrawn.
-fn can_withdraw(row: &Wanted, serial: u64) -> bool {
-    let is_coming = row.candidate.as_ref().is_some_and(|coming| coming.serial == serial);
-    is_coming || (row.active_serial == serial && row.has_previous)
+fn can_withdraw(row: &DesiredPlugin, serial: u64) -> bool {
+    let is_pending = row.candidate.as_ref().is_some_and(|pending| pending.serial == serial);
+    is_pending || (row.active_serial == serial && row.has_previous)
 }
 
-fn reason_of(gone: &Withdrawn) -> Reason {
-    match gone.by {
-        Some(node) => Reason::Member { node, why: gone.why.clone() },
-        None => Reason::Operator,
+fn withdrawal_reason(withdrawn: &RolledBackVersion) -> RollbackReason {
+    match withdrawn.by {
+        Some(node) => RollbackReason::Member { node, reason: withdrawn.reason.clone() },
+        None => RollbackReason::Operator,
     }
 }

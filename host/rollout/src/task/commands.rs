@@ -1,33 +1,41 @@
 //! Operator commands of the rollout task.
 
-use crate::handle::Command;
-use crate::history::Event;
-use crate::package::{Origin, Package, admit};
-use crate::plugins::Identity;
-use crate::task::Task;
-use crate::task::cluster::Saying;
-use crate::{RolloutError, Wish};
-use muster_core::rollout::{Act, Decision, Digests, Push, Reason, Stage};
+use crate::handle::SwitchCommand;
+use crate::history::HistoryEvent;
+use crate::package::{PluginPackage, VersionOrigin, check_trust};
+use crate::plugins::PluginIdentity;
+use crate::task::RolloutTask;
+use crate::task::cluster::RolloutProposal;
+use crate::{RolloutError, RolloutRequest};
+use muster_core::rollout::{
+    PluginDigests, PluginOp, Promotion, RollbackReason, RolloutDecision, RolloutStage,
+};
 
-impl Task {
+impl RolloutTask {
     /// Handles a command. Replies immediately, or once its action has been committed through Raft.
-    pub(crate) async fn wished(&mut self, Command { whom, wish, by, reply }: Command) {
-        self.note(&whom, &wish, by);
-        let act = match wish {
-            Wish::Install { package, approved } if self.lies_here(&whom, &package) => {
-                self.install_own(&whom, *package, approved).await.map(|()| None)
+    pub(crate) async fn handle_command(
+        &mut self,
+        SwitchCommand { identity, request, actor, reply }: SwitchCommand,
+    ) {
+        self.record_request(&identity, &request, actor);
+        let action = match request {
+            RolloutRequest::Install { package, approved } if self.is_local_file(&identity, &package) => {
+                self.install_local(&identity, *package, approved).await.map(|()| None)
             }
-            Wish::Install { package, approved } => self.send(&whom, *package, approved).await.map(Some),
-            Wish::Promote { to_the_end } => self.promote(&whom, to_the_end).await,
-            Wish::RollBack => self.back(&whom).await,
-            Wish::CallOff(off) => self.call_off(&whom, off).map(Some),
-            Wish::Adopt(package) => self.adopt(&whom, &package).await.map(|()| None),
+            RolloutRequest::Install { package, approved } => {
+                self.prepare_install(&identity, *package, approved).await.map(Some)
+            }
+            RolloutRequest::Promote { to_the_end: to_active } => self.promote(&identity, to_active).await,
+            RolloutRequest::RollBack => self.roll_back(&identity).await,
+            RolloutRequest::SetDisabled(disabled) => self.set_disabled(&identity, disabled).map(Some),
+            RolloutRequest::Adopt(package) => self.adopt(&identity, &package).await.map(|()| None),
         };
         // Each loop iteration drains the proposals, so one that is queued now came from this command, and the
         // reply waits for it.
-        let act = act.map(|act| act.or_else(|| self.sayings.pop().map(|saying| saying.act)));
-        match act {
-            Ok(Some(act)) => self.sayings.push(Saying { whom, act, reply: Some(reply) }),
+        let action =
+            action.map(|action| action.or_else(|| self.proposals.pop().map(|proposal| proposal.action)));
+        match action {
+            Ok(Some(action)) => self.proposals.push(RolloutProposal { identity, action, reply: Some(reply) }),
             other => {
                 self.publish();
                 // The caller may have gone.
@@ -38,113 +46,134 @@ impl Task {
 
     /// Returns whether the package was found in this standalone node's plugin directory. It is then trusted
     /// and approved as a local file, whoever sends it.
-    fn lies_here(&self, whom: &Identity, package: &Package) -> bool {
-        let found = self.kept.get(whom).and_then(|entry| entry.folder.as_ref());
-        self.is_own(whom) && found == Some(&package.digests())
+    fn is_local_file(&self, identity: &PluginIdentity, package: &PluginPackage) -> bool {
+        let found = self.store.get(identity).and_then(|entry| entry.directory_file.as_ref());
+        self.is_local(identity) && found == Some(&package.digests())
     }
 
     /// Checks that a version may be installed. Runs before anything is stored, because the sender is
     /// untrusted.
-    fn may_come(&self, whom: &Identity, package: &Package, origin: Origin) -> Result<(), RolloutError> {
-        let name = || whom.1.clone();
-        if self.is_taken(whom) {
+    fn check_installable(
+        &self,
+        identity: &PluginIdentity,
+        package: &PluginPackage,
+        origin: VersionOrigin,
+    ) -> Result<(), RolloutError> {
+        let name = || identity.1.clone();
+        if self.is_reserved(identity) {
             return Err(RolloutError::Bundled { name: name() });
         }
-        admit(package, &self.trust, origin)
+        check_trust(package, &self.trust, origin)
             .map_err(|source| RolloutError::NotTrusted { name: name(), source })?;
         let is_active =
-            self.kept.get(whom).is_some_and(|entry| entry.active.as_ref() == Some(&package.digests()));
+            self.store.get(identity).is_some_and(|entry| entry.active.as_ref() == Some(&package.digests()));
         if is_active { Err(RolloutError::IsActive { name: name() }) } else { Ok(()) }
     }
 
-    async fn store(&mut self, package: &Package) -> Result<Digests, RolloutError> {
-        let (kept, storing) = (self.kept.clone(), package.clone());
-        let stored = tokio::task::spawn_blocking(move || kept.store(&storing)).await;
+    async fn store(&mut self, package: &PluginPackage) -> Result<PluginDigests, RolloutError> {
+        let (store, storing) = (self.store.clone(), package.clone());
+        let stored = tokio::task::spawn_blocking(move || store.store(&storing)).await;
         Ok(stored.map_err(|_| RolloutError::Stopping)??)
     }
 
     /// Stores the files of a version and returns the action that starts its cluster rollout.
-    pub(crate) async fn send(
+    pub(crate) async fn prepare_install(
         &mut self,
-        whom: &Identity,
-        package: Package,
+        identity: &PluginIdentity,
+        package: PluginPackage,
         approved: Option<String>,
-    ) -> Result<Act, RolloutError> {
-        self.may_come(whom, &package, Origin::Installed)?;
+    ) -> Result<PluginOp, RolloutError> {
+        self.check_installable(identity, &package, VersionOrigin::Installed)?;
         let version = self.store(&package).await?;
-        self.kept.entry(whom, Origin::Installed).sending = Some(version.clone());
+        self.store.entry(identity, VersionOrigin::Installed).proposed = Some(version.clone());
         self.save().await;
-        Ok(Act::Install { version, approved, replaces: self.active(whom).is_some() })
+        Ok(PluginOp::Install { version, approved, replaces: self.active(identity).is_some() })
     }
 
     /// Starts the rollout of a version from the plugin directory of a standalone node.
-    pub(crate) async fn install_own(
+    pub(crate) async fn install_local(
         &mut self,
-        whom: &Identity,
-        package: Package,
+        identity: &PluginIdentity,
+        package: PluginPackage,
         approved: Option<String>,
     ) -> Result<(), RolloutError> {
-        self.may_come(whom, &package, Origin::Folder)?;
-        if let Some(candidate) = self.candidate(whom)
-            && candidate.rollout.stage() != Stage::Probation
+        self.check_installable(identity, &package, VersionOrigin::Folder)?;
+        if let Some(candidate) = self.candidate(identity)
+            && candidate.rollout.stage() != RolloutStage::Probation
         {
-            self.give_up(whom, Reason::Replaced).await;
+            self.abort_candidate(identity, RollbackReason::Replaced).await;
         }
         let version = self.store(&package).await?;
-        let entry = self.kept.entry(whom, Origin::Folder);
+        let entry = self.store.entry(identity, VersionOrigin::Folder);
         (entry.candidate, entry.approved) = (Some(version), approved);
         self.save().await;
-        self.begin_own(whom.clone(), package);
+        self.begin_local(identity.clone(), package);
         Ok(())
     }
 
-    async fn adopt(&mut self, whom: &Identity, package: &Package) -> Result<(), RolloutError> {
+    async fn adopt(
+        &mut self,
+        identity: &PluginIdentity,
+        package: &PluginPackage,
+    ) -> Result<(), RolloutError> {
         let version = self.store(package).await?;
-        let date = self.parts.clock.date();
-        self.plugins.entry(whom.clone()).or_default().stories.tell(&version, date, Event::Switched);
-        self.kept.entry(whom, Origin::Folder).activate_file(version);
+        let date = self.context.clock.date();
+        self.plugins.entry(identity.clone()).or_default().history.record(
+            &version,
+            date,
+            HistoryEvent::Switched,
+        );
+        self.store.entry(identity, VersionOrigin::Folder).activate_file(version);
         self.save().await;
         Ok(())
     }
 
-    async fn promote(&mut self, whom: &Identity, to_the_end: bool) -> Result<Option<Act>, RolloutError> {
-        let now = self.parts.clock.now();
-        let name = || whom.1.clone();
-        let candidate = self.candidate(whom).ok_or_else(|| RolloutError::NoCandidate { name: name() })?;
+    async fn promote(
+        &mut self,
+        identity: &PluginIdentity,
+        to_active: bool,
+    ) -> Result<Option<PluginOp>, RolloutError> {
+        let now = self.context.clock.now();
+        let name = || identity.1.clone();
+        let candidate = self.candidate(identity).ok_or_else(|| RolloutError::NoCandidate { name: name() })?;
         // Work on a copy: in a cluster rollout, this member only determines which action to propose.
         let mut rollout = candidate.rollout.clone();
-        let decision = rollout.promote(now, to_the_end);
+        let decision = rollout.promote(now, to_active);
         let decision = decision.map_err(|source| RolloutError::NotNow { name: name(), source })?;
-        tracing::info!(plugin = whom.1, to_the_end, "operator promoted the candidate");
-        if let Some(serial) = candidate.agreed() {
-            let to = if matches!(decision, Decision::Enter(_)) { Push::Canary } else { Push::Active };
-            return Ok(Some(Act::Push { serial, to }));
+        tracing::info!(plugin = identity.1, to_active, "operator promoted the candidate");
+        if let Some(serial) = candidate.cluster_serial() {
+            let to = if matches!(decision, RolloutDecision::Enter(_)) {
+                Promotion::Canary
+            } else {
+                Promotion::Active
+            };
+            return Ok(Some(PluginOp::Promote { serial, to }));
         }
         candidate.rollout = rollout;
-        self.carry_out(whom, decision).await;
+        self.apply_decision(identity, decision).await;
         Ok(None)
     }
 
-    async fn back(&mut self, whom: &Identity) -> Result<Option<Act>, RolloutError> {
-        if let Some(act) = self.withdrawal(whom)? {
-            return Ok(Some(act));
+    async fn roll_back(&mut self, identity: &PluginIdentity) -> Result<Option<PluginOp>, RolloutError> {
+        if let Some(action) = self.rollback_action(identity)? {
+            return Ok(Some(action));
         }
-        if let Some(candidate) = self.candidate(whom) {
-            let is_active = candidate.rollout.stage() == Stage::Probation;
-            if is_active && !self.kept.get(whom).is_some_and(|entry| entry.has_previous) {
-                return Err(RolloutError::NoPrevious { name: whom.1.clone() });
+        if let Some(candidate) = self.candidate(identity) {
+            let is_active = candidate.rollout.stage() == RolloutStage::Probation;
+            if is_active && !self.store.get(identity).is_some_and(|entry| entry.has_previous) {
+                return Err(RolloutError::NoPrevious { name: identity.1.clone() });
             }
-            self.give_up(whom, Reason::Operator).await;
+            self.abort_candidate(identity, RollbackReason::Operator).await;
             return Ok(None);
         }
-        self.return_to_previous(whom).await?;
-        tracing::warn!(plugin = whom.1, "operator rolled back the active version");
+        self.restore_previous(identity).await?;
+        tracing::warn!(plugin = identity.1, "operator rolled back the active version");
         Ok(None)
     }
 
-    fn call_off(&self, whom: &Identity, off: bool) -> Result<Act, RolloutError> {
-        let unknown = || RolloutError::Unknown { name: whom.1.clone(), kind: Some(whom.0) };
-        self.active(whom).ok_or_else(unknown)?;
-        Ok(Act::CallOff { off })
+    fn set_disabled(&self, identity: &PluginIdentity, disabled: bool) -> Result<PluginOp, RolloutError> {
+        let unknown = || RolloutError::Unknown { name: identity.1.clone(), kind: Some(identity.0) };
+        self.active(identity).ok_or_else(unknown)?;
+        Ok(PluginOp::SetDisabled { disabled })
     }
 }

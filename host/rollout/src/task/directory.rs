@@ -1,51 +1,54 @@
 //! Installs new and changed files of `plugins.directory`.
 
-use super::Task;
-use super::cluster::Saying;
+use super::RolloutTask;
+use super::cluster::RolloutProposal;
 use crate::RolloutError;
-use crate::package::{Origin, Package};
+use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginsError;
 use std::path::Path;
 
-impl Task {
+impl RolloutTask {
     /// Scans the plugin directory for changes.
-    pub(super) async fn look(&mut self) {
-        let Some(mut folder) = self.folder.take() else { return };
-        let looked = tokio::task::spawn_blocking(move || (folder.look(), folder)).await;
+    pub(super) async fn scan_directory(&mut self) {
+        let Some(mut watcher) = self.watcher.take() else { return };
+        let scanned = tokio::task::spawn_blocking(move || (watcher.scan(), watcher)).await;
         // The scan should not panic. If it does, the directory is no longer watched.
-        let Ok((found, folder)) = looked else { return };
-        self.folder = Some(folder);
+        let Ok((found, watcher)) = scanned else { return };
+        self.watcher = Some(watcher);
         for package in found {
             match package {
-                Ok(package) => self.found(package).await,
+                Ok(package) => self.handle_file(package).await,
                 Err(error) => tracing::warn!(%error, "skipping file in plugins.directory"),
             }
         }
     }
 
     /// Handles a new or changed file in the plugin directory.
-    async fn found(&mut self, package: Package) {
-        let (whom, digests) = (package.component.identity(), package.digests());
-        let last = self.kept.get(&whom).and_then(|entry| entry.folder.clone());
-        if last.as_ref() == Some(&digests) && !self.kept.get(&whom).is_some_and(|entry| entry.retry) {
+    async fn handle_file(&mut self, package: PluginPackage) {
+        let (identity, digests) = (package.component.identity(), package.digests());
+        let last = self.store.get(&identity).and_then(|entry| entry.directory_file.clone());
+        if last.as_ref() == Some(&digests) && !self.store.get(&identity).is_some_and(|entry| entry.retry) {
             return;
         }
         let path = package.component.origin.clone();
-        let holder =
-            last.and_then(|last| self.folder.as_ref()?.other(&path, &whom, &last).map(Path::to_owned));
+        let holder = last.and_then(|last| {
+            self.watcher.as_ref()?.find_other_file(&path, &identity, &last).map(Path::to_owned)
+        });
         if let Some(first) = holder {
-            let error = PluginsError::Twice { name: whom.1, first, second: path };
+            let error = PluginsError::DuplicateName { name: identity.1, first, second: path };
             tracing::warn!(%error, "skipping file in plugins.directory");
             return;
         }
         let origin = path.display().to_string();
-        let installed = if self.is_own(&whom) {
-            self.install_own(&whom, package, None).await
-        } else if self.is_wanted(&whom, &digests) {
+        let installed = if self.is_local(&identity) {
+            self.install_local(&identity, package, None).await
+        } else if self.is_desired(&identity, &digests) {
             Ok(())
         } else {
-            let act = self.send(&whom, package, None).await;
-            act.map(|act| self.sayings.push(Saying { whom: whom.clone(), act, reply: None }))
+            let action = self.prepare_install(&identity, package, None).await;
+            action.map(|action| {
+                self.proposals.push(RolloutProposal { identity: identity.clone(), action, reply: None })
+            })
         };
         let is_untrusted = matches!(installed, Err(RolloutError::NotTrusted { .. }));
         match installed {
@@ -59,8 +62,8 @@ impl Task {
                 }
             }
         }
-        let entry = self.kept.entry(&whom, Origin::Folder);
-        (entry.folder, entry.retry) = (Some(digests), is_untrusted);
+        let entry = self.store.entry(&identity, VersionOrigin::Folder);
+        (entry.directory_file, entry.retry) = (Some(digests), is_untrusted);
         self.save().await;
     }
 }

@@ -1,142 +1,157 @@
 //! Starts a candidate and takes it through its preparation steps.
 
-use super::Task;
+use super::RolloutTask;
 use crate::RolloutError;
-use crate::candidate::{Bond, Candidate};
-use crate::package::{Origin, Package};
-use crate::plugins::Identity;
-use crate::preparation::{Begun, Done, Step, Stepped};
-use crate::validation::Users;
-use crate::version_store::statement_of;
-use muster_core::rollout::{Company, Digests, Push, Rollout, Stage, Trial as Tried};
+use crate::candidate::{LocalCandidate, RolloutScope};
+use crate::package::{PluginPackage, VersionOrigin};
+use crate::plugins::PluginIdentity;
+use crate::preparation::{FinishedStep, PendingStep, PreparationStep, StepOutput};
+use crate::validation::PluginUsers;
+use crate::version_store::signing_statement;
+use muster_core::rollout::{
+    PluginDigests, Promotion, Rollout, RolloutMode, RolloutStage, TrialMode as Tried,
+};
 use muster_trust::{self as trust, Capabilities, NotApproved};
-use muster_wasm::{Manifest, PluginInfo, PluginVersion};
+use muster_wasm::{PluginInfo, PluginManifest, PluginVersion};
 use std::sync::Arc;
 
-impl Task {
-    pub(crate) fn begin_own(&mut self, whom: Identity, package: Package) {
-        self.begin(&whom, package.digests(), Origin::Folder, Bond::Own);
+impl RolloutTask {
+    pub(crate) fn begin_local(&mut self, identity: PluginIdentity, package: PluginPackage) {
+        self.begin(&identity, package.digests(), VersionOrigin::Folder, RolloutScope::Own);
         let trust = self.trust.clone();
-        self.step(whom, Step::Verify(Arc::new(package), trust, Origin::Folder, None));
+        self.queue_step(
+            identity,
+            PreparationStep::Verify(Arc::new(package), trust, VersionOrigin::Folder, None),
+        );
     }
 
-    pub(crate) fn begin(&mut self, whom: &Identity, digests: Digests, origin: Origin, bond: Bond) {
+    pub(crate) fn begin(
+        &mut self,
+        identity: &PluginIdentity,
+        digests: PluginDigests,
+        origin: VersionOrigin,
+        scope: RolloutScope,
+    ) {
         self.serial += 1;
         // End the trial of a version on probation, which this one replaces.
-        self.end_trial(whom);
-        let company = if bond == Bond::Own { Company::Alone } else { Company::Members };
-        let candidate = Candidate {
+        self.end_trial(identity);
+        let quorum = if scope == RolloutScope::Own { RolloutMode::Standalone } else { RolloutMode::Cluster };
+        let candidate = LocalCandidate {
             serial: self.serial,
             digests,
             origin,
-            bond,
-            pushed: Push::None,
-            lacking: false,
-            rollout: Rollout::new(self.parts.clock.now(), self.limits.clone(), company),
+            scope,
+            pushed: Promotion::None,
+            files_missing: false,
+            rollout: Rollout::new(self.context.clock.now(), self.check_limits.clone(), quorum),
             version: None,
             trial: None,
-            before: muster_wasm::Counters::default(),
+            baseline: muster_wasm::PluginCounters::default(),
         };
-        tracing::info!(plugin = whom.1, sha256 = candidate.digests.component, "rollout started");
-        let (date, whence) = (self.parts.clock.date(), self.whence(&candidate.digests, bond));
-        let plugin = self.plugins.entry(whom.clone()).or_default();
-        plugin.stories.begin(&candidate.digests, date, whence);
-        plugin.tries_again(&candidate.digests);
+        tracing::info!(plugin = identity.1, sha256 = candidate.digests.component, "rollout started");
+        let (date, arrival) = (self.context.clock.date(), self.arrival_event(&candidate.digests, scope));
+        let plugin = self.plugins.entry(identity.clone()).or_default();
+        plugin.history.begin(&candidate.digests, date, arrival);
+        plugin.clear_rollback(&candidate.digests);
         plugin.candidate = Some(candidate);
     }
 
-    pub(crate) fn fetch(&mut self, whom: &Identity) {
-        let (kept, links) = (self.kept.clone(), self.parts.links.clone());
-        if let Some(digests) = self.candidate(whom).map(|candidate| candidate.digests.clone()) {
-            self.step(whom.clone(), Step::Fetch(kept, links, digests));
+    pub(crate) fn fetch(&mut self, identity: &PluginIdentity) {
+        let (store, links) = (self.store.clone(), self.context.links.clone());
+        if let Some(digests) = self.candidate(identity).map(|candidate| candidate.digests.clone()) {
+            self.queue_step(identity.clone(), PreparationStep::Fetch(store, links, digests));
         }
     }
 
-    pub(crate) fn step(&mut self, whom: Identity, step: Step) {
-        let Some(candidate) = self.candidate(&whom) else { return };
+    pub(crate) fn queue_step(&mut self, identity: PluginIdentity, step: PreparationStep) {
+        let Some(candidate) = self.candidate(&identity) else { return };
         let serial = candidate.serial;
-        self.begun.push(Begun { whom, serial, step });
+        self.pending_steps.push(PendingStep { identity, serial, step });
     }
 
-    pub(super) async fn stepped(&mut self, Stepped { whom, serial, end }: Stepped) {
-        let now = self.parts.clock.now();
-        let is_first = self.active(&whom).is_none();
-        let is_taken = self.is_taken(&whom);
-        let Some(candidate) = self.candidate(&whom).filter(|candidate| candidate.serial == serial) else {
+    pub(super) async fn finish_step(&mut self, FinishedStep { identity, serial, result }: FinishedStep) {
+        let now = self.context.clock.now();
+        let is_first = self.active(&identity).is_none();
+        let is_reserved = self.is_reserved(&identity);
+        let Some(candidate) = self.candidate(&identity).filter(|candidate| candidate.serial == serial) else {
             return;
         };
-        let is_behind = matches!(candidate.bond, Bond::Behind(_));
-        let decision = match end {
-            Err(why) => candidate.rollout.refused(now, why),
+        let is_catching_up = matches!(candidate.scope, RolloutScope::CatchUp(_));
+        let decision = match result {
+            Err(message) => candidate.rollout.reject(now, message),
             // The member that received the version may have different settings.
-            Ok(Done::Fetched(_)) if is_taken => {
-                candidate.rollout.refused(now, RolloutError::Bundled { name: whom.1.clone() }.to_string())
+            Ok(StepOutput::Fetched(_)) if is_reserved => {
+                candidate.rollout.reject(now, RolloutError::Bundled { name: identity.1.clone() }.to_string())
             }
-            Ok(Done::Fetched(None)) => {
-                candidate.lacking = true;
-                self.fetch(&whom);
+            Ok(StepOutput::Fetched(None)) => {
+                candidate.files_missing = true;
+                self.fetch(&identity);
                 return;
             }
-            Ok(Done::Fetched(Some(package))) => {
-                candidate.lacking = false;
-                let (trust, kept) = (self.trust.clone(), self.kept.clone());
-                self.step(whom, Step::Verify(package, trust, Origin::Installed, Some(kept)));
+            Ok(StepOutput::Fetched(Some(package))) => {
+                candidate.files_missing = false;
+                let (trust, store) = (self.trust.clone(), self.store.clone());
+                self.queue_step(
+                    identity,
+                    PreparationStep::Verify(package, trust, VersionOrigin::Installed, Some(store)),
+                );
                 return;
             }
-            Ok(Done::Verified(package)) => {
-                candidate.rollout.prepared(now, Stage::Verified);
-                self.step(whom, Step::Compile(package));
+            Ok(StepOutput::Verified(package)) => {
+                candidate.rollout.prepared(now, RolloutStage::Verified);
+                self.queue_step(identity, PreparationStep::Compile(package));
                 return;
             }
-            Ok(Done::Compiled(version)) => {
-                candidate.rollout.prepared(now, Stage::Compiled);
+            Ok(StepOutput::Compiled(version)) => {
+                candidate.rollout.prepared(now, RolloutStage::Compiled);
                 candidate.version = Some(version.clone());
                 let digests = candidate.digests.clone();
                 // A version that the cluster activated was approved at installation.
-                let may_follow = if is_behind { Ok(()) } else { self.may_follow(&whom, &version, &digests) };
-                match (may_follow, self.candidate(&whom)) {
-                    (Err(refused), Some(candidate)) => candidate.rollout.refused(now, refused.to_string()),
+                let approval =
+                    if is_catching_up { Ok(()) } else { self.check_upgrade(&identity, &version, &digests) };
+                match (approval, self.candidate(&identity)) {
+                    (Err(refused), Some(candidate)) => candidate.rollout.reject(now, refused.to_string()),
                     _ => {
-                        let users = self.users(&whom);
-                        let active = self.active(&whom);
-                        self.step(whom, Step::Validate(version, active, users));
+                        let users = self.users(&identity);
+                        let active = self.active(&identity);
+                        self.queue_step(identity, PreparationStep::Validate(version, active, users));
                         return;
                     }
                 }
             }
-            Ok(Done::Validated(is_called)) => {
-                candidate.rollout.prepared(now, Stage::Validated);
-                let is_tried = is_called && !is_first && !is_behind;
+            Ok(StepOutput::Validated(is_in_use)) => {
+                candidate.rollout.prepared(now, RolloutStage::Validated);
+                let is_tried = is_in_use && !is_first && !is_catching_up;
                 let tried = if is_tried { Tried::OnTargets } else { Tried::None };
                 candidate.rollout.validated(now, tried)
             }
         };
-        self.carry_out(&whom, decision).await;
-        self.follow(&whom).await;
+        self.apply_decision(&identity, decision).await;
+        self.reconcile(&identity).await;
     }
 
     /// Checks that a version requests no more than the active one, unless an operator approved it.
-    fn may_follow(
+    fn check_upgrade(
         &self,
-        whom: &Identity,
+        identity: &PluginIdentity,
         version: &PluginVersion,
-        digests: &Digests,
+        digests: &PluginDigests,
     ) -> Result<(), NotApproved> {
-        let Some(active) = self.active(whom) else { return Ok(()) };
-        let of = |version: &PluginVersion| (version.manifest(), version.info());
-        let (old, new) = (of(&active), of(version));
-        let approved = self.kept.get(whom).and_then(|entry| entry.approved.clone());
-        let digest = statement_of(digests).digest();
-        trust::upgrade(&asks(&old), &asks(&new), &digest, approved.as_deref()).map(drop)
+        let Some(active) = self.active(identity) else { return Ok(()) };
+        let describe = |version: &PluginVersion| (version.manifest(), version.info());
+        let (old, new) = (describe(&active), describe(version));
+        let approved = self.store.get(identity).and_then(|entry| entry.approved.clone());
+        let digest = signing_statement(digests).digest();
+        trust::check_upgrade(&capabilities(&old), &capabilities(&new), &digest, approved.as_deref()).map(drop)
     }
 
-    fn users(&self, whom: &Identity) -> Users {
-        let agreed = self.parts.registry.cluster_filters();
+    fn users(&self, identity: &PluginIdentity) -> PluginUsers {
+        let agreed = self.context.registry.cluster_filters();
         let filters: Vec<_> = self.filters.iter().cloned().chain(agreed).collect();
-        Users::of(whom.0, &whom.1, &*self.parts.registry, &filters, &self.lookup)
+        PluginUsers::collect(identity.0, &identity.1, &*self.context.registry, &filters, &self.lookup)
     }
 }
 
-pub(super) fn asks((manifest, info): &(Manifest, PluginInfo)) -> Capabilities<'_> {
+pub(super) fn capabilities((manifest, info): &(PluginManifest, PluginInfo)) -> Capabilities<'_> {
     Capabilities { manifest, inspection: &info.inspection, descriptor: &info.descriptor }
 }

@@ -2,71 +2,72 @@
 
 use super::V3;
 use muster_base::clock::Clock;
-use muster_protocols::http::Call;
+use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{GET, Outcome, Routes};
-use muster_protocols::http::stream::{Source, stream};
+use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
+use muster_protocols::http::stream::{BodyWriter, stream};
 use muster_protocols::later;
 use muster_raft::Store;
-use muster_raft::backup::{BackUpError, Moment, Writer, Written};
+use muster_raft::backup::{BackupError, BackupStats, BackupView, BackupWriter};
 use muster_registry::rollout::Files;
 use tokio::sync::Semaphore;
 
 /// Limits concurrent backups. Each holds a thread and keeps the pages that it reads from being reused.
-static AT_ONCE: Semaphore = Semaphore::const_new(2);
+static BACKUP_SLOTS: Semaphore = Semaphore::const_new(2);
 
 /// Shared state of the backup route.
-pub(crate) struct Backup {
+pub(crate) struct BackupApi {
     pub(crate) store: Store,
     /// Installed plugin files.
     pub(crate) files: Files,
     pub(crate) clock: Clock,
 }
 
-pub(super) fn routes(table: &mut Routes<'_, Backup>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, BackupApi>) {
     table.read(V3, GET, "/v3/admin/muster/backup", later!(backup));
 }
 
 /// Starts the response after a read barrier, so the backup has every write acknowledged before the request.
-async fn backup(call: &Call<'_, Backup>) -> Outcome {
+async fn backup(call: &HttpCall<'_, BackupApi>) -> HttpResult {
     let busy = "two backups are already running on this node; retry when one has finished";
-    let permit = AT_ONCE.try_acquire().map_err(|_| ApiError::unavailable(&busy))?;
-    let moment = call.app.store.hold(call.app.clock.date().0).await.map_err(|error| not_begun(&error))?;
+    let permit = BACKUP_SLOTS.try_acquire().map_err(|_| ApiError::unavailable(&busy))?;
+    let view =
+        call.app.store.backup_view(call.app.clock.date().0).await.map_err(|error| start_error(&error))?;
     let (source, stream) = stream();
     let files = call.app.files.clone();
     // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
         let _permit = permit;
-        match write(&moment, &files, source) {
-            Ok(Written { rows, bytes }) => tracing::info!(rows, bytes, "backup completed"),
+        match write(&view, &files, source) {
+            Ok(BackupStats { rows, bytes }) => tracing::info!(rows, bytes, "backup completed"),
             Err(error) => tracing::warn!(error, "backup failed"),
         }
     });
     Ok(reply::json_lines(stream))
 }
 
-fn write(moment: &Moment, files: &Files, mut source: Source) -> Result<Written, String> {
-    let mut writer = Writer::new(&mut source, moment.head()).map_err(|error| error.to_string())?;
-    let rows = moment.write(&mut writer).map_err(|error| error.to_string());
+fn write(view: &BackupView, files: &Files, mut source: BodyWriter) -> Result<BackupStats, String> {
+    let mut writer = BackupWriter::new(&mut source, view.head()).map_err(|error| error.to_string())?;
+    let rows = view.write(&mut writer).map_err(|error| error.to_string());
     let all =
-        rows.and_then(|()| files.copy(&mut |piece| writer.file(piece)).map_err(|error| error.to_string()));
+        rows.and_then(|()| files.export(&mut |piece| writer.file(piece)).map_err(|error| error.to_string()));
     match all {
         Ok(()) => writer
             .finish()
             .and_then(|written| source.finish().map(|()| written))
             .map_err(|error| error.to_string()),
-        Err(why) => {
+        Err(reason) => {
             // The client may have gone.
-            let _ = writer.fail(&why);
-            Err(why)
+            let _ = writer.fail(&reason);
+            Err(reason)
         }
     }
 }
 
-fn not_begun(error: &BackUpError) -> ApiError {
+fn start_error(error: &BackupError) -> ApiError {
     match error {
-        BackUpError::Barrier(_) => ApiError::unavailable(error),
-        BackUpError::Storage { .. } | BackUpError::Write(_) => ApiError::internal(error),
+        BackupError::Barrier(_) => ApiError::unavailable(error),
+        BackupError::Storage { .. } | BackupError::Write(_) => ApiError::internal(error),
     }
 }

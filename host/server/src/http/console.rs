@@ -1,45 +1,69 @@
 //! The console routes that clients and tools use for health and version checks.
 
-use super::core::{self, Core};
+use super::core::{self, CoreApi};
 use http::StatusCode;
-use muster_protocols::http::Call;
-use muster_protocols::http::error::Dialect;
+use muster_protocols::http::HttpCall;
+use muster_protocols::http::error::ErrorFormat;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{Family, GET, Gate, Outcome, Routes, Run, Version};
+use muster_protocols::http::router::{
+    ApiVersion, CompatSwitch, GET, HttpResult, HttpRoutes, RouteFamily, RouteHandler,
+};
 use serde_json::json;
 
-const V1: Family = Family::new(Version::V1, Dialect::Rest).behind(Gate::Console, "/v3/admin/core");
-const V2: Family = Family::new(Version::V2, Dialect::Envelope).behind(Gate::Console, "/v3/admin/core");
-const V3: Family = Family::new(Version::V3, Dialect::Envelope);
-const OPEN: Family = Family::new(Version::V1, Dialect::Rest);
+const V1: RouteFamily =
+    RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest).with_switch(CompatSwitch::Console, "/v3/admin/core");
+const V2: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
+    .with_switch(CompatSwitch::Console, "/v3/admin/core");
+const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
+const OPEN: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest);
 
-pub(super) fn routes(table: &mut Routes<'_, Core>) {
-    let text = V1.saying(Dialect::Text);
-    table.open(text, GET, "/v1/console/health/liveness", Run::Now(|_| Ok(reply::text(StatusCode::OK, "OK"))));
-    table.open(text, GET, "/v1/console/health/readiness", Run::Now(readiness));
-    table.open(V1, GET, "/v1/console/server/state", Run::Now(|call| reply::json(&core::state(call))));
+pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {
+    let text = V1.with_error_format(ErrorFormat::Text);
+    table.public(
+        text,
+        GET,
+        "/v1/console/health/liveness",
+        RouteHandler::Immediate(|_| Ok(reply::text(StatusCode::OK, "OK"))),
+    );
+    table.public(text, GET, "/v1/console/health/readiness", RouteHandler::Immediate(readiness));
+    table.public(
+        V1,
+        GET,
+        "/v1/console/server/state",
+        RouteHandler::Immediate(|call| reply::json(&core::state(call))),
+    );
     for (family, version) in [(V2, "v2"), (V3, "v3")] {
         let path = |probe: &str| format!("/{version}/console/health/{probe}");
-        table.open(family, GET, path("liveness"), Run::Now(|_| Ok(reply::data_ok())));
-        table.open(family, GET, path("readiness"), Run::Now(core::readiness));
+        table.public(family, GET, path("liveness"), RouteHandler::Immediate(|_| Ok(reply::data_ok())));
+        table.public(family, GET, path("readiness"), RouteHandler::Immediate(core::readiness));
     }
-    table.open(V3, GET, "/v3/console/server/state", Run::Now(|call| reply::json(&core::state(call))));
+    table.public(
+        V3,
+        GET,
+        "/v3/console/server/state",
+        RouteHandler::Immediate(|call| reply::json(&core::state(call))),
+    );
     for path in ["/actuator/health", "/actuator/health/readiness"] {
-        table.open(OPEN, GET, path, Run::Now(|call| health(call.app.status.unready().is_none())));
+        table.public(
+            OPEN,
+            GET,
+            path,
+            RouteHandler::Immediate(|call| health(call.app.status.readiness_error().is_none())),
+        );
     }
-    table.open(OPEN, GET, "/actuator/health/liveness", Run::Now(|_| health(true)));
+    table.public(OPEN, GET, "/actuator/health/liveness", RouteHandler::Immediate(|_| health(true)));
 }
 
-fn readiness(call: &Call<'_, Core>) -> Outcome {
-    Ok(match call.app.status.unready() {
+fn readiness(call: &HttpCall<'_, CoreApi>) -> HttpResult {
+    Ok(match call.app.status.readiness_error() {
         None => reply::text(StatusCode::OK, "OK"),
-        Some(why) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, why),
+        Some(reason) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, reason),
     })
 }
 
 /// Responds like Spring Boot's health endpoint.
-fn health(is_up: bool) -> Outcome {
-    let (status, word) =
+fn health(is_up: bool) -> HttpResult {
+    let (status, state) =
         if is_up { (StatusCode::OK, "UP") } else { (StatusCode::SERVICE_UNAVAILABLE, "DOWN") };
-    reply::json_with(status, &json!({ "status": word }))
+    reply::json_with(status, &json!({ "status": state }))
 }

@@ -5,17 +5,17 @@ use super::{V2, V3};
 use futures_util::future::join_all;
 use http::StatusCode;
 use muster_base::clock::Clock;
-use muster_base::machine::Machine;
+use muster_base::machine::LoadSampler;
 use muster_base::status::NodeStatus;
-use muster_cluster::{Aggregated, Answers, MissingMember, PeerResponse, Peers, Subject};
+use muster_cluster::{Aggregated, MemberClient, MissingMember, PeerResponse, RequestHandlers, RequestKind};
 use muster_core::cluster::NodeId;
 use muster_core::cluster::rebalance::{self, Transfer};
-use muster_protocols::grpc::{Loaded, Server};
-use muster_protocols::http::Call;
+use muster_protocols::grpc::{ConnectionCounts, GrpcServer};
+use muster_protocols::http::HttpCall;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{GET, Outcome, POST, Routes, Run, Version};
+use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, POST, RouteHandler};
 use muster_protocols::later;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -23,20 +23,20 @@ use std::future::ready;
 use std::sync::Arc;
 
 /// A node is overloaded at this multiple of the average.
-const THRESHOLD: f64 = 1.1;
+const OVERLOAD_FACTOR: f64 = 1.1;
 
 /// Requests a member's [`MemberLoad`].
-const LOAD: Subject = Subject { name: "load", is_old: false };
+const LOAD: RequestKind = RequestKind { name: "load", supported_by_all: false };
 /// Makes a member execute a list of [`Redirect`]s. It returns the number of clients that it asked to move.
-const REDIRECT: Subject = Subject { name: "redirect-connections", is_old: false };
+const REDIRECT: RequestKind = RequestKind { name: "redirect-connections", supported_by_all: false };
 
 /// Shared state of the loader routes.
-pub(crate) struct Loader {
-    pub(crate) grpc: Arc<Server>,
+pub(crate) struct LoaderApi {
+    pub(crate) grpc: Arc<GrpcServer>,
     pub(crate) grpc_enabled: bool,
-    pub(crate) peers: Peers,
+    pub(crate) peers: MemberClient,
     pub(crate) status: Arc<NodeStatus>,
-    pub(crate) machine: Arc<Machine>,
+    pub(crate) machine: Arc<LoadSampler>,
     pub(crate) clock: Clock,
 }
 
@@ -58,26 +58,28 @@ struct Redirect {
     address: String,
 }
 
-impl Loader {
+impl LoaderApi {
     /// Registers the requests that other members send for these routes.
-    pub(crate) fn member_requests(self: &Arc<Self>, answers: &mut Answers) {
+    pub(crate) fn member_requests(self: &Arc<Self>, handlers: &mut RequestHandlers) {
         let loader = self.clone();
-        answers.on(LOAD, move |()| ready(Some(loader.local_load())));
+        handlers.register(LOAD, move |()| ready(Some(loader.local_load())));
         let loader = self.clone();
-        answers.on(REDIRECT, move |redirects: Vec<Redirect>| ready(Some(loader.redirect_local(&redirects))));
+        handlers.register(REDIRECT, move |redirects: Vec<Redirect>| {
+            ready(Some(loader.redirect_local(&redirects)))
+        });
     }
 
     fn local_load(&self) -> MemberLoad {
-        let Loaded { clients, all } = self.grpc.loaded();
+        let ConnectionCounts { clients, total: all } = self.grpc.connection_counts();
         let [sdk_connections, connections] = [clients, all].map(|count| count.try_into().unwrap_or(u32::MAX));
         let machine = self.machine.load(self.clock.now());
-        let ready = self.grpc_enabled && self.status.unready().is_none();
+        let ready = self.grpc_enabled && self.status.readiness_error().is_none();
         MemberLoad { sdk_connections, connections, load: machine.load, cpu: machine.cpu, ready }
     }
 
     /// Returns the loads of all members, sorted by address.
     async fn loads(&self) -> Aggregated<Vec<PeerResponse<MemberLoad>>> {
-        let mut loads = self.peers.ask_all(LOAD, &()).await;
+        let mut loads = self.peers.request_all(LOAD, &()).await;
         let id = self.peers.own_id();
         loads.value.push(PeerResponse { id, member: self.peers.address_of(id), value: self.local_load() });
         loads.value.sort_by(|a, b| a.member.cmp(&b.member));
@@ -95,7 +97,7 @@ impl Loader {
         if member == self.peers.own_id() {
             return Ok(self.redirect_local(&redirects));
         }
-        self.peers.ask(member, REDIRECT, &redirects).await
+        self.peers.request_one(member, REDIRECT, &redirects).await
     }
 
     /// Balances the connections of the ready members, and returns those that did not respond.
@@ -118,67 +120,67 @@ impl Loader {
     }
 }
 
-pub(super) fn routes(table: &mut Routes<'_, Loader>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, LoaderApi>) {
     for (family, change, base) in [(V2, GET, "/v2/core/loader"), (V3, POST, "/v3/admin/core/loader")] {
         let path = |end: &str| format!("{base}/{end}");
-        table.read(family, GET, path("current"), Run::Now(current));
+        table.read(family, GET, path("current"), RouteHandler::Immediate(current));
         table.read(family, GET, path("cluster"), later!(cluster));
-        table.write(family, change, path("reloadCurrent"), Run::Now(reload_current));
-        table.write(family, change, path("reloadClient"), Run::Now(reload_client));
+        table.write(family, change, path("reloadCurrent"), RouteHandler::Immediate(reload_current));
+        table.write(family, change, path("reloadClient"), RouteHandler::Immediate(reload_client));
         table.write(family, change, path("smartReloadCluster"), later!(smart_reload));
     }
 }
 
 /// v2 has no envelope.
-fn object(call: &Call<'_, Loader>, value: &impl Serialize) -> Outcome {
-    if call.version == Version::V2 { reply::json(value) } else { reply::data(value) }
+fn object_response(call: &HttpCall<'_, LoaderApi>, value: &impl Serialize) -> HttpResult {
+    if call.version == ApiVersion::V2 { reply::json(value) } else { reply::data(value) }
 }
 
-fn done(call: &Call<'_, Loader>, word: &'static str) -> Outcome {
-    if call.version == Version::V2 {
-        return Ok(reply::text(StatusCode::OK, word));
+fn done_response(call: &HttpCall<'_, LoaderApi>, text: &'static str) -> HttpResult {
+    if call.version == ApiVersion::V2 {
+        return Ok(reply::text(StatusCode::OK, text));
     }
     reply::data(&Value::Null)
 }
 
-fn current(call: &Call<'_, Loader>) -> Outcome {
-    object(call, &call.app.grpc.loaded_connections())
+fn current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
+    object_response(call, &call.app.grpc.client_connections())
 }
 
-fn redirect<'a>(call: &'a Call<'_, Loader>) -> Option<&'a str> {
+fn redirect<'a>(call: &'a HttpCall<'_, LoaderApi>) -> Option<&'a str> {
     call.params.get("redirectAddress")
 }
 
-fn reload_current(call: &Call<'_, Loader>) -> Outcome {
+fn reload_current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let keep: usize = call.params.required("count")?.trim().parse().map_err(|_| {
-        ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, "'count' must be a whole number, from 0")
+        ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, "'count' must be a whole number, from 0")
     })?;
     let moved = call.app.grpc.reload(keep, redirect(call));
     tracing::info!(keep, moved, "asked connections to reconnect elsewhere");
-    done(call, "success")
+    done_response(call, "success")
 }
 
-fn reload_client(call: &Call<'_, Loader>) -> Outcome {
+fn reload_client(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let id = call.params.required("connectionId")?;
     let found = call.app.grpc.reload_client(id, redirect(call));
     tracing::info!(connection = id, found, "asked a connection to reconnect elsewhere");
-    done(call, "success")
+    done_response(call, "success")
 }
 
 /// Balances the connections (O-029). Fails if a member did not respond, although the others have been
 /// rebalanced.
-async fn smart_reload(call: &Call<'_, Loader>) -> Outcome {
+async fn smart_reload(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let factor: Option<f64> = call.params.get("loaderFactor").unwrap_or("0.1").trim().parse().ok();
     let Some(factor) = factor.filter(|factor| (0.0..1.0).contains(factor)) else {
         let text = "'loaderFactor' must be a number from 0 to 1";
-        return Err(ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, text));
+        return Err(ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, text));
     };
     let missing = call.app.rebalance(factor).await;
     if missing.is_empty() {
-        return done(call, "Ok");
+        return done_response(call, "Ok");
     }
     tracing::warn!(?missing, "rebalanced connections without the members that did not respond");
-    if call.version == Version::V2 {
+    if call.version == ApiVersion::V2 {
         return Ok(reply::text(StatusCode::OK, "Fail"));
     }
     let text = "Smart reload failed, please try again later.";
@@ -186,14 +188,14 @@ async fn smart_reload(call: &Call<'_, Loader>) -> Outcome {
 }
 
 /// Returns the loads of the responding members and their totals (O-027).
-async fn cluster(call: &Call<'_, Loader>) -> Outcome {
+async fn cluster(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let Aggregated { value: loads, missing } = call.app.loads().await;
     let counts = || loads.iter().map(|load| u64::from(load.value.sdk_connections));
     let total: u64 = counts().sum();
     let average = total / loads.len().max(1) as u64;
     #[allow(clippy::cast_precision_loss, reason = "a node has fewer than 2^52 connections")]
-    let threshold = average as f64 * THRESHOLD;
-    let v2 = call.version == Version::V2;
+    let threshold = average as f64 * OVERLOAD_FACTOR;
+    let v2 = call.version == ApiVersion::V2;
     let value = json!({
         "detail": loads.iter().map(|load| detail(load, v2)).collect::<Vec<_>>(),
         "memberCount": loads.len() + missing.len(),
@@ -205,13 +207,13 @@ async fn cluster(call: &Call<'_, Loader>) -> Outcome {
         "threshold": if v2 { json!(threshold) } else { json!(threshold.to_string()) },
         "total": total,
     });
-    object(call, &Aggregated { value, missing })
+    object_response(call, &Aggregated { value, missing })
 }
 
 fn detail(response: &PeerResponse<MemberLoad>, v2: bool) -> Value {
-    let (address, own) = (&response.member, &response.value);
+    let (address, values) = (&response.member, &response.value);
     let (sdk, all, load, cpu) =
-        (own.sdk_connections, own.connections, own.load.to_string(), own.cpu.to_string());
+        (values.sdk_connections, values.connections, values.load.to_string(), values.cpu.to_string());
     if v2 {
         let metric =
             json!({ "sdkConCount": sdk.to_string(), "conCount": all.to_string(), "load": load, "cpu": cpu });

@@ -9,58 +9,60 @@ mod raft;
 mod status;
 mod unavailable;
 
-pub(crate) use backup::Backup;
-pub(crate) use core::Core;
-pub(crate) use loader::Loader;
-pub(crate) use metrics::{Numbers, PATH as METRICS};
-pub(crate) use status::Cluster;
-pub(crate) use unavailable::otherwise;
+pub(crate) use backup::BackupApi;
+pub(crate) use core::CoreApi;
+pub(crate) use loader::LoaderApi;
+pub(crate) use metrics::{MetricsApi, PATH as METRICS};
+pub(crate) use status::StatusApi;
+pub(crate) use unavailable::fallback;
 
 use crate::without_data;
-use muster_access::Access;
-use muster_config::http::Centre;
-use muster_core::access::Thing;
-use muster_protocols::http::error::Dialect;
-use muster_protocols::http::router::{Family, Gate, Version};
-use muster_protocols::http::{Router, Table};
-use muster_protocols::pace::Paces;
+use muster_access::AccessControl;
+use muster_config::http::ConfigHttpState;
+use muster_core::access::ResourceKind;
+use muster_protocols::http::error::ErrorFormat;
+use muster_protocols::http::router::{ApiVersion, CompatSwitch, RouteFamily};
+use muster_protocols::http::{HttpRouteTable, Router};
+use muster_protocols::rate_limit::RateLimits;
 use muster_raft::Store;
-use muster_registry::http::{Plugins, Services};
+use muster_registry::http::{NamingApi, PluginApi};
 use muster_registry::lookup::LookupHandle;
 use std::sync::Arc;
 
-const V1: Family = Family::new(Version::V1, Dialect::Rest).behind(Gate::Admin, "/v3/admin/core/cluster");
-const V2: Family = Family::new(Version::V2, Dialect::Envelope).behind(Gate::Admin, "/v3/admin/core/cluster");
-const V3: Family = Family::new(Version::V3, Dialect::Envelope);
+const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
+    .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
+const V2: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
+    .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
+const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 /// The shared state of each group of routes.
-pub(crate) struct Rooms {
-    pub(crate) services: Arc<Services>,
-    pub(crate) plugins: Arc<Plugins>,
+pub(crate) struct RouteStates {
+    pub(crate) services: Arc<NamingApi>,
+    pub(crate) plugins: Arc<PluginApi>,
     pub(crate) lookup: Arc<LookupHandle>,
-    pub(crate) configs: Arc<Centre>,
-    pub(crate) access: Arc<Access>,
-    pub(crate) core: Arc<Core>,
-    pub(crate) loader: Arc<Loader>,
+    pub(crate) configs: Arc<ConfigHttpState>,
+    pub(crate) access: Arc<AccessControl>,
+    pub(crate) core: Arc<CoreApi>,
+    pub(crate) loader: Arc<LoaderApi>,
     pub(crate) store: Arc<Store>,
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) backup: Arc<Backup>,
-    pub(crate) numbers: Arc<Numbers>,
+    pub(crate) cluster: Arc<StatusApi>,
+    pub(crate) backup: Arc<BackupApi>,
+    pub(crate) metrics: Arc<MetricsApi>,
 }
 
 /// Builds the router, with rate limits.
-pub(crate) fn router(rooms: &Rooms, paces: &Paces) -> Router {
-    let mut table = Table::default();
-    muster_registry::http::routes(&mut table, &rooms.services, &rooms.plugins, &rooms.lookup);
-    muster_config::http::routes(&mut table, &rooms.configs);
-    muster_access::http::routes(&mut table, &rooms.access);
-    core::routes(&mut table.of(&rooms.core, Thing::Members));
-    console::routes(&mut table.of(&rooms.core, Thing::Node));
-    loader::routes(&mut table.of(&rooms.loader, Thing::Members));
-    raft::routes(&mut table.of(&rooms.store, Thing::Members));
-    status::routes(&mut table.of(&rooms.cluster, Thing::Members));
-    backup::routes(&mut table.of(&rooms.backup, Thing::Backups));
-    metrics::routes(&mut table.of(&rooms.numbers, Thing::Node));
+pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
+    let mut table = HttpRouteTable::default();
+    muster_registry::http::routes(&mut table, &states.services, &states.plugins, &states.lookup);
+    muster_config::http::routes(&mut table, &states.configs);
+    muster_access::http::routes(&mut table, &states.access);
+    core::routes(&mut table.scope(&states.core, ResourceKind::Members));
+    console::routes(&mut table.scope(&states.core, ResourceKind::Node));
+    loader::routes(&mut table.scope(&states.loader, ResourceKind::Members));
+    raft::routes(&mut table.scope(&states.store, ResourceKind::Members));
+    status::routes(&mut table.scope(&states.cluster, ResourceKind::Members));
+    backup::routes(&mut table.scope(&states.backup, ResourceKind::Backups));
+    metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node));
     table.serve_without_data(without_data::has_route);
-    table.build(paces)
+    table.build(rate_limits)
 }

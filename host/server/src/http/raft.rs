@@ -3,19 +3,19 @@
 //! status.
 
 use super::{V1, V2, V3};
-use muster_protocols::http::Call;
+use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{GET, Outcome, POST, Routes, Version};
+use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, POST};
 use muster_protocols::later;
-use muster_raft::{Member, MembersError, Quarantined, RaftStatus, Store};
+use muster_raft::{Member, MembershipError, QuarantinedCommand, RaftStatus, Store};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// Maximum number of quarantined commands in the status. `muster raft doctor` lists all, with their content.
-const SHOWN: usize = 100;
+const MAX_LISTED_COMMANDS: usize = 100;
 
-pub(super) fn routes(table: &mut Routes<'_, Store>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, Store>) {
     let families = [(V1, "/v1/core/ops/raft"), (V2, "/v2/core/ops/raft"), (V3, "/v3/admin/core/ops/raft")];
     for (family, path) in families {
         table.write(family, POST, path, later!(command));
@@ -23,28 +23,37 @@ pub(super) fn routes(table: &mut Routes<'_, Store>) {
     table.read(V3, GET, families[2].1, later!(status));
 }
 
-async fn status(call: &Call<'_, Store>) -> Outcome {
+async fn status(call: &HttpCall<'_, Store>) -> HttpResult {
     let store = call.app;
     let corruption = store.corruption();
-    let kept = match corruption {
+    let stored = match corruption {
         Some(_) => Vec::new(),
         None => store.quarantine().await.map_err(|error| ApiError::internal(&error))?,
     };
-    let mut shown =
-        shown(&store.status(), store.group().map(|group| group.to_string()), store.quarantined(), &kept);
+    let mut view = status_view(
+        &store.status(),
+        store.group().map(|group| group.to_string()),
+        store.quarantined(),
+        &stored,
+    );
     if let Some(corruption) = corruption {
-        shown["corruption"] = json!(corruption);
+        view["corruption"] = json!(corruption);
     }
-    reply::data(&shown)
+    reply::data(&view)
 }
 
-fn shown(status: &RaftStatus, group: Option<String>, quarantined: u64, kept: &[Quarantined]) -> Value {
+fn status_view(
+    status: &RaftStatus,
+    group: Option<String>,
+    quarantined: u64,
+    stored: &[QuarantinedCommand],
+) -> Value {
     let member = |member: &Member| json!({"id": member.id, "address": member.address, "voter": member.voter});
-    let command = |one: &Quarantined| json!({"index": one.index, "number": one.number, "bytes": one.bytes, "reason": one.reason});
+    let command = |one: &QuarantinedCommand| json!({"index": one.index, "number": one.number, "bytes": one.bytes, "reason": one.reason});
     json!({
         "id": status.node_id,
         "group": group,
-        "role": status.role.word(),
+        "role": status.role.as_str(),
         "term": status.term,
         "leader": status.leader.as_ref().map(member),
         "lastLog": status.last_log,
@@ -53,13 +62,13 @@ fn shown(status: &RaftStatus, group: Option<String>, quarantined: u64, kept: &[Q
         "purged": status.purged,
         "members": status.members.iter().map(member).collect::<Vec<_>>(),
         "quarantined": quarantined,
-        "quarantine": kept.iter().take(SHOWN).map(command).collect::<Vec<_>>(),
+        "quarantine": stored.iter().take(MAX_LISTED_COMMANDS).map(command).collect::<Vec<_>>(),
     })
 }
 
 /// The request body. `groupId` is ignored, since Muster has one Raft group.
 #[derive(Deserialize)]
-struct Asked {
+struct RaftCommand {
     command: String,
     #[serde(default)]
     value: String,
@@ -68,17 +77,22 @@ struct Asked {
     force: bool,
 }
 
-async fn command(call: &Call<'_, Store>) -> Outcome {
-    let asked: Asked = serde_json::from_slice(call.body)
-        .map_err(|error| ApiError::illegal(format!("the body must be a JSON object with a command: {error}")))?;
+async fn command(call: &HttpCall<'_, Store>) -> HttpResult {
+    let request: RaftCommand = serde_json::from_slice(call.body).map_err(|error| {
+        ApiError::illegal(format!("the body must be a JSON object with a command: {error}"))
+    })?;
     let store = call.app;
-    match asked.command.as_str() {
+    match request.command.as_str() {
         "removePeer" | "removePeers" => {
-            let voters = remove(store, &asked).await?;
-            let left = json!({"voters": voters, "majority": voters / 2 + 1});
-            return if call.version == Version::V1 { reply::rest(&left) } else { reply::data(&left) };
+            let voters = remove(store, &request).await?;
+            let remaining = json!({"voters": voters, "majority": voters / 2 + 1});
+            return if call.version == ApiVersion::V1 {
+                reply::rest(&remaining)
+            } else {
+                reply::data(&remaining)
+            };
         }
-        "doSnapshot" => store.snapshot_now().await.map_err(|error| ApiError::fault(&error))?,
+        "doSnapshot" => store.snapshot_now().await.map_err(|error| ApiError::server_error(&error))?,
         "clearQuarantine" => {
             let cleared = store.clear_quarantine().await.map_err(|error| ApiError::internal(&error))?;
             tracing::warn!(commands = cleared, "an operator cleared this node's quarantine");
@@ -96,48 +110,48 @@ async fn command(call: &Call<'_, Store>) -> Outcome {
             return Err(ApiError::illegal(text));
         }
     }
-    if call.version == Version::V1 { reply::rest(&Value::Null) } else { reply::data(&Value::Null) }
+    if call.version == ApiVersion::V1 { reply::rest(&Value::Null) } else { reply::data(&Value::Null) }
 }
 
 /// Removes members by address or id, one at a time. Returns the remaining number of voters.
-async fn remove(store: &Store, asked: &Asked) -> Result<usize, ApiError> {
+async fn remove(store: &Store, request: &RaftCommand) -> Result<usize, ApiError> {
     let known = store.status().members;
     let ids: Vec<u64> =
-        asked.value.split(',').map(|name| named(&known, name.trim())).collect::<Result<_, _>>()?;
-    let mut left = 0;
+        request.value.split(',').map(|name| resolve_member(&known, name.trim())).collect::<Result<_, _>>()?;
+    let mut remaining = 0;
     for id in ids {
-        left = store.expel(id, asked.force).await.map_err(|error| match &error {
-            MembersError::NotLeader { leader: Some(leader) } => {
+        remaining = store.remove_member(id, request.force).await.map_err(|error| match &error {
+            MembershipError::NotLeader { leader: Some(leader) } => {
                 let leader = known.iter().find(|member| member.id == *leader);
                 let at = leader.map_or("another member", |member| member.address.as_str());
                 ApiError::illegal(format!("this node is not the leader; send the request to {at}"))
             }
-            MembersError::NoMajority { .. } => {
+            MembershipError::NoQuorum { .. } => {
                 ApiError::illegal(format!("{error}; or repeat the request with \"force\": true"))
             }
-            MembersError::Unknown { .. } | MembersError::NotLeader { .. } => {
+            MembershipError::Unknown { .. } | MembershipError::NotLeader { .. } => {
                 ApiError::illegal(error.to_string())
             }
-            MembersError::Founded { .. }
-            | MembersError::CatchingUp { .. }
-            | MembersError::Timeout { .. }
-            | MembersError::Refused { .. } => ApiError::fault(&error),
+            MembershipError::AlreadyBootstrapped { .. }
+            | MembershipError::CatchingUp { .. }
+            | MembershipError::Timeout { .. }
+            | MembershipError::Refused { .. } => ApiError::server_error(&error),
         })?;
         tracing::warn!(
             member = id,
-            voters = left,
-            majority = left / 2 + 1,
+            voters = remaining,
+            majority = remaining / 2 + 1,
             "an operator removed a member from the Raft group"
         );
     }
-    Ok(left)
+    Ok(remaining)
 }
 
 /// Resolves an address or id to exactly one member.
-fn named(known: &[Member], name: &str) -> Result<u64, ApiError> {
-    let called: Vec<&Member> =
+fn resolve_member(known: &[Member], name: &str) -> Result<u64, ApiError> {
+    let matching: Vec<&Member> =
         known.iter().filter(|member| member.address == name || member.id.to_string() == name).collect();
-    match called.as_slice() {
+    match matching.as_slice() {
         [one] => Ok(one.id),
         [] => {
             let all: Vec<String> = known.iter().map(|one| format!("{} ({})", one.address, one.id)).collect();
@@ -161,9 +175,9 @@ mod tests {
     fn a_name_means_one_member_or_none() {
         let member = |id, address: &str| Member { id, address: address.into(), voter: true };
         let known = [member(1, "a:7848"), member(2, "b:7848"), member(3, "b:7848")];
-        assert_eq!(named(&known, "a:7848").unwrap(), 1);
-        assert_eq!(named(&known, "3").unwrap(), 3);
-        assert!(named(&known, "b:7848").unwrap_err().text().contains("2 or 3"));
-        assert!(named(&known, "c:7848").unwrap_err().text().contains("b:7848 (2)"));
+        assert_eq!(resolve_member(&known, "a:7848").unwrap(), 1);
+        assert_eq!(resolve_member(&known, "3").unwrap(), 3);
+        assert!(resolve_member(&known, "b:7848").unwrap_err().text().contains("2 or 3"));
+        assert!(resolve_member(&known, "c:7848").unwrap_err().text().contains("b:7848 (2)"));
     }
 }

@@ -4,14 +4,14 @@
 use http::request::Parts;
 use http::{Method, StatusCode};
 use muster_protocols::http::codes;
-use muster_protocols::http::error::{ApiError, Dialect};
-use muster_protocols::http::reply::{self, Reply};
+use muster_protocols::http::error::{ApiError, ErrorFormat};
+use muster_protocols::http::reply::{self, HttpResponse};
 use muster_registry::http::V1_NAMING;
 
 const LOG_LEVELS: &str = "changing log levels over HTTP";
 
 /// Paths of Nacos, and what is behind them. The first match counts.
-const LACKING: &[(&str, &str)] = &[
+const UNSUPPORTED: &[(&str, &str)] = &[
     ("/v1/cs/ops/log", LOG_LEVELS),
     ("/v3/admin/cs/ops/log", LOG_LEVELS),
     ("/v1/core/ops/log", LOG_LEVELS),
@@ -41,34 +41,38 @@ const LACKING: &[(&str, &str)] = &[
 ];
 
 /// Responds to a path that has no route, or none for this method.
-pub(crate) fn otherwise(head: &Parts, path: &str, other_method: Option<Dialect>) -> Reply {
+pub(crate) fn fallback(head: &Parts, path: &str, other_method: Option<ErrorFormat>) -> HttpResponse {
     if let Some(dialect) = other_method.filter(|_| !path.starts_with(V1_NAMING)) {
         let text = format!("Request method '{}' is not supported", head.method);
         return ApiError::coded(StatusCode::METHOD_NOT_ALLOWED, codes::SERVER_ERROR, text).render(dialect);
     }
-    let lacking = LACKING.iter().find(|(prefix, _)| path.starts_with(prefix));
-    match lacking.filter(|_| other_method.is_none()) {
-        Some((_, what)) => lacks(path, what),
+    let unsupported = UNSUPPORTED.iter().find(|(prefix, _)| path.starts_with(prefix));
+    match unsupported.filter(|_| other_method.is_none()) {
+        Some((_, feature)) => not_implemented(path, feature),
         None if path.starts_with(V1_NAMING) => no_such_api(head),
-        None => nothing(head, path),
+        None => not_found(head, path),
     }
 }
 
-fn dialect_of(path: &str) -> Dialect {
-    if path.starts_with("/v2/") || path.starts_with("/v3/") { Dialect::Envelope } else { Dialect::Text }
+fn dialect_of(path: &str) -> ErrorFormat {
+    if path.starts_with("/v2/") || path.starts_with("/v3/") {
+        ErrorFormat::Envelope
+    } else {
+        ErrorFormat::Text
+    }
 }
 
-fn lacks(path: &str, what: &str) -> Reply {
-    let text = format!("{what} is not available on this node");
+fn not_implemented(path: &str, feature: &str) -> HttpResponse {
+    let text = format!("{feature} is not available on this node");
     ApiError::coded(StatusCode::NOT_IMPLEMENTED, codes::API_FUNCTION_DISABLED, text).render(dialect_of(path))
 }
 
 /// Source: Nacos `DistroFilter`.
-fn no_such_api(head: &Parts) -> Reply {
+fn no_such_api(head: &Parts) -> HttpResponse {
     reply::text(StatusCode::NOT_IMPLEMENTED, format!("no such api:{}:{}", head.method, head.uri.path()))
 }
 
-fn nothing(head: &Parts, path: &str) -> Reply {
+fn not_found(head: &Parts, path: &str) -> HttpResponse {
     let method: &Method = &head.method;
     let text = format!("no such api:{method}:{}", head.uri.path());
     ApiError::not_found(codes::RESOURCE_NOT_FOUND, text).render(dialect_of(path))
@@ -81,11 +85,11 @@ mod tests {
 
     fn status(path: &str) -> StatusCode {
         let (head, ()) = Request::get(format!("/nacos{path}")).body(()).unwrap().into_parts();
-        otherwise(&head, path, None).status()
+        fallback(&head, path, None).status()
     }
 
     #[test]
-    fn what_a_node_lacks_is_not_implemented_and_what_nobody_has_is_not_found() {
+    fn unsupported_nacos_paths_get_501_and_unknown_paths_404() {
         for path in ["/v1/cs/ops/log", "/v3/admin/cs/config/import", "/v1/auth/users", "/v1/ns/nonsense"] {
             assert_eq!(status(path), StatusCode::NOT_IMPLEMENTED, "{path}");
         }
@@ -96,8 +100,8 @@ mod tests {
 
     #[test]
     fn no_reason_is_shadowed_by_a_more_general_one() {
-        for (at, (path, _)) in LACKING.iter().enumerate() {
-            assert!(!LACKING[..at].iter().any(|(prefix, _)| path.starts_with(prefix)), "{path}");
+        for (at, (path, _)) in UNSUPPORTED.iter().enumerate() {
+            assert!(!UNSUPPORTED[..at].iter().any(|(prefix, _)| path.starts_with(prefix)), "{path}");
         }
     }
 }

@@ -1,105 +1,105 @@
 //! Startup: first opens the node's resources, then starts its components.
 
-use super::data_dir::{DATA, DataDir};
+use super::data_dir::{DATA_FILE, DataDir};
 use super::error::StartError;
-use super::limits::paces;
-use super::ports::{self, GrpcPorts, Ports, Taken};
+use super::limits::rate_limits;
+use super::ports::{self, BoundPort, GrpcPorts, Ports};
 use super::ready::{self, ReadyFile};
-use super::{Node, PortsTls, Stages, durable, front, members, parts, registry};
-use crate::overview::{self, Overview};
-use muster_access::Known;
+use super::{Node, PortsTls, ShutdownStages, durable, frontend, members, parts, registry};
+use crate::overview::{self, NodeOverview};
+use muster_access::AccountIndex;
 use muster_base::clock::Clock;
-use muster_base::status::{NodeStatus, Status};
-use muster_cluster::{Links, Psk};
-use muster_config::{Configs, Index};
-use muster_core::persist::{Change, Family};
-use muster_protocols::tls::CurrentTls;
-use muster_raft::{Feed, Follow, InitialRows, Store, Transport};
-use muster_registry::naming::{self, Inbox, Requests};
-use muster_registry::secrets::Secrets;
+use muster_base::status::{NodeStatus, ServerStatus};
+use muster_cluster::{MemberLinks, Psk};
+use muster_config::{ConfigIndex, ConfigService};
+use muster_core::persist::{RowChange, RowFamily};
+use muster_protocols::tls::ReloadableTls;
+use muster_raft::{ChangeFeed, InitialRows, RowObserver, Store, Transport};
+use muster_registry::naming::{self, NamingInbox, NamingSender};
+use muster_registry::secrets::SecretStore;
 use muster_settings::Settings;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Passes committed changes to the configuration index and the accounts.
-struct Followers {
-    configs: Arc<Index>,
-    known: Arc<Known>,
+struct ChangeDispatcher {
+    configs: Arc<ConfigIndex>,
+    accounts: Arc<AccountIndex>,
 }
 
-impl Follow for Followers {
-    fn changed(&self, changes: Vec<Change>) {
-        let (of_access, others): (Vec<_>, Vec<_>) =
-            changes.into_iter().partition(|change| change.key.family() == Family::Access);
-        self.known.changed(of_access);
+impl RowObserver for ChangeDispatcher {
+    fn changed(&self, changes: Vec<RowChange>) {
+        let (access_changes, others): (Vec<_>, Vec<_>) =
+            changes.into_iter().partition(|change| change.key.family() == RowFamily::Access);
+        self.accounts.changed(access_changes);
         self.configs.changed(others);
     }
 }
 
 /// The resources that are opened before any task runs.
-pub(super) struct Opened {
-    began: Instant,
+pub(super) struct OpenedNode {
+    started_at: Instant,
     data_dir: DataDir,
     ready: ReadyFile,
-    secrets: Secrets,
-    http: Taken,
+    secrets: SecretStore,
+    http: BoundPort,
     grpc: Option<GrpcPorts>,
     tls: PortsTls,
     /// The member port, shared key and connections; `None` on a standalone node.
-    cluster: Option<(Taken, Psk, Links)>,
+    cluster: Option<(BoundPort, Psk, MemberLinks)>,
     /// The advertised host.
     host: String,
     plugins: parts::LoadedPlugins,
     /// Index of configurations; follows the store from its first row.
-    configs: Arc<Index>,
+    configs: Arc<ConfigIndex>,
     /// Users and permissions; follows the store likewise.
-    known: Arc<Known>,
+    accounts: Arc<AccountIndex>,
     /// Whether the data directory was empty.
     is_new: bool,
     pub(super) store: Store,
-    requests: Requests,
-    inbox: Inbox,
+    requests: NamingSender,
+    inbox: NamingInbox,
 }
 
-impl Opened {
+impl OpenedNode {
     /// Locks the data directory, binds the ports, and opens plugins and store concurrently. Also returns the
     /// initial rows.
     pub(super) async fn open(settings: &Settings) -> Result<(Self, InitialRows), StartError> {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let data_dir = DataDir::open(&settings.node.data_dir)?;
         let is_new = data_dir.is_new();
         if is_new {
             tracing::info!(data_dir = %settings.node.data_dir.display(), "no durable data found; starting empty");
         }
         let ready = ReadyFile::new(data_dir.file("muster.ready"))?;
-        let secrets = Secrets::load(&settings.secrets)?.granting(settings.plugins.granted_secrets());
+        let secrets = SecretStore::load(&settings.secrets)?.with_grants(settings.plugins.granted_secrets());
         let tls = PortsTls {
-            http: CurrentTls::new(parts::http_tls(settings)?),
-            grpc: CurrentTls::new(parts::grpc_tls(settings)?),
+            http: ReloadableTls::new(parts::http_tls(settings)?),
+            grpc: ReloadableTls::new(parts::grpc_tls(settings)?),
         };
-        parts::first_password(settings, &secrets)?;
+        parts::bootstrap_password(settings, &secrets)?;
         let key = parts::member_key(settings, &secrets)?;
-        let Ports { http, grpc, cluster } = Ports::take(settings)?;
+        let Ports { http, grpc, cluster } = Ports::bind(settings)?;
         muster_base::self_connections::watch(http.1);
-        let cluster = cluster.zip(key).map(|(taken, key)| (taken, key, Links::default()));
-        let own = || parts::own_address(http.1.ip()).to_string();
-        let host = settings.node.address.clone().unwrap_or_else(own);
+        let cluster = cluster.zip(key).map(|(taken, key)| (taken, key, MemberLinks::default()));
+        let own_address = || parts::own_address(http.1.ip()).to_string();
+        let host = settings.node.address.clone().unwrap_or_else(own_address);
         let (requests, committed, inbox) = naming::queues();
         let options = parts::raft_options(settings, &data_dir, &host, http.1.port());
         let transport = cluster.as_ref().map(|(_, _, links)| Arc::new(links.clone()) as Arc<dyn Transport>);
-        let (configs, known) = (Arc::new(Index::default()), Arc::new(Known::default()));
-        let followers = Followers { configs: configs.clone(), known: known.clone() };
-        let feed = Feed { naming: committed, configurations: Some(Arc::new(followers)) };
+        let (configs, accounts) = (Arc::new(ConfigIndex::default()), Arc::new(AccountIndex::default()));
+        let dispatcher = ChangeDispatcher { configs: configs.clone(), accounts: accounts.clone() };
+        let feed = ChangeFeed { naming: committed, configurations: Some(Arc::new(dispatcher)) };
         // Poll the store first: its file is read on another thread while this one creates the plugin host.
         let (opened, plugins) =
-            tokio::join!(Store::open_on(transport, options, feed), parts::load_plugins(settings));
+            tokio::join!(Store::open_with_transport(transport, options, feed), parts::load_plugins(settings));
         let (store, rows) = opened?;
-        let alone = settings.node.id.map_or(1, NonZeroU64::get);
-        if cluster.is_none() && store.node_id() != alone && store.has_others().await {
+        let standalone_id = settings.node.id.map_or(1, NonZeroU64::get);
+        if cluster.is_none() && store.node_id() != standalone_id && store.has_peers().await {
             // Report the first error.
             let _ = store.shutdown().await;
-            return Err(StartError::OfMember { path: settings.node.data_dir.clone() });
+            return Err(StartError::MemberData { path: settings.node.data_dir.clone() });
         }
         let plugins = match plugins {
             Ok(loaded) => loaded,
@@ -109,9 +109,9 @@ impl Opened {
                 return Err(error);
             }
         };
-        tracing::debug!(after = ?began.elapsed(), "plugins and store are open");
+        tracing::debug!(after = ?started_at.elapsed(), "plugins and store are open");
         let opened = Self {
-            began,
+            started_at,
             data_dir,
             ready,
             secrets,
@@ -122,7 +122,7 @@ impl Opened {
             host,
             plugins,
             configs,
-            known,
+            accounts,
             is_new,
             store,
             requests,
@@ -135,21 +135,21 @@ impl Opened {
     pub(super) async fn serve(
         self,
         settings: &Settings,
-        stages: Stages,
+        stages: ShutdownStages,
         rows: InitialRows,
     ) -> Result<Node, StartError> {
-        let Self { began, data_dir, ready, secrets, http, grpc, tls, cluster, host, store, .. } = self;
+        let Self { started_at, data_dir, ready, secrets, http, grpc, tls, cluster, host, store, .. } = self;
         let (http_socket, http) = http;
         let clock = Clock::system();
         let status = Arc::new(NodeStatus::default());
-        durable::tell(&stages.work, store.clone(), Arc::clone(&status));
-        parts::keep_time(&stages.work, clock.clone());
+        durable::spawn_status_updates(&stages.work, store.clone(), Arc::clone(&status));
+        parts::spawn_clock(&stages.work, clock.clone());
         parts::watch_store(&stages.work, store.clone());
-        let access = parts::access(settings, &secrets, self.known, store.clone(), clock.clone())?;
+        let access = parts::access(settings, &secrets, self.accounts, store.clone(), clock.clone())?;
         access.start(&stages.work, self.is_new);
         let configs =
-            Configs::new(self.configs, store.clone(), clock.clone(), parts::config_options(settings));
-        let node = parts::Common {
+            ConfigService::new(self.configs, store.clone(), clock.clone(), parts::config_options(settings));
+        let node = parts::StartContext {
             settings,
             stages: &stages,
             data_dir: &data_dir,
@@ -158,37 +158,37 @@ impl Opened {
             store: store.clone(),
             secrets: secrets.clone(),
             access: access.clone(),
-            paces: paces(settings)?,
+            rate_limits: rate_limits(settings)?,
             links: cluster.as_ref().map(|(_, _, links)| links.clone()),
             host,
             port: http.port(),
         };
-        let inbox = registry::Inbox { rows, requests: self.requests, inbox: self.inbox };
+        let inbox = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
         let registry = registry::start(&node, self.plugins, inbox, &configs, tls.grpc.clone()).await?;
-        let overview = Overview::new(overview::Parts {
+        let overview = NodeOverview::new(overview::OverviewSources {
             status: Arc::clone(&status),
             store: store.clone(),
             access: access.clone(),
-            data_file: data_dir.file(DATA),
+            data_file: data_dir.file(DATA_FILE),
             naming: registry.naming.clone(),
             plugins: registry.plugins.clone(),
             members: registry.members.list(),
         });
         let hub = members::join(&node, &registry, &configs, &overview, cluster).await?;
 
-        access.settled().await;
+        access.wait_initialized().await;
         // Apply the stored filter bindings before any list is served.
         let _ = registry.naming.step(|_, _| ()).await;
-        registry.binder.follow().await;
+        registry.binder.sync_bindings().await;
         let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;
-        let front = front::front(&node, &registry, &configs, overview);
+        let front = frontend::frontend(&node, &registry, &configs, overview);
         let listener = ports::listen("http.bind", http_socket, http)?;
-        registry.members.ready();
-        hub.iter().for_each(muster_cluster::Hub::ready);
-        durable::say(&store, &status);
-        status.set(Status::Up, None);
-        let of_http = tls.http.clone();
-        stages.front.spawn("http", |stop| muster_protocols::http::serve(listener, front, of_http, stop));
+        registry.members.mark_ready();
+        hub.iter().for_each(muster_cluster::ClusterHub::ready);
+        durable::update_status(&store, &status);
+        status.set(ServerStatus::Up, None);
+        let http_tls = tls.http.clone();
+        stages.front.spawn("http", |stop| muster_protocols::http::serve(listener, front, http_tls, stop));
         let mut grpc_address = None;
         if let Some(GrpcPorts { clients: (socket, address), members }) = grpc {
             let clients = ports::listen("grpc.bind", socket, address)?;
@@ -198,8 +198,20 @@ impl Opened {
         }
         let line = ready::line(http, udp, grpc_address);
         ready.write(&line)?;
-        tracing::info!(%http, %udp, grpc = ?grpc_address, after = ?began.elapsed(), "ready");
-        let grace = settings.http.grace;
-        Ok(Node { stages, store, configs, ready, line, grace, http, udp, tls, secrets, data_dir })
+        tracing::info!(%http, %udp, grpc = ?grpc_address, after = ?started_at.elapsed(), "ready");
+        let grace = settings.http.shutdown_timeout;
+        Ok(Node {
+            stages,
+            store,
+            configs,
+            ready,
+            line,
+            shutdown_timeout: grace,
+            http,
+            udp,
+            tls,
+            secrets,
+            data_dir,
+        })
     }
 }

@@ -6,9 +6,9 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// Name of the file with the Raft log and the rows.
-pub const DATA: &str = "muster.redb";
+pub const DATA_FILE: &str = "muster.redb";
 /// Name of the lock file.
-pub const LOCK: &str = "muster.lock";
+pub const LOCK_FILE: &str = "muster.lock";
 /// Permission bits of the group and of other users.
 const GROUP_AND_OTHERS: u32 = 0o077;
 /// The sticky bit, which marks a directory that users share, such as `/tmp`.
@@ -23,7 +23,7 @@ pub enum DataDirError {
         path.display(),
         pid.as_ref().map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
-    Taken {
+    Locked {
         /// The directory.
         path: PathBuf,
         /// The other process, if it wrote its id.
@@ -53,10 +53,10 @@ impl DataDir {
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
         create(path).map_err(unusable)?;
         let mut options = File::options();
-        let lock = options.read(true).write(true).create(true).truncate(false).open(path.join(LOCK));
+        let lock = options.read(true).write(true).create(true).truncate(false).open(path.join(LOCK_FILE));
         let mut lock = lock.map_err(unusable)?;
-        taken(path, &mut lock, File::try_lock)?;
-        sign(&mut lock).map_err(unusable)?;
+        acquire_lock(path, &mut lock, File::try_lock)?;
+        write_pid(&mut lock).map_err(unusable)?;
         muster_base::atomic_file::remove_leftovers(path);
         make_private(path);
         Ok(Self { path: path.to_owned(), lock })
@@ -69,23 +69,23 @@ impl DataDir {
 
     /// Returns whether nothing durable was ever written. A crash before the first write leaves an empty file.
     pub(super) fn is_new(&self) -> bool {
-        fs::metadata(self.file(DATA)).map_or(true, |found| found.len() == 0)
+        fs::metadata(self.file(DATA_FILE)).map_or(true, |found| found.len() == 0)
     }
 }
 
 /// A shared lock on the data directory of a stopped node, which need not be writable. No node starts until
 /// this is dropped.
 #[derive(Debug)]
-pub struct ReadDir {
+pub struct ReadOnlyDataDir {
     /// `None` if there is no lock file; the data file has its own lock.
     _lock: Option<File>,
 }
 
-impl ReadDir {
+impl ReadOnlyDataDir {
     /// Takes the shared lock without creating anything.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
-        let file = path.join(LOCK);
+        let file = path.join(LOCK_FILE);
         let writable = File::options().read(true).write(true).open(&file);
         let is_writable = writable.is_ok();
         let mut lock = match writable.or_else(|_| File::open(&file)) {
@@ -93,9 +93,9 @@ impl ReadDir {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self { _lock: None }),
             Err(source) => return Err(unusable(source)),
         };
-        taken(path, &mut lock, File::try_lock_shared)?;
+        acquire_lock(path, &mut lock, File::try_lock_shared)?;
         if is_writable {
-            sign(&mut lock).map_err(unusable)?;
+            write_pid(&mut lock).map_err(unusable)?;
         }
         Ok(Self { _lock: Some(lock) })
     }
@@ -111,7 +111,7 @@ fn create(path: &Path) -> io::Result<()> {
             return create(path);
         }
         Err(_) if path.is_dir() => return Ok(()),
-        made => made?,
+        created => created?,
     }
     match parent.map(File::open) {
         Some(Ok(parent)) => parent.sync_all(),
@@ -154,7 +154,7 @@ fn restrict(path: &Path) -> io::Result<bool> {
 }
 
 /// Takes the lock, or reports which process holds it.
-fn taken(
+fn acquire_lock(
     path: &Path,
     lock: &mut File,
     take: impl Fn(&File) -> Result<(), TryLockError>,
@@ -166,13 +166,13 @@ fn taken(
             // Only for the message: the lock alone decides.
             let _ = lock.read_to_string(&mut pid);
             let pid = Some(pid.trim().to_owned()).filter(|pid| !pid.is_empty());
-            Err(DataDirError::Taken { path: path.to_owned(), pid })
+            Err(DataDirError::Locked { path: path.to_owned(), pid })
         }
         Err(TryLockError::Error(source)) => Err(DataDirError::Unusable { path: path.to_owned(), source }),
     }
 }
 
-fn sign(lock: &mut File) -> io::Result<()> {
+fn write_pid(lock: &mut File) -> io::Result<()> {
     lock.set_len(0)?;
     lock.write_all(format!("{}\n", std::process::id()).as_bytes())
 }
@@ -189,9 +189,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_node_is_told_who_has_the_directory() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("data");
+    fn lock_error_names_the_owning_process() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("data");
         let first = DataDir::open(&path).unwrap();
         let error = DataDir::open(&path).unwrap_err().to_string();
         let pid = std::process::id();
@@ -206,58 +206,61 @@ mod tests {
 
     #[test]
     fn readers_share_it_create_nothing_and_keep_nodes_out() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("data");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("data");
         fs::create_dir(&path).unwrap();
-        drop(ReadDir::open(&path).unwrap());
+        drop(ReadOnlyDataDir::open(&path).unwrap());
         assert_eq!(fs::read_dir(&path).unwrap().count(), 0);
         let node = DataDir::open(&path).unwrap();
-        assert!(matches!(ReadDir::open(&path), Err(DataDirError::Taken { pid: Some(_), .. })));
+        assert!(matches!(ReadOnlyDataDir::open(&path), Err(DataDirError::Locked { pid: Some(_), .. })));
         drop(node);
-        let readers = [ReadDir::open(&path).unwrap(), ReadDir::open(&path).unwrap()];
-        assert!(matches!(DataDir::open(&path), Err(DataDirError::Taken { pid: Some(_), .. })));
+        let readers = [ReadOnlyDataDir::open(&path).unwrap(), ReadOnlyDataDir::open(&path).unwrap()];
+        assert!(matches!(DataDir::open(&path), Err(DataDirError::Locked { pid: Some(_), .. })));
         drop(readers);
         DataDir::open(&path).unwrap();
     }
 
     #[test]
     fn a_shared_directory_and_foreign_files_keep_their_modes() {
-        let folder = tempfile::tempdir().unwrap();
-        let modes = [("", 0o1777, 0o1777), ("notes", 0o644, 0o644), (DATA, 0o644, 0o600)];
+        let directory = tempfile::tempdir().unwrap();
+        let modes = [("", 0o1777, 0o1777), ("notes", 0o644, 0o644), (DATA_FILE, 0o644, 0o600)];
         for (name, before, _) in modes {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             if !path.exists() {
                 fs::write(&path, "").unwrap();
             }
             fs::set_permissions(path, Permissions::from_mode(before)).unwrap();
         }
-        DataDir::open(folder.path()).unwrap();
+        DataDir::open(directory.path()).unwrap();
         for (name, _, after) in modes {
-            assert_eq!(fs::metadata(folder.path().join(name)).unwrap().permissions().mode() & 0o7777, after);
+            assert_eq!(
+                fs::metadata(directory.path().join(name)).unwrap().permissions().mode() & 0o7777,
+                after
+            );
         }
     }
 
     #[test]
-    fn all_folders_on_the_way_are_made() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a/b/c");
+    fn parent_directories_are_created() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a/b/c");
         for _ in 0..2 {
             assert!(DataDir::open(&path).unwrap().is_new());
         }
-        fs::write(path.join(DATA), "").unwrap();
+        fs::write(path.join(DATA_FILE), "").unwrap();
         assert!(DataDir::open(&path).unwrap().is_new());
-        fs::write(path.join(DATA), "x").unwrap();
+        fs::write(path.join(DATA_FILE), "x").unwrap();
         assert!(!DataDir::open(&path).unwrap().is_new());
     }
 
     #[test]
     fn a_path_that_cannot_be_a_directory_is_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("file");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
         fs::write(&path, "").unwrap();
         let error = DataDir::open(&path.join("data")).unwrap_err().to_string();
         assert!(
-            error.starts_with(&format!("node.data-dir {}/file/data: ", folder.path().display())),
+            error.starts_with(&format!("node.data-dir {}/file/data: ", directory.path().display())),
             "{error}"
         );
     }

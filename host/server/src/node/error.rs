@@ -2,7 +2,7 @@
 
 use super::data_dir::DataDirError;
 use muster_access::PasswordError;
-use muster_base::tasks::{Failed, Unfinished};
+use muster_base::tasks::{TaskFailure, UnfinishedTasks};
 use muster_cluster::HubError;
 use muster_cluster::WeakSecret;
 use muster_protocols::tls::TlsError;
@@ -37,7 +37,7 @@ pub enum StartError {
          members are permanently lost, run `muster raft recover`",
         path.display()
     )]
-    OfMember {
+    MemberData {
         /// The directory.
         path: PathBuf,
     },
@@ -52,14 +52,14 @@ pub enum StartError {
     ClusterSecret(#[from] WeakSecret),
     /// The bootstrap password is not acceptable.
     #[error("access.bootstrap-password: {0}")]
-    FirstPassword(#[from] PasswordError),
+    BootstrapPassword(#[from] PasswordError),
     /// A rate limit names an unknown API.
-    #[error("limits.apis.{api:?}: there is no such API{}; `muster access permissions` lists them", .near.as_ref().map_or_else(String::new, |near| format!("; did you mean {near:?}?")))]
+    #[error("limits.apis.{api:?}: there is no such API{}; `muster access permissions` lists them", .suggestion.as_ref().map_or_else(String::new, |suggestion| format!("; did you mean {suggestion:?}?")))]
     UnknownApi {
         /// The configured name.
         api: String,
         /// A similar valid name.
-        near: Option<String>,
+        suggestion: Option<String>,
     },
     /// There are several members but no cluster secret.
     #[error(
@@ -104,17 +104,17 @@ impl StartError {
     }
 
     /// Returns whether the settings must be changed; otherwise a retry may succeed.
-    pub fn is_of_settings(&self) -> bool {
+    pub fn is_caused_by_settings(&self) -> bool {
         match self {
             Self::Secret(_)
             | Self::Filter(_)
             | Self::Plugins(_)
             | Self::Tls(_)
             | Self::ClusterSecret(_)
-            | Self::FirstPassword(_)
+            | Self::BootstrapPassword(_)
             | Self::UnknownApi { .. }
             | Self::NoClusterSecret { .. }
-            | Self::OfMember { .. } => true,
+            | Self::MemberData { .. } => true,
             Self::Lookup(error) => !matches!(error, LookupError::NoMembers(_)),
             Self::DataDir(_) | Self::Cluster(_) | Self::Store(_) | Self::Bind { .. } | Self::File { .. } => {
                 false
@@ -139,10 +139,10 @@ fn hint(error: &io::Error) -> &'static str {
 pub enum RunError {
     /// A task failed.
     #[error(transparent)]
-    Task(#[from] Failed),
+    Task(#[from] TaskFailure),
     /// Tasks were still running when the shutdown timeout passed.
     #[error(transparent)]
-    Unfinished(#[from] Unfinished),
+    Unfinished(#[from] UnfinishedTasks),
     /// The store did not close cleanly. Acknowledged writes are safe.
     #[error("store: {0}")]
     Store(#[from] ShutdownError),

@@ -7,7 +7,7 @@ mod assemble;
 mod data_dir;
 mod durable;
 mod error;
-mod front;
+mod frontend;
 mod limits;
 mod members;
 mod parts;
@@ -17,44 +17,44 @@ mod registry;
 mod renewals;
 
 pub use data_dir::DataDirError;
-pub use data_dir::{DATA, DataDir, LOCK, ReadDir};
+pub use data_dir::{DATA_FILE, DataDir, LOCK_FILE, ReadOnlyDataDir};
 pub use error::{RunError, StartError};
-pub use limits::paces;
-pub use parts::{first_password, grpc_tls, http_tls, member_key};
+pub use limits::rate_limits;
+pub use parts::{bootstrap_password, grpc_tls, http_tls, member_key};
 
-use assemble::Opened;
-use muster_base::tasks::{Tasks, Unfinished};
-use muster_config::Configs;
-use muster_protocols::tls::CurrentTls;
+use assemble::OpenedNode;
+use muster_base::tasks::{Tasks, UnfinishedTasks};
+use muster_config::ConfigService;
+use muster_protocols::tls::ReloadableTls;
 use muster_raft::Store;
-use muster_registry::secrets::Secrets;
+use muster_registry::secrets::SecretStore;
 use muster_settings::Settings;
 use ready::ReadyFile;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const BACKLOG: u32 = 1_024;
+const LISTEN_BACKLOG: u32 = 1_024;
 /// Shares of the shutdown timeout after which requests, and then their connections, are aborted.
 const REQUESTS_SHARE: f64 = 0.7;
 const FRONT_SHARE: f64 = 0.8;
 /// Share of the shutdown timeout for writing the last-known instances, before connections are closed.
-const REMEMBER_SHARE: f64 = 0.1;
+const LAST_KNOWN_SHARE: f64 = 0.1;
 /// Minimum time for the store to close, even if the shutdown timeout has passed.
-const STORE_LEAST: Duration = Duration::from_secs(1);
+const MIN_STORE_SHUTDOWN: Duration = Duration::from_secs(1);
 
 /// A node that is ready.
 pub struct Node {
-    stages: Stages,
+    stages: ShutdownStages,
     store: Store,
-    configs: Configs,
+    configs: ConfigService,
     ready: ReadyFile,
     line: String,
-    grace: Duration,
+    shutdown_timeout: Duration,
     http: SocketAddr,
     udp: SocketAddr,
     tls: PortsTls,
-    secrets: Secrets,
+    secrets: SecretStore,
     /// Dropped last.
     data_dir: DataDir,
 }
@@ -63,16 +63,16 @@ pub struct Node {
 #[derive(Clone, Debug)]
 pub struct PortsTls {
     /// For `http.bind`.
-    pub http: CurrentTls,
+    pub http: ReloadableTls,
     /// For `grpc.bind`.
-    pub grpc: CurrentTls,
+    pub grpc: ReloadableTls,
 }
 
 /// Groups of tasks, in shutdown order.
 #[derive(Clone)]
-struct Stages {
+struct ShutdownStages {
     /// Writes the last-known instances while connections are still open.
-    remember: Tasks,
+    last_known: Tasks,
     /// The accept loop and all connections.
     front: Tasks,
     /// Health checks, proposals, lookups and the clock.
@@ -83,11 +83,11 @@ struct Stages {
     push: Tasks,
 }
 
-impl Stages {
+impl ShutdownStages {
     fn new() -> Self {
         let front = Tasks::new();
         Self {
-            remember: front.stage(),
+            last_known: front.stage(),
             work: front.stage(),
             naming: front.stage(),
             push: front.stage(),
@@ -96,8 +96,8 @@ impl Stages {
     }
 
     /// Aborts all tasks.
-    async fn cut_off(&self) {
-        for stage in [&self.remember, &self.front, &self.work, &self.naming, &self.push] {
+    async fn abort(&self) {
+        for stage in [&self.last_known, &self.front, &self.work, &self.naming, &self.push] {
             // A failed start has nothing to flush.
             let _ = stage.drain(Instant::now()).await;
         }
@@ -116,13 +116,13 @@ impl Node {
     /// # Errors
     /// After a [`StartError`], the store is closed and no task is running.
     pub async fn start(settings: &Settings) -> Result<Self, StartError> {
-        let stages = Stages::new();
-        let (opened, rows) = Opened::open(settings).await?;
+        let stages = ShutdownStages::new();
+        let (opened, rows) = OpenedNode::open(settings).await?;
         let store = opened.store.clone();
         let started = opened.serve(settings, stages.clone(), rows).await;
         if started.is_err() {
-            store.disconnects();
-            stages.cut_off().await;
+            store.begin_disconnect();
+            stages.abort().await;
             // Report the first error.
             let _ = store.shutdown().await;
         }
@@ -150,14 +150,14 @@ impl Node {
     }
 
     /// Returns the secrets, for reloading them.
-    pub fn secrets(&self) -> Secrets {
+    pub fn secrets(&self) -> SecretStore {
         self.secrets.clone()
     }
 
     /// Runs until `stop` resolves or a task fails, then shuts down gracefully.
     pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
         tokio::select! {
-            () = stop => tracing::info!(grace = ?self.grace, "shutting down"),
+            () = stop => tracing::info!(grace = ?self.shutdown_timeout, "shutting down"),
             () = self.stages.front.failed() => {}
         }
         let stages_failed = self.stages.front.clone();
@@ -169,36 +169,38 @@ impl Node {
     }
 
     async fn drain(self) -> Result<(), RunError> {
-        let began = Instant::now();
-        let deadline = began + self.grace;
+        let started_at = Instant::now();
+        let deadline = started_at + self.shutdown_timeout;
         self.ready.remove();
         // End long polls, so that clients move to other members.
         self.configs.index().close();
         let stages = &self.stages;
-        if let Err(unfinished) = stages.remember.drain(began + self.grace.mul_f64(REMEMBER_SHARE)).await {
+        if let Err(unfinished) =
+            stages.last_known.drain(started_at + self.shutdown_timeout.mul_f64(LAST_KNOWN_SHARE)).await
+        {
             tracing::warn!(%unfinished, "last-known instances were not written in time");
         }
-        let requests = stages.front.drain(began + self.grace.mul_f64(FRONT_SHARE)).await;
+        let requests = stages.front.drain(started_at + self.shutdown_timeout.mul_f64(FRONT_SHARE)).await;
         // Transfer leadership while the other members are still connected.
-        self.store.hand_over().await;
-        self.store.disconnects();
-        let ends = [
+        self.store.transfer_leadership().await;
+        self.store.begin_disconnect();
+        let results = [
             ("requests", requests),
             ("work", stages.work.drain(deadline).await),
             ("naming", stages.naming.drain(deadline).await),
             ("pushes", stages.push.drain(deadline).await),
         ];
-        let store_deadline = deadline.max(Instant::now() + STORE_LEAST);
+        let store_deadline = deadline.max(Instant::now() + MIN_STORE_SHUTDOWN);
         let closed = tokio::time::timeout_at(store_deadline, self.store.shutdown()).await;
-        for (stage, end) in ends {
-            end.map_err(|Unfinished(names)| Unfinished(format!("{stage}: {names}")))?;
+        for (stage, end) in results {
+            end.map_err(|UnfinishedTasks(names)| UnfinishedTasks(format!("{stage}: {names}")))?;
         }
         match closed {
             Ok(closed) => closed?,
             // Acknowledged writes are already on disk.
             Err(_) => tracing::warn!("the store did not close within the shutdown timeout"),
         }
-        tracing::info!(after = ?began.elapsed(), "stopped");
+        tracing::info!(after = ?started_at.elapsed(), "stopped");
         drop(self.data_dir);
         Ok(())
     }

@@ -1,30 +1,30 @@
 //! Tells the other members about logins: an SDK may renew its token at one member while it is connected to another.
 
-use muster_access::{Access, Renewal};
+use muster_access::{AccessControl, Renewal};
 use muster_base::tasks::Tasks;
-use muster_cluster::{Answers, Peers, Subject};
+use muster_cluster::{MemberClient, RequestHandlers, RequestKind};
 use std::time::Duration;
 
-const RENEWALS: Subject = Subject { name: "renewals", is_old: false };
+const RENEWALS: RequestKind = RequestKind { name: "renewals", supported_by_all: false };
 /// How often new logins are sent. SDKs renew a token at least a second before it expires.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) fn receive(answers: &mut Answers, access: Access) {
-    answers.on(RENEWALS, move |renewals: Vec<Renewal>| {
+pub(super) fn receive(answers: &mut RequestHandlers, access: AccessControl) {
+    answers.register(RENEWALS, move |renewals: Vec<Renewal>| {
         renewals.iter().for_each(|renewal| access.renewals().insert(renewal));
         std::future::ready(Some(true))
     });
 }
 
 /// Sends each login once. A member that misses it asks the client to reconnect when it has something to push.
-pub(super) fn start_sending(tasks: &Tasks, access: Access, peers: Peers) {
+pub(super) fn start_sending(tasks: &Tasks, access: AccessControl, peers: MemberClient) {
     tasks.spawn("login-renewals", |stop| async move {
         let send = async {
             loop {
                 tokio::time::sleep(INTERVAL).await;
                 let renewals = access.renewals().take_unsent();
                 if !renewals.is_empty() {
-                    peers.ask_all::<bool>(RENEWALS, &renewals).await;
+                    peers.request_all::<bool>(RENEWALS, &renewals).await;
                 }
             }
         };

@@ -1,9 +1,9 @@
 //! Converts a plugin to and from an OCI image manifest with a WebAssembly config and one layer.
 
-use super::reference::Digest;
+use super::reference::OciDigest;
 use crate::{MAX_MANIFEST, Package};
 use bytes::Bytes;
-use muster_wasm::{Inspection, LoadError, MAX_COMPONENT};
+use muster_wasm::{ComponentInfo, LoadError, MAX_COMPONENT_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -33,35 +33,33 @@ pub enum ArtifactError {
     #[error("digest mismatch: expected {expected}, found {found}")]
     Digest {
         /// The digest in the manifest.
-        expected: Digest,
+        expected: OciDigest,
         /// The digest of the content.
-        found: Digest,
+        found: OciDigest,
     },
     /// The plugin's manifest is invalid.
     #[error(transparent)]
     Manifest(#[from] LoadError),
     /// The plugin's name is not a valid file name.
-    #[error(
-        "plugin.name {0:?} is not a valid file name: use letters, digits, dots, dashes and underscores"
-    )]
+    #[error("plugin.name {0:?} is not a valid file name: use letters, digits, dots, dashes and underscores")]
     Name(String),
 }
 
 /// An OCI content descriptor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Descriptor {
+pub(super) struct BlobDescriptor {
     pub(super) media_type: String,
-    pub(super) digest: Digest,
+    pub(super) digest: OciDigest,
     pub(super) size: u64,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) annotations: BTreeMap<String, String>,
 }
 
-impl Descriptor {
-    pub(super) fn of(media_type: &str, bytes: &[u8]) -> Self {
+impl BlobDescriptor {
+    pub(super) fn new(media_type: &str, bytes: &[u8]) -> Self {
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        let digest = Digest::of(bytes);
+        let digest = OciDigest::compute(bytes);
         Self { media_type: media_type.into(), digest, size, annotations: BTreeMap::new() }
     }
 
@@ -77,8 +75,8 @@ struct ImageManifest {
     schema_version: u32,
     #[serde(default)]
     media_type: Option<String>,
-    config: Descriptor,
-    layers: Vec<Descriptor>,
+    config: BlobDescriptor,
+    layers: Vec<BlobDescriptor>,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
 }
@@ -90,7 +88,7 @@ struct WasmConfig<'a> {
     created: &'a str,
     architecture: &'a str,
     os: &'a str,
-    layer_digests: Vec<Digest>,
+    layer_digests: Vec<OciDigest>,
     component: WasmComponent<'a>,
 }
 
@@ -103,14 +101,14 @@ struct WasmComponent<'a> {
 
 /// A package with its validated name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct NamedPackage {
     /// The name from the manifest, safe to use as a file name.
     pub name: String,
     /// The plugin's files.
     pub package: Package,
 }
 
-impl Named {
+impl NamedPackage {
     /// Takes the name from the manifest.
     ///
     /// # Errors
@@ -127,7 +125,7 @@ impl Named {
 
 /// The image manifest and blobs of one plugin.
 #[derive(Clone, Debug)]
-pub struct Artifact {
+pub struct OciArtifact {
     /// The image manifest, whose digest identifies the artifact.
     pub manifest: Bytes,
     /// The config blob (`application/vnd.wasm.config.v0+json`).
@@ -136,14 +134,14 @@ pub struct Artifact {
     pub layer: Bytes,
 }
 
-impl Artifact {
+impl OciArtifact {
     /// Builds the artifact for an inspected plugin.
     ///
     /// # Errors
     /// Returns [`ArtifactError::Other`] if the manifest or signature file is not UTF-8.
-    pub fn of(plugin: &Named, inspection: &Inspection) -> Result<Self, ArtifactError> {
+    pub fn new(plugin: &NamedPackage, inspection: &ComponentInfo) -> Result<Self, ArtifactError> {
         let package = &plugin.package;
-        let layer = Descriptor::of(LAYER_TYPE, &package.wasm);
+        let layer = BlobDescriptor::new(LAYER_TYPE, &package.wasm);
         let config = serde_json::to_vec(&WasmConfig {
             created: CREATED,
             architecture: "wasm",
@@ -165,7 +163,7 @@ impl Artifact {
         let manifest = ImageManifest {
             schema_version: 2,
             media_type: Some(MANIFEST_TYPE.into()),
-            config: Descriptor::of(CONFIG_TYPE, &config),
+            config: BlobDescriptor::new(CONFIG_TYPE, &config),
             layers: vec![layer],
             annotations,
         };
@@ -177,8 +175,8 @@ impl Artifact {
     }
 
     /// Returns the artifact's digest.
-    pub fn digest(&self) -> Digest {
-        Digest::of(&self.manifest)
+    pub fn digest(&self) -> OciDigest {
+        OciDigest::compute(&self.manifest)
     }
 
     /// Returns the blobs that the manifest references.
@@ -189,38 +187,36 @@ impl Artifact {
 
 fn text(bytes: &Bytes) -> Result<String, ArtifactError> {
     let text = std::str::from_utf8(bytes).map(str::to_owned);
-    text.map_err(|_| {
-        ArtifactError::Other("the manifest and signature file must be UTF-8".into())
-    })
+    text.map_err(|_| ArtifactError::Other("the manifest and signature file must be UTF-8".into()))
 }
 
 /// A parsed image manifest whose component has not been fetched yet.
 #[derive(Clone, Debug)]
-pub struct Shipped {
-    layer: Descriptor,
+pub struct ArtifactManifest {
+    layer: BlobDescriptor,
     manifest: Bytes,
     signature: Option<Bytes>,
 }
 
-impl Shipped {
+impl ArtifactManifest {
     /// Reads an image manifest.
     ///
     /// # Errors
     /// [`ArtifactError`].
     pub fn read(image_manifest: &[u8]) -> Result<Self, ArtifactError> {
         let mut image: ImageManifest = serde_json::from_slice(image_manifest)?;
-        let other = |why: String| Err(ArtifactError::Other(why));
+        let other = |reason: String| Err(ArtifactError::Other(reason));
         if image.config.media_type != CONFIG_TYPE {
             return other(format!("its config is {:?}, not {CONFIG_TYPE:?}", image.config.media_type));
         }
-        let layer = match <[Descriptor; 1]>::try_from(image.layers) {
+        let layer = match <[BlobDescriptor; 1]>::try_from(image.layers) {
             Ok([layer]) if layer.media_type == LAYER_TYPE => layer,
             Ok([layer]) => return other(format!("its layer is {:?}, not {LAYER_TYPE:?}", layer.media_type)),
             Err(layers) => return other(format!("it has {} layers, not one", layers.len())),
         };
-        if layer.len(MAX_COMPONENT).is_none() {
+        if layer.len(MAX_COMPONENT_BYTES).is_none() {
             return other(format!(
-                "the component has {} bytes, and the limit is {MAX_COMPONENT}",
+                "the component has {} bytes, and the limit is {MAX_COMPONENT_BYTES}",
                 layer.size
             ));
         }
@@ -235,32 +231,32 @@ impl Shipped {
     }
 
     /// Returns the component's digest.
-    pub fn component(&self) -> &Digest {
+    pub fn component(&self) -> &OciDigest {
         &self.layer.digest
     }
 
     /// Returns the component's size in bytes.
     pub fn size(&self) -> usize {
-        self.layer.len(MAX_COMPONENT).unwrap_or(MAX_COMPONENT)
+        self.layer.len(MAX_COMPONENT_BYTES).unwrap_or(MAX_COMPONENT_BYTES)
     }
 
     /// Verifies the component and completes the package.
     ///
     /// # Errors
-    /// Returns [`ArtifactError::Digest`] if the component does not match, or an error of [`Named::new`].
-    pub fn with(self, wasm: Bytes) -> Result<Named, ArtifactError> {
+    /// Returns [`ArtifactError::Digest`] if the component does not match, or an error of [`NamedPackage::new`].
+    pub fn into_package(self, wasm: Bytes) -> Result<NamedPackage, ArtifactError> {
         self.layer.digest.check(&wasm)?;
-        Named::new(Package { wasm, manifest: self.manifest, signature: self.signature })
+        NamedPackage::new(Package { wasm, manifest: self.manifest, signature: self.signature })
     }
 }
 
-impl Digest {
+impl OciDigest {
     /// Verifies that `bytes` have this digest.
     ///
     /// # Errors
     /// Returns [`ArtifactError::Digest`] on a mismatch.
     pub fn check(&self, bytes: &[u8]) -> Result<(), ArtifactError> {
-        let found = Self::of(bytes);
+        let found = Self::compute(bytes);
         if found == *self { Ok(()) } else { Err(ArtifactError::Digest { expected: self.clone(), found }) }
     }
 }
@@ -270,10 +266,10 @@ pub(super) mod tests {
     use super::*;
     use muster_wasm::PluginKind;
 
-    pub(in crate::ship) fn plugin(name: &str) -> (Named, Inspection) {
+    pub(in crate::ship) fn plugin(name: &str) -> (NamedPackage, ComponentInfo) {
         let manifest = format!("[plugin]\nname = \"{name}\"\nkind = \"health-check\"\n");
         let package = Package { wasm: "wasm".into(), manifest: manifest.into(), signature: Some("s".into()) };
-        let inspection = Inspection {
+        let inspection = ComponentInfo {
             kind: PluginKind::HealthCheck,
             world: "muster:plugin/health-check@0.1.1".into(),
             api: "0.1.1".into(),
@@ -282,14 +278,18 @@ pub(super) mod tests {
             size: 4,
             sha256: String::new(),
         };
-        (Named::new(package).unwrap(), inspection)
+        (NamedPackage::new(package).unwrap(), inspection)
     }
 
     #[test]
-    fn an_artifact_is_laid_out_as_cncf_says_and_reads_back() {
+    fn artifact_follows_the_cncf_layout_and_round_trips() {
         let (plugin, inspection) = plugin("one");
-        let artifact = Artifact::of(&plugin, &inspection).unwrap();
-        assert_eq!(Artifact::of(&plugin, &inspection).unwrap().digest(), artifact.digest(), "no date in it");
+        let artifact = OciArtifact::new(&plugin, &inspection).unwrap();
+        assert_eq!(
+            OciArtifact::new(&plugin, &inspection).unwrap().digest(),
+            artifact.digest(),
+            "no date in it"
+        );
         let manifest: serde_json::Value = serde_json::from_slice(&artifact.manifest).unwrap();
         assert_eq!(manifest["schemaVersion"], 2);
         assert_eq!(manifest["mediaType"], "application/vnd.oci.image.manifest.v1+json");
@@ -301,37 +301,43 @@ pub(super) mod tests {
         assert_eq!((&config["architecture"], &config["os"]), (&"wasm".into(), &"wasip2".into()));
         assert_eq!(config["layerDigests"][0], manifest["layers"][0]["digest"]);
         assert_eq!(config["component"]["imports"][0], "muster:plugin/dial@0.1.1");
-        let shipped = Shipped::read(&artifact.manifest).unwrap();
-        assert_eq!(shipped.clone().with("wasm".into()).unwrap(), plugin);
-        assert!(matches!(shipped.with("wasn".into()), Err(ArtifactError::Digest { .. })));
+        let parsed = ArtifactManifest::read(&artifact.manifest).unwrap();
+        assert_eq!(parsed.clone().into_package("wasm".into()).unwrap(), plugin);
+        assert!(matches!(parsed.into_package("wasn".into()), Err(ArtifactError::Digest { .. })));
     }
 
     #[test]
-    fn other_artifacts_are_refused() {
+    fn foreign_artifacts_are_rejected() {
         let (plugin, inspection) = plugin("one");
-        let artifact = Artifact::of(&plugin, &inspection).unwrap();
+        let artifact = OciArtifact::new(&plugin, &inspection).unwrap();
         let good = String::from_utf8(artifact.manifest.to_vec()).unwrap();
-        for (right, wrong, says) in [
+        for (right, wrong, expected) in [
             ("vnd.wasm.config.v0", "vnd.oci.image.config.v1", "config"),
             ("application/wasm", "application/tar", "layer"),
             ("plugin.manifest", "plugin.manifesto", "annotation"),
             ("\"size\":4", "\"size\":4000000000", "bytes"),
             ("sha256:", "sha512:", "sha256"),
         ] {
-            let error = Shipped::read(good.replace(right, wrong).as_bytes()).unwrap_err().to_string();
-            assert!(error.contains(says), "{says}: {error}");
+            let error =
+                ArtifactManifest::read(good.replace(right, wrong).as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(expected), "{expected}: {error}");
         }
         let mut image: serde_json::Value = serde_json::from_str(&good).unwrap();
         image["layers"] = serde_json::json!([]);
-        assert!(Shipped::read(image.to_string().as_bytes()).unwrap_err().to_string().contains("0 layers"));
+        assert!(
+            ArtifactManifest::read(image.to_string().as_bytes())
+                .unwrap_err()
+                .to_string()
+                .contains("0 layers")
+        );
     }
 
     #[test]
-    fn a_name_stays_in_its_folder() {
+    fn names_cannot_escape_the_directory() {
         for name in ["../x", ".x", "a/b", "a b"] {
             let manifest = format!("[plugin]\nname = \"{name}\"\nkind = \"health-check\"\n");
             let package = Package { wasm: Bytes::new(), manifest: manifest.into(), signature: None };
-            assert!(matches!(Named::new(package), Err(ArtifactError::Name(_))), "{name}");
+            assert!(matches!(NamedPackage::new(package), Err(ArtifactError::Name(_))), "{name}");
         }
     }
 }

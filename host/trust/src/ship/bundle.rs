@@ -1,11 +1,12 @@
 //! Plugin bundles: tar files in the OCI image layout (OCI image specification 1.1, "Image layout").
 
 use super::artifact::{
-    Artifact, ArtifactError, Descriptor, MANIFEST_TYPE, MAX_IMAGE_MANIFEST, Named, Shipped,
+    ArtifactError, ArtifactManifest, BlobDescriptor, MANIFEST_TYPE, MAX_IMAGE_MANIFEST, NamedPackage,
+    OciArtifact,
 };
-use super::reference::Digest;
+use super::reference::OciDigest;
 use bytes::Bytes;
-use muster_wasm::Inspection;
+use muster_wasm::ComponentInfo;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -44,34 +45,40 @@ pub enum BundleError {
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Index {
+struct ImageIndex {
     schema_version: u32,
     #[serde(default)]
     media_type: Option<String>,
-    manifests: Vec<Descriptor>,
+    manifests: Vec<BlobDescriptor>,
 }
 
 /// Writes a reproducible bundle and returns the digest of each artifact.
 ///
 /// # Errors
 /// See [`BundleError`].
-pub fn write(plugins: &[(Named, Inspection)], out: impl Write) -> Result<Vec<Digest>, BundleError> {
+pub fn write(
+    plugins: &[(NamedPackage, ComponentInfo)],
+    out: impl Write,
+) -> Result<Vec<OciDigest>, BundleError> {
     if plugins.len() > MAX_PLUGINS {
-        return Err(BundleError::Other(format!("{} plugins exceed the limit of {MAX_PLUGINS}", plugins.len())));
+        return Err(BundleError::Other(format!(
+            "{} plugins exceed the limit of {MAX_PLUGINS}",
+            plugins.len()
+        )));
     }
     let (mut blobs, mut manifests) = (BTreeMap::new(), Vec::new());
     for (plugin, inspection) in plugins {
         let failed = |source| BundleError::Artifact { name: plugin.name.clone(), source };
-        let artifact = Artifact::of(plugin, inspection).map_err(failed)?;
-        let mut entry = Descriptor::of(MANIFEST_TYPE, &artifact.manifest);
+        let artifact = OciArtifact::new(plugin, inspection).map_err(failed)?;
+        let mut entry = BlobDescriptor::new(MANIFEST_TYPE, &artifact.manifest);
         entry.annotations.insert(REF_NAME.to_owned(), plugin.name.clone());
         manifests.push(entry);
         for blob in artifact.blobs().into_iter().chain([&artifact.manifest]) {
-            blobs.insert(blob_path(&Digest::of(blob)), blob.clone());
+            blobs.insert(blob_path(&OciDigest::compute(blob)), blob.clone());
         }
     }
     let digests = manifests.iter().map(|one| one.digest.clone()).collect();
-    let index = Index { schema_version: 2, media_type: Some(INDEX_TYPE.into()), manifests };
+    let index = ImageIndex { schema_version: 2, media_type: Some(INDEX_TYPE.into()), manifests };
     let index = serde_json::to_vec(&index).map_err(io::Error::from)?;
     let mut tar = Builder::new(out);
     append(&mut tar, LAYOUT_FILE, LAYOUT.as_bytes())?;
@@ -92,7 +99,7 @@ fn append(tar: &mut Builder<impl Write>, path: &str, bytes: &[u8]) -> io::Result
     tar.append_data(&mut header, path, bytes)
 }
 
-fn blob_path(digest: &Digest) -> String {
+fn blob_path(digest: &OciDigest) -> String {
     format!("blobs/sha256/{}", digest.hex())
 }
 
@@ -100,17 +107,17 @@ fn blob_path(digest: &Digest) -> String {
 ///
 /// # Errors
 /// See [`BundleError`].
-pub fn read(input: impl Read) -> Result<Vec<Named>, BundleError> {
+pub fn read(input: impl Read) -> Result<Vec<NamedPackage>, BundleError> {
     let files = files(input)?;
-    let other = |why: String| BundleError::Other(why);
+    let other = |reason: String| BundleError::Other(reason);
     let index = files.get(INDEX_FILE).ok_or_else(|| other(format!("{INDEX_FILE} is missing")))?;
-    let index: Index = serde_json::from_slice(index).map_err(|error| other(error.to_string()))?;
+    let index: ImageIndex = serde_json::from_slice(index).map_err(|error| other(error.to_string()))?;
     if index.manifests.is_empty() || index.manifests.len() > MAX_PLUGINS {
         return Err(other(format!("found {} plugins, expected 1 to {MAX_PLUGINS}", index.manifests.len())));
     }
-    let plugin = |entry: &Descriptor| {
+    let plugin = |entry: &BlobDescriptor| {
         let name = entry.annotations.get(REF_NAME).cloned().unwrap_or_else(|| entry.digest.to_string());
-        let blob = |digest: &Digest| {
+        let blob = |digest: &OciDigest| {
             let missing = || ArtifactError::Other(format!("the bundle does not contain {digest}"));
             files.get(&blob_path(digest)).cloned().ok_or_else(missing)
         };
@@ -120,9 +127,9 @@ pub fn read(input: impl Read) -> Result<Vec<Named>, BundleError> {
             if manifest.len() > MAX_IMAGE_MANIFEST {
                 return Err(ArtifactError::Other("its image manifest is too large".into()));
             }
-            let shipped = Shipped::read(&manifest)?;
+            let shipped = ArtifactManifest::read(&manifest)?;
             let component = blob(shipped.component())?;
-            shipped.with(component)
+            shipped.into_package(component)
         };
         read().map_err(|source| BundleError::Artifact { name, source })
     };
@@ -132,7 +139,7 @@ pub fn read(input: impl Read) -> Result<Vec<Named>, BundleError> {
 /// Reads the regular files of a tar archive.
 fn files(input: impl Read) -> Result<BTreeMap<String, Bytes>, BundleError> {
     let mut files = BTreeMap::new();
-    let mut left = MAX_BUNDLE;
+    let mut remaining = MAX_BUNDLE;
     let mut tar = Archive::new(input.take(MAX_BUNDLE));
     for entry in tar.entries()? {
         let entry = entry?;
@@ -144,7 +151,7 @@ fn files(input: impl Read) -> Result<BTreeMap<String, Bytes>, BundleError> {
         if entry.header().entry_type() != EntryType::Regular {
             return Err(BundleError::Other(format!("{path:?} is not a regular file")));
         }
-        left = left
+        remaining = remaining
             .checked_sub(entry.size())
             .ok_or_else(|| BundleError::Other(format!("it exceeds the limit of {MAX_BUNDLE} bytes")))?;
         let size = entry.size();
@@ -162,7 +169,7 @@ mod tests {
     use super::super::artifact::tests::plugin;
     use super::*;
 
-    fn bundle() -> (Vec<(Named, Inspection)>, Vec<u8>) {
+    fn bundle() -> (Vec<(NamedPackage, ComponentInfo)>, Vec<u8>) {
         let plugins = vec![plugin("one"), plugin("two")];
         let mut out = Vec::new();
         write(&plugins, &mut out).unwrap();
@@ -170,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bundle_reads_back_and_is_the_same_every_time() {
+    fn bundle_round_trips_and_is_reproducible() {
         let (plugins, bytes) = bundle();
         assert_eq!(bytes, bundle().1);
         let read = read(&bytes[..]).unwrap();
@@ -178,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bundle_that_was_changed_is_refused() {
+    fn modified_bundle_is_rejected() {
         let (_, bytes) = bundle();
         let layer = bytes.windows(512).position(|block| block.starts_with(b"wasm\0")).unwrap();
         let mut changed = bytes.clone();
@@ -192,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn links_and_repetitions_are_refused() {
+    fn links_and_duplicate_entries_are_rejected() {
         let tar = |entries: &[(&str, EntryType)]| {
             let mut builder = Builder::new(Vec::new());
             for (path, kind) in entries {

@@ -2,27 +2,27 @@
 
 /// A supported authentication challenge (RFC 9110, section 11.6.1).
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Challenge {
+pub(super) enum AuthChallenge {
     Basic,
     Bearer { realm: String, service: Option<String>, scope: Option<String> },
 }
 
 /// The scheme and parameters of one challenge.
 #[derive(Default)]
-struct Written {
+struct RawChallenge {
     scheme: String,
     parameters: Vec<(String, String)>,
 }
 
-impl Challenge {
+impl AuthChallenge {
     /// Selects a challenge from the headers. Prefers `Bearer`, which may not need a password.
     pub(super) fn choose<'a>(headers: impl Iterator<Item = &'a str>) -> Option<Self> {
-        let mut known: Vec<Self> = headers.flat_map(written).filter_map(Self::read).collect();
-        let token = known.iter().position(|one| matches!(one, Self::Bearer { .. })).unwrap_or(0);
-        (!known.is_empty()).then(|| known.swap_remove(token))
+        let mut supported: Vec<Self> = headers.flat_map(parse_header).filter_map(Self::from_raw).collect();
+        let token = supported.iter().position(|one| matches!(one, Self::Bearer { .. })).unwrap_or(0);
+        (!supported.is_empty()).then(|| supported.swap_remove(token))
     }
 
-    fn read(Written { scheme, parameters }: Written) -> Option<Self> {
+    fn from_raw(RawChallenge { scheme, parameters }: RawChallenge) -> Option<Self> {
         let named = |name: &str| {
             let found = parameters.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
             found.map(|(_, value)| value.clone())
@@ -41,17 +41,18 @@ impl Challenge {
 
 /// Parses one header. Commas separate both challenges and parameters, so an element that is not a parameter
 /// starts a new challenge.
-fn written(header: &str) -> Vec<Written> {
-    let mut all: Vec<Written> = Vec::new();
+fn parse_header(header: &str) -> Vec<RawChallenge> {
+    let mut all: Vec<RawChallenge> = Vec::new();
     for element in elements(header) {
         let (word, rest) = token(element);
         let parameter = if rest.trim_start().starts_with('=') {
             element
         } else {
-            all.push(Written { scheme: word.to_owned(), ..Written::default() });
+            all.push(RawChallenge { scheme: word.to_owned(), ..RawChallenge::default() });
             rest
         };
-        if let (Some(challenge), Some(parameter)) = (all.last_mut(), parameter_of(parameter.trim_start())) {
+        if let (Some(challenge), Some(parameter)) = (all.last_mut(), parse_parameter(parameter.trim_start()))
+        {
             challenge.parameters.push(parameter);
         }
     }
@@ -80,23 +81,23 @@ fn token(text: &str) -> (&str, &str) {
 }
 
 /// `token BWS "=" BWS ( token / quoted-string )`. Source: RFC 9110, section 11.2.
-fn parameter_of(text: &str) -> Option<(String, String)> {
+fn parse_parameter(text: &str) -> Option<(String, String)> {
     let (key, rest) = token(text);
     let value = rest.trim_start().strip_prefix('=')?.trim_start();
     let value = match value.strip_prefix('"') {
-        Some(quoted) => unquoted(quoted)?,
+        Some(quoted) => unquote(quoted)?,
         None => token(value).0.to_owned(),
     };
     (!key.is_empty()).then(|| (key.to_owned(), value))
 }
 
 /// Unescapes the text up to the closing quote. Returns `None` if that is missing.
-fn unquoted(text: &str) -> Option<String> {
-    let (mut value, mut letters) = (String::new(), text.chars());
+fn unquote(text: &str) -> Option<String> {
+    let (mut value, mut chars) = (String::new(), text.chars());
     loop {
-        match letters.next()? {
+        match chars.next()? {
             '"' => return Some(value),
-            '\\' => value.push(letters.next()?),
+            '\\' => value.push(chars.next()?),
             letter => value.push(letter),
         }
     }
@@ -106,18 +107,18 @@ fn unquoted(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn chosen(headers: &[&str]) -> Option<Challenge> {
-        Challenge::choose(headers.iter().copied())
+    fn chosen(headers: &[&str]) -> Option<AuthChallenge> {
+        AuthChallenge::choose(headers.iter().copied())
     }
 
-    fn bearer(realm: &str, service: Option<&str>, scope: Option<&str>) -> Option<Challenge> {
+    fn bearer(realm: &str, service: Option<&str>, scope: Option<&str>) -> Option<AuthChallenge> {
         let owned = |text: Option<&str>| text.map(str::to_owned);
-        Some(Challenge::Bearer { realm: realm.into(), service: owned(service), scope: owned(scope) })
+        Some(AuthChallenge::Bearer { realm: realm.into(), service: owned(service), scope: owned(scope) })
     }
 
     #[test]
-    fn a_challenge_is_read() {
-        assert_eq!(chosen(&["Basic realm=\"x\""]), Some(Challenge::Basic));
+    fn challenge_is_parsed() {
+        assert_eq!(chosen(&["Basic realm=\"x\""]), Some(AuthChallenge::Basic));
         assert_eq!(
             chosen(&[
                 "Bearer realm=\"https://auth.host/token\",service=\"registry.host\", scope=\"repository:a/b:pull,push\""
@@ -132,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_need_no_quotes_and_may_have_spaces() {
+    fn parameters_may_be_unquoted_or_padded() {
         for text in [
             "Bearer realm=\"http://a/t\",service=reg,scope=\"r:a/b:pull\"",
             "bearer Realm = \"http://a/t\" , SERVICE\t=reg ,, scope= \"r:a/b:pull\"",
@@ -143,10 +144,10 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_asked_for_where_one_is_given_out() {
+    fn bearer_is_preferred_over_basic() {
         let both = "Negotiate, Basic realm=\"a, b\", Bearer realm=\"http://a/t\"";
         assert_eq!(chosen(&[both]), bearer("http://a/t", None, None));
         assert_eq!(chosen(&["Basic realm=x", "Bearer realm=y"]), bearer("y", None, None));
-        assert_eq!(chosen(&["NTLM abc==", "Basic"]), Some(Challenge::Basic));
+        assert_eq!(chosen(&["NTLM abc==", "Basic"]), Some(AuthChallenge::Basic));
     }
 }

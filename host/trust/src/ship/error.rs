@@ -16,8 +16,8 @@ pub enum RegistryError {
         why: String,
     },
     /// The registry returned an unexpected status.
-    #[error("{method} {uri}: {status}{}{said}", if said.is_empty() { "" } else { ": " })]
-    Refused {
+    #[error("{method} {uri}: {status}{}{excerpt}", if excerpt.is_empty() { "" } else { ": " })]
+    UnexpectedStatus {
         /// The request method.
         method: Method,
         /// The request URI, without its query.
@@ -25,7 +25,7 @@ pub enum RegistryError {
         /// The response status.
         status: StatusCode,
         /// The start of the response body.
-        said: String,
+        excerpt: String,
     },
     /// The registry requires authentication.
     #[error("{host} requires authentication: pass --user NAME --password-file FILE")]
@@ -35,7 +35,7 @@ pub enum RegistryError {
     },
     /// The response is invalid.
     #[error("{host}: {why}")]
-    Answer {
+    InvalidResponse {
         /// The registry's host.
         host: String,
         /// The cause.
@@ -50,9 +50,7 @@ pub enum RegistryError {
         why: String,
     },
     /// The reference has no digest. Tags are mutable, so they cannot be pulled.
-    #[error(
-        "{0} is not pinned: pull requires REFERENCE@sha256:…, as printed by `muster plugin push`"
-    )]
+    #[error("{0} is not pinned: pull requires REFERENCE@sha256:…, as printed by `muster plugin push`")]
     NotPinned(String),
     /// The artifact is not a plugin, or does not match the requested digest.
     #[error(transparent)]

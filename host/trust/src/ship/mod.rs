@@ -17,14 +17,14 @@ mod artifact;
 mod bundle;
 mod challenge;
 mod error;
-mod place;
+mod location;
 mod reference;
 mod registry;
 mod transport;
 
-pub use artifact::{Artifact, ArtifactError, Named, Shipped};
+pub use artifact::{ArtifactError, ArtifactManifest, NamedPackage, OciArtifact};
 pub use bundle::{BundleError, MAX_BUNDLE, read, write};
 pub use error::RegistryError;
-pub use reference::{Digest, Reference, ReferenceError};
-pub use registry::{Credentials, Registry, RegistryOptions};
+pub use reference::{OciDigest, OciReference, ReferenceError};
+pub use registry::{RegistryClient, RegistryCredentials, RegistryOptions};
 pub use transport::{connector, http_client};

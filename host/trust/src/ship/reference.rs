@@ -8,11 +8,11 @@ use std::str::FromStr;
 /// `sha256:` and 64 lower-case hex digits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Digest(String);
+pub struct OciDigest(String);
 
-impl Digest {
+impl OciDigest {
     /// Computes the digest of `bytes`.
-    pub fn of(bytes: &[u8]) -> Self {
+    pub fn compute(bytes: &[u8]) -> Self {
         Self(format!("sha256:{}", sha256(bytes)))
     }
 
@@ -22,7 +22,7 @@ impl Digest {
     }
 }
 
-impl TryFrom<String> for Digest {
+impl TryFrom<String> for OciDigest {
     type Error = ReferenceError;
 
     fn try_from(text: String) -> Result<Self, ReferenceError> {
@@ -30,18 +30,18 @@ impl TryFrom<String> for Digest {
             |hex: &str| hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         match text.strip_prefix("sha256:") {
             Some(hex) if is_hex(hex) => Ok(Self(text)),
-            _ => Err(ReferenceError::Digest(text)),
+            _ => Err(ReferenceError::OciDigest(text)),
         }
     }
 }
 
-impl From<Digest> for String {
-    fn from(digest: Digest) -> Self {
+impl From<OciDigest> for String {
+    fn from(digest: OciDigest) -> Self {
         digest.0
     }
 }
 
-impl fmt::Display for Digest {
+impl fmt::Display for OciDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -54,21 +54,19 @@ pub enum ReferenceError {
     #[error("{0:?} has no registry host; expected HOST[:PORT]/REPOSITORY[:TAG][@sha256:HEX]")]
     Registry(String),
     /// The repository is invalid.
-    #[error(
-        "invalid repository {0:?}: use lower-case letters and digits, separated by . _ - or /"
-    )]
+    #[error("invalid repository {0:?}: use lower-case letters and digits, separated by . _ - or /")]
     Repository(String),
     /// The tag is invalid.
     #[error("invalid tag {0:?}: use at most 128 letters, digits and . _ -, not starting with . or -")]
     Tag(String),
     /// The digest is invalid.
     #[error("invalid digest {0:?}: expected sha256: and 64 lower-case hex digits")]
-    Digest(String),
+    OciDigest(String),
 }
 
 /// The location of an artifact.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reference {
+pub struct OciReference {
     /// `host` or `host:port`.
     pub registry: String,
     /// The repository, such as `team/plugin`.
@@ -76,17 +74,17 @@ pub struct Reference {
     /// A mutable tag.
     pub tag: Option<String>,
     /// The digest that pins the artifact.
-    pub digest: Option<Digest>,
+    pub digest: Option<OciDigest>,
 }
 
-impl FromStr for Reference {
+impl FromStr for OciReference {
     type Err = ReferenceError;
 
     /// Source: OCI distribution specification 1.1, "Pulling manifests".
     fn from_str(text: &str) -> Result<Self, ReferenceError> {
         let bare = text.strip_prefix("oci://").unwrap_or(text);
         let (named, digest) = match bare.split_once('@') {
-            Some((named, digest)) => (named, Some(Digest::try_from(digest.to_owned())?)),
+            Some((named, digest)) => (named, Some(OciDigest::try_from(digest.to_owned())?)),
             None => (bare, None),
         };
         let no_registry = || ReferenceError::Registry(text.to_owned());
@@ -100,7 +98,7 @@ impl FromStr for Reference {
             Some((repository, tag)) => (repository, Some(tag.to_owned())),
             None => (path, None),
         };
-        if repository.len() > 255 || !repository.split('/').all(is_part) {
+        if repository.len() > 255 || !repository.split('/').all(is_path_component) {
             return Err(ReferenceError::Repository(repository.to_owned()));
         }
         if let Some(tag) = tag.as_ref().filter(|tag| !is_tag(tag)) {
@@ -110,7 +108,7 @@ impl FromStr for Reference {
     }
 }
 
-impl fmt::Display for Reference {
+impl fmt::Display for OciReference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.registry, self.repository)?;
         self.tag.iter().try_for_each(|tag| write!(f, ":{tag}"))?;
@@ -119,7 +117,7 @@ impl fmt::Display for Reference {
 }
 
 /// Returns whether `part` is a valid repository path component.
-fn is_part(part: &str) -> bool {
+fn is_path_component(part: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let ends = [part.bytes().next(), part.bytes().last()];
     ends.into_iter().all(|end| end.is_some_and(plain))
@@ -138,30 +136,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reference_reads_and_shows() {
-        let digest = Digest::of(b"").to_string();
+    fn reference_round_trips() {
+        let digest = OciDigest::compute(b"").to_string();
         for text in ["ghcr.io/team/probe", "localhost:5000/probe:1.0", "127.0.0.1:5000/a/b-c_d.e:v1"] {
-            assert_eq!(text.parse::<Reference>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<OciReference>().unwrap().to_string(), text);
             let pinned = format!("{text}@{digest}");
-            assert_eq!(pinned.parse::<Reference>().unwrap().to_string(), pinned);
+            assert_eq!(pinned.parse::<OciReference>().unwrap().to_string(), pinned);
         }
-        let read: Reference = "oci://localhost:5000/probe:1".parse().unwrap();
+        let read: OciReference = "oci://localhost:5000/probe:1".parse().unwrap();
         assert_eq!((read.registry.as_str(), read.repository.as_str()), ("localhost:5000", "probe"));
         assert_eq!(read.tag.as_deref(), Some("1"));
     }
 
     #[test]
-    fn what_is_no_reference_is_refused() {
+    fn invalid_references_are_rejected() {
         use ReferenceError as Error;
-        let refused = |text: &str| text.parse::<Reference>().unwrap_err();
+        let refused = |text: &str| text.parse::<OciReference>().unwrap_err();
         for text in ["probe", "team/probe:1", "user@host.io/x", "a b.c/x", "/x"] {
-            assert!(matches!(refused(text), Error::Registry(_) | Error::Digest(_)), "{text}");
+            assert!(matches!(refused(text), Error::Registry(_) | Error::OciDigest(_)), "{text}");
         }
         for text in ["a.b/Probe", "a.b/", "a.b/x//y", "a.b/-x", "a.b/../x"] {
             assert!(matches!(refused(text), Error::Repository(_)), "{text}");
         }
         assert!(matches!(refused("a.b/x:"), Error::Tag(_)));
         assert!(matches!(refused("a.b/x:.y"), Error::Tag(_)));
-        assert!(matches!(refused("a.b/x@sha256:AB"), Error::Digest(_)));
+        assert!(matches!(refused("a.b/x@sha256:AB"), Error::OciDigest(_)));
     }
 }

@@ -17,17 +17,17 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// Maximum number of response headers.
-const MOST_LINES: usize = 1_000;
+const MAX_HEADERS: usize = 1_000;
 
 /// A fully read response.
-pub(super) struct Answer {
+pub(super) struct RegistryResponse {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
 }
 
 /// A plain or TLS connection.
-pub(super) enum Stream {
+pub(super) enum RegistryStream {
     Plain(TcpStream),
     Tls(Box<tokio_rustls::client::TlsStream<TcpStream>>),
 }
@@ -40,7 +40,7 @@ pub fn http_client() -> http1::Builder {
         .allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true)
         .ignore_invalid_headers_in_responses(true)
-        .max_headers(MOST_LINES);
+        .max_headers(MAX_HEADERS);
     client
 }
 
@@ -48,20 +48,20 @@ pub fn http_client() -> http1::Builder {
 pub(super) async fn send(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
-    most: usize,
-) -> Result<Answer, String> {
+    max_bytes: usize,
+) -> Result<RegistryResponse, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let (mut sender, connection) =
         http_client().handshake(TokioIo::new(stream)).await.map_err(|error| text(&error))?;
     let exchange = async move {
-        let reply = sender.send_request(request).await.map_err(|error| text(&error))?;
-        let (head, body) = reply.into_parts();
-        let body = Limited::new(body, most).collect().await.map_err(|error| text(&error))?.to_bytes();
-        Ok(Answer { status: head.status, headers: head.headers, body })
+        let response = sender.send_request(request).await.map_err(|error| text(&error))?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, max_bytes).collect().await.map_err(|error| text(&error))?.to_bytes();
+        Ok(RegistryResponse { status: head.status, headers: head.headers, body })
     };
     // The connection ends when the sender is dropped. Its result does not affect the response.
-    let (answer, _) = tokio::join!(exchange, connection);
-    answer
+    let (response, _) = tokio::join!(exchange, connection);
+    response
 }
 
 /// Returns a TLS connector that trusts the public CAs and those in `authorities`. `client_cert` holds a
@@ -69,50 +69,55 @@ pub(super) async fn send(
 ///
 /// # Errors
 /// Fails if a file contains no valid certificate or key.
-pub fn connector(authorities: Option<&Path>, own: Option<&Path>) -> Result<TlsConnector, RegistryError> {
-    let of = |path: Option<&Path>, why| RegistryError::Certificates {
+pub fn connector(
+    authorities: Option<&Path>,
+    client_cert: Option<&Path>,
+) -> Result<TlsConnector, RegistryError> {
+    let certificate_error = |path: Option<&Path>, reason| RegistryError::Certificates {
         path: path.map(Path::to_owned).unwrap_or_default(),
-        why,
+        why: reason,
     };
-    let wrong = |why: String| of(authorities, why);
+    let invalid = |reason: String| certificate_error(authorities, reason);
     let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
     if let Some(path) = authorities {
-        let certificates = CertificateDer::pem_file_iter(path).map_err(|error| wrong(error.to_string()))?;
+        let certificates = CertificateDer::pem_file_iter(path).map_err(|error| invalid(error.to_string()))?;
         let before = roots.len();
         for certificate in certificates {
-            let certificate = certificate.map_err(|error| wrong(error.to_string()))?;
-            roots.add(certificate).map_err(|error| wrong(error.to_string()))?;
+            let certificate = certificate.map_err(|error| invalid(error.to_string()))?;
+            roots.add(certificate).map_err(|error| invalid(error.to_string()))?;
         }
         if roots.len() == before {
-            return Err(wrong("contains no certificate; expected a PEM file with BEGIN CERTIFICATE".into()));
+            return Err(invalid(
+                "contains no certificate; expected a PEM file with BEGIN CERTIFICATE".into(),
+            ));
         }
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|error| wrong(error.to_string()))?
+        .map_err(|error| invalid(error.to_string()))?
         .with_root_certificates(roots);
-    let config = match own {
+    let config = match client_cert {
         None => config.with_no_client_auth(),
         Some(path) => {
-            let wrong = |error: &dyn std::fmt::Display| of(own, error.to_string());
+            let invalid = |error: &dyn std::fmt::Display| certificate_error(client_cert, error.to_string());
             let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
             let key = PrivateKeyDer::from_pem_file(path);
-            let (certificates, key) = (certificates.map_err(|e| wrong(&e))?, key.map_err(|e| wrong(&e))?);
-            config.with_client_auth_cert(certificates, key).map_err(|error| wrong(&error))?
+            let (certificates, key) = (certificates.map_err(|e| invalid(&e))?, key.map_err(|e| invalid(&e))?);
+            config.with_client_auth_cert(certificates, key).map_err(|error| invalid(&error))?
         }
     };
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
 /// Maximum length of the quoted response body.
-const EXCERPT: usize = 300;
+const MAX_EXCERPT_CHARS: usize = 300;
 
 /// Builds the error for an unexpected response status.
-pub(super) fn refused(method: Method, uri: &Uri, answer: &Answer) -> RegistryError {
-    let said: String = String::from_utf8_lossy(&answer.body).chars().take(EXCERPT).collect();
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+pub(super) fn status_error(method: Method, uri: &Uri, response: &RegistryResponse) -> RegistryError {
+    let excerpt: String = String::from_utf8_lossy(&response.body).chars().take(MAX_EXCERPT_CHARS).collect();
+    let excerpt = excerpt.split_whitespace().collect::<Vec<_>>().join(" ");
     // Omit the query, which may contain a session token.
     let uri = format!("{}{}", uri.authority().map(Authority::as_str).unwrap_or_default(), uri.path());
-    RegistryError::Refused { method, uri, status: answer.status, said }
+    RegistryError::UnexpectedStatus { method, uri, status: response.status, excerpt }
 }

@@ -16,8 +16,8 @@ pub mod health_check {
         exports: { default: async },
         ownership: Borrowing { duplicate_if_necessary: true },
         with: {
-            "muster:plugin/dial.connection": crate::net::connection::Connection,
-            "muster:plugin/tls.wishes": crate::net::tls::Wishes,
+            "muster:plugin/dial.connection": crate::net::connection::TargetConnection,
+            "muster:plugin/tls.wishes": crate::net::tls::GuestTlsOptions,
         },
     });
 }

@@ -6,38 +6,38 @@
 use crate::bindings::since_v0_1_4::candidates::{
     Column as WitColumn, Host, HostSubscriber, HostView, Instance,
 };
-use crate::input::candidates::{Candidate, Column, FilterView, Subscriber, View};
-use crate::policy::call_scope::Reach;
+use crate::input::candidates::{Candidate, CandidateColumn, FilterView, Subscriber, View};
+use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
-use crate::trace::Turn;
-use crate::trace::json::{Never, Word};
+use crate::trace::HostCallSource;
+use crate::trace::json::{Never, TraceValue};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use wasmtime::component::Resource;
 
 impl GuestState {
     fn filter(&mut self) -> wasmtime::Result<&mut FilterView> {
-        match &mut self.call.reach {
-            Reach::Filter(view) => Ok(view),
+        match &mut self.call.scope {
+            CallScope::Filter(view) => Ok(view),
             _ => Err(wasmtime::format_err!("there is no list outside of `select`")),
         }
     }
 
     /// Reads from the list, or from the trace during a replay.
-    fn ask<T: Word + Clone>(
+    fn read_view<T: TraceValue + Clone>(
         &mut self,
         call: &'static str,
         input: impl FnOnce() -> Value,
-        answer: impl FnOnce(&mut FilterView) -> wasmtime::Result<T>,
+        value: impl FnOnce(&mut FilterView) -> wasmtime::Result<T>,
     ) -> wasmtime::Result<T> {
-        let began = Instant::now();
-        match self.call.turn::<Result<T, Never>>(call, |_| input())? {
-            Turn::Played(Ok(answer)) => Ok(answer),
-            Turn::Played(Err(never)) => match never {},
-            Turn::Live(pending) => {
-                let answer = answer(self.filter()?)?;
-                self.call.done(&pending, began, || Ok::<_, Never>(answer.clone()));
-                Ok(answer)
+        let started = Instant::now();
+        match self.call.begin_host_call::<Result<T, Never>>(call, |_| input())? {
+            HostCallSource::Replayed(Ok(value)) => Ok(value),
+            HostCallSource::Replayed(Err(never)) => match never {},
+            HostCallSource::Live(pending) => {
+                let value = value(self.filter()?)?;
+                self.call.end_host_call(&pending, started, || Ok::<_, Never>(value.clone()));
+                Ok(value)
             }
         }
     }
@@ -45,43 +45,51 @@ impl GuestState {
 
 impl Host for GuestState {}
 
-fn column(column: &Column) -> WitColumn {
+fn column(column: &CandidateColumn) -> WitColumn {
     WitColumn { values: column.values.clone(), codes: column.codes.clone() }
 }
 
 impl HostView for GuestState {
     fn count(&mut self, _: Resource<View>) -> wasmtime::Result<u32> {
-        self.ask("candidates.count", || Value::Null, |view| Ok(view.candidates.count()))
+        self.read_view("candidates.count", || Value::Null, |view| Ok(view.candidates.count()))
     }
 
     fn clusters(&mut self, _: Resource<View>) -> wasmtime::Result<WitColumn> {
-        self.ask("candidates.clusters", || Value::Null, |view| Ok(column(&view.candidates.clusters())))
+        self.read_view("candidates.clusters", || Value::Null, |view| Ok(column(&view.candidates.clusters())))
     }
 
     fn addresses(&mut self, _: Resource<View>) -> wasmtime::Result<Vec<String>> {
-        self.ask("candidates.addresses", || Value::Null, |view| Ok(view.candidates.addresses().to_vec()))
+        self.read_view(
+            "candidates.addresses",
+            || Value::Null,
+            |view| Ok(view.candidates.addresses().to_vec()),
+        )
     }
 
     fn ports(&mut self, _: Resource<View>) -> wasmtime::Result<Vec<u16>> {
-        self.ask("candidates.ports", || Value::Null, |view| Ok(view.candidates.ports().to_vec()))
+        self.read_view("candidates.ports", || Value::Null, |view| Ok(view.candidates.ports().to_vec()))
     }
 
     fn weights(&mut self, _: Resource<View>) -> wasmtime::Result<Vec<f64>> {
-        self.ask("candidates.weights", || Value::Null, |view| Ok(view.candidates.weights().to_vec()))
+        self.read_view("candidates.weights", || Value::Null, |view| Ok(view.candidates.weights().to_vec()))
     }
 
     fn states(&mut self, _: Resource<View>) -> wasmtime::Result<Vec<u8>> {
-        self.ask("candidates.states", || Value::Null, |view| Ok(States(view.candidates.states().to_vec())))
-            .map(|states| states.0)
+        self.read_view(
+            "candidates.states",
+            || Value::Null,
+            |view| Ok(StateFlags(view.candidates.states().to_vec())),
+        )
+        .map(|states| states.0)
     }
 
     fn metadata(&mut self, _: Resource<View>, key: String) -> wasmtime::Result<WitColumn> {
         let input = || json!({"key": key});
-        self.ask("candidates.metadata", input, |view| Ok(column(&view.candidates.metadata(&key))))
+        self.read_view("candidates.metadata", input, |view| Ok(column(&view.candidates.metadata(&key))))
     }
 
     fn instance(&mut self, _: Resource<View>, index: u32) -> wasmtime::Result<Option<Instance>> {
-        self.ask(
+        self.read_view(
             "candidates.instance",
             || json!({"index": index}),
             |view| Ok(view.candidates.instance(index).map(instance)),
@@ -93,23 +101,23 @@ impl HostView for GuestState {
     }
 }
 
-fn instance(found: Candidate) -> Instance {
+fn instance(candidate: Candidate) -> Instance {
     Instance {
-        id: found.id,
-        address: found.address,
-        port: found.port,
-        cluster: found.cluster,
-        weight: found.weight,
-        state: found.state,
-        metadata: found.metadata,
+        id: candidate.id,
+        address: candidate.address,
+        port: candidate.port,
+        cluster: candidate.cluster,
+        weight: candidate.weight,
+        state: candidate.state,
+        metadata: candidate.metadata,
     }
 }
 
 /// Encoded in traces as a list of numbers rather than as bytes.
 #[derive(Clone)]
-struct States(Vec<u8>);
+struct StateFlags(Vec<u8>);
 
-impl Word for States {
+impl TraceValue for StateFlags {
     fn write(&self) -> Value {
         self.0.iter().copied().collect()
     }
@@ -121,33 +129,33 @@ impl Word for States {
 
 impl HostSubscriber for GuestState {
     fn address(&mut self, _: Resource<Subscriber>) -> wasmtime::Result<String> {
-        self.ask(
+        self.read_view(
             "subscriber.address",
             || Value::Null,
             |view| {
-                view.asked.address = Some(view.subscriber.address.clone());
+                view.reads.address = Some(view.subscriber.address.clone());
                 Ok(view.subscriber.address.clone())
             },
         )
     }
 
     fn app(&mut self, _: Resource<Subscriber>) -> wasmtime::Result<String> {
-        self.ask(
+        self.read_view(
             "subscriber.app",
             || Value::Null,
             |view| {
-                view.asked.app = Some(view.subscriber.app.clone());
+                view.reads.app = Some(view.subscriber.app.clone());
                 Ok(view.subscriber.app.clone())
             },
         )
     }
 
     fn agent(&mut self, _: Resource<Subscriber>) -> wasmtime::Result<String> {
-        self.ask(
+        self.read_view(
             "subscriber.agent",
             || Value::Null,
             |view| {
-                view.asked.agent = Some(view.subscriber.agent.clone());
+                view.reads.agent = Some(view.subscriber.agent.clone());
                 Ok(view.subscriber.agent.clone())
             },
         )
@@ -155,13 +163,13 @@ impl HostSubscriber for GuestState {
 
     fn label(&mut self, _: Resource<Subscriber>, key: String) -> wasmtime::Result<Option<String>> {
         let input = json!({"key": key});
-        self.ask(
+        self.read_view(
             "subscriber.label",
             || input,
             |view| {
-                let answer = view.subscriber.labels.get(&key).cloned();
-                view.asked.note_label(key, answer.clone())?;
-                Ok(answer)
+                let value = view.subscriber.labels.get(&key).cloned();
+                view.reads.record_label(key, value.clone())?;
+                Ok(value)
             },
         )
     }

@@ -9,22 +9,25 @@ mod request;
 mod transport;
 
 use crate::bindings::since_v0_1_4::fetch::{FetchError, Host, Request, Response, SecureError};
-use crate::input::sealed_secrets::{self, Unsealed};
-use crate::net::tls::{AbortOnDrop, Plan, Wishes};
-use crate::policy::call_scope::Reach;
+use crate::input::sealed_secrets::{self, CallSecrets};
+use crate::net::tls::{AbortOnDrop, GuestTlsOptions, TlsHandshake};
+use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::{CallState, GuestState};
-use crate::sandbox::probe_replay::{Answer, Move, Reply, Wanted, is_same};
+use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, ResponseDetail, is_same_request};
 use crate::sanitize::one_line;
-use crate::trace::Turn;
-use destination::{CHECK_BODY, Destination, LOOKUP_BODY, Peer, endpoint_of, to_target, wrong_url};
-use muster_core::plugin::SettingProblem;
-use request::{Outgoing, prepare};
+use crate::trace::HostCallSource;
+use destination::{
+    FetchDestination, FetchPeer, MAX_CHECK_BODY, MAX_LOOKUP_BODY, endpoint_of, invalid_url,
+    target_destination,
+};
+use muster_core::plugin::SettingError;
+use request::{OutgoingRequest, prepare};
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use transport::{addresses, exchange, plain, within};
+use transport::{addresses, exchange, plain, with_deadline};
 use wasmtime::component::Resource;
 
 impl From<FetchError> for SecureError {
@@ -33,14 +36,14 @@ impl From<FetchError> for SecureError {
     }
 }
 
-impl From<SettingProblem> for SecureError {
-    fn from(problem: SettingProblem) -> Self {
+impl From<SettingError> for SecureError {
+    fn from(problem: SettingError) -> Self {
         Self::Settings(problem.into())
     }
 }
 
 /// Converts the error of a request made without TLS options.
-fn plainly(error: SecureError) -> FetchError {
+fn into_fetch_error(error: SecureError) -> FetchError {
     match error {
         SecureError::Failed(error) => error,
         SecureError::Settings(problem) => FetchError::Tls(problem.message),
@@ -53,8 +56,8 @@ impl Host for GuestState {
         endpoint: Option<String>,
         request: Request,
     ) -> wasmtime::Result<Result<Response, FetchError>> {
-        let answer = self.answer(endpoint, request, Wanted::All, None).await?;
-        Ok(answer.map_err(plainly))
+        let result = self.handle_fetch(endpoint, request, ResponseDetail::All, None).await?;
+        Ok(result.map_err(into_fetch_error))
     }
 
     async fn status(
@@ -62,156 +65,157 @@ impl Host for GuestState {
         endpoint: Option<String>,
         request: Request,
     ) -> wasmtime::Result<Result<u16, FetchError>> {
-        let answer = self.answer(endpoint, request, Wanted::Status, None).await?;
-        Ok(answer.map(|response| response.status).map_err(plainly))
+        let result = self.handle_fetch(endpoint, request, ResponseDetail::Status, None).await?;
+        Ok(result.map(|response| response.status).map_err(into_fetch_error))
     }
 
     async fn send_secure(
         &mut self,
         endpoint: Option<String>,
         request: Request,
-        how: Resource<Wishes>,
-    ) -> wasmtime::Result<Answer> {
-        let how = Arc::new(self.table.get(&how)?.clone());
-        self.answer(endpoint, request, Wanted::All, Some(how)).await
+        tls_options: Resource<GuestTlsOptions>,
+    ) -> wasmtime::Result<FetchResult> {
+        let tls_options = Arc::new(self.table.get(&tls_options)?.clone());
+        self.handle_fetch(endpoint, request, ResponseDetail::All, Some(tls_options)).await
     }
 
     async fn status_secure(
         &mut self,
         endpoint: Option<String>,
         request: Request,
-        how: Resource<Wishes>,
+        tls_options: Resource<GuestTlsOptions>,
     ) -> wasmtime::Result<Result<u16, SecureError>> {
-        let how = Arc::new(self.table.get(&how)?.clone());
-        let answer = self.answer(endpoint, request, Wanted::Status, Some(how)).await?;
-        Ok(answer.map(|response| response.status))
+        let tls_options = Arc::new(self.table.get(&tls_options)?.clone());
+        let result = self.handle_fetch(endpoint, request, ResponseDetail::Status, Some(tls_options)).await?;
+        Ok(result.map(|response| response.status))
     }
 }
 
 impl GuestState {
     /// Handles all `fetch` functions. Traces record them as `fetch.send`, with `tls` if options were given.
-    async fn answer(
+    async fn handle_fetch(
         &mut self,
         endpoint: Option<String>,
         request: Request,
-        wanted: Wanted,
-        how: Option<Arc<Wishes>>,
-    ) -> wasmtime::Result<Answer> {
-        let began = Instant::now();
-        self.call.elsewhere = endpoint.is_some() && self.call.target().is_some();
-        let turn = self.call.turn("fetch.send", |sent| {
+        detail: ResponseDetail,
+        tls_options: Option<Arc<GuestTlsOptions>>,
+    ) -> wasmtime::Result<FetchResult> {
+        let started = Instant::now();
+        self.call.on_endpoint = endpoint.is_some() && self.call.target().is_some();
+        let source = self.call.begin_host_call("fetch.send", |sent| {
             let mut input = json!({
                 "endpoint": endpoint, "method": request.method, "path": sent.value(request.path.as_str()),
                 "headers": sent.value(json!(request.headers)), "body": sent.bytes(&request.body),
                 "timeout-ms": request.timeout_ms,
             });
-            if let Some(how) = &how {
-                input["tls"] = sent.value(how.words());
+            if let Some(tls_options) = &tls_options {
+                input["tls"] = sent.value(tls_options.to_json());
             }
             input
         })?;
-        let pending = match turn {
-            Turn::Played(answer) => {
-                self.call.elsewhere = false;
-                return Ok(answer);
+        let pending = match source {
+            HostCallSource::Replayed(result) => {
+                self.call.on_endpoint = false;
+                return Ok(result);
             }
-            Turn::Live(pending) => pending,
+            HostCallSource::Live(pending) => pending,
         };
-        let asked = || format!("{} {}", one_line(&request.method, 16), one_line(&request.path, 256));
-        let asked = self.call.trace.is_some().then(asked).unwrap_or_default();
-        let is_it = |made: &Move| {
-            matches!(made, Move::Fetch(known, what, by)
-                if *what == wanted && *by == how && is_same(known, &request))
+        let summary = || format!("{} {}", one_line(&request.method, 16), one_line(&request.path, 256));
+        let summary = self.call.trace.is_some().then(summary).unwrap_or_default();
+        let is_match = |cached: &PrefixCall| {
+            matches!(cached, PrefixCall::Fetch(cached_request, inner, cached_tls)
+                if *inner == detail && *cached_tls == tls_options && is_same_request(cached_request, &request))
         };
-        let answer = match self.call.opening.reply(|made| endpoint.is_none() && is_it(made))? {
-            Some(Reply::Fetched(answer)) => *answer,
-            _ => self.fetch(endpoint.as_deref(), request, wanted, how).await,
+        let result = match self.call.replay.next_reply(|cached| endpoint.is_none() && is_match(cached))? {
+            Some(PrefixReply::Fetched(result)) => *result,
+            _ => self.fetch(endpoint.as_deref(), request, detail, tls_options).await,
         };
-        self.call.elsewhere = false;
-        self.call.note("fetch.send", began, || match &answer {
-            Ok(response) => format!("{asked}: {}, {} bytes", response.status, response.body.len()),
-            Err(SecureError::Failed(error)) => format!("{asked}: {error}"),
+        self.call.on_endpoint = false;
+        self.call.log_host_call("fetch.send", started, || match &result {
+            Ok(response) => format!("{summary}: {}, {} bytes", response.status, response.body.len()),
+            Err(SecureError::Failed(error)) => format!("{summary}: {error}"),
             Err(SecureError::Settings(problem)) => {
-                format!("{asked}: setting {:?} {}", problem.key, problem.message)
+                format!("{summary}: setting {:?} {}", problem.key, problem.message)
             }
         });
-        self.call.done(&pending, began, || answer.clone());
-        Ok(answer)
+        self.call.end_host_call(&pending, started, || result.clone());
+        Ok(result)
     }
 }
 
-struct Sending {
-    destination: Destination,
-    request: Outgoing,
+struct PreparedRequest {
+    destination: FetchDestination,
+    request: OutgoingRequest,
     /// The guest's own timeout. `None` waits until the call's deadline.
-    ends: Option<Instant>,
+    deadline: Option<Instant>,
 }
 
 impl CallState {
     /// Sends one request to the target of the current check.
-    pub(crate) async fn ask_target(
+    pub(crate) async fn fetch_target(
         &mut self,
         request: Request,
-        wanted: Wanted,
-        how: Option<&Arc<Wishes>>,
-    ) -> Answer {
-        let sending = self.prepared(None, request, how)?;
-        self.exchange(sending, wanted).await
+        detail: ResponseDetail,
+        tls_options: Option<&Arc<GuestTlsOptions>>,
+    ) -> FetchResult {
+        let prepared = self.prepare_request(None, request, tls_options)?;
+        self.exchange(prepared, detail).await
     }
 
-    fn prepared(
+    fn prepare_request(
         &mut self,
         endpoint: Option<&str>,
         mut request: Request,
-        how: Option<&Arc<Wishes>>,
-    ) -> Result<Sending, SecureError> {
-        let destination = self.destination(endpoint, &request, how.map(|how| &**how))?;
-        self.fill_in(&mut request)?;
-        self.take_connection().ok_or(FetchError::Denied)?;
-        self.take_traffic(request.body.len() as u64).ok_or(FetchError::Denied)?;
+        tls_options: Option<&Arc<GuestTlsOptions>>,
+    ) -> Result<PreparedRequest, SecureError> {
+        let destination =
+            self.destination(endpoint, &request, tls_options.map(|tls_options| &**tls_options))?;
+        self.substitute_secrets(&mut request)?;
+        self.charge_connection().ok_or(FetchError::Denied)?;
+        self.charge_traffic(request.body.len() as u64).ok_or(FetchError::Denied)?;
         let limit = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
         // The call's deadline is the timeout.
-        let ends = limit.filter(|limit| *limit < self.remaining()).map(|limit| Instant::now() + limit);
+        let deadline = limit.filter(|limit| *limit < self.remaining()).map(|limit| Instant::now() + limit);
         let request = prepare(&destination, request)?;
-        Ok(Sending { destination, request, ends })
+        Ok(PreparedRequest { destination, request, deadline })
     }
 
-    async fn exchange(&mut self, sending: Sending, wanted: Wanted) -> Answer {
-        let Sending { destination, request, ends } = sending;
-        let most = destination.most;
+    async fn exchange(&mut self, prepared: PreparedRequest, detail: ResponseDetail) -> FetchResult {
+        let PreparedRequest { destination, request, deadline } = prepared;
+        let max_body = destination.max_body;
         // A status code cannot leak a secret.
-        let unsealed = self.unsealed.as_deref().filter(|_| wanted == Wanted::All);
+        let unsealed = self.unsealed.as_deref().filter(|_| detail == ResponseDetail::All);
         // Read past the limit so that a secret straddling it is still redacted.
-        let longest = unsealed.map_or(0, Unsealed::longest);
-        let read = (wanted == Wanted::All).then_some(most + longest);
-        let mut answer = match (destination.tls, destination.host) {
+        let longest = unsealed.map_or(0, CallSecrets::max_pattern_len);
+        let read = (detail == ResponseDetail::All).then_some(max_body + longest);
+        let mut result = match (destination.tls, destination.host) {
             // Hot path for most checks, hundreds of times per second: no separate task. Boxed here and below
             // to avoid copying the future on every request.
-            (None, Peer::Addresses(addresses)) => {
-                self.wait(within(ends, Box::pin(plain(addresses, request, read)))).await?
+            (None, FetchPeer::Addresses(addresses)) => {
+                self.wait(with_deadline(deadline, Box::pin(plain(addresses, request, read)))).await?
             }
-            (tls, host) => self.outside(ends, Box::pin(exchange(tls, host, request, read))).await?,
+            (tls, host) => self.wait_on_task(deadline, Box::pin(exchange(tls, host, request, read))).await?,
         };
-        if let Ok(response) = &mut answer {
-            if let Some(unsealed) = self.unsealed.as_deref().filter(|_| wanted == Wanted::All) {
-                strike(unsealed, response, most);
+        if let Ok(response) = &mut result {
+            if let Some(unsealed) = self.unsealed.as_deref().filter(|_| detail == ResponseDetail::All) {
+                redact_response(unsealed, response, max_body);
             }
             self.traffic = self.traffic.saturating_sub(response.body.len() as u64);
         }
-        answer
+        result
     }
 
     /// Awaits a future in a separate task, because TLS and DNS need more stack than a guest's fiber has
     /// (pitfall 9).
-    async fn outside<T: Send + 'static>(
+    async fn wait_on_task<T: Send + 'static>(
         &mut self,
-        ends: Option<Instant>,
-        what: impl Future<Output = T> + Send + 'static,
+        deadline: Option<Instant>,
+        inner: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, FetchError> {
         #[allow(clippy::disallowed_methods, reason = "aborted with the guest call, which has a deadline")]
-        let task = AbortOnDrop(tokio::spawn(what));
-        let answer = self.wait(within(ends, task.finish())).await?;
-        answer.ok_or_else(|| FetchError::Other("aborted".into()))
+        let task = AbortOnDrop(tokio::spawn(inner));
+        let result = self.wait(with_deadline(deadline, task.join())).await?;
+        result.ok_or_else(|| FetchError::Other("aborted".into()))
     }
 
     /// Determines the destination of a request, as permitted by the manifest.
@@ -219,57 +223,65 @@ impl CallState {
         &mut self,
         endpoint: Option<&str>,
         request: &Request,
-        how: Option<&Wishes>,
-    ) -> Result<Destination, SecureError> {
+        tls_options: Option<&GuestTlsOptions>,
+    ) -> Result<FetchDestination, SecureError> {
         let settings = self.settings.clone().unwrap_or_default();
-        let (endpoints, most) = match (&self.reach, endpoint) {
-            (Reach::Target(address, _), None) => {
-                let plain = to_target(*address, &request.path);
-                let Some(how) = how else { return Ok(plain) };
+        let (endpoints, max_body) = match (&self.scope, endpoint) {
+            (CallScope::Target(address, _), None) => {
+                let plain = target_destination(*address, &request.path);
+                let Some(tls_options) = tls_options else { return Ok(plain) };
                 let name = self.target_name().unwrap_or_default();
-                return Ok(plain.over(Plan::for_http(how, &settings, &name)?, how));
+                return Ok(
+                    plain.with_tls(TlsHandshake::for_http(tls_options, &settings, &name)?, tls_options)
+                );
             }
-            (Reach::Target(_, endpoints), Some(_)) => (endpoints.clone().unwrap_or_default(), CHECK_BODY),
-            (Reach::Lookup(_, endpoints, _), Some(_)) => (Arc::clone(endpoints), LOOKUP_BODY),
+            (CallScope::Target(_, endpoints), Some(_)) => {
+                (endpoints.clone().unwrap_or_default(), MAX_CHECK_BODY)
+            }
+            (CallScope::Lookup(_, endpoints, _), Some(_)) => (Arc::clone(endpoints), MAX_LOOKUP_BODY),
             _ => return Err(FetchError::Denied.into()),
         };
         let key = endpoint.unwrap_or_default();
         match endpoints.get(key) {
             Some(Some(url)) => {
-                let (place, name) = endpoint_of(url, &request.path, most)?;
-                match (name, how) {
-                    (Some(name), how) => {
-                        let wishes = Wishes::default();
-                        let tls = Plan::for_http(how.unwrap_or(&wishes), &settings, &name)?;
-                        Ok(Destination { tls: Some(tls), ..place })
+                let (destination, name) = endpoint_of(url, &request.path, max_body)?;
+                match (name, tls_options) {
+                    (Some(name), tls_options) => {
+                        let default_options = GuestTlsOptions::default();
+                        let tls = TlsHandshake::for_http(
+                            tls_options.unwrap_or(&default_options),
+                            &settings,
+                            &name,
+                        )?;
+                        Ok(FetchDestination { tls: Some(tls), ..destination })
                     }
-                    (None, None) => Ok(place),
+                    (None, None) => Ok(destination),
                     // Never downgrade a request that asked for TLS.
-                    (None, Some(_)) => Err(wrong_url("must begin with https://").into()),
+                    (None, Some(_)) => Err(invalid_url("must begin with https://").into()),
                 }
             }
             // Granted, but the setting is empty.
             Some(None) => {
-                self.refuse_withheld();
+                self.deny_withheld();
                 Err(FetchError::Denied.into())
             }
             None => {
-                self.refuse_name("fetch", endpoints.keys().cloned().collect(), key);
+                self.deny_name("fetch", endpoints.keys().cloned().collect(), key);
                 Err(FetchError::Denied.into())
             }
         }
     }
 
     /// Replaces secret references in the headers with their values.
-    fn fill_in(&mut self, request: &mut Request) -> Result<(), FetchError> {
+    fn substitute_secrets(&mut self, request: &mut Request) -> Result<(), FetchError> {
         for (_, value) in &mut request.headers {
-            match sealed_secrets::fill(self.unsealed.as_deref(), value) {
+            match sealed_secrets::substitute(self.unsealed.as_deref(), value) {
                 Ok(filled) => *value = filled,
                 Err(missing) => {
                     if !missing.is_granted {
                         let granted = self.unsealed.as_ref().map(|unsealed| unsealed.keys());
                         let granted = granted.unwrap_or_default();
-                        self.refuse_name("sealed-secrets", granted, &missing.key);
+                        self.deny_name("sealed-secrets", granted, &missing.key);
                     }
                     return Err(FetchError::Denied);
                 }
@@ -285,66 +297,70 @@ impl GuestState {
         &mut self,
         endpoint: Option<&str>,
         request: Request,
-        wanted: Wanted,
-        how: Option<Arc<Wishes>>,
-    ) -> Answer {
-        let kept = (endpoint.is_none() && self.call.opening.listens()).then(|| request.clone());
-        let answer = self.exchange(endpoint, request, wanted, how.as_ref()).await;
-        match kept {
-            Some(request) => {
-                self.call.opening.hear(|| Move::Fetch(Box::new(request), wanted, how), answer.is_ok())
-            }
-            None => self.call.opening.end(),
+        detail: ResponseDetail,
+        tls_options: Option<Arc<GuestTlsOptions>>,
+    ) -> FetchResult {
+        let to_record = (endpoint.is_none() && self.call.replay.is_recording()).then(|| request.clone());
+        let result = self.exchange(endpoint, request, detail, tls_options.as_ref()).await;
+        match to_record {
+            Some(request) => self
+                .call
+                .replay
+                .record(|| PrefixCall::Fetch(Box::new(request), detail, tls_options), result.is_ok()),
+            None => self.call.replay.stop_recording(),
         }
-        answer
+        result
     }
 
     async fn exchange(
         &mut self,
         endpoint: Option<&str>,
         request: Request,
-        wanted: Wanted,
-        how: Option<&Arc<Wishes>>,
-    ) -> Answer {
-        let mut sending = self.call.prepared(endpoint, request, how)?;
-        if let (Reach::Target(..), Peer::Name(..)) = (&self.call.reach, &sending.destination.host) {
-            let (destination, ends) = (sending.destination, sending.ends);
-            sending.destination = Box::pin(self.within_grants(destination, ends)).await?;
+        detail: ResponseDetail,
+        tls_options: Option<&Arc<GuestTlsOptions>>,
+    ) -> FetchResult {
+        let mut prepared = self.call.prepare_request(endpoint, request, tls_options)?;
+        if let (CallScope::Target(..), FetchPeer::Name(..)) = (&self.call.scope, &prepared.destination.host) {
+            let (destination, deadline) = (prepared.destination, prepared.deadline);
+            prepared.destination = Box::pin(self.resolve_granted(destination, deadline)).await?;
         }
         // Otherwise this is the target, or a lookup's endpoint, which comes from the caller and never from a
         // plugin's default.
-        self.call.exchange(sending, wanted).await
+        self.call.exchange(prepared, detail).await
     }
 
     /// Resolves a health check's endpoint and drops the addresses that are not granted. The result is dialled
     /// without a second lookup, which prevents DNS rebinding.
-    async fn within_grants(
+    async fn resolve_granted(
         &mut self,
-        destination: Destination,
-        ends: Option<Instant>,
-    ) -> Result<Destination, FetchError> {
-        let Peer::Name(host, port) = &destination.host else { return Ok(destination) };
+        destination: FetchDestination,
+        deadline: Option<Instant>,
+    ) -> Result<FetchDestination, FetchError> {
+        let FetchPeer::Name(host, port) = &destination.host else { return Ok(destination) };
         let (host, port) = (host.clone(), *port);
         let (name, found) = match host.parse::<IpAddr>() {
             Ok(address) => (None, vec![address]),
             Err(_) => {
-                let server = self.reaching.name_server;
-                let asked = host.clone();
-                let found = self.call.outside(ends, async move { addresses(server, &asked).await }).await??;
+                let server = self.egress.name_server;
+                let query_name = host.clone();
+                let found = self
+                    .call
+                    .wait_on_task(deadline, async move { addresses(server, &query_name).await })
+                    .await??;
                 (Some(host), found)
             }
         };
-        let judge = |address: &IpAddr| self.reaching.beyond.allows(name.as_deref(), *address, port);
+        let check = |address: &IpAddr| self.egress.policy.allows(name.as_deref(), *address, port);
         let granted: Vec<SocketAddr> = found
             .iter()
-            .filter(|address| judge(address).is_ok())
+            .filter(|address| check(address).is_ok())
             .map(|address| SocketAddr::new(*address, port))
             .collect();
-        let refused = found.iter().find_map(|address| Some((*address, judge(address).err()?)));
+        let refused = found.iter().find_map(|address| Some((*address, check(address).err()?)));
         match (granted.is_empty(), refused) {
-            (false, _) => Ok(Destination { host: Peer::Addresses(granted), ..destination }),
-            (true, Some((address, lacking))) => {
-                self.refuse_place(lacking, name.as_deref(), SocketAddr::new(address, port));
+            (false, _) => Ok(FetchDestination { host: FetchPeer::Addresses(granted), ..destination }),
+            (true, Some((address, missing))) => {
+                self.deny_host(missing, name.as_deref(), SocketAddr::new(address, port));
                 Err(FetchError::Denied)
             }
             (true, None) => Err(FetchError::Unreachable),
@@ -353,13 +369,13 @@ impl GuestState {
 }
 
 /// Redacts the secrets that were sent from the response.
-fn strike(unsealed: &Unsealed, response: &mut Response, most: usize) {
+fn redact_response(unsealed: &CallSecrets, response: &mut Response, max_body: usize) {
     for (name, value) in &mut response.headers {
-        (*name, *value) = (unsealed.strike_text(name), unsealed.strike_text(value));
+        (*name, *value) = (unsealed.redact_text(name), unsealed.redact_text(value));
     }
-    response.body = unsealed.strike(&response.body);
-    response.cut |= response.body.len() > most;
-    response.body.truncate(most);
+    response.body = unsealed.redact(&response.body);
+    response.cut |= response.body.len() > max_body;
+    response.body.truncate(max_body);
 }
 
 #[cfg(test)]

@@ -3,11 +3,11 @@
 use crate::bindings::since_v0_1_4::names::{Host, NameError, Service};
 use crate::net::dns::{self, DnsError};
 use crate::net::tls::AbortOnDrop;
-use crate::policy::call_scope::Reach;
+use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::sanitize::one_line;
-use crate::trace::Turn;
-use crate::trace::json::Word;
+use crate::trace::HostCallSource;
+use crate::trace::json::TraceValue;
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,25 +21,29 @@ const MAX_RECORDS: usize = 1024;
 /// Maximum number of SRV targets resolved separately because the response lacked their addresses.
 const MAX_TARGETS: usize = 64;
 
-type Answer<T> = Result<T, NameError>;
+type NameResult<T> = Result<T, NameError>;
 
-struct Told<T> {
+struct NameRecords<T> {
     records: Vec<T>,
     /// An AAAA query failed, so IPv6 addresses may be missing.
     lacks_ipv6: bool,
 }
 
 impl Host for GuestState {
-    async fn addresses(&mut self, key: String) -> wasmtime::Result<Answer<Vec<String>>> {
+    async fn addresses(&mut self, key: String) -> wasmtime::Result<NameResult<Vec<String>>> {
         self.look_up("names.addresses", key, |server, name| async move {
             let servers = dns::servers(server).await?;
-            let dns::Addresses { known, lacks_ipv6 } = dns::addresses(&servers, &name, dns::FOR_ALL).await?;
-            Ok(Told { records: bounded(known.iter().map(ToString::to_string).collect())?, lacks_ipv6 })
+            let dns::ResolvedAddresses { addresses: known, lacks_ipv6 } =
+                dns::addresses(&servers, &name, dns::AAAA_TIMEOUT).await?;
+            Ok(NameRecords {
+                records: limit_records(known.iter().map(ToString::to_string).collect())?,
+                lacks_ipv6,
+            })
         })
         .await
     }
 
-    async fn services(&mut self, key: String) -> wasmtime::Result<Answer<Vec<Service>>> {
+    async fn services(&mut self, key: String) -> wasmtime::Result<NameResult<Vec<Service>>> {
         self.look_up("names.services", key, |server, name| async move {
             let servers = dns::servers(server).await?;
             services(&servers, &name).await
@@ -53,19 +57,19 @@ impl GuestState {
         &mut self,
         call: &'static str,
         key: String,
-        ask: impl FnOnce(Option<SocketAddr>, String) -> F + Send,
-    ) -> wasmtime::Result<Answer<Vec<T>>>
+        query: impl FnOnce(Option<SocketAddr>, String) -> F + Send,
+    ) -> wasmtime::Result<NameResult<Vec<T>>>
     where
         T: Send + Clone + 'static,
-        F: Future<Output = Answer<Told<T>>> + Send + 'static,
-        Answer<Vec<T>>: Word,
+        F: Future<Output = NameResult<NameRecords<T>>> + Send + 'static,
+        NameResult<Vec<T>>: TraceValue,
     {
-        let began = Instant::now();
-        let pending = match self.call.turn(call, |_| json!({"key": key}))? {
-            Turn::Played(answer) => return Ok(answer),
-            Turn::Live(pending) => pending,
+        let started = Instant::now();
+        let pending = match self.call.begin_host_call(call, |_| json!({"key": key}))? {
+            HostCallSource::Replayed(result) => return Ok(result),
+            HostCallSource::Live(pending) => pending,
         };
-        let answer = match self.allowed(&key) {
+        let result = match self.granted_name(&key) {
             Err(error) => Err(error),
             Ok((name, server)) => {
                 let limit = self.call.remaining() + Duration::from_secs(1);
@@ -74,48 +78,48 @@ impl GuestState {
                     clippy::disallowed_methods,
                     reason = "aborted with the guest call, which has a deadline"
                 )]
-                let task = AbortOnDrop(tokio::spawn(ask(server, name)));
-                match self.call.wait(tokio::time::timeout(limit, task.finish())).await {
+                let task = AbortOnDrop(tokio::spawn(query(server, name)));
+                match self.call.wait(tokio::time::timeout(limit, task.join())).await {
                     Err(_) => Err(NameError::TimedOut),
                     Ok(None) => Err(NameError::Other("aborted".into())),
-                    Ok(Some(answer)) => answer.map(|told| {
-                        self.call.lacks_ipv6 |= told.lacks_ipv6;
-                        told.records
+                    Ok(Some(result)) => result.map(|resolved| {
+                        self.call.lacks_ipv6 |= resolved.lacks_ipv6;
+                        resolved.records
                     }),
                 }
             }
         };
-        self.call.note(call, began, || match &answer {
+        self.call.log_host_call(call, started, || match &result {
             Ok(found) => format!("{}: {} records", one_line(&key, 64), found.len()),
             Err(error) => format!("{}: {error}", one_line(&key, 64)),
         });
-        self.call.done(&pending, began, || answer.clone());
-        Ok(answer)
+        self.call.end_host_call(&pending, started, || result.clone());
+        Ok(result)
     }
 
     /// Returns the name in a setting and the server to query. Counts toward the call's connection limit.
-    fn allowed(&mut self, key: &str) -> Answer<(String, Option<SocketAddr>)> {
-        let Reach::Lookup(_, _, names) = &self.call.reach else { return Err(NameError::Denied) };
+    fn granted_name(&mut self, key: &str) -> NameResult<(String, Option<SocketAddr>)> {
+        let CallScope::Lookup(_, _, names) = &self.call.scope else { return Err(NameError::Denied) };
         let Some(name) = names.by_key.get(key).cloned() else {
             let granted = names.by_key.keys().cloned().collect();
-            self.call.refuse_name("names", granted, key);
+            self.call.deny_name("names", granted, key);
             return Err(NameError::Denied);
         };
         let server = names.server;
         let Some(name) = name else {
             // Granted, but the setting is empty.
-            self.call.refuse_withheld();
+            self.call.deny_withheld();
             return Err(NameError::Denied);
         };
-        self.call.take_connection().ok_or(NameError::Denied)?;
+        self.call.charge_connection().ok_or(NameError::Denied)?;
         Ok((name, server))
     }
 }
 
-async fn services(servers: &[SocketAddr], name: &str) -> Answer<Told<Service>> {
+async fn services(servers: &[SocketAddr], name: &str) -> NameResult<NameRecords<Service>> {
     let found = dns::services(servers, name).await?;
     let mut known: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
-    for (target, address) in found.along {
+    for (target, address) in found.additional {
         known.entry(target).or_default().insert(address);
     }
     let targets: BTreeSet<&str> = found.services.iter().map(|service| service.target.as_str()).collect();
@@ -125,24 +129,25 @@ async fn services(servers: &[SocketAddr], name: &str) -> Answer<Told<Service>> {
     }
     let mut lacks_ipv6 = false;
     for target in unknown {
-        let found = dns::addresses(servers, target, dns::FOR_ANY).await.map_err(|error| match error {
-            DnsError::Missing => NameError::Other(one_line(&format!("{target} has no address"), 256)),
-            other => other.into(),
-        })?;
+        let found =
+            dns::addresses(servers, target, dns::RESOLUTION_DELAY).await.map_err(|error| match error {
+                DnsError::Missing => NameError::Other(one_line(&format!("{target} has no address"), 256)),
+                other => other.into(),
+            })?;
         lacks_ipv6 |= found.lacks_ipv6;
-        known.insert(target.to_owned(), found.known.into_iter().collect());
+        known.insert(target.to_owned(), found.addresses.into_iter().collect());
     }
-    let service = |one: dns::Service| Service {
-        addresses: known.get(&one.target).into_iter().flatten().map(ToString::to_string).collect(),
-        target: one.target,
-        port: one.port,
-        priority: one.priority,
-        weight: one.weight,
+    let service = |record: dns::SrvRecord| Service {
+        addresses: known.get(&record.target).into_iter().flatten().map(ToString::to_string).collect(),
+        target: record.target,
+        port: record.port,
+        priority: record.priority,
+        weight: record.weight,
     };
-    Ok(Told { records: bounded(found.services.into_iter().map(service).collect())?, lacks_ipv6 })
+    Ok(NameRecords { records: limit_records(found.services.into_iter().map(service).collect())?, lacks_ipv6 })
 }
 
-fn bounded<T>(records: Vec<T>) -> Answer<Vec<T>> {
+fn limit_records<T>(records: Vec<T>) -> NameResult<Vec<T>> {
     if records.len() > MAX_RECORDS { Err(NameError::TooMany) } else { Ok(records) }
 }
 

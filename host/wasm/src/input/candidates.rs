@@ -7,7 +7,7 @@ const MAX_LABELS: usize = 64;
 
 /// A dictionary-encoded column of an instance list. Code 0 means no value; code n means `values[n - 1]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Column {
+pub struct CandidateColumn {
     /// Distinct values.
     pub values: Vec<String>,
     /// One code per instance, in list order.
@@ -39,9 +39,9 @@ pub trait Candidates: Send + Sync {
     /// Returns the number of instances.
     fn count(&self) -> u32;
     /// Returns the value of one metadata key for all instances.
-    fn metadata(&self, key: &str) -> Arc<Column>;
+    fn metadata(&self, key: &str) -> Arc<CandidateColumn>;
     /// Returns the clusters of all instances.
-    fn clusters(&self) -> Arc<Column>;
+    fn clusters(&self) -> Arc<CandidateColumn>;
     /// Returns the addresses of all instances.
     fn addresses(&self) -> Arc<[String]>;
     /// Returns the ports of all instances.
@@ -70,7 +70,7 @@ pub struct FilterSubscriber {
 /// The subscriber attributes that a filter read, with their values. Its selection is valid for any subscriber
 /// with the same values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Asked {
+pub struct SubscriberReads {
     /// The address, if read.
     pub address: Option<String>,
     /// The application name, if read.
@@ -81,28 +81,28 @@ pub struct Asked {
     pub labels: BTreeMap<String, Option<String>>,
 }
 
-impl Asked {
+impl SubscriberReads {
     /// Returns whether `subscriber` has the same values for all attributes read.
-    pub fn same_for(&self, subscriber: &FilterSubscriber) -> bool {
-        let same = |asked: &Option<String>, is: &String| asked.as_ref().is_none_or(|asked| asked == is);
+    pub fn matches(&self, subscriber: &FilterSubscriber) -> bool {
+        let same = |read: &Option<String>, actual: &String| read.as_ref().is_none_or(|read| read == actual);
         same(&self.address, &subscriber.address)
             && same(&self.app, &subscriber.app)
             && same(&self.agent, &subscriber.agent)
-            && self.labels.iter().all(|(key, asked)| subscriber.labels.get(key) == asked.as_ref())
+            && self.labels.iter().all(|(key, read)| subscriber.labels.get(key) == read.as_ref())
     }
 
     /// Returns the total length of the strings, in bytes.
     pub fn text_len(&self) -> usize {
-        let asked = [&self.address, &self.app, &self.agent].into_iter().flatten().map(String::len);
+        let fields = [&self.address, &self.app, &self.agent].into_iter().flatten().map(String::len);
         let labels = self.labels.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, String::len));
-        asked.sum::<usize>() + labels.sum::<usize>()
+        fields.sum::<usize>() + labels.sum::<usize>()
     }
 
-    pub(crate) fn note_label(&mut self, key: String, answer: Option<String>) -> wasmtime::Result<()> {
+    pub(crate) fn record_label(&mut self, key: String, value: Option<String>) -> wasmtime::Result<()> {
         if self.labels.len() >= MAX_LABELS && !self.labels.contains_key(&key) {
             return Err(wasmtime::format_err!("more than {MAX_LABELS} labels were asked for"));
         }
-        self.labels.insert(key, answer);
+        self.labels.insert(key, value);
         Ok(())
     }
 }
@@ -118,7 +118,7 @@ pub enum Subscriber {}
 pub(crate) struct FilterView {
     pub(crate) candidates: Arc<dyn Candidates>,
     pub(crate) subscriber: FilterSubscriber,
-    pub(crate) asked: Asked,
+    pub(crate) reads: SubscriberReads,
 }
 
 #[cfg(test)]
@@ -126,19 +126,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_holds_for_whoever_is_alike_in_what_was_asked() {
+    fn selection_applies_to_subscribers_with_the_same_read_attributes() {
         let subscriber = |address: &str, zone: Option<&str>| FilterSubscriber {
             address: address.into(),
             labels: zone.map(|zone| ("zone".to_owned(), zone.to_owned())).into_iter().collect(),
             ..FilterSubscriber::default()
         };
-        let mut asked = Asked::default();
-        asked.note_label("zone".into(), Some("a".into())).unwrap();
-        assert!(asked.same_for(&subscriber("10.0.0.1", Some("a"))));
-        assert!(asked.same_for(&subscriber("10.0.0.2", Some("a"))), "the address was not read");
-        assert!(!asked.same_for(&subscriber("10.0.0.1", Some("b"))));
-        assert!(!asked.same_for(&subscriber("10.0.0.1", None)));
-        asked.address = Some("10.0.0.1".into());
-        assert!(!asked.same_for(&subscriber("10.0.0.2", Some("a"))));
+        let mut reads = SubscriberReads::default();
+        reads.record_label("zone".into(), Some("a".into())).unwrap();
+        assert!(reads.matches(&subscriber("10.0.0.1", Some("a"))));
+        assert!(reads.matches(&subscriber("10.0.0.2", Some("a"))), "the address was not read");
+        assert!(!reads.matches(&subscriber("10.0.0.1", Some("b"))));
+        assert!(!reads.matches(&subscriber("10.0.0.1", None)));
+        reads.address = Some("10.0.0.1".into());
+        assert!(!reads.matches(&subscriber("10.0.0.2", Some("a"))));
     }
 }

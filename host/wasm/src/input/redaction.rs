@@ -9,85 +9,85 @@ use serde_json::Value;
 
 /// Redacts the secrets of one call. Deliberately not `Debug`.
 #[derive(Clone, Default)]
-pub(crate) struct Secrets {
-    forms: Vec<Vec<u8>>,
+pub(crate) struct SecretRedactor {
+    patterns: Vec<Vec<u8>>,
     withhold: bool,
 }
 
-impl Secrets {
-    pub(crate) fn of(values: impl IntoIterator<Item = String>) -> Self {
+impl SecretRedactor {
+    pub(crate) fn new(values: impl IntoIterator<Item = String>) -> Self {
         let values: Vec<String> = values.into_iter().filter(|value| !value.is_empty()).collect();
-        let mut forms: Vec<_> = values.iter().flat_map(|value| forms(value)).collect();
+        let mut forms: Vec<_> = values.iter().flat_map(|value| encodings(value)).collect();
         // Longest first, because one pattern may contain another.
-        forms.sort_by_key(|form| std::cmp::Reverse(form.len()));
-        Self { withhold: !values.is_empty(), forms }
+        forms.sort_by_key(|pattern| std::cmp::Reverse(pattern.len()));
+        Self { withhold: !values.is_empty(), patterns: forms }
     }
 
     /// Creates a redactor for a replay, in which withheld data is not compared.
-    pub(crate) fn withheld(was: bool) -> Self {
-        Self { forms: Vec::new(), withhold: was }
+    pub(crate) fn withheld(withhold: bool) -> Self {
+        Self { patterns: Vec::new(), withhold }
     }
 
     /// Returns the value to record for outgoing data.
-    pub(crate) fn sent(&self, value: Value) -> Value {
+    pub(crate) fn mask_outgoing(&self, value: Value) -> Value {
         if self.withhold { serde_json::json!({"withheld": true}) } else { value }
     }
 
     /// Returns `text` with all secrets redacted.
-    pub(crate) fn strike_text(&self, text: &str) -> String {
-        String::from_utf8_lossy(&self.strike(text.as_bytes())).into_owned()
+    pub(crate) fn redact_text(&self, text: &str) -> String {
+        String::from_utf8_lossy(&self.redact(text.as_bytes())).into_owned()
     }
 
     /// Returns `bytes` with all secrets redacted, preserving the length.
-    pub(crate) fn strike(&self, bytes: &[u8]) -> Vec<u8> {
-        let mut struck = bytes.to_vec();
-        for form in &self.forms {
+    pub(crate) fn redact(&self, bytes: &[u8]) -> Vec<u8> {
+        let mut redacted = bytes.to_vec();
+        for pattern in &self.patterns {
             let mut at = 0;
-            while let Some(found) = find(&struck[at..], form) {
-                struck[at + found..at + found + form.len()].fill(b'*');
-                at += found + form.len();
+            while let Some(found) = find(&redacted[at..], pattern) {
+                redacted[at + found..at + found + pattern.len()].fill(b'*');
+                at += found + pattern.len();
             }
         }
-        struck
+        redacted
     }
 
     /// Returns the length of the longest pattern, in bytes.
-    pub(crate) fn longest(&self) -> usize {
-        self.forms.first().map_or(0, Vec::len)
+    pub(crate) fn max_pattern_len(&self) -> usize {
+        self.patterns.first().map_or(0, Vec::len)
     }
 
     /// Returns whether `text` contains a secret in any known encoding.
-    pub(crate) fn is_in(&self, text: &str) -> bool {
-        self.forms.iter().any(|form| find(text.as_bytes(), form).is_some())
+    pub(crate) fn occurs_in(&self, text: &str) -> bool {
+        self.patterns.iter().any(|pattern| find(text.as_bytes(), pattern).is_some())
     }
 }
 
-fn find(bytes: &[u8], form: &[u8]) -> Option<usize> {
-    bytes.windows(form.len()).position(|window| window == form)
+fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
+    bytes.windows(pattern.len()).position(|window| window == pattern)
 }
 
 /// Returns the encodings in which a protocol is likely to echo `value`.
-fn forms(value: &str) -> Vec<Vec<u8>> {
+fn encodings(value: &str) -> Vec<Vec<u8>> {
     let bytes = value.as_bytes();
     let hex = hex::encode(bytes);
-    let mut forms = vec![bytes.to_vec(), hex.to_uppercase().into_bytes(), hex.into_bytes()];
+    let mut encodings = vec![bytes.to_vec(), hex.to_uppercase().into_bytes(), hex.into_bytes()];
     let percent: String = bytes
         .iter()
         .map(|byte| {
             if byte.is_ascii_alphanumeric() { char::from(*byte).to_string() } else { format!("%{byte:02X}") }
         })
         .collect();
-    forms.push(percent.into_bytes());
+    encodings.push(percent.into_bytes());
     let reversed: Vec<u8> = bytes.iter().rev().copied().collect();
-    forms.push(reversed);
-    forms.extend((0..3).filter_map(|offset| base64_inside(bytes, offset)));
-    forms.dedup();
-    forms
+    encodings.push(reversed);
+    encodings.extend((0..3).filter_map(|offset| base64_infix(bytes, offset)));
+    encodings.dedup();
+    encodings
 }
 
 /// Returns the base64 encoding of `bytes` at `offset` in a longer input, without the digits that depend on
 /// adjacent bytes.
-fn base64_inside(bytes: &[u8], offset: usize) -> Option<Vec<u8>> {
+fn base64_infix(bytes: &[u8], offset: usize) -> Option<Vec<u8>> {
     let padded: Vec<u8> = std::iter::repeat_n(0, offset).chain(bytes.iter().copied()).collect();
     let digits = STANDARD_NO_PAD.encode(&padded);
     let first = (offset * 8).div_ceil(6);
@@ -104,9 +104,9 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_secret_is_struck_out_in_every_likely_form() {
-        let secrets = Secrets::of(["p@ss wörd".to_owned()]);
-        for shown in [
+    fn secret_is_redacted_in_common_encodings() {
+        let secrets = SecretRedactor::new(["p@ss wörd".to_owned()]);
+        for encoded in [
             "p@ss wörd".to_owned(),
             "p%40ss%20w%C3%B6rd".to_owned(),
             "704073732077c3b67264".to_owned(),
@@ -114,18 +114,21 @@ mod tests {
             STANDARD.encode("user:p@ss wörd"),
             STANDARD.encode("me:p@ss wörd!"),
         ] {
-            assert!(secrets.is_in(&shown), "{shown}");
-            let struck = secrets.strike_text(&format!("before {shown} after"));
-            assert!(struck.contains("***") && !secrets.is_in(&struck), "{shown} became {struck}");
-            assert!(struck.starts_with("before ") && struck.ends_with(" after"), "{struck}");
+            assert!(secrets.occurs_in(&encoded), "{encoded}");
+            let redacted = secrets.redact_text(&format!("before {encoded} after"));
+            assert!(redacted.contains("***") && !secrets.occurs_in(&redacted), "{encoded} became {redacted}");
+            assert!(redacted.starts_with("before ") && redacted.ends_with(" after"), "{redacted}");
         }
-        assert_eq!(secrets.strike(b"nothing to hide"), b"nothing to hide");
+        assert_eq!(secrets.redact(b"nothing to hide"), b"nothing to hide");
     }
 
     #[test]
-    fn what_is_sent_is_withheld_when_there_is_a_secret_and_only_then() {
-        assert_eq!(Secrets::of([]).sent(json!("x")), json!("x"));
-        assert_eq!(Secrets::of([String::new()]).sent(json!("x")), json!("x"));
-        assert_eq!(Secrets::of(["s".to_owned()]).sent(json!("x")), json!({"withheld": true}));
+    fn outgoing_data_is_withheld_only_when_there_is_a_secret() {
+        assert_eq!(SecretRedactor::new([]).mask_outgoing(json!("x")), json!("x"));
+        assert_eq!(SecretRedactor::new([String::new()]).mask_outgoing(json!("x")), json!("x"));
+        assert_eq!(
+            SecretRedactor::new(["s".to_owned()]).mask_outgoing(json!("x")),
+            json!({"withheld": true})
+        );
     }
 }

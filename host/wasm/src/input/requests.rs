@@ -1,7 +1,7 @@
 //! Inputs of plugin calls.
 
 use crate::input::candidates::{Candidates, FilterSubscriber};
-use crate::input::sealed_secrets::Sealed;
+use crate::input::sealed_secrets::SealedSecrets;
 use muster_core::{
     ServiceKey,
     plugin::{Descriptor, Settings, Target},
@@ -15,7 +15,7 @@ pub struct CheckCall {
     pub target: Arc<Target>,
     /// The only address that the guest can reach, unless its manifest requests more and the operator grants
     /// it.
-    pub reach: SocketAddr,
+    pub address: SocketAddr,
     /// Settings with secrets resolved. Defaults may be omitted.
     pub settings: Arc<Settings>,
     /// Wall-clock limit. The manifest may lower it.
@@ -25,12 +25,12 @@ pub struct CheckCall {
 }
 
 /// Input of a check, which the guest reads on demand.
-pub(crate) struct Question {
+pub(crate) struct CheckInput {
     pub(crate) target: Arc<Target>,
     pub(crate) settings: Arc<Settings>,
     /// Supplies the defaults of omitted settings.
     pub(crate) descriptor: Arc<Descriptor>,
-    pub(crate) sealed: Sealed,
+    pub(crate) sealed: SealedSecrets,
 }
 
 /// The node that performs a lookup.
@@ -48,7 +48,7 @@ pub struct ThisNode {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LookupFiles {
     /// Nothing outside this directory is read, even through symbolic links.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// Paths relative to the directory.
     pub names: Vec<String>,
 }
@@ -58,7 +58,7 @@ pub struct LookupFiles {
 pub struct LookupNames {
     /// Keys of the settings that hold the names. The manifest must also name them.
     pub keys: Vec<String>,
-    /// DNS server. `None` uses those in `/etc/resolv.conf`.
+    /// DNS server. `Disabled` uses those in `/etc/resolv.conf`.
     pub server: Option<SocketAddr>,
 }
 
@@ -79,7 +79,7 @@ pub struct LookupCall {
     /// Names that may be resolved.
     pub names: LookupNames,
     /// How to grant the resources that only the plugin names. Reported if it fails after being denied one.
-    pub lacking: Option<String>,
+    pub denial_hint: Option<String>,
     /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,
 }

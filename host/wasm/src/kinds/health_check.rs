@@ -2,44 +2,44 @@
 
 mod fault_injection;
 
-pub use fault_injection::Fooled;
+pub use fault_injection::FaultInjectionError;
 
 use crate::bindings::since_v0_1_4::health_check::exports::muster::plugin::checker;
 use crate::bindings::since_v0_1_4::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
-use crate::input::requests::{CheckCall, Question};
-use crate::input::sealed_secrets::lower;
-use crate::policy::call_scope::{Endpoints, Reach, endpoints};
-use crate::runtime::call::{self, Export, Failure, Report, Request, Trouble};
-use crate::runtime::circuit_breaker::Party;
-use crate::runtime::plugin::Plugin;
-use crate::runtime::registry::{HostInner, Of};
+use crate::input::requests::{CheckCall, CheckInput};
+use crate::input::sealed_secrets::guest_settings;
+use crate::policy::call_scope::{CallScope, GrantedEndpoints, endpoints};
+use crate::runtime::call::{self, CallFailure, CallReport, CallRequest, GuestError, GuestExport};
+use crate::runtime::circuit_breaker::PluginCaller;
+use crate::runtime::plugin::LoadedPlugin;
+use crate::runtime::registry::{HostInner, VersionRef};
 use crate::runtime::validation;
-use crate::sandbox::connection_pool::Kept;
+use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::guest_state::{CallState, GuestState, HostCall};
-use crate::sandbox::probe_replay::Opening;
+use crate::sandbox::probe_replay::ProbeReplay;
 use crate::sandbox::world::{CheckExports, CheckWorld};
 use crate::sanitize;
-use crate::trace::Tape;
+use crate::trace::TraceTape;
 use futures_util::future::BoxFuture;
-use muster_core::plugin::{Descriptor, Outcome, SettingProblem, Settings, Target, Verdict};
+use muster_core::plugin::{Descriptor, Outcome, SettingError, Settings, Target, Verdict};
 use std::{sync::Arc, time::Duration};
 use wasmtime::Store;
 
 /// Maximum length in bytes of a verdict's code, and of its message and each fact's key and value.
-const CODE: usize = 64;
-const MESSAGE: usize = 256;
+const MAX_CODE_LEN: usize = 64;
+const MAX_MESSAGE_LEN: usize = 256;
 /// Tenant of instances that serve recorded or replayed calls. Not a valid namespace name.
-const TAPED: &str = "on a tape";
+const TAPE_TENANT: &str = "on a tape";
 /// Maximum number of facts per verdict.
-const FACTS: usize = 16;
+const MAX_FACTS: usize = 16;
 
 /// Handle to a loaded health check. Follows the active version, unless obtained from a
 /// [`crate::PluginVersion`].
 #[derive(Clone)]
 pub struct HealthCheck {
     host: Arc<HostInner>,
-    of: Of<CheckWorld>,
+    version: VersionRef<CheckWorld>,
 }
 
 /// Result of one probe.
@@ -54,18 +54,18 @@ pub struct CheckRun {
 }
 
 impl HealthCheck {
-    pub(crate) fn new(host: Arc<HostInner>, of: Of<CheckWorld>) -> Self {
-        Self { host, of }
+    pub(crate) fn new(host: Arc<HostInner>, version: VersionRef<CheckWorld>) -> Self {
+        Self { host, version }
     }
 
     /// Returns the plugin's descriptor.
     pub fn descriptor(&self) -> Arc<Descriptor> {
-        Arc::clone(&self.of.current().descriptor)
+        Arc::clone(&self.version.current().descriptor)
     }
 
     /// Returns whether an operator has disabled the plugin, so that every call fails immediately.
-    pub fn is_called_off(&self) -> bool {
-        self.of.current().is_called_off()
+    pub fn is_disabled(&self) -> bool {
+        self.version.current().is_disabled()
     }
 
     /// Validates settings against the schema, then with the plugin. Secrets are masked.
@@ -75,8 +75,8 @@ impl HealthCheck {
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
-    ) -> BoxFuture<'a, Result<Vec<SettingProblem>, PluginError>> {
-        Box::pin(async move { validation::validate(&self.host, self.of.current(), settings).await })
+    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
+        Box::pin(async move { validation::validate(&self.host, self.version.current(), settings).await })
     }
 
     /// Runs the check on the guest threads.
@@ -85,9 +85,9 @@ impl HealthCheck {
     /// `timed-out`. Anything else that prevents a verdict is a [`PluginError`].
     pub fn check(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
         Box::pin(async move {
-            let (plugin, learns) = (self.of.current(), self.learns());
+            let (plugin, use_cache) = (self.version.current(), self.uses_replay_cache());
             let name = Arc::clone(&plugin.name);
-            let run = self.host.run(&name, async move { check(&plugin, call, learns).await }).await;
+            let run = self.host.run(&name, async move { check(&plugin, call, use_cache).await }).await;
             run.unwrap_or_else(|error| CheckRun {
                 result: Err(error),
                 took: Duration::ZERO,
@@ -99,144 +99,148 @@ impl HealthCheck {
     /// Like [`HealthCheck::check`], but on the current thread, which must be a guest thread (see
     /// `PluginHost::guest_runtime`).
     #[doc(hidden)]
-    pub fn check_here(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
-        Box::pin(async move { check(&self.of.current(), call, self.learns()).await })
+    pub fn check_inline(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
+        Box::pin(async move { check(&self.version.current(), call, self.uses_replay_cache()).await })
     }
 
     /// Returns whether the probe replay cache is used. A candidate version always executes, so that it can be
     /// evaluated.
-    const fn learns(&self) -> bool {
-        matches!(self.of, Of::Newest(_))
+    const fn uses_replay_cache(&self) -> bool {
+        matches!(self.version, VersionRef::Active(_))
     }
 }
 
-async fn check(plugin: &Plugin<CheckWorld>, call: CheckCall, learns: bool) -> CheckRun {
+async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bool) -> CheckRun {
     // A traced call must execute the guest.
-    let learns = learns && !call.trace;
-    let kept = plugin.kept(&call);
-    let mut has_kept = kept.is_some();
-    let opening = if learns { plugin.openings.of(&call.settings, has_kept) } else { Opening::None };
-    let mut report = ask(plugin, &call, opening, kept, None, false).await;
-    if let (Some(learnt), Ok(verdict)) = (report.learnt.take(), &report.result) {
-        plugin.openings.learn(&call.settings, has_kept, learnt, verdict);
+    let use_cache = use_cache && !call.trace;
+    let pooled = plugin.take_connection(&call);
+    let mut has_pooled = pooled.is_some();
+    let replay = if use_cache {
+        plugin.replay_cache.lookup(&call.settings, has_pooled)
+    } else {
+        ProbeReplay::Disabled
+    };
+    let mut report = invoke(plugin, &call, replay, pooled, None, false).await;
+    if let (Some(update), Ok(verdict)) = (report.cache_update.take(), &report.result) {
+        plugin.replay_cache.update(&call.settings, has_pooled, update, verdict);
     }
-    if let Some(kept) = report.kept.take() {
-        if matches!(report.result, Err(Failure::OutsideTooSlow)) {
+    if let Some(pooled) = report.pooled.take() {
+        if matches!(report.result, Err(CallFailure::OutsideTooSlow)) {
             // The pooled connection was not used: a new one timed out, and this one may be dead too.
-            has_kept = false;
+            has_pooled = false;
         } else {
-            plugin.keep(&call, kept);
+            plugin.pool_connection(&call, pooled);
         }
     }
-    if report.otherwise {
-        if plugin.openings.give_up() {
+    if report.replay_mismatch {
+        if plugin.replay_cache.disable() {
             tracing::warn!(
                 plugin = &*plugin.name,
                 "plugin is declared pure but a probe deviated from the cached prefix; disabling its replay cache"
             );
         }
-        has_kept = false;
+        has_pooled = false;
         // Retry with the full deadline: the lost time is not the target's fault.
-        report = ask(plugin, &call, Opening::None, None, None, false).await;
+        report = invoke(plugin, &call, ProbeReplay::Disabled, None, None, false).await;
     }
     let result = match report.result {
         Ok(verdict) => Ok(verdict),
-        Err(Failure::OutsideTooSlow) if has_kept => Ok(silent(report.took)),
-        Err(Failure::OutsideTooSlow) => Ok(timed_out(report.took)),
-        Err(Failure::EndpointTooSlow) => Err(plugin.endpoint_timed_out(report.took)),
-        Err(Failure::Plugin(error)) => Err(error),
+        Err(CallFailure::OutsideTooSlow) if has_pooled => Ok(stale_connection_verdict(report.took)),
+        Err(CallFailure::OutsideTooSlow) => Ok(timeout_verdict(report.took)),
+        Err(CallFailure::EndpointTooSlow) => Err(plugin.endpoint_timed_out(report.took)),
+        Err(CallFailure::Plugin(error)) => Err(error),
     };
     if let Ok(verdict) = &result {
-        plugin.meter.judged(verdict.outcome);
+        plugin.meter.record_verdict(verdict.outcome);
     }
     CheckRun { result, took: report.took, trace: report.trace }
 }
 
 /// Runs a recorded or replayed check.
-pub(crate) async fn taped(
-    plugin: &Plugin<CheckWorld>,
+pub(crate) async fn call_with_tape(
+    plugin: &LoadedPlugin<CheckWorld>,
     call: CheckCall,
-    tape: Tape,
+    tape: TraceTape,
     reuse: bool,
-) -> Report<Verdict> {
-    ask(plugin, &call, Opening::None, None, Some(tape), reuse).await
+) -> CallReport<Verdict> {
+    invoke(plugin, &call, ProbeReplay::Disabled, None, Some(tape), reuse).await
 }
 
-async fn ask(
-    plugin: &Plugin<CheckWorld>,
+async fn invoke(
+    plugin: &LoadedPlugin<CheckWorld>,
     call: &CheckCall,
-    opening: Opening,
-    kept: Option<Kept>,
-    tape: Option<Tape>,
+    replay: ProbeReplay,
+    pooled: Option<PooledConnection>,
+    tape: Option<TraceTape>,
     reuse: bool,
-) -> Report<Verdict> {
-    let request = Request {
+) -> CallReport<Verdict> {
+    let request = CallRequest {
         // An instance that has replayed a tape must not serve live calls.
-        realm: if reuse { Some(TAPED.into()) } else { plugin.realm(&call.target.namespace) },
-        party: Party::of(&call.target.namespace, &call.target.group, &call.target.service),
-        reach: Reach::Target(call.reach, urls(plugin, &call.settings)),
+        tenant: if reuse { Some(TAPE_TENANT.into()) } else { plugin.tenant(&call.target.namespace) },
+        caller: PluginCaller::for_service(&call.target.namespace, &call.target.group, &call.target.service),
+        scope: CallScope::Target(call.address, extra_endpoints(plugin, &call.settings)),
         deadline: call.deadline,
         cpu: None,
         settings: Some(Arc::clone(&call.settings)),
-        unsealed: plugin.sealed.of_call(&call.settings),
+        unsealed: plugin.sealed.for_call(&call.settings),
         trace: call.trace,
         tape,
         reuse,
-        opening,
-        kept,
-        question: Some(Question {
+        replay,
+        pooled,
+        check_input: Some(CheckInput {
             target: Arc::clone(&call.target),
             settings: Arc::clone(&call.settings),
             descriptor: Arc::clone(&plugin.descriptor),
             sealed: plugin.sealed.clone(),
         }),
     };
-    let export = Check { target: &call.target, settings: &call.settings, plugin };
+    let export = CheckExport { target: &call.target, settings: &call.settings, plugin };
     call::call(plugin, request, &export).await
 }
 
 /// Returns the URLs besides the target that the check may fetch, subject to host grants. `None` for most
 /// checks.
-fn urls(plugin: &Plugin<CheckWorld>, settings: &Settings) -> Option<Arc<Endpoints>> {
+fn extra_endpoints(plugin: &LoadedPlugin<CheckWorld>, settings: &Settings) -> Option<Arc<GrantedEndpoints>> {
     let keys = &plugin.manifest.grants.fetch;
-    let named = || endpoints(keys, keys, &plugin.descriptor.with_defaults(settings));
-    (!keys.is_empty()).then(named)
+    let build = || endpoints(keys, keys, &plugin.descriptor.with_defaults(settings));
+    (!keys.is_empty()).then(build)
 }
 
 /// A pooled connection may have died silently. It has been dropped, so the next probe is conclusive.
-fn silent(took: Duration) -> Verdict {
+fn stale_connection_verdict(took: Duration) -> Verdict {
     let message = format!(
         "no response within {} ms on a reused connection; the next check reconnects",
         took.as_millis()
     );
-    Verdict::of_host(Outcome::Inconclusive, "old-connection", message)
+    Verdict::from_host(Outcome::Inconclusive, "old-connection", message)
 }
 
-fn timed_out(took: Duration) -> Verdict {
+fn timeout_verdict(took: Duration) -> Verdict {
     let message = format!("no response within {} ms", took.as_millis());
-    Verdict::of_host(Outcome::Failed, "timed-out", message)
+    Verdict::from_host(Outcome::Failed, "timed-out", message)
 }
 
-struct Check<'a> {
+struct CheckExport<'a> {
     target: &'a Target,
     settings: &'a Settings,
-    plugin: &'a Plugin<CheckWorld>,
+    plugin: &'a LoadedPlugin<CheckWorld>,
 }
 
-impl Export<CheckWorld> for Check<'_> {
-    type Answer = Verdict;
+impl GuestExport<CheckWorld> for CheckExport<'_> {
+    type Output = Verdict;
 
     async fn call(
         &self,
         store: &mut Store<GuestState>,
         exports: &CheckExports,
-    ) -> wasmtime::Result<Result<Verdict, Trouble>> {
-        let answer = match exports {
+    ) -> wasmtime::Result<Result<Verdict, GuestError>> {
+        let result = match exports {
             CheckExports::Prober(exports) => {
                 exports.muster_plugin_prober().call_probe(store).await?.map(Verdict::from)
             }
             CheckExports::Checker(exports) => {
-                let settings = lower(&self.plugin.descriptor, &self.plugin.sealed, self.settings);
+                let settings = guest_settings(&self.plugin.descriptor, &self.plugin.sealed, self.settings);
                 let Target { address, port, namespace, group, service, cluster, metadata } = self.target;
                 let metadata: Vec<_> =
                     metadata.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
@@ -252,13 +256,13 @@ impl Export<CheckWorld> for Check<'_> {
                 exports.muster_plugin_checker().call_check(store, target, &settings).await?.map(Verdict::from)
             }
         };
-        Ok(answer.map_err(Trouble::from))
+        Ok(result.map_err(GuestError::from))
     }
 
-    fn again(&self, call: &mut CallState) -> Option<Verdict> {
-        let (verdict, kept) = call.opening.judged()?;
-        if kept.is_some() {
-            call.kept = kept;
+    fn cached_output(&self, call: &mut CallState) -> Option<Verdict> {
+        let (verdict, pooled) = call.replay.cached_verdict()?;
+        if pooled.is_some() {
+            call.pooled = pooled;
         }
         Some(verdict)
     }
@@ -276,7 +280,7 @@ macro_rules! verdict {
                     $wit::Outcome::FailedNow => Outcome::FailedNow,
                     $wit::Outcome::Inconclusive => Outcome::Inconclusive,
                 };
-                bounded(outcome, &said.code, &said.message, said.facts)
+                truncate_verdict(outcome, &said.code, &said.message, said.facts)
             }
         }
     };
@@ -285,12 +289,13 @@ macro_rules! verdict {
 verdict!(checker);
 verdict!(prober);
 
-fn bounded(outcome: Outcome, code: &str, message: &str, facts: Vec<(String, String)>) -> Verdict {
-    let fit = |(key, value)| (sanitize::cut(key, MESSAGE), sanitize::cut(value, MESSAGE));
+fn truncate_verdict(outcome: Outcome, code: &str, message: &str, facts: Vec<(String, String)>) -> Verdict {
+    let truncate =
+        |(key, value)| (sanitize::truncate(key, MAX_MESSAGE_LEN), sanitize::truncate(value, MAX_MESSAGE_LEN));
     Verdict {
         outcome,
-        code: sanitize::one_line(code, CODE),
-        message: sanitize::one_line(message, MESSAGE),
-        facts: facts.into_iter().take(FACTS).map(fit).collect(),
+        code: sanitize::one_line(code, MAX_CODE_LEN),
+        message: sanitize::one_line(message, MAX_MESSAGE_LEN),
+        facts: facts.into_iter().take(MAX_FACTS).map(truncate).collect(),
     }
 }

@@ -3,20 +3,20 @@
 use crate::bindings::since_v0_1_4::member_lookup::exports::muster::plugin::lookup as wit;
 use crate::error::PluginError;
 use crate::input::requests::{LookupCall, LookupFiles, LookupNames, ThisNode};
-use crate::input::sealed_secrets::lower;
-use crate::policy::call_scope::{Folder, Names, Reach, endpoints};
-use crate::runtime::call::{self, Export, Failure, Report, Request, Trouble};
-use crate::runtime::plugin::Plugin;
-use crate::runtime::registry::{HostInner, Slot};
+use crate::input::sealed_secrets::guest_settings;
+use crate::policy::call_scope::{CallScope, GrantedFiles, GrantedNames, endpoints};
+use crate::runtime::call::{self, CallFailure, CallReport, CallRequest, GuestError, GuestExport};
+use crate::runtime::plugin::LoadedPlugin;
+use crate::runtime::registry::{HostInner, PluginSlot};
 use crate::runtime::validation;
 use crate::sandbox::guest_state::GuestState;
 use crate::sandbox::world::LookupWorld;
 use crate::sanitize;
-use crate::trace::Tape;
+use crate::trace::TraceTape;
 use futures_util::future::BoxFuture;
 use muster_core::{
     Millis,
-    plugin::{Descriptor, FoundMember, LookupAnswer, SettingProblem, Settings},
+    plugin::{Descriptor, FoundMember, LookupResponse, SettingError, Settings},
 };
 use std::sync::Arc;
 use wasmtime::Store;
@@ -26,10 +26,10 @@ const MAX_MEMBERS: usize = 1024;
 /// Maximum size in bytes of the cookie passed to the next call.
 const MAX_COOKIE: usize = 4 << 10;
 /// Range of the interval until the next call.
-const SOONEST: u32 = 1000;
-const LATEST: u32 = 3_600_000;
+const MIN_INTERVAL_MS: u32 = 1000;
+const MAX_INTERVAL_MS: u32 = 3_600_000;
 /// Maximum length of an address, key or value, in bytes.
-const MAX_TEXT: usize = 1024;
+const MAX_TEXT_LEN: usize = 1024;
 /// Maximum number of metadata entries per member.
 const MAX_METADATA: usize = 64;
 
@@ -37,11 +37,11 @@ const MAX_METADATA: usize = 64;
 #[derive(Clone)]
 pub struct MemberLookup {
     host: Arc<HostInner>,
-    slot: Arc<Slot<LookupWorld>>,
+    slot: Arc<PluginSlot<LookupWorld>>,
 }
 
 impl MemberLookup {
-    pub(crate) fn new(host: Arc<HostInner>, slot: Arc<Slot<LookupWorld>>) -> Self {
+    pub(crate) fn new(host: Arc<HostInner>, slot: Arc<PluginSlot<LookupWorld>>) -> Self {
         Self { host, slot }
     }
 
@@ -57,7 +57,7 @@ impl MemberLookup {
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
-    ) -> BoxFuture<'a, Result<Vec<SettingProblem>, PluginError>> {
+    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
         Box::pin(async move { validation::validate(&self.host, self.slot.current(), settings).await })
     }
 
@@ -65,117 +65,122 @@ impl MemberLookup {
     ///
     /// # Errors
     /// Returns [`PluginError`] if the call failed. The member list then stays unchanged.
-    pub fn find(&self, call: LookupCall) -> BoxFuture<'_, Result<LookupAnswer, PluginError>> {
+    pub fn find(&self, call: LookupCall) -> BoxFuture<'_, Result<LookupResponse, PluginError>> {
         Box::pin(async move {
             let plugin = self.slot.current();
             let name = Arc::clone(&plugin.name);
-            let first = LookupCall { cookie: None, ..call.clone() };
-            self.host.asked.store(Some(Arc::new((Arc::clone(&name), first))));
+            let initial = LookupCall { cookie: None, ..call.clone() };
+            self.host.last_lookup.store(Some(Arc::new((Arc::clone(&name), initial))));
             self.host.run(&name, async move { find(&plugin, call).await }).await?
         })
     }
 }
 
 pub(crate) async fn find(
-    plugin: &Plugin<LookupWorld>,
+    plugin: &LoadedPlugin<LookupWorld>,
     call: LookupCall,
-) -> Result<LookupAnswer, PluginError> {
-    let report = ask(plugin, call, None, false).await;
+) -> Result<LookupResponse, PluginError> {
+    let report = invoke(plugin, call, None, false).await;
     report.result.map_err(|failure| match failure {
-        Failure::Plugin(error) => error,
-        Failure::OutsideTooSlow | Failure::EndpointTooSlow => plugin.endpoint_timed_out(report.took),
+        CallFailure::Plugin(error) => error,
+        CallFailure::OutsideTooSlow | CallFailure::EndpointTooSlow => plugin.endpoint_timed_out(report.took),
     })
 }
 
 /// Runs a recorded or replayed lookup.
-pub(crate) async fn taped(
-    plugin: &Plugin<LookupWorld>,
+pub(crate) async fn call_with_tape(
+    plugin: &LoadedPlugin<LookupWorld>,
     call: LookupCall,
-    tape: Tape,
+    tape: TraceTape,
     reuse: bool,
-) -> Report<LookupAnswer> {
-    ask(plugin, call, Some(tape), reuse).await
+) -> CallReport<LookupResponse> {
+    invoke(plugin, call, Some(tape), reuse).await
 }
 
-async fn ask(
-    plugin: &Plugin<LookupWorld>,
+async fn invoke(
+    plugin: &LoadedPlugin<LookupWorld>,
     call: LookupCall,
-    tape: Option<Tape>,
+    tape: Option<TraceTape>,
     reuse: bool,
-) -> Report<LookupAnswer> {
+) -> CallReport<LookupResponse> {
     let grants = &plugin.manifest.grants;
-    let LookupFiles { folder, names: allowed } = &call.files;
+    let LookupFiles { dir, names: allowed } = &call.files;
     let (names, withheld) = grants.files.iter().cloned().partition(|name| allowed.contains(name));
-    let folder = Folder { path: folder.clone(), names, withheld, lacking: call.lacking.clone() };
-    let folder = Arc::new(folder);
+    let dir = GrantedFiles { path: dir.clone(), names, withheld, denial_hint: call.denial_hint.clone() };
+    let dir = Arc::new(dir);
     // Exclude defaults, so that a plugin cannot grant itself an endpoint.
     let endpoints = endpoints(&grants.fetch, &call.endpoints, &call.settings);
     let LookupNames { keys, server } = &call.names;
-    let names = Names::new(&grants.names, keys, &call.settings, *server);
+    let names = GrantedNames::new(&grants.names, keys, &call.settings, *server);
     let settings = plugin.descriptor.with_defaults(&call.settings);
-    let request = Request {
+    let request = CallRequest {
         settings: Some(Arc::clone(&call.settings)),
-        unsealed: plugin.sealed.of_call(&settings),
+        unsealed: plugin.sealed.for_call(&settings),
         tape,
         reuse,
-        ..Request::new(Reach::Lookup(folder, endpoints, names), call.deadline)
+        ..CallRequest::new(CallScope::Lookup(dir, endpoints, names), call.deadline)
     };
-    let export = Find { node: &call.node, settings: &settings, cookie: call.cookie, plugin };
+    let export = FindExport { node: &call.node, settings: &settings, cookie: call.cookie, plugin };
     call::call(plugin, request, &export).await
 }
 
-struct Find<'a> {
+struct FindExport<'a> {
     node: &'a ThisNode,
     settings: &'a Settings,
     cookie: Option<Vec<u8>>,
-    plugin: &'a Plugin<LookupWorld>,
+    plugin: &'a LoadedPlugin<LookupWorld>,
 }
 
-impl Export<LookupWorld> for Find<'_> {
-    type Answer = LookupAnswer;
+impl GuestExport<LookupWorld> for FindExport<'_> {
+    type Output = LookupResponse;
 
     async fn call(
         &self,
         store: &mut Store<GuestState>,
         exports: &crate::bindings::since_v0_1_4::member_lookup::MemberLookup,
-    ) -> wasmtime::Result<Result<LookupAnswer, Trouble>> {
-        let settings = lower(&self.plugin.descriptor, &self.plugin.sealed, self.settings);
+    ) -> wasmtime::Result<Result<LookupResponse, GuestError>> {
+        let settings = guest_settings(&self.plugin.descriptor, &self.plugin.sealed, self.settings);
         let ThisNode { address, port, standalone } = self.node;
         let node = wit::ThisNode { address, port: *port, standalone: *standalone };
         let lookup = exports.muster_plugin_lookup();
-        let answer = lookup.call_find(&mut *store, node, &settings, self.cookie.as_deref()).await?;
+        let result = lookup.call_find(&mut *store, node, &settings, self.cookie.as_deref()).await?;
         let lacks_ipv6 = store.data().call.lacks_ipv6;
-        Ok(answer.map_err(Trouble::from).and_then(|said| checked(said, lacks_ipv6)))
+        Ok(result.map_err(GuestError::from).and_then(|output| validate_output(output, lacks_ipv6)))
     }
 }
 
-fn checked(said: wit::Answer, lacks_ipv6: bool) -> Result<LookupAnswer, Trouble> {
-    let next = |ms: u32| Millis(ms.clamp(SOONEST, LATEST).into());
-    let said = match said {
-        wit::Answer::Unchanged(ms) => return Ok(LookupAnswer::Unchanged(next(ms))),
-        wit::Answer::Changed(said) => said,
+fn validate_output(output: wit::Answer, lacks_ipv6: bool) -> Result<LookupResponse, GuestError> {
+    let next = |ms: u32| Millis(ms.clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS).into());
+    let output = match output {
+        wit::Answer::Unchanged(ms) => return Ok(LookupResponse::Unchanged(next(ms))),
+        wit::Answer::Changed(output) => output,
     };
-    if said.cookie.len() > MAX_COOKIE {
-        return Err(Trouble::TooLarge(format!("a cookie of {} bytes", said.cookie.len())));
+    if output.cookie.len() > MAX_COOKIE {
+        return Err(GuestError::TooLarge(format!("a cookie of {} bytes", output.cookie.len())));
     }
-    if said.members.len() > MAX_MEMBERS {
-        return Err(Trouble::TooLarge(format!("{} members", said.members.len())));
+    if output.members.len() > MAX_MEMBERS {
+        return Err(GuestError::TooLarge(format!("{} members", output.members.len())));
     }
-    let members = said.members.into_iter().map(member).collect::<Result<_, _>>()?;
-    Ok(LookupAnswer::Changed { members, cookie: said.cookie, next: next(said.next_ms), lacks_ipv6 })
+    let members = output.members.into_iter().map(member).collect::<Result<_, _>>()?;
+    Ok(LookupResponse::Changed { members, cookie: output.cookie, next: next(output.next_ms), lacks_ipv6 })
 }
 
-fn member(said: wit::Member) -> Result<FoundMember, Trouble> {
-    let fits = |text: &str| text.len() <= MAX_TEXT && !text.chars().any(char::is_control);
-    let plain = said.address.chars().all(|c| !c.is_whitespace() && c != '/');
-    if said.address.is_empty() || !fits(&said.address) || !plain {
-        return Err(Trouble::Wrong(format!("not an address: {:?}", sanitize::one_line(&said.address, 64))));
+fn member(output: wit::Member) -> Result<FoundMember, GuestError> {
+    let is_valid = |text: &str| text.len() <= MAX_TEXT_LEN && !text.chars().any(char::is_control);
+    let plain = output.address.chars().all(|c| !c.is_whitespace() && c != '/');
+    if output.address.is_empty() || !is_valid(&output.address) || !plain {
+        return Err(GuestError::Invalid(format!(
+            "not an address: {:?}",
+            sanitize::one_line(&output.address, 64)
+        )));
     }
-    if said.port == Some(0) {
-        return Err(Trouble::Wrong("a member with port 0".into()));
+    if output.port == Some(0) {
+        return Err(GuestError::Invalid("a member with port 0".into()));
     }
-    if said.metadata.len() > MAX_METADATA || !said.metadata.iter().all(|(k, v)| fits(k) && fits(v)) {
-        return Err(Trouble::TooLarge("a member's metadata".into()));
+    if output.metadata.len() > MAX_METADATA
+        || !output.metadata.iter().all(|(k, v)| is_valid(k) && is_valid(v))
+    {
+        return Err(GuestError::TooLarge("a member's metadata".into()));
     }
-    Ok(FoundMember { address: said.address, port: said.port, metadata: said.metadata })
+    Ok(FoundMember { address: output.address, port: output.port, metadata: output.metadata })
 }

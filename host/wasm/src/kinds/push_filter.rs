@@ -2,23 +2,23 @@
 
 use crate::bindings::since_v0_1_4::push_filter::exports::muster::plugin::filter as wit;
 use crate::error::PluginError;
-use crate::input::candidates::{Asked, FilterView};
+use crate::input::candidates::{FilterView, SubscriberReads};
 use crate::input::requests::FilterCall;
-use crate::input::sealed_secrets::{Sealed, lower};
-use crate::policy::call_scope::Reach;
+use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
+use crate::policy::call_scope::CallScope;
 use crate::policy::manifest::OnFault;
-use crate::runtime::call::{self, Export, Failure, Report, Request, Trouble};
-use crate::runtime::circuit_breaker::Party;
-use crate::runtime::plugin::Plugin;
-use crate::runtime::registry::{HostInner, Slot};
+use crate::runtime::call::{self, CallFailure, CallReport, CallRequest, GuestError, GuestExport};
+use crate::runtime::circuit_breaker::PluginCaller;
+use crate::runtime::plugin::LoadedPlugin;
+use crate::runtime::registry::{HostInner, PluginSlot};
 use crate::runtime::validation;
 use crate::sandbox::guest_state::GuestState;
 use crate::sandbox::world::FilterWorld;
-use crate::trace::Tape;
+use crate::trace::TraceTape;
 use futures_util::future::BoxFuture;
 use muster_core::{
     ServiceKey,
-    plugin::{Descriptor, Selection, SettingProblem, Settings},
+    plugin::{Descriptor, Selection, SettingError, Settings},
 };
 use std::sync::Arc;
 use wasmtime::{Store, component::Resource};
@@ -27,11 +27,11 @@ use wasmtime::{Store, component::Resource};
 #[derive(Clone)]
 pub struct PushFilter {
     host: Arc<HostInner>,
-    slot: Arc<Slot<FilterWorld>>,
+    slot: Arc<PluginSlot<FilterWorld>>,
 }
 
 impl PushFilter {
-    pub(crate) fn new(host: Arc<HostInner>, slot: Arc<Slot<FilterWorld>>) -> Self {
+    pub(crate) fn new(host: Arc<HostInner>, slot: Arc<PluginSlot<FilterWorld>>) -> Self {
         Self { host, slot }
     }
 
@@ -58,7 +58,7 @@ impl PushFilter {
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
-    ) -> BoxFuture<'a, Result<Vec<SettingProblem>, PluginError>> {
+    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
         Box::pin(async move { validation::validate(&self.host, self.slot.current(), settings).await })
     }
 
@@ -66,7 +66,10 @@ impl PushFilter {
     ///
     /// # Errors
     /// Returns [`PluginError`] if the call failed; [`Self::on_fault`] says what to push then.
-    pub fn select(&self, call: FilterCall) -> BoxFuture<'_, Result<(Selection, Asked), PluginError>> {
+    pub fn select(
+        &self,
+        call: FilterCall,
+    ) -> BoxFuture<'_, Result<(Selection, SubscriberReads), PluginError>> {
         Box::pin(async move {
             let plugin = self.slot.current();
             self.on_guest_threads(async move { select(&plugin, call).await }).await?
@@ -90,105 +93,119 @@ impl PushFilter {
     ///
     /// # Errors
     /// See [`Self::select`].
-    pub fn select_here(&self, call: FilterCall) -> BoxFuture<'_, Result<(Selection, Asked), PluginError>> {
+    pub fn select_inline(
+        &self,
+        call: FilterCall,
+    ) -> BoxFuture<'_, Result<(Selection, SubscriberReads), PluginError>> {
         Box::pin(async move { select(&self.slot.current(), call).await })
     }
 }
 
 pub(crate) async fn select(
-    plugin: &Plugin<FilterWorld>,
+    plugin: &LoadedPlugin<FilterWorld>,
     call: FilterCall,
-) -> Result<(Selection, Asked), PluginError> {
-    let report = ask(plugin, call, None, false).await;
+) -> Result<(Selection, SubscriberReads), PluginError> {
+    let report = invoke(plugin, call, None, false).await;
     let plugin = || plugin.name.to_string();
-    match (report.result, report.reach) {
-        (Ok(selection), Reach::Filter(view)) => Ok((selection, view.asked)),
+    match (report.result, report.scope) {
+        (Ok(selection), CallScope::Filter(view)) => Ok((selection, view.reads)),
         (Ok(_), _) => {
-            Err(PluginError::WrongAnswer { plugin: plugin(), text: "the instance list is missing".into() })
+            Err(PluginError::InvalidOutput { plugin: plugin(), text: "the instance list is missing".into() })
         }
-        (Err(Failure::Plugin(error)), _) => Err(error),
+        (Err(CallFailure::Plugin(error)), _) => Err(error),
         // A filter has no I/O to wait for.
-        (Err(Failure::OutsideTooSlow | Failure::EndpointTooSlow), _) => {
+        (Err(CallFailure::OutsideTooSlow | CallFailure::EndpointTooSlow), _) => {
             Err(PluginError::Deadline { plugin: plugin(), after: report.took })
         }
     }
 }
 
 /// Runs a recorded or replayed selection.
-pub(crate) async fn taped(
-    plugin: &Plugin<FilterWorld>,
+pub(crate) async fn call_with_tape(
+    plugin: &LoadedPlugin<FilterWorld>,
     call: FilterCall,
-    tape: Tape,
+    tape: TraceTape,
     reuse: bool,
-) -> Report<Selection> {
-    ask(plugin, call, Some(tape), reuse).await
+) -> CallReport<Selection> {
+    invoke(plugin, call, Some(tape), reuse).await
 }
 
-async fn ask(
-    plugin: &Plugin<FilterWorld>,
+async fn invoke(
+    plugin: &LoadedPlugin<FilterWorld>,
     call: FilterCall,
-    tape: Option<Tape>,
+    tape: Option<TraceTape>,
     reuse: bool,
-) -> Report<Selection> {
-    let export = Select {
+) -> CallReport<Selection> {
+    let export = SelectExport {
         service: &call.service,
         settings: &call.settings,
         descriptor: &plugin.descriptor,
         count: call.candidates.count(),
     };
-    let view =
-        FilterView { candidates: call.candidates, subscriber: call.subscriber, asked: Asked::default() };
-    let request = Request {
-        realm: plugin.realm(call.service.namespace()),
-        party: Party::of(call.service.namespace(), call.service.group(), call.service.name()),
+    let view = FilterView {
+        candidates: call.candidates,
+        subscriber: call.subscriber,
+        reads: SubscriberReads::default(),
+    };
+    let request = CallRequest {
+        tenant: plugin.tenant(call.service.namespace()),
+        caller: PluginCaller::for_service(
+            call.service.namespace(),
+            call.service.group(),
+            call.service.name(),
+        ),
         tape,
         reuse,
-        ..Request::new(Reach::Filter(Box::new(view)), call.deadline)
+        ..CallRequest::new(CallScope::Filter(Box::new(view)), call.deadline)
     };
     call::call(plugin, request, &export).await
 }
 
-struct Select<'a> {
+struct SelectExport<'a> {
     service: &'a ServiceKey,
     settings: &'a Settings,
     descriptor: &'a Descriptor,
     count: u32,
 }
 
-impl Export<FilterWorld> for Select<'_> {
-    type Answer = Selection;
+impl GuestExport<FilterWorld> for SelectExport<'_> {
+    type Output = Selection;
 
     async fn call(
         &self,
         store: &mut Store<GuestState>,
         exports: &crate::bindings::since_v0_1_4::push_filter::PushFilter,
-    ) -> wasmtime::Result<Result<Selection, Trouble>> {
+    ) -> wasmtime::Result<Result<Selection, GuestError>> {
         // A filter's manifest cannot have sealed secrets.
-        let nothing = Sealed::default();
-        let settings = lower(self.descriptor, &nothing, self.settings);
+        let no_secrets = SealedSecrets::default();
+        let settings = guest_settings(self.descriptor, &no_secrets, self.settings);
         let service = wit::Service {
             namespace: self.service.namespace(),
             group: self.service.group(),
             name: self.service.name(),
         };
         // The handles carry no data; see `imports::candidates`.
-        let (who, among) = (Resource::new_borrow(0), Resource::new_borrow(0));
-        let answer =
-            exports.muster_plugin_filter().call_select(store, service, who, among, &settings).await?;
-        Ok(answer.map_err(Trouble::from).and_then(|said| checked(said, self.count)))
+        let (subscriber, candidates) = (Resource::new_borrow(0), Resource::new_borrow(0));
+        let result = exports
+            .muster_plugin_filter()
+            .call_select(store, service, subscriber, candidates, &settings)
+            .await?;
+        Ok(result.map_err(GuestError::from).and_then(|selection| validate_selection(selection, self.count)))
     }
 }
 
-fn checked(said: wit::Selection, count: u32) -> Result<Selection, Trouble> {
-    let indices = match said {
+fn validate_selection(selection: wit::Selection, count: u32) -> Result<Selection, GuestError> {
+    let indices = match selection {
         wit::Selection::All => return Ok(Selection::All),
         wit::Selection::Only(indices) => indices,
     };
     if let Some(pair) = indices.windows(2).find(|pair| pair[0] >= pair[1]) {
-        return Err(Trouble::Wrong(format!("index {} is followed by {}", pair[0], pair[1])));
+        return Err(GuestError::Invalid(format!("index {} is followed by {}", pair[0], pair[1])));
     }
     match indices.last() {
-        Some(last) if *last >= count => Err(Trouble::Wrong(format!("index {last} in a list of {count}"))),
+        Some(last) if *last >= count => {
+            Err(GuestError::Invalid(format!("index {last} in a list of {count}")))
+        }
         _ => Ok(Selection::Only(indices)),
     }
 }
@@ -197,21 +214,21 @@ fn checked(said: wit::Selection, count: u32) -> Result<Selection, Trouble> {
 mod tests {
     use super::*;
 
-    fn ends(indices: &[u32], count: u32) -> Option<String> {
-        match checked(wit::Selection::Only(indices.to_vec()), count) {
+    fn error_of(indices: &[u32], count: u32) -> Option<String> {
+        match validate_selection(wit::Selection::Only(indices.to_vec()), count) {
             Ok(_) => None,
-            Err(Trouble::Wrong(text)) => Some(text),
+            Err(GuestError::Invalid(text)) => Some(text),
             Err(_) => Some("another error".into()),
         }
     }
 
     #[test]
     fn indices_must_ascend_and_be_in_range() {
-        assert_eq!(ends(&[], 0), None);
-        assert_eq!(ends(&[0, 2], 3), None);
-        assert_eq!(ends(&[0, 0], 3).unwrap(), "index 0 is followed by 0");
-        assert_eq!(ends(&[2, 1], 3).unwrap(), "index 2 is followed by 1");
-        assert_eq!(ends(&[3], 3).unwrap(), "index 3 in a list of 3");
-        assert_eq!(ends(&[u32::MAX], 0).unwrap(), "index 4294967295 in a list of 0");
+        assert_eq!(error_of(&[], 0), None);
+        assert_eq!(error_of(&[0, 2], 3), None);
+        assert_eq!(error_of(&[0, 0], 3).unwrap(), "index 0 is followed by 0");
+        assert_eq!(error_of(&[2, 1], 3).unwrap(), "index 2 is followed by 1");
+        assert_eq!(error_of(&[3], 3).unwrap(), "index 3 in a list of 3");
+        assert_eq!(error_of(&[u32::MAX], 0).unwrap(), "index 4294967295 in a list of 0");
     }
 }

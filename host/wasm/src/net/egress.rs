@@ -9,51 +9,57 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 /// Hosts that one plugin may reach besides its target. If either list is empty, all are denied.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Beyond {
+pub(crate) struct EgressPolicy {
     /// Requested by the manifest.
     pub(crate) requested: Vec<HostRule>,
     /// Currently granted by the operator.
-    pub(crate) granted: Granted,
+    pub(crate) granted: GrantedHosts,
 }
 
 /// The side that lacks a matching rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lacking {
+pub(crate) enum MissingRule {
     /// The manifest.
-    Request,
+    Manifest,
     /// The operator's settings.
-    Grant,
+    Operator,
 }
 
-impl Beyond {
+impl EgressPolicy {
     /// Checks whether `address` may be dialled. `name` is the host name that resolved to it, if any.
-    pub(crate) fn allows(&self, name: Option<&str>, address: IpAddr, port: u16) -> Result<(), Lacking> {
+    pub(crate) fn allows(&self, name: Option<&str>, address: IpAddr, port: u16) -> Result<(), MissingRule> {
         let address = address.to_canonical();
         let any = |rules: &[HostRule]| rules.iter().any(|rule| rule.matches(name, address, port));
-        match (any(&self.requested), any(&self.granted.now())) {
-            (false, _) => Err(Lacking::Request),
-            (true, false) => Err(Lacking::Grant),
+        match (any(&self.requested), any(&self.granted.current())) {
+            (false, _) => Err(MissingRule::Manifest),
+            (true, false) => Err(MissingRule::Operator),
             (true, true) => Ok(()),
         }
     }
 
     /// Returns the `hosts` line that would allow the address, including the existing rules.
-    pub(crate) fn line(&self, lacking: Lacking, name: Option<&str>, address: IpAddr, port: u16) -> String {
+    pub(crate) fn hint_line(
+        &self,
+        missing: MissingRule,
+        name: Option<&str>,
+        address: IpAddr,
+        port: u16,
+    ) -> String {
         let address = address.to_canonical();
-        let granted = self.granted.now();
-        let there = match lacking {
-            Lacking::Request => &self.requested,
-            Lacking::Grant => &*granted,
+        let granted = self.granted.current();
+        let existing = match missing {
+            MissingRule::Manifest => &self.requested,
+            MissingRule::Operator => &*granted,
         };
         let new = HostRule::allowing(name, address, port);
-        let all: BTreeSet<String> = there.iter().chain([&new]).map(|rule| format!("\"{rule}\"")).collect();
+        let all: BTreeSet<String> = existing.iter().chain([&new]).map(|rule| format!("\"{rule}\"")).collect();
         format!("hosts = [{}]", all.into_iter().collect::<Vec<_>>().join(", "))
     }
 }
 
 mod granted;
 
-pub(crate) use granted::{Granted, Operator};
+pub(crate) use granted::{GrantedHosts, HostGrants};
 
 #[cfg(test)]
 mod tests;

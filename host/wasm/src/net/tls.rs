@@ -7,7 +7,7 @@ mod pem;
 mod verifier;
 
 use config_cache::CONFIGS;
-use muster_core::plugin::{SettingProblem, Settings};
+use muster_core::plugin::{SettingError, Settings};
 use rustls::{ClientConfig, pki_types::ServerName};
 use serde_json::{Value, json};
 use std::{io, sync::Arc};
@@ -17,7 +17,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 /// A guest's options for a handshake. Certificates and keys are referenced by setting key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(unreachable_pub, reason = "the generated traits that name it are `pub`")]
-pub struct Wishes {
+pub struct GuestTlsOptions {
     /// Overrides the name of the target or URL.
     pub(crate) server_name: Option<String>,
     /// Skips host name verification.
@@ -32,9 +32,9 @@ pub struct Wishes {
     pub(crate) protocols: Vec<String>,
 }
 
-impl Wishes {
+impl GuestTlsOptions {
     /// Encodes the options for a trace.
-    pub(crate) fn words(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let Self { server_name, any_name, any_certificate, authorities, identity, protocols } = self;
         json!({
             "server-name": server_name, "any-name": any_name, "any-certificate": any_certificate,
@@ -45,39 +45,47 @@ impl Wishes {
 
 /// A prepared handshake with all settings resolved. Deliberately not `Debug`.
 #[derive(Clone)]
-pub(crate) struct Plan {
+pub(crate) struct TlsHandshake {
     config: Arc<ClientConfig>,
-    wishes: Arc<Wishes>,
+    options: Arc<GuestTlsOptions>,
     name: String,
-    shows: bool,
+    has_client_cert: bool,
     /// Whether the CA setting is non-empty.
-    trusts: bool,
+    has_custom_ca: bool,
     /// Whether data was received after the handshake.
-    has_heard: bool,
+    has_received: bool,
 }
 
-impl Plan {
+impl TlsHandshake {
     /// Prepares a handshake. `name` is the server name unless the options override it.
     ///
     /// # Errors
     /// Returns the setting whose value is invalid.
-    pub(crate) fn new(wishes: Arc<Wishes>, settings: &Settings, name: &str) -> Result<Self, SettingProblem> {
-        let config = CONFIGS.get(&wishes, settings)?;
-        let holds = |key: &String| !held(settings, key).is_empty();
+    pub(crate) fn new(
+        options: Arc<GuestTlsOptions>,
+        settings: &Settings,
+        name: &str,
+    ) -> Result<Self, SettingError> {
+        let config = CONFIGS.get(&options, settings)?;
+        let is_set = |key: &String| !setting_value(settings, key).is_empty();
         Ok(Self {
             config,
-            name: wishes.server_name.as_deref().unwrap_or(name).to_owned(),
-            shows: wishes.identity.as_ref().is_some_and(|(certificate, _)| holds(certificate)),
-            trusts: wishes.authorities.as_ref().is_some_and(holds),
-            has_heard: false,
-            wishes,
+            name: options.server_name.as_deref().unwrap_or(name).to_owned(),
+            has_client_cert: options.identity.as_ref().is_some_and(|(certificate, _)| is_set(certificate)),
+            has_custom_ca: options.authorities.as_ref().is_some_and(is_set),
+            has_received: false,
+            options,
         })
     }
 
     /// Like [`Self::new`], but offers only HTTP/1.1.
-    pub(crate) fn for_http(wishes: &Wishes, settings: &Settings, name: &str) -> Result<Self, SettingProblem> {
+    pub(crate) fn for_http(
+        options: &GuestTlsOptions,
+        settings: &Settings,
+        name: &str,
+    ) -> Result<Self, SettingError> {
         let protocols = vec!["http/1.1".to_owned()];
-        Self::new(Arc::new(Wishes { protocols, ..wishes.clone() }), settings, name)
+        Self::new(Arc::new(GuestTlsOptions { protocols, ..options.clone() }), settings, name)
     }
 
     /// Performs the handshake. Needs more stack than a guest's fiber has (pitfall 9).
@@ -95,21 +103,21 @@ impl Plan {
     ///
     /// # Errors
     /// See [`TlsHandshake::connect`].
-    pub(crate) async fn connect_aside(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
-        let plan = self.clone();
+    pub(crate) async fn connect_on_task(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
+        let handshake = self.clone();
         #[allow(clippy::disallowed_methods, reason = "aborted with the guest call, which has a deadline")]
-        let task = AbortOnDrop(tokio::spawn(async move { plan.connect(stream).await }));
-        task.finish().await.unwrap_or_else(|| Err("the handshake was aborted".to_owned()))
+        let task = AbortOnDrop(tokio::spawn(async move { handshake.connect(stream).await }));
+        task.join().await.unwrap_or_else(|| Err("the handshake was aborted".to_owned()))
     }
 }
 
 /// Returns the trimmed value of the setting `key`.
-fn held<'a>(settings: &'a Settings, key: &str) -> &'a str {
+fn setting_value<'a>(settings: &'a Settings, key: &str) -> &'a str {
     settings.get(key).map_or("", |text| text.trim())
 }
 
 /// Returns whether the error comes from TLS rather than the transport.
-pub(crate) fn is_of_tls(error: &io::Error) -> bool {
+pub(crate) fn is_tls_error(error: &io::Error) -> bool {
     errors::cause(error).is_some()
 }
 
@@ -117,8 +125,8 @@ pub(crate) fn is_of_tls(error: &io::Error) -> bool {
 pub(crate) struct AbortOnDrop<T>(pub(crate) JoinHandle<T>);
 
 impl<T> AbortOnDrop<T> {
-    /// Returns the task's output, or `None` if it was aborted.
-    pub(crate) async fn finish(mut self) -> Option<T> {
+    /// Returns the task's output, or `Disabled` if it was aborted.
+    pub(crate) async fn join(mut self) -> Option<T> {
         (&mut self.0).await.ok()
     }
 }

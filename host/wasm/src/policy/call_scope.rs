@@ -1,71 +1,75 @@
 //! Access scope of a call: the intersection of what the manifest, the operator and the caller allow.
 
 use crate::input::candidates::FilterView;
-use crate::net::egress::Beyond;
-use crate::policy::operator_limits::Narrowed;
+use crate::net::egress::EgressPolicy;
+use crate::policy::operator_limits::CappedLimits;
 use muster_core::plugin::Settings;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc};
 
 /// Resources that a call may access.
-pub(crate) enum Reach {
+pub(crate) enum CallScope {
     /// For `describe`, `validate` and the time between calls.
     Nothing,
     /// A health check: the target and the URLs that its manifest names.
-    Target(SocketAddr, Option<Arc<Endpoints>>),
+    Target(SocketAddr, Option<Arc<GrantedEndpoints>>),
     /// A lookup: what both its manifest and the caller allow.
-    Lookup(Arc<Folder>, Arc<Endpoints>, Arc<Names>),
+    Lookup(Arc<GrantedFiles>, Arc<GrantedEndpoints>, Arc<GrantedNames>),
     /// A filter: the list and the subscriber.
     Filter(Box<FilterView>),
 }
 
 /// A plugin's egress policy and the DNS server used to evaluate it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reaching {
-    pub(crate) beyond: Arc<Beyond>,
+pub(crate) struct EgressContext {
+    pub(crate) policy: Arc<EgressPolicy>,
     pub(crate) name_server: Option<SocketAddr>,
     /// Limits capped by the operator.
-    pub(crate) narrowed: Narrowed,
+    pub(crate) capped: CappedLimits,
 }
 
 /// URLs that may be fetched, by setting key. `None` if the setting is empty.
-pub(crate) type Endpoints = BTreeMap<String, Option<String>>;
+pub(crate) type GrantedEndpoints = BTreeMap<String, Option<String>>;
 
 /// Returns the endpoints in the settings that both the manifest and the caller name.
-pub(crate) fn endpoints(granted: &[String], asked: &[String], settings: &Settings) -> Arc<Endpoints> {
-    let both = granted.iter().filter(|key| asked.contains(key));
+pub(crate) fn endpoints(
+    granted: &[String],
+    requested: &[String],
+    settings: &Settings,
+) -> Arc<GrantedEndpoints> {
+    let common = granted.iter().filter(|key| requested.contains(key));
     let url = |key| settings.get(key).filter(|url| !url.is_empty()).cloned();
-    Arc::new(both.map(|key| (key.clone(), url(key))).collect())
+    Arc::new(common.map(|key| (key.clone(), url(key))).collect())
 }
 
 /// A directory and the files in it that may be read.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Folder {
+pub(crate) struct GrantedFiles {
     pub(crate) path: PathBuf,
     pub(crate) names: Vec<String>,
     /// Files that the manifest requests but the caller does not grant.
     pub(crate) withheld: Vec<String>,
     /// The caller's hint for a request for a withheld file, URL or name.
-    pub(crate) lacking: Option<String>,
+    pub(crate) denial_hint: Option<String>,
 }
 
 /// Names that a lookup may resolve, by setting key (`None` if the setting is empty), and the server to query.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Names {
+pub(crate) struct GrantedNames {
     pub(crate) by_key: BTreeMap<String, Option<String>>,
     pub(crate) server: Option<SocketAddr>,
 }
 
-impl Names {
+impl GrantedNames {
     /// Collects the settings that both the manifest and the caller name.
     pub(crate) fn new(
         granted: &[String],
-        asked: &[String],
+        requested: &[String],
         settings: &Settings,
         server: Option<SocketAddr>,
     ) -> Arc<Self> {
-        let both = granted.iter().filter(|key| asked.contains(key));
+        let common = granted.iter().filter(|key| requested.contains(key));
         let name = |key: &String| settings.get(key).map(|name| name.trim()).filter(|name| !name.is_empty());
-        let named = both.map(|key| (key.clone(), name(key).map(str::to_owned)));
+        let named = common.map(|key| (key.clone(), name(key).map(str::to_owned)));
         Arc::new(Self { by_key: named.collect(), server })
     }
 }
@@ -75,27 +79,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_needs_both_the_manifest_and_the_caller_and_must_be_there() {
+    fn name_requires_manifest_caller_and_a_value() {
         let settings = [("a", "a.example"), ("b", "b.example"), ("empty", " ")];
         let settings = settings.map(|(key, name)| (key.to_owned(), name.to_owned())).into();
-        let given = |granted: &[&str], asked: &[&str]| {
+        let count_granted = |granted: &[&str], requested: &[&str]| {
             let owned = |keys: &[&str]| keys.iter().map(|key| (*key).to_owned()).collect::<Vec<_>>();
-            Names::new(&owned(granted), &owned(asked), &settings, None).by_key.values().flatten().count()
+            GrantedNames::new(&owned(granted), &owned(requested), &settings, None)
+                .by_key
+                .values()
+                .flatten()
+                .count()
         };
-        assert_eq!(given(&["a", "b", "empty"], &["a", "empty"]), 1);
-        assert_eq!(given(&["a"], &["b"]), 0);
-        assert_eq!(given(&["absent"], &["absent"]), 0);
+        assert_eq!(count_granted(&["a", "b", "empty"], &["a", "empty"]), 1);
+        assert_eq!(count_granted(&["a"], &["b"]), 0);
+        assert_eq!(count_granted(&["absent"], &["absent"]), 0);
     }
 
     #[test]
-    fn an_endpoint_needs_both_the_manifest_and_the_caller() {
+    fn endpoint_requires_manifest_and_caller() {
         let settings = [("a".into(), "http://a/".into()), ("b".into(), "http://b/".into())].into();
-        let given = |granted: &[&str], asked: &[&str]| {
+        let count_granted = |granted: &[&str], requested: &[&str]| {
             let owned = |keys: &[&str]| keys.iter().map(|k| (*k).to_owned()).collect::<Vec<_>>();
-            endpoints(&owned(granted), &owned(asked), &settings).values().flatten().count()
+            endpoints(&owned(granted), &owned(requested), &settings).values().flatten().count()
         };
-        assert_eq!(given(&["a", "b"], &["a"]), 1);
-        assert_eq!(given(&["a"], &["b"]), 0);
-        assert_eq!(given(&["absent"], &["absent"]), 0);
+        assert_eq!(count_granted(&["a", "b"], &["a"]), 1);
+        assert_eq!(count_granted(&["a"], &["b"]), 0);
+        assert_eq!(count_granted(&["absent"], &["absent"]), 0);
     }
 }

@@ -1,11 +1,11 @@
 //! Denied accesses, with the line that would allow them.
 
-use crate::policy::operator_limits::{Limit, Narrowed};
+use crate::policy::operator_limits::{CallLimit, CappedLimits};
 use std::fmt;
 
 /// An access that was denied to a guest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct AccessDenial {
     /// TOML table to edit.
     pub(crate) section: String,
     /// File to edit.
@@ -13,43 +13,43 @@ pub(crate) struct Refusal {
     /// Line to add.
     pub(crate) line: String,
     /// The exceeded limit, or `None` if a grant is missing.
-    limit: Option<Limit>,
+    limit: Option<CallLimit>,
 }
 
-impl Refusal {
-    pub(crate) fn of_manifest(limit: Option<Limit>, line: String) -> Self {
+impl AccessDenial {
+    pub(crate) fn in_manifest(limit: Option<CallLimit>, line: String) -> Self {
         let section = if limit.is_some() { "limits" } else { "grants" };
         Self { section: section.to_owned(), file: "the manifest", line, limit }
     }
 
     /// Creates a denial from the caller's own hint, which includes the location.
-    pub(crate) const fn of_caller(line: String) -> Self {
+    pub(crate) const fn from_caller(line: String) -> Self {
         Self { section: String::new(), file: "", line, limit: None }
     }
 
-    pub(crate) fn of_settings(plugin: &str, line: String) -> Self {
+    pub(crate) fn in_settings(plugin: &str, line: String) -> Self {
         let bare = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
         let key = if plugin.chars().all(bare) { plugin.to_owned() } else { format!("{plugin:?}") };
         Self { section: format!("plugins.grants.{key}"), file: "the node's settings", line, limit: None }
     }
 
     /// Points to the settings if the operator has capped the limit below the manifest's.
-    pub(crate) fn of_whose_limit_it_is(self, plugin: &str, narrowed: Narrowed) -> Self {
+    pub(crate) fn attribute_limit(self, plugin: &str, capped: CappedLimits) -> Self {
         match self.limit {
-            Some(limit) if narrowed.has(limit) => {
-                Self { limit: self.limit, ..Self::of_settings(plugin, self.line) }
+            Some(limit) if capped.contains(limit) => {
+                Self { limit: self.limit, ..Self::in_settings(plugin, self.line) }
             }
             _ => self,
         }
     }
 
     /// Returns whether a grant is missing, as opposed to a limit being exceeded.
-    pub(crate) const fn is_grant(&self) -> bool {
+    pub(crate) const fn is_missing_grant(&self) -> bool {
         self.limit.is_none()
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for AccessDenial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.section.is_empty() {
             return f.write_str(&self.line);

@@ -9,21 +9,21 @@ use std::time::Duration;
 /// The operator's declaration for one component.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Manifest {
+pub struct PluginManifest {
     /// Identity of the plugin.
     pub plugin: PluginSection,
     /// Access grants. None by default.
     #[serde(default)]
-    pub grants: Grants,
+    pub grants: ManifestGrants,
     /// Per-call resource limits.
     #[serde(default)]
-    pub limits: Limits,
+    pub limits: ManifestLimits,
     /// Instance reuse policy.
     #[serde(default)]
-    pub instances: Instances,
+    pub instances: InstancePolicy,
     /// Handling of failed calls.
     #[serde(default)]
-    pub faults: Faults,
+    pub faults: FaultPolicy,
 }
 
 /// The `[plugin]` section.
@@ -49,7 +49,7 @@ pub struct PluginSection {
 /// The `[grants]` section.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-pub struct Grants {
+pub struct ManifestGrants {
     /// Lets a health check use `dial` and `fetch` on its target only.
     pub dial: bool,
     /// Keys of the settings that hold a URL: a lookup's endpoint, or one on a health check's `hosts`.
@@ -69,7 +69,7 @@ pub struct Grants {
 /// The `[limits]` section, which applies per call.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-pub struct Limits {
+pub struct ManifestLimits {
     /// Linear memory in bytes, from 64 KiB to 128 MiB.
     #[serde(deserialize_with = "size")]
     pub memory: u64,
@@ -89,7 +89,7 @@ pub struct Limits {
     pub traffic: u64,
 }
 
-impl Default for Limits {
+impl Default for ManifestLimits {
     fn default() -> Self {
         Self { memory: 16 << 20, deadline: None, cpu: None, in_flight: 512, connections: 8, traffic: 1 << 20 }
     }
@@ -109,7 +109,7 @@ pub enum InstanceMode {
 /// The `[instances]` section.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Instances {
+pub struct InstancePolicy {
     /// Whether instances are reused.
     pub mode: InstanceMode,
     /// Number of calls after which an instance is discarded.
@@ -122,7 +122,7 @@ pub struct Instances {
     pub pure: bool,
 }
 
-impl Default for Instances {
+impl Default for InstancePolicy {
     fn default() -> Self {
         Self { mode: InstanceMode::Reuse, calls: 1000, idle: 64, pure: false }
     }
@@ -144,14 +144,14 @@ pub enum OnFault {
 /// The `[faults]` section.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-pub struct Faults {
+pub struct FaultPolicy {
     /// Filters only: what to push when the filter fails.
     pub on_fault: OnFault,
     /// Filters only: whether a selection may be reused for an equivalent subscriber.
     pub memoise: bool,
 }
 
-impl Default for Faults {
+impl Default for FaultPolicy {
     fn default() -> Self {
         Self { on_fault: OnFault::Keep, memoise: true }
     }
@@ -160,7 +160,7 @@ impl Default for Faults {
 /// Maximum linear memory that a manifest may allow, in bytes: the size of a pool slot.
 pub const MAX_MEMORY: u64 = 128 << 20;
 
-impl Manifest {
+impl PluginManifest {
     /// Returns the manifest of a bundled plugin. A health check may dial its target; other kinds get no
     /// grants (for a lookup, fill in `grants.fetch`, `grants.files` and `grants.names`).
     pub fn bundled(name: &str, kind: PluginKind) -> Self {
@@ -172,10 +172,10 @@ impl Manifest {
                 sha256: None,
                 api: Some("0.1".to_owned()),
             },
-            grants: Grants { dial: kind == PluginKind::HealthCheck, ..Grants::default() },
-            limits: Limits::default(),
-            instances: Instances::default(),
-            faults: Faults::default(),
+            grants: ManifestGrants { dial: kind == PluginKind::HealthCheck, ..ManifestGrants::default() },
+            limits: ManifestLimits::default(),
+            instances: InstancePolicy::default(),
+            faults: FaultPolicy::default(),
         }
     }
 
@@ -186,12 +186,12 @@ impl Manifest {
     /// out of range.
     pub fn parse(text: &str) -> Result<Self, LoadError> {
         let manifest: Self = toml::from_str(text).map_err(|error| LoadError::Manifest(error.to_string()))?;
-        manifest.check().map_err(LoadError::Manifest)?;
+        manifest.validate().map_err(LoadError::Manifest)?;
         Ok(manifest)
     }
 
-    fn check(&self) -> Result<(), String> {
-        let Limits { memory, in_flight, .. } = self.limits;
+    fn validate(&self) -> Result<(), String> {
+        let ManifestLimits { memory, in_flight, .. } = self.limits;
         if self.plugin.name.is_empty() || self.plugin.name.len() > 64 {
             return Err("plugin.name: must be 1 to 64 bytes".into());
         }
@@ -207,26 +207,29 @@ impl Manifest {
         if self.plugin.sha256.as_ref().is_some_and(|hex| !is_digest(hex)) {
             return Err("plugin.sha256: must be 64 lower-case hex digits".into());
         }
-        self.check_grants()?;
+        self.validate_grants()?;
         if self.instances.pure && !self.grants.dial {
             return Err("instances.pure: requires a health-check with dial = true".into());
         }
         if self.instances.pure && self.grants.wasi_sockets {
-            return Err("instances.pure: incompatible with wasi-sockets, whose traffic the host cannot see".into());
+            return Err(
+                "instances.pure: incompatible with wasi-sockets, whose traffic the host cannot see".into()
+            );
         }
         if self.instances.pure && self.instances.mode == InstanceMode::Fresh {
             return Err(
-                "instances.pure: incompatible with mode = \"fresh\", which caches nothing between calls".into()
+                "instances.pure: incompatible with mode = \"fresh\", which caches nothing between calls"
+                    .into(),
             );
         }
         Ok(())
     }
 
     /// Rejects grants that the plugin kind cannot use.
-    fn check_grants(&self) -> Result<(), String> {
-        let Grants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = &self.grants;
+    fn validate_grants(&self) -> Result<(), String> {
+        let ManifestGrants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = &self.grants;
         let kind = self.plugin.kind;
-        let wrong = |key: &str| Err(format!("grants.{key}: not available to a {}", kind.world()));
+        let unsupported = |key: &str| Err(format!("grants.{key}: not available to a {}", kind.world()));
         match kind {
             PluginKind::HealthCheck if !fetch.is_empty() && !dial => {
                 Err("grants.fetch: a health-check also needs dial = true".into())
@@ -235,14 +238,14 @@ impl Manifest {
                 "grants.hosts: has no effect on its own; add fetch = [\"the setting that holds the URL\"]"
                     .into(),
             ),
-            PluginKind::HealthCheck if !files.is_empty() => wrong("files"),
-            PluginKind::MemberLookup | PluginKind::PushFilter if !hosts.is_empty() => wrong("hosts"),
-            PluginKind::PushFilter if !sealed_secrets.is_empty() => wrong("sealed-secrets"),
-            PluginKind::HealthCheck | PluginKind::PushFilter if !names.is_empty() => wrong("names"),
-            PluginKind::MemberLookup | PluginKind::PushFilter if *dial => wrong("dial"),
-            PluginKind::MemberLookup | PluginKind::PushFilter if *wasi_sockets => wrong("wasi-sockets"),
-            PluginKind::PushFilter if !fetch.is_empty() => wrong("fetch"),
-            PluginKind::PushFilter if !files.is_empty() => wrong("files"),
+            PluginKind::HealthCheck if !files.is_empty() => unsupported("files"),
+            PluginKind::MemberLookup | PluginKind::PushFilter if !hosts.is_empty() => unsupported("hosts"),
+            PluginKind::PushFilter if !sealed_secrets.is_empty() => unsupported("sealed-secrets"),
+            PluginKind::HealthCheck | PluginKind::PushFilter if !names.is_empty() => unsupported("names"),
+            PluginKind::MemberLookup | PluginKind::PushFilter if *dial => unsupported("dial"),
+            PluginKind::MemberLookup | PluginKind::PushFilter if *wasi_sockets => unsupported("wasi-sockets"),
+            PluginKind::PushFilter if !fetch.is_empty() => unsupported("fetch"),
+            PluginKind::PushFilter if !files.is_empty() => unsupported("files"),
             _ => Ok(()),
         }
     }
@@ -324,8 +327,8 @@ mod tests {
     "#;
 
     #[test]
-    fn every_key_of_the_design_is_read() {
-        let manifest = Manifest::parse(MYSQL).unwrap();
+    fn all_keys_are_parsed() {
+        let manifest = PluginManifest::parse(MYSQL).unwrap();
         assert_eq!(manifest.plugin.kind, PluginKind::HealthCheck);
         assert_eq!(manifest.limits.memory, 32 << 20);
         assert_eq!(manifest.limits.traffic, 512 << 10);
@@ -336,18 +339,18 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_is_named() {
+    fn error_names_the_unknown_key() {
         for (wrong, key) in [("memory =", "memroy ="), ("dial =", "dail ="), ("[faults]", "[fualts]")]
-            .map(|(right, wrong)| (MYSQL.replace(right, wrong), wrong.trim_matches(['[', ']', '=', ' '])))
+            .map(|(valid, wrong)| (MYSQL.replace(valid, wrong), wrong.trim_matches(['[', ']', '=', ' '])))
         {
-            let error = Manifest::parse(&wrong).unwrap_err().to_string();
+            let error = PluginManifest::parse(&wrong).unwrap_err().to_string();
             assert!(error.contains(key), "{key} is not named in: {error}");
         }
     }
 
     #[test]
-    fn wrong_units_and_bounds_are_refused() {
-        for (right, wrong, says) in [
+    fn invalid_units_and_limits_are_rejected() {
+        for (valid, wrong, expected) in [
             ("\"32MiB\"", "\"32MB\"", "16MiB"),
             ("\"32MiB\"", "\"1GiB\"", "128MiB"),
             ("\"500ms\"", "\"500\"", "500ms"),
@@ -361,19 +364,19 @@ mod tests {
             ("\"health-check\"", "\"push-filter\"", "grants.dial"),
             ("api = \"0.1\"", "sha256 = \"AB\"", "sha256"),
         ] {
-            let error = Manifest::parse(&MYSQL.replace(right, wrong)).unwrap_err().to_string();
-            assert!(error.contains(says), "{says} is not in: {error}");
+            let error = PluginManifest::parse(&MYSQL.replace(valid, wrong)).unwrap_err().to_string();
+            assert!(error.contains(expected), "{expected} is not in: {error}");
         }
     }
 
     #[test]
-    fn only_what_the_host_can_see_is_pure() {
+    fn pure_requires_dial_and_excludes_wasi_sockets() {
         let manifest = |grants: &str| {
             let text =
                 "[plugin]\nname = \"x\"\nkind = \"health-check\"\n[instances]\npure = true\n[grants]\n";
-            Manifest::parse(&format!("{text}{grants}")).map_err(|error| error.to_string())
+            PluginManifest::parse(&format!("{text}{grants}")).map_err(|error| error.to_string())
         };
-        assert!(manifest("dial = true").unwrap().instances.pure && !Instances::default().pure);
+        assert!(manifest("dial = true").unwrap().instances.pure && !InstancePolicy::default().pure);
         assert!(manifest("").unwrap_err().contains("dial = true"));
         assert!(manifest("dial = true\nwasi-sockets = true").unwrap_err().contains("wasi-sockets"));
     }
@@ -381,7 +384,7 @@ mod tests {
     #[test]
     fn nothing_is_granted_by_default() {
         let text = "[plugin]\nname = \"x\"\nkind = \"health-check\"";
-        assert_eq!(Manifest::parse(text).unwrap().grants, Grants::default());
-        assert!(!Grants::default().dial);
+        assert_eq!(PluginManifest::parse(text).unwrap().grants, ManifestGrants::default());
+        assert!(!ManifestGrants::default().dial);
     }
 }

@@ -4,68 +4,74 @@ mod faults;
 mod report;
 mod request;
 
-pub use report::Cost;
-pub(crate) use report::{Failure, Report};
-pub(crate) use request::{Describe, Export, Request, Trouble, Validate};
+pub use report::CallCost;
+pub(crate) use report::{CallFailure, CallReport};
+pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, ValidateCall};
 
-use super::circuit_breaker::End;
+use super::circuit_breaker::CallOutcome;
 use super::engine::TICK;
-use super::plugin::{Guest, Plugin};
+use super::plugin::{GuestInstance, LoadedPlugin};
 use crate::PluginError;
 use crate::imports::first_step;
-use crate::sandbox::guest_state::{CallState, Scene};
-use crate::sandbox::probe_replay::{Opening, Otherwise};
-use crate::sandbox::wasi::Dialled;
-use crate::sandbox::world::World;
-use crate::trace::HeldUp;
-use faults::{broke, cannot_begin, for_want_of, overloaded, too_late, troubled};
+use crate::sandbox::guest_state::{CallState, FinishedCall};
+use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
+use crate::sandbox::wasi::DialledPeers;
+use crate::sandbox::world::PluginWorld;
+use crate::trace::RecordedTimeout;
+use faults::{
+    attribute_to_denial, guest_error, instantiation_error, late_response_error, overloaded, trap_error,
+};
 use std::future::poll_fn;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
 /// Executes a call and records its outcome. Must run on the guest runtime.
-pub(crate) async fn call<W: World, E: Export<W>>(
-    plugin: &Plugin<W>,
-    request: Request,
+pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
+    plugin: &LoadedPlugin<W>,
+    request: CallRequest,
     export: &E,
-) -> Report<E::Answer> {
+) -> CallReport<E::Output> {
     let arrived = Instant::now();
     if request.tape.is_some() {
-        return tried(plugin, request, arrived, export).await;
+        return call_uncounted(plugin, request, arrived, export).await;
     }
     // Return the pooled connection for the next call.
-    let refused = |error: PluginError, kept| {
-        plugin.meter.failed(&error, Duration::ZERO);
-        Report { kept, ..Report::not_begun(error) }
+    let reject = |error: PluginError, pooled| {
+        plugin.meter.record_failure(&error, Duration::ZERO);
+        CallReport { pooled, ..CallReport::not_started(error) }
     };
-    let admitted = match plugin.admit(arrived, request.party) {
+    let admitted = match plugin.admit(arrived, request.caller) {
         Ok(admitted) => admitted,
-        Err(error) => return refused(error, request.kept),
+        Err(error) => return reject(error, request.pooled),
     };
-    let (_permits, began) = match permits(plugin, arrived, request.deadline).await {
-        Ok(permits) => permits,
-        Err(error) => return refused(error, request.kept),
+    let (_permits, started) = match acquire_permits(plugin, arrived, request.deadline).await {
+        Ok(acquire_permits) => acquire_permits,
+        Err(error) => return reject(error, request.pooled),
     };
-    let report = bounded(plugin, request, began, export).await;
-    let ended = began + report.took;
+    let report = call_with_limits(plugin, request, started, export).await;
+    let ended = started + report.took;
     match &report.result {
-        Ok(_) | Err(Failure::OutsideTooSlow) => {
-            plugin.meter.answered(report.took);
-            admitted.ended(End::Good, ended);
+        Ok(_) | Err(CallFailure::OutsideTooSlow) => {
+            plugin.meter.record_call(report.took);
+            admitted.finish(CallOutcome::Success, ended);
         }
-        Err(Failure::EndpointTooSlow) => {
-            plugin.meter.failed(&plugin.endpoint_timed_out(report.took), report.took);
-            admitted.ended(End::Neither, ended);
+        Err(CallFailure::EndpointTooSlow) => {
+            plugin.meter.record_failure(&plugin.endpoint_timed_out(report.took), report.took);
+            admitted.finish(CallOutcome::Neutral, ended);
         }
-        Err(_) if report.otherwise => {
-            admitted.ended(End::Neither, ended);
+        Err(_) if report.replay_mismatch => {
+            admitted.finish(CallOutcome::Neutral, ended);
         }
-        Err(Failure::Plugin(error)) => {
-            plugin.meter.failed(error, report.took);
-            let end = if error.counts_against(W::KIND) { End::Fault } else { End::Neither };
-            if admitted.ended(end, ended) {
-                drop(plugin.forget());
+        Err(CallFailure::Plugin(error)) => {
+            plugin.meter.record_failure(error, report.took);
+            let end = if error.counts_toward_quarantine(W::KIND) {
+                CallOutcome::Fault
+            } else {
+                CallOutcome::Neutral
+            };
+            if admitted.finish(end, ended) {
+                drop(plugin.clear_caches());
             }
             tracing::debug!(plugin = &*plugin.name, code = error.code(), %error, "plugin call failed");
         }
@@ -74,160 +80,163 @@ pub(crate) async fn call<W: World, E: Export<W>>(
 }
 
 /// Executes a recorded or replayed call. The usual limits apply, but the outcome is not counted.
-async fn tried<W: World, E: Export<W>>(
-    plugin: &Plugin<W>,
-    request: Request,
+async fn call_uncounted<W: PluginWorld, E: GuestExport<W>>(
+    plugin: &LoadedPlugin<W>,
+    request: CallRequest,
     arrived: Instant,
     export: &E,
-) -> Report<E::Answer> {
-    let (_permits, began) = match permits(plugin, arrived, request.deadline).await {
-        Ok(permits) => permits,
-        Err(error) => return Report::not_begun(error),
+) -> CallReport<E::Output> {
+    let (_permits, started) = match acquire_permits(plugin, arrived, request.deadline).await {
+        Ok(acquire_permits) => acquire_permits,
+        Err(error) => return CallReport::not_started(error),
     };
-    bounded(plugin, request, began, export).await
+    call_with_limits(plugin, request, started, export).await
 }
 
 /// Acquires a per-plugin and a global permit. Returns them with the time of acquisition.
-async fn permits<W: World>(
-    plugin: &Plugin<W>,
+async fn acquire_permits<W: PluginWorld>(
+    plugin: &LoadedPlugin<W>,
     arrived: Instant,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<([SemaphorePermit<'_>; 2], Instant), PluginError> {
-    let (own, any) = (&plugin.permits, &plugin.core.in_flight);
-    if let Ok(own) = own.try_acquire()
-        && let Ok(any) = any.try_acquire()
+    let (per_plugin, global) = (&plugin.permits, &plugin.core.in_flight);
+    if let Ok(per_plugin) = per_plugin.try_acquire()
+        && let Ok(global) = global.try_acquire()
     {
-        return Ok(([own, any], arrived));
+        return Ok(([per_plugin, global], arrived));
     }
-    let ends = arrived + within;
-    let own = permit(own, ends).await;
-    let own = own.ok_or_else(|| overloaded(plugin, "the plugin's limit of in-flight calls is reached"))?;
-    let any = permit(any, ends).await;
-    let any = any.ok_or_else(|| overloaded(plugin, "the global limit of in-flight calls is reached"))?;
-    Ok(([own, any], Instant::now()))
+    let expires_at = arrived + timeout;
+    let per_plugin = acquire_permit(per_plugin, expires_at).await;
+    let per_plugin =
+        per_plugin.ok_or_else(|| overloaded(plugin, "the plugin's limit of in-flight calls is reached"))?;
+    let global = acquire_permit(global, expires_at).await;
+    let global =
+        global.ok_or_else(|| overloaded(plugin, "the global limit of in-flight calls is reached"))?;
+    Ok(([per_plugin, global], Instant::now()))
 }
 
-async fn permit(semaphore: &Semaphore, ends: Instant) -> Option<SemaphorePermit<'_>> {
+async fn acquire_permit(semaphore: &Semaphore, expires_at: Instant) -> Option<SemaphorePermit<'_>> {
     // The semaphores are never closed.
-    timeout_at(ends, semaphore.acquire()).await.ok()?.ok()
+    timeout_at(expires_at, semaphore.acquire()).await.ok()?.ok()
 }
 
-async fn bounded<W: World, E: Export<W>>(
-    plugin: &Plugin<W>,
-    request: Request,
-    began: Instant,
+async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
+    plugin: &LoadedPlugin<W>,
+    request: CallRequest,
+    started: Instant,
     export: &E,
-) -> Report<E::Answer> {
-    let deadline =
-        plugin.manifest.limits.deadline.map_or(request.deadline, |most| most.min(request.deadline));
-    let ends = began + deadline;
+) -> CallReport<E::Output> {
+    let deadline = plugin.manifest.limits.deadline.map_or(request.deadline, |max| max.min(request.deadline));
+    let expires_at = started + deadline;
     let (tape, reuse) = (request.tape, request.reuse);
-    let mut call = CallState::new(&plugin.manifest, request.reach, ends, request.trace, tape.clone());
-    (call.settings, call.unsealed, call.question) = (request.settings, request.unsealed, request.question);
+    let mut call = CallState::new(&plugin.manifest, request.scope, expires_at, request.trace, tape.clone());
+    (call.settings, call.unsealed, call.check_input) =
+        (request.settings, request.unsealed, request.check_input);
     if let Some(cpu) = request.cpu {
         call.ticks = u32::try_from(cpu.as_millis()).unwrap_or(u32::MAX);
     }
     let may_share = tape.is_none() || reuse;
     let ticks = call.ticks;
-    (call.opening, call.kept) = (request.opening, request.kept);
+    (call.replay, call.pooled) = (request.replay, request.pooled);
     // Whether a slow target left the guest little time.
     let mut was_late = false;
-    if matches!(call.opening, Opening::Known(_)) {
+    if matches!(call.replay, ProbeReplay::Cached(_)) {
         // Wait for the target without occupying an instance.
-        let opened = timeout_at(ends, Box::pin(first_step::play(&mut call))).await;
-        let judged = if opened.is_err() {
-            Some(Err(Failure::OutsideTooSlow))
+        let opened = timeout_at(expires_at, Box::pin(first_step::run_prefix(&mut call))).await;
+        let early_result = if opened.is_err() {
+            Some(Err(CallFailure::OutsideTooSlow))
         } else {
-            export.again(&mut call).map(Ok)
+            export.cached_output(&mut call).map(Ok)
         };
-        if let Some(result) = judged {
-            let report = Report::without_guest(result, Instant::now() - began);
-            return Report { kept: call.kept, ..report };
+        if let Some(result) = early_result {
+            let report = CallReport::without_guest(result, Instant::now() - started);
+            return CallReport { pooled: call.pooled, ..report };
         }
-        was_late = began.elapsed() > deadline / 2;
+        was_late = started.elapsed() > deadline / 2;
     }
     let _running = plugin.core.ticker.running();
-    let mut guest = if may_share { plugin.take_idle(request.realm.as_deref()) } else { None };
+    let mut guest = if may_share { plugin.take_idle(request.tenant.as_deref()) } else { None };
     // Boxed because the future is large and would be copied once per enclosing function.
-    let running = Box::pin(run(plugin, &mut guest, call, request.realm, export));
-    let mut busy = Busy::default();
+    let running = Box::pin(run(plugin, &mut guest, call, request.tenant, export));
+    let mut busy = BusyTime::default();
     let end = if tape.is_some() || plugin.manifest.grants.wasi_sockets {
-        timeout_at(ends, measured(running, &mut busy)).await
+        timeout_at(expires_at, measure_busy_time(running, &mut busy)).await
     } else {
-        timeout_at(ends, running).await
+        timeout_at(expires_at, running).await
     };
     let now = Instant::now();
-    let took = now - began;
+    let took = now - started;
     let Some(mut guest) = guest else {
         let error = match end {
-            Err(_) if was_late => too_late(plugin),
-            Ok(Err(error)) => cannot_begin(plugin, error),
+            Err(_) if was_late => late_response_error(plugin),
+            Ok(Err(error)) => instantiation_error(plugin, error),
             Ok(Ok(_)) | Err(_) => PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline },
         };
-        return Report::without_guest(Err(Failure::Plugin(error)), took);
+        return CallReport::without_guest(Err(CallFailure::Plugin(error)), took);
     };
-    let (waiting, elsewhere) = (guest.store.data().call.waiting, guest.store.data().call.elsewhere);
+    let (waiting, on_endpoint) = (guest.store.data().call.waiting, guest.store.data().call.on_endpoint);
     // A timeout of another endpoint says nothing about the check's target.
-    let too_slow = || if elsewhere { Failure::EndpointTooSlow } else { Failure::OutsideTooSlow };
-    let said = |guest: &Guest<W>| guest.store.data().stderr.text();
-    let otherwise = matches!(&end, Ok(Err(error)) if error.is::<Otherwise>());
+    let timeout_failure =
+        || if on_endpoint { CallFailure::EndpointTooSlow } else { CallFailure::OutsideTooSlow };
+    let stderr = |guest: &GuestInstance<W>| guest.store.data().stderr.summary();
+    let replay_mismatch = matches!(&end, Ok(Err(error)) if error.is::<PrefixMismatch>());
     let result = match end {
-        Ok(Ok(Ok(answer))) => Ok(answer),
-        Ok(Ok(Err(trouble))) => Err(Failure::Plugin(troubled(plugin, trouble))),
-        Ok(Err(error)) if error.is::<HeldUp>() => Err(too_slow()),
-        Ok(Err(error)) => Err(Failure::Plugin(broke(plugin, error, said(&guest)))),
-        Err(_) if waiting => Err(too_slow()),
-        Err(_) if was_late => Err(Failure::Plugin(too_late(plugin))),
-        Err(_) => Err(by_itself(&guest, busy, took).unwrap_or_else(|| {
-            Failure::Plugin(PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline })
+        Ok(Ok(Ok(output))) => Ok(output),
+        Ok(Ok(Err(trouble))) => Err(CallFailure::Plugin(guest_error(plugin, trouble))),
+        Ok(Err(error)) if error.is::<RecordedTimeout>() => Err(timeout_failure()),
+        Ok(Err(error)) => Err(CallFailure::Plugin(trap_error(plugin, error, stderr(&guest)))),
+        Err(_) if waiting => Err(timeout_failure()),
+        Err(_) if was_late => Err(CallFailure::Plugin(late_response_error(plugin))),
+        Err(_) => Err(socket_timeout(&guest, busy, took).unwrap_or_else(|| {
+            CallFailure::Plugin(PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline })
         })),
     };
     if let Some(tape) = &tape {
-        tape.logged(&guest.store.data().stderr.whole());
+        tape.scan_log(&guest.store.data().stderr.contents());
     }
-    let cost = Cost { computing: busy.total, ..cost(plugin, &guest) };
+    let cost = CallCost { cpu_time: busy.total, ..cost(plugin, &guest) };
     if tape.is_none() {
         let used = ticks.saturating_sub(guest.store.data().call.ticks);
-        plugin.meter.used(used.into(), cost.memory);
+        plugin.meter.record_usage(used.into(), cost.memory);
     }
-    let Scene { reach, trace, refusal, learnt, kept } = guest.store.data_mut().end();
+    let FinishedCall { scope, trace, denial, cache_update, pooled } = guest.store.data_mut().end_call();
     if result.is_ok() && may_share {
-        plugin.give_back(guest, now);
+        plugin.release_instance(guest, now);
     }
     // A failed guest may have left the connection in any state.
-    let kept = kept.filter(|_| result.is_ok());
-    let refused = refusal.as_ref().map(ToString::to_string);
+    let pooled = pooled.filter(|_| result.is_ok());
+    let denial_hint = denial.as_ref().map(ToString::to_string);
     // The outcome of a recorded call must not depend on host state, which a replay does not consult.
-    let result = match refusal.filter(|refusal| refusal.is_grant() && tape.is_none()) {
-        Some(refusal) => result.map_err(|failure| for_want_of(&refusal, failure)),
+    let result = match denial.filter(|denial| denial.is_missing_grant() && tape.is_none()) {
+        Some(denial) => result.map_err(|failure| attribute_to_denial(&denial, failure)),
         None => result,
     };
-    Report { result, took, trace, reach, cost, refused, learnt, kept, otherwise }
+    CallReport { result, took, trace, scope, cost, denial_hint, cache_update, pooled, replay_mismatch }
 }
 
 /// Time a call spent running rather than waiting.
 #[derive(Clone, Copy, Default)]
-struct Busy {
+struct BusyTime {
     total: Duration,
     /// Duration of the most recent poll.
-    last: Duration,
+    last_poll: Duration,
 }
 
-impl Busy {
+impl BusyTime {
     /// Returns whether a timed-out guest was waiting. The timeout polls it once more: a waiting guest returns
     /// at once, while one that is computing or starved of a thread runs until the next tick.
     fn was_waiting(self, took: Duration) -> bool {
-        self.last < TICK / 8 && self.total < took / 2
+        self.last_poll < TICK / 8 && self.total < took / 2
     }
 }
 
 /// Measures the time spent polling `running`.
-async fn measured<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut Busy) -> F::Output {
+async fn measure_busy_time<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut BusyTime) -> F::Output {
     poll_fn(|context| {
-        let began = Instant::now();
+        let started = Instant::now();
         let polled = running.as_mut().poll(context);
-        busy.last = began.elapsed();
-        busy.total += busy.last;
+        busy.last_poll = started.elapsed();
+        busy.total += busy.last_poll;
         polled
     })
     .await
@@ -235,40 +244,44 @@ async fn measured<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut Busy
 
 /// Classifies the timeout of a guest that was waiting on WASI sockets. Returns `None` if it was not waiting
 /// for a known peer.
-fn by_itself<W: World>(guest: &Guest<W>, busy: Busy, took: Duration) -> Option<Failure> {
+fn socket_timeout<W: PluginWorld>(
+    guest: &GuestInstance<W>,
+    busy: BusyTime,
+    took: Duration,
+) -> Option<CallFailure> {
     match guest.store.data().sockets.as_ref().filter(|_| busy.was_waiting(took))?.dialled() {
-        Dialled::Nobody => None,
-        Dialled::Target => Some(Failure::OutsideTooSlow),
-        Dialled::Others => Some(Failure::EndpointTooSlow),
+        DialledPeers::None => None,
+        DialledPeers::Target => Some(CallFailure::OutsideTooSlow),
+        DialledPeers::Others => Some(CallFailure::EndpointTooSlow),
     }
 }
 
 /// Returns the resources used by the call.
-fn cost<W: World>(plugin: &Plugin<W>, guest: &Guest<W>) -> Cost {
+fn cost<W: PluginWorld>(plugin: &LoadedPlugin<W>, guest: &GuestInstance<W>) -> CallCost {
     let (state, limits) = (guest.store.data(), &plugin.manifest.limits);
-    Cost {
-        computing: Duration::ZERO,
+    CallCost {
+        cpu_time: Duration::ZERO,
         memory: state.memory.used(),
         traffic: limits.traffic.saturating_sub(state.call.traffic),
         connections: limits.connections.saturating_sub(state.call.connections),
     }
 }
 
-async fn run<W: World, E: Export<W>>(
-    plugin: &Plugin<W>,
-    slot: &mut Option<Box<Guest<W>>>,
+async fn run<W: PluginWorld, E: GuestExport<W>>(
+    plugin: &LoadedPlugin<W>,
+    slot: &mut Option<Box<GuestInstance<W>>>,
     call: CallState,
-    realm: Option<Box<str>>,
+    tenant: Option<Box<str>>,
     export: &E,
-) -> wasmtime::Result<Result<E::Answer, Trouble>> {
+) -> wasmtime::Result<Result<E::Output, GuestError>> {
     let guest = match slot {
         Some(guest) => {
-            guest.store.data_mut().begin(call);
+            guest.store.data_mut().begin_call(call);
             // The previous call's epoch deadline has passed (pitfall 6).
             guest.store.set_epoch_deadline(1);
             guest
         }
-        None => slot.insert(plugin.instantiate(call, realm).await?),
+        None => slot.insert(plugin.instantiate(call, tenant).await?),
     };
     export.call(&mut guest.store, &guest.exports).await
 }

@@ -34,13 +34,13 @@ use std::{
 };
 use wasmtime::{Engine, component::Component};
 
-const SEAL: usize = 32;
+const MAC_LEN: usize = 32;
 /// Maximum size of code that no plugin uses. A Python plugin compiles to 50 MB.
-const MOST: u64 = 512 << 20;
+const MAX_UNUSED_BYTES: u64 = 512 << 20;
 
 /// Directory of compiled code.
-pub(crate) struct Cache {
-    folder: PathBuf,
+pub(crate) struct CodeCache {
+    dir: PathBuf,
     key: [u8; 32],
     /// Whether a file was added since the last eviction pass.
     grew: AtomicBool,
@@ -48,40 +48,40 @@ pub(crate) struct Cache {
 
 /// Reason why the cache is disabled.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CacheError {
+pub(crate) enum CodeCacheError {
     #[error("{0} is not a directory with mode 0700 owned by the node's user")]
-    NotOurs(PathBuf),
+    NotPrivate(PathBuf),
     #[error("{0}")]
     Io(#[from] io::Error),
     #[error("failed to generate a random key")]
     NoRandom,
 }
 
-impl Cache {
+impl CodeCache {
     /// Opens the directory, creating it and its key if missing.
-    pub(crate) fn open(folder: &Path) -> Result<Self, CacheError> {
-        if let Some(parent) = folder.parent() {
+    pub(crate) fn open(dir: &Path) -> Result<Self, CodeCacheError> {
+        if let Some(parent) = dir.parent() {
             fs::create_dir_all(parent)?;
         }
-        match fs::DirBuilder::new().mode(0o700).create(folder) {
+        match fs::DirBuilder::new().mode(0o700).create(dir) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error.into()),
             _ => {}
         }
-        private(folder, fs::symlink_metadata(folder)?.is_dir())?;
-        let key = key(&folder.join("key"))?;
-        Ok(Self { folder: folder.to_owned(), key, grew: AtomicBool::new(false) })
+        check_private(dir, fs::symlink_metadata(dir)?.is_dir())?;
+        let key = key(&dir.join("key"))?;
+        Ok(Self { dir: dir.to_owned(), key, grew: AtomicBool::new(false) })
     }
 
     /// Returns the component's compiled code if this installation has cached it.
-    pub(crate) fn take(&self, engine: &Engine, digest: &str) -> Option<Component> {
+    pub(crate) fn load(&self, engine: &Engine, digest: &str) -> Option<Component> {
         let name = file_name(engine, digest);
-        let path = self.folder.join(&name);
+        let path = self.dir.join(&name);
         let bytes = match read_private(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-            Err(error) => return self.distrust(&path, &error.to_string()),
+            Err(error) => return self.discard(&path, &error.to_string()),
         };
-        let Some(code) = self.unseal(&name, &bytes) else { return self.distrust(&path, "MAC mismatch") };
+        let Some(code) = self.verify(&name, &bytes) else { return self.discard(&path, "MAC mismatch") };
         match deserialize(engine, code) {
             Ok(component) => {
                 let used = FileTimes::new().set_accessed(UNIX_EPOCH + wall_time());
@@ -89,17 +89,17 @@ impl Cache {
                 let _ = fs::File::open(&path).and_then(|file| file.set_times(used));
                 Some(component)
             }
-            Err(error) => self.distrust(&path, &error),
+            Err(error) => self.discard(&path, &error),
         }
     }
 
     /// Stores the compiled code of `component` for the next start.
-    pub(crate) fn keep(&self, engine: &Engine, digest: &str, component: &Component) -> io::Result<()> {
+    pub(crate) fn store(&self, engine: &Engine, digest: &str, component: &Component) -> io::Result<()> {
         let name = file_name(engine, digest);
         let code = component.serialize().map_err(|error| io::Error::other(format!("{error:#}")))?;
-        let seal = self.seal(&name, &code);
-        let written = AtomicFile::create(&self.folder.join(&name), PRIVATE).and_then(|mut file| {
-            file.write_all(&seal)?;
+        let mac = self.mac(&name, &code);
+        let written = AtomicFile::create(&self.dir.join(&name), PRIVATE).and_then(|mut file| {
+            file.write_all(&mac)?;
             file.write_all(&code)?;
             file.commit(Fsync::FileAndDirectory).map(drop)
         });
@@ -111,26 +111,26 @@ impl Cache {
     /// besides the digests `in_use`.
     ///
     /// Files that cannot be read or deleted are skipped: another process may be evicting concurrently.
-    pub(crate) fn make_room(&self, engine: &Engine, in_use: impl FnOnce() -> Vec<String>) {
+    pub(crate) fn evict(&self, engine: &Engine, in_use: impl FnOnce() -> Vec<String>) {
         if !self.grew.swap(false, Ordering::Relaxed) {
             return;
         }
         let in_use: HashSet<PathBuf> =
-            in_use().iter().map(|digest| self.folder.join(file_name(engine, digest))).collect();
-        let Ok(entries) = fs::read_dir(&self.folder) else { return };
+            in_use().iter().map(|digest| self.dir.join(file_name(engine, digest))).collect();
+        let Ok(entries) = fs::read_dir(&self.dir) else { return };
         let is_code = |path: &Path| path.extension().is_some_and(|end| end == "cwasm" || end == "tmp");
-        let idle =
+        let unused =
             entries.flatten().filter(|entry| is_code(&entry.path()) && !in_use.contains(&entry.path()));
-        let mut idle: Vec<(SystemTime, u64, PathBuf)> = idle
+        let mut unused: Vec<(SystemTime, u64, PathBuf)> = unused
             .filter_map(|entry| {
-                let about = entry.metadata().ok()?;
-                Some((about.accessed().ok()?, about.len(), entry.path()))
+                let metadata = entry.metadata().ok()?;
+                Some((metadata.accessed().ok()?, metadata.len(), entry.path()))
             })
             .collect();
-        idle.sort();
-        let mut total: u64 = idle.iter().map(|(_, bytes, _)| bytes).sum();
-        for (_, bytes, path) in idle {
-            if total <= MOST {
+        unused.sort();
+        let mut total: u64 = unused.iter().map(|(_, bytes, _)| bytes).sum();
+        for (_, bytes, path) in unused {
+            if total <= MAX_UNUSED_BYTES {
                 return;
             }
             if fs::remove_file(path).is_ok() {
@@ -139,24 +139,24 @@ impl Cache {
         }
     }
 
-    fn distrust<T>(&self, path: &Path, why: &str) -> Option<T> {
-        tracing::warn!(file = %path.display(), why, "discarding cached compiled code");
+    fn discard<T>(&self, path: &Path, reason: &str) -> Option<T> {
+        tracing::warn!(file = %path.display(), reason, "discarding cached compiled code");
         if let Err(error) = fs::remove_file(path) {
             tracing::warn!(file = %path.display(), %error, "failed to delete cache file");
         }
         None
     }
 
-    fn unseal<'a>(&self, name: &str, bytes: &'a [u8]) -> Option<&'a [u8]> {
-        let (seal, code) = bytes.split_at_checked(SEAL)?;
-        let expected = self.seal(name, code);
+    fn verify<'a>(&self, name: &str, bytes: &'a [u8]) -> Option<&'a [u8]> {
+        let (mac, code) = bytes.split_at_checked(MAC_LEN)?;
+        let expected = self.mac(name, code);
         // Constant-time comparison.
-        let differs = seal.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b));
+        let differs = mac.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b));
         (differs == 0).then_some(code)
     }
 
     /// HMAC-SHA256 (RFC 2104) of the name and the code.
-    fn seal(&self, name: &str, code: &[u8]) -> [u8; SEAL] {
+    fn mac(&self, name: &str, code: &[u8]) -> [u8; MAC_LEN] {
         let padded = |pad: u8| {
             let mut block = [pad; 64];
             block.iter_mut().zip(self.key).for_each(|(byte, key)| *byte ^= key);
@@ -181,8 +181,8 @@ fn deserialize(engine: &Engine, code: &[u8]) -> Result<Component, String> {
 }
 
 fn file_name(engine: &Engine, digest: &str) -> String {
-    struct Into256(Sha256);
-    impl std::hash::Hasher for Into256 {
+    struct Sha256Hasher(Sha256);
+    impl std::hash::Hasher for Sha256Hasher {
         fn write(&mut self, bytes: &[u8]) {
             self.0.update(bytes);
         }
@@ -190,32 +190,32 @@ fn file_name(engine: &Engine, digest: &str) -> String {
             0
         }
     }
-    let mut hasher = Into256(Sha256::new_with_prefix(digest));
+    let mut hasher = Sha256Hasher(Sha256::new_with_prefix(digest));
     std::hash::Hash::hash(&engine.precompile_compatibility_hash(), &mut hasher);
     format!("{}.cwasm", hex::encode(hasher.0.finalize()))
 }
 
 /// Rejects a path that another user could have written.
-fn private(path: &Path, right_kind: bool) -> Result<(), CacheError> {
+fn check_private(path: &Path, is_expected_type: bool) -> Result<(), CodeCacheError> {
     let found = fs::symlink_metadata(path)?;
-    let ours = fs::metadata("/proc/self")?.uid();
-    if right_kind && found.uid() == ours && found.mode() & 0o077 == 0 {
+    let our_uid = fs::metadata("/proc/self")?.uid();
+    if is_expected_type && found.uid() == our_uid && found.mode() & 0o077 == 0 {
         Ok(())
     } else {
-        Err(CacheError::NotOurs(path.to_owned()))
+        Err(CodeCacheError::NotPrivate(path.to_owned()))
     }
 }
 
 fn read_private(path: &Path) -> io::Result<Vec<u8>> {
     let found = fs::symlink_metadata(path)?;
-    private(path, found.is_file()).map_err(io::Error::other)?;
+    check_private(path, found.is_file()).map_err(io::Error::other)?;
     let mut bytes = Vec::new();
     fs::File::open(path)?.read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
 /// Loads the HMAC key, generating it on first use.
-fn key(path: &Path) -> Result<[u8; 32], CacheError> {
+fn key(path: &Path) -> Result<[u8; 32], CodeCacheError> {
     match read_private(path) {
         Ok(bytes) if bytes.len() == 32 => {
             let mut key = [0; 32];
@@ -230,7 +230,7 @@ fn key(path: &Path) -> Result<[u8; 32], CacheError> {
     rustls::crypto::ring::default_provider()
         .secure_random
         .fill(&mut key)
-        .map_err(|_| CacheError::NoRandom)?;
+        .map_err(|_| CodeCacheError::NoRandom)?;
     atomic_file::write(path, &key, PRIVATE, Fsync::File)?;
     Ok(key)
 }

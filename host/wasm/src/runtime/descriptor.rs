@@ -1,77 +1,83 @@
 //! Validation of a plugin's descriptor.
 
 use crate::bindings::since_v0_1_4::types;
-use muster_core::plugin::{Descriptor, SettingKind, SettingProblem, SettingSpec};
+use muster_core::plugin::{Descriptor, SettingError, SettingKind, SettingSpec};
 use std::collections::BTreeSet;
 
 /// Maximum number of settings per plugin.
 const MAX_SETTINGS: usize = 64;
 /// Maximum number of values of a choice setting.
-const MAX_WORDS: usize = 64;
+const MAX_CHOICES: usize = 64;
 /// Maximum length of a name, key or choice value, in bytes.
-const MAX_WORD: usize = 64;
+const MAX_IDENTIFIER_LEN: usize = 64;
 /// Maximum length of a summary or default, in bytes.
-const MAX_TEXT: usize = 1024;
+const MAX_TEXT_LEN: usize = 1024;
 /// Maximum number of problems reported by one validation.
 const MAX_PROBLEMS: usize = 64;
 
 /// Validates a descriptor and converts it to the core type. An empty `expected` accepts any name, for
 /// inspecting a component that has no manifest yet.
-pub(crate) fn checked(said: types::Descriptor, expected: &str) -> Result<Descriptor, String> {
-    if !expected.is_empty() && said.name != expected {
-        let name = crate::sanitize::one_line(&said.name, MAX_WORD);
+pub(crate) fn validate(reported: types::Descriptor, expected: &str) -> Result<Descriptor, String> {
+    if !expected.is_empty() && reported.name != expected {
+        let name = crate::sanitize::one_line(&reported.name, MAX_IDENTIFIER_LEN);
         return Err(format!("the component is named {name:?}, but its manifest says {expected:?}"));
     }
-    if !is_version(&said.version) {
+    if !is_version(&reported.version) {
         return Err("version must have the form 1.2.3".into());
     }
-    if said.summary.len() > MAX_TEXT {
-        return Err(format!("summary exceeds {MAX_TEXT} bytes"));
+    if reported.summary.len() > MAX_TEXT_LEN {
+        return Err(format!("summary exceeds {MAX_TEXT_LEN} bytes"));
     }
-    if said.settings.len() > MAX_SETTINGS {
-        return Err(format!("{} settings are declared; at most {MAX_SETTINGS} are allowed", said.settings.len()));
+    if reported.settings.len() > MAX_SETTINGS {
+        return Err(format!(
+            "{} settings are declared; at most {MAX_SETTINGS} are allowed",
+            reported.settings.len()
+        ));
     }
     let mut keys = BTreeSet::new();
-    for setting in &said.settings {
+    for setting in &reported.settings {
         check_setting(setting)?;
         if !keys.insert(&setting.key) {
             return Err(format!("setting '{}' is declared twice", setting.key));
         }
     }
     Ok(Descriptor {
-        name: said.name,
-        version: said.version,
-        summary: crate::sanitize::one_line(&said.summary, MAX_TEXT),
-        settings: said.settings.into_iter().map(spec).collect(),
+        name: reported.name,
+        version: reported.version,
+        summary: crate::sanitize::one_line(&reported.summary, MAX_TEXT_LEN),
+        settings: reported.settings.into_iter().map(spec).collect(),
     })
 }
 
 fn check_setting(setting: &types::Setting) -> Result<(), String> {
-    if !is_word(&setting.key) {
-        let key = crate::sanitize::one_line(&setting.key, MAX_WORD);
+    if !is_identifier(&setting.key) {
+        let key = crate::sanitize::one_line(&setting.key, MAX_IDENTIFIER_LEN);
         return Err(format!(
-            "setting {key:?}: key must be 1 to {MAX_WORD} printable ASCII characters without spaces"
+            "setting {key:?}: key must be 1 to {MAX_IDENTIFIER_LEN} printable ASCII characters without spaces"
         ));
     }
-    let wrong = |what: String| Err(format!("setting '{}': {what}", setting.key));
-    if setting.summary.len() > MAX_TEXT || setting.default.as_ref().is_some_and(|text| text.len() > MAX_TEXT)
+    let invalid = |problem: String| Err(format!("setting '{}': {problem}", setting.key));
+    if setting.summary.len() > MAX_TEXT_LEN
+        || setting.default.as_ref().is_some_and(|text| text.len() > MAX_TEXT_LEN)
     {
-        return wrong(format!("summary or default exceeds {MAX_TEXT} bytes"));
+        return invalid(format!("summary or default exceeds {MAX_TEXT_LEN} bytes"));
     }
     match &setting.kind {
         types::Kind::Integer((low, high)) if low > high => {
-            return wrong(format!("range {low} to {high} is empty"));
+            return invalid(format!("range {low} to {high} is empty"));
         }
         types::Kind::Choice(words) => {
             let distinct: BTreeSet<_> = words.iter().collect();
-            if words.is_empty() || words.len() > MAX_WORDS || distinct.len() < words.len() {
-                return wrong(format!("a choice must have 1 to {MAX_WORDS} distinct values"));
+            if words.is_empty() || words.len() > MAX_CHOICES || distinct.len() < words.len() {
+                return invalid(format!("a choice must have 1 to {MAX_CHOICES} distinct values"));
             }
-            if !words.iter().all(|word| is_word(word)) {
-                return wrong("a choice value is empty, too long or not printable".into());
+            if !words.iter().all(|word| is_identifier(word)) {
+                return invalid("a choice value is empty, too long or not printable".into());
             }
         }
-        types::Kind::Secret if setting.default.is_some() => return wrong("a secret must have no default".into()),
+        types::Kind::Secret if setting.default.is_some() => {
+            return invalid("a secret must have no default".into());
+        }
         _ => {}
     }
     check_default(setting)
@@ -82,26 +88,26 @@ fn check_default(setting: &types::Setting) -> Result<(), String> {
     let Some(default) = &setting.default else { return Ok(()) };
     let spec = spec(setting.clone());
     let key = spec.key.clone();
-    let alone = Descriptor {
+    let single = Descriptor {
         name: String::new(),
         version: String::new(),
         summary: String::new(),
         settings: vec![spec],
     };
-    match alone.problems(&[(key, default.clone())].into()).first() {
+    match single.validate(&[(key, default.clone())].into()).first() {
         Some(problem) => Err(format!("default for setting '{}' {}", problem.key, problem.message)),
         None => Ok(()),
     }
 }
 
-fn is_word(text: &str) -> bool {
-    (1..=MAX_WORD).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+fn is_identifier(text: &str) -> bool {
+    (1..=MAX_IDENTIFIER_LEN).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 fn is_version(text: &str) -> bool {
     let numbers = text.split(['-', '+']).next().unwrap_or("");
     let numbers: Vec<_> = numbers.split('.').collect();
-    text.len() <= MAX_WORD
+    text.len() <= MAX_IDENTIFIER_LEN
         && text.bytes().all(|byte| byte.is_ascii_graphic())
         && numbers.len() == 3
         && numbers.iter().all(|number| number.parse::<u32>().is_ok())
@@ -119,17 +125,17 @@ fn spec(setting: types::Setting) -> SettingSpec {
         },
         required: setting.required,
         default: setting.default,
-        summary: crate::sanitize::one_line(&setting.summary, MAX_TEXT),
+        summary: crate::sanitize::one_line(&setting.summary, MAX_TEXT_LEN),
     }
 }
 
 /// Converts the setting problems reported by a plugin to the core type.
-pub(crate) fn problems(said: Vec<types::Problem>) -> Vec<SettingProblem> {
-    let fit = |problem: types::Problem| SettingProblem {
-        key: crate::sanitize::one_line(&problem.key, MAX_WORD),
+pub(crate) fn problems(reported: Vec<types::Problem>) -> Vec<SettingError> {
+    let truncate = |problem: types::Problem| SettingError {
+        key: crate::sanitize::one_line(&problem.key, MAX_IDENTIFIER_LEN),
         message: crate::sanitize::one_line(&problem.message, 256),
     };
-    said.into_iter().take(MAX_PROBLEMS).map(fit).collect()
+    reported.into_iter().take(MAX_PROBLEMS).map(truncate).collect()
 }
 
 #[cfg(test)]
@@ -137,7 +143,7 @@ mod tests {
     use super::*;
     use types::Kind;
 
-    fn said(settings: Vec<types::Setting>) -> types::Descriptor {
+    fn descriptor(settings: Vec<types::Setting>) -> types::Descriptor {
         types::Descriptor { name: "X".into(), version: "1.2.3".into(), summary: "x".into(), settings }
     }
 
@@ -152,20 +158,20 @@ mod tests {
     }
 
     #[test]
-    fn a_truthful_description_is_taken() {
+    fn valid_descriptor_is_accepted() {
         let settings = vec![
             setting("n", Kind::Integer((1, 5)), Some("3")),
             setting("flag", Kind::Boolean, Some("true")),
             setting("mode", Kind::Choice(vec!["a".into(), "b".into()]), Some("b")),
             setting("password", Kind::Secret, None),
         ];
-        assert_eq!(checked(said(settings), "X").unwrap().settings.len(), 4);
+        assert_eq!(validate(descriptor(settings), "X").unwrap().settings.len(), 4);
     }
 
     #[test]
-    fn lies_are_found_and_named() {
+    fn invalid_settings_are_rejected_with_a_reason() {
         let choice = |words: &[&str]| Kind::Choice(words.iter().map(|w| (*w).to_owned()).collect());
-        for (lie, says) in [
+        for (invalid, expected) in [
             (vec![setting("a", Kind::Text, None), setting("a", Kind::Text, None)], "twice"),
             (vec![setting("n", Kind::Integer((5, 1)), None)], "is empty"),
             (vec![setting("n", Kind::Integer((1, 5)), Some("6"))], "default"),
@@ -179,19 +185,19 @@ mod tests {
             (vec![setting("s", Kind::Text, Some(&"x".repeat(2000)))], "bytes"),
             ((0..100).map(|n| setting(&n.to_string(), Kind::Text, None)).collect(), "at most"),
         ] {
-            let error = checked(said(lie), "X").unwrap_err();
-            assert!(error.contains(says), "{says:?} is not in: {error}");
+            let error = validate(descriptor(invalid), "X").unwrap_err();
+            assert!(error.contains(expected), "{expected:?} is not in: {error}");
         }
     }
 
     #[test]
-    fn another_name_or_no_version_is_a_lie_too() {
-        assert!(checked(said(vec![]), "Y").unwrap_err().contains("is named"));
+    fn wrong_name_or_invalid_version_is_rejected() {
+        assert!(validate(descriptor(vec![]), "Y").unwrap_err().contains("is named"));
         for version in ["", "1", "1.2", "a.b.c", "1.2.3.4", "1.2.3 x"] {
-            let lie = types::Descriptor { version: version.into(), ..said(vec![]) };
-            assert!(checked(lie, "X").is_err(), "{version:?}");
+            let invalid = types::Descriptor { version: version.into(), ..descriptor(vec![]) };
+            assert!(validate(invalid, "X").is_err(), "{version:?}");
         }
-        let fine = types::Descriptor { version: "1.2.3-rc.1+build".into(), ..said(vec![]) };
-        assert!(checked(fine, "X").is_ok());
+        let fine = types::Descriptor { version: "1.2.3-rc.1+build".into(), ..descriptor(vec![]) };
+        assert!(validate(fine, "X").is_ok());
     }
 }

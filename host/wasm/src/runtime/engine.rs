@@ -88,37 +88,37 @@ fn pool(slots: u32) -> PoolingAllocationConfig {
 }
 
 /// Thread that advances the engine's epoch while guests run. Parks when idle and exits when dropped.
-pub(crate) struct Ticker {
-    shared: Arc<Ticking>,
+pub(crate) struct EpochTicker {
+    shared: Arc<TickerState>,
     thread: Option<JoinHandle<()>>,
 }
 
 #[derive(Default)]
-struct Ticking {
+struct TickerState {
     calls: AtomicU32,
     parked: AtomicBool,
     stop: AtomicBool,
 }
 
-impl Ticker {
+impl EpochTicker {
     /// Starts the thread.
     pub(crate) fn start(engine: &Engine) -> Result<Self, HostError> {
-        let shared = Arc::new(Ticking::default());
-        let (ticking, engine) = (Arc::clone(&shared), engine.weak());
+        let shared = Arc::new(TickerState::default());
+        let (state, engine) = (Arc::clone(&shared), engine.weak());
         let thread = thread::Builder::new()
             .name("plugin-epochs".into())
-            .spawn(move || ticking.run(&engine))
+            .spawn(move || state.run(&engine))
             .map_err(HostError::Runtime)?;
         Ok(Self { shared, thread: Some(thread) })
     }
 
     /// Keeps the epoch advancing until the guard is dropped.
-    pub(crate) fn running(&self) -> Running<'_> {
+    pub(crate) fn running(&self) -> TickerGuard<'_> {
         self.shared.calls.fetch_add(1, Ordering::SeqCst);
         if self.shared.parked.load(Ordering::SeqCst) {
             self.wake();
         }
-        Running(&self.shared)
+        TickerGuard(&self.shared)
     }
 
     fn wake(&self) {
@@ -128,7 +128,7 @@ impl Ticker {
     }
 }
 
-impl Drop for Ticker {
+impl Drop for EpochTicker {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::SeqCst);
         self.wake();
@@ -138,22 +138,19 @@ impl Drop for Ticker {
 }
 
 /// Marks a call as running.
-pub(crate) struct Running<'a>(&'a Ticking);
+pub(crate) struct TickerGuard<'a>(&'a TickerState);
 
-impl Drop for Running<'_> {
+impl Drop for TickerGuard<'_> {
     fn drop(&mut self) {
         self.0.calls.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
-impl Ticking {
+impl TickerState {
     fn run(&self, engine: &EngineWeak) {
         let mut idle = 0;
         while !self.stop.load(Ordering::SeqCst) {
-            #[allow(
-                clippy::disallowed_methods,
-                reason = "the epoch thread is a dedicated timer"
-            )]
+            #[allow(clippy::disallowed_methods, reason = "the epoch thread is a dedicated timer")]
             thread::sleep(TICK);
             let Some(engine) = engine.upgrade() else { return };
             engine.increment_epoch();

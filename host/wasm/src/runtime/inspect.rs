@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 use wasmparser::{BinaryReaderError, Chunk, Parser, Payload};
 
 /// Maximum size of a component.
-pub const MAX_COMPONENT: usize = 64 << 20;
+pub const MAX_COMPONENT_BYTES: usize = 64 << 20;
 /// Major and minor version of `muster:plugin` that this host supports.
 pub(crate) const API: (u64, u64) = (0, 1);
 /// The exported interface that identifies each plugin kind, and its world.
@@ -20,7 +20,7 @@ const EXPORTS: [(&str, PluginKind, &str); 4] = [
 
 /// Static properties of a component.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Inspection {
+pub struct ComponentInfo {
     /// Plugin kind.
     #[serde(serialize_with = "world")]
     pub kind: PluginKind,
@@ -46,9 +46,9 @@ fn world<S: serde::Serializer>(kind: &PluginKind, out: S) -> Result<S::Ok, S::Er
 ///
 /// # Errors
 /// Returns [`LoadError::TooLarge`], [`LoadError::NotAComponent`] or [`LoadError::NoWorld`].
-pub fn inspect(wasm: &[u8]) -> Result<Inspection, LoadError> {
-    if wasm.len() > MAX_COMPONENT {
-        return Err(LoadError::TooLarge { size: wasm.len(), max: MAX_COMPONENT });
+pub fn inspect(wasm: &[u8]) -> Result<ComponentInfo, LoadError> {
+    if wasm.len() > MAX_COMPONENT_BYTES {
+        return Err(LoadError::TooLarge { size: wasm.len(), max: MAX_COMPONENT_BYTES });
     }
     let (imports, exports) = interfaces(wasm)?;
     let bare = |name: &str| name.split('@').next().unwrap_or(name).to_owned();
@@ -63,16 +63,17 @@ pub fn inspect(wasm: &[u8]) -> Result<Inspection, LoadError> {
     };
     let world = format!("muster:plugin/{world}@{api}");
     let sha256 = hex::encode(Sha256::digest(wasm));
-    Ok(Inspection { kind, world, api, imports, exports, size: wasm.len(), sha256 })
+    Ok(ComponentInfo { kind, world, api, imports, exports, size: wasm.len(), sha256 })
 }
 
 /// Returns the names of the imports and exports.
 fn interfaces(wasm: &[u8]) -> Result<(Vec<String>, Vec<String>), LoadError> {
     let unreadable = |text: &str| LoadError::NotAComponent(crate::sanitize::one_line(text, 512));
-    if let Some(what) = what_else(wasm) {
+    if let Some(what) = diagnose_header(wasm) {
         return Err(unreadable(what));
     }
-    let Outside { imports, exports, has_code } = outside(wasm).map_err(|error| unreadable(&error))?;
+    let ComponentInterfaces { imports, exports, has_code } =
+        parse_interfaces(wasm).map_err(|error| unreadable(&error))?;
     if has_code {
         Ok((imports, exports))
     } else {
@@ -81,16 +82,16 @@ fn interfaces(wasm: &[u8]) -> Result<(Vec<String>, Vec<String>), LoadError> {
 }
 
 #[derive(Default)]
-struct Outside {
+struct ComponentInterfaces {
     imports: Vec<String>,
     exports: Vec<String>,
     has_code: bool,
 }
 
 /// Parses only the top-level sections, which takes microseconds. The compiler validates the rest.
-fn outside(wasm: &[u8]) -> Result<Outside, String> {
+fn parse_interfaces(wasm: &[u8]) -> Result<ComponentInterfaces, String> {
     let text = |error: BinaryReaderError| error.to_string();
-    let (mut parser, mut rest, mut found) = (Parser::new(0), wasm, Outside::default());
+    let (mut parser, mut rest, mut found) = (Parser::new(0), wasm, ComponentInterfaces::default());
     loop {
         // The input is complete, so the parser cannot need more data.
         let Chunk::Parsed { consumed, payload } = parser.parse(rest, true).map_err(text)? else {
@@ -98,10 +99,10 @@ fn outside(wasm: &[u8]) -> Result<Outside, String> {
         };
         rest = &rest[consumed..];
         match payload {
-            Payload::ModuleSection { unchecked_range: within, .. }
-            | Payload::ComponentSection { unchecked_range: within, .. } => {
+            Payload::ModuleSection { unchecked_range: range, .. }
+            | Payload::ComponentSection { unchecked_range: range, .. } => {
                 found.has_code = true;
-                rest = rest.get(within.len()..).ok_or("it is truncated")?;
+                rest = rest.get(range.len()..).ok_or("it is truncated")?;
             }
             Payload::ComponentImportSection(imports) => {
                 for import in imports {
@@ -120,7 +121,7 @@ fn outside(wasm: &[u8]) -> Result<Outside, String> {
 }
 
 /// Describes the file if its header shows that it is not a component.
-fn what_else(wasm: &[u8]) -> Option<&'static str> {
+fn diagnose_header(wasm: &[u8]) -> Option<&'static str> {
     // Magic number, version, layer. Source: "Component Definitions" in the component model's Binary.md.
     match wasm {
         [0, b'a', b's', b'm', _, _, 1, 0, ..] => None,
@@ -147,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_component_is_said_to_be_none() {
+    fn non_components_are_rejected() {
         for bytes in [&b""[..], b"\x7fELF", b"\0asm", b"\0asm\x01\0\0\0", b"\0asm\x0d\0\x01\0garbage"] {
             let error = inspect(bytes).unwrap_err();
             assert!(matches!(error, LoadError::NotAComponent(_) | LoadError::NoWorld { .. }), "{error}");
@@ -155,14 +156,18 @@ mod tests {
     }
 
     #[test]
-    fn a_core_module_is_called_one() {
+    fn core_module_is_identified_in_the_error() {
         // Exports a function `check`.
         let core = b"\0asm\x01\0\0\0\x01\x05\x01\x60\0\x01\x7f\x03\x02\x01\0\x07\x09\x01\x05check\0\0\x0a\x06\x01\x04\0\x41\x01\x0b";
-        let said = |bytes: &[u8]| inspect(bytes).unwrap_err().to_string();
-        assert!(said(core).starts_with("not a WebAssembly component: it is a core module"), "{}", said(core));
-        assert!(said(core).contains("wasm32-wasip2"));
-        assert!(said(b"\n(component)").contains("text form"));
-        assert!(said(b"\0asm\x01\0").contains("is truncated"));
+        let error_of = |bytes: &[u8]| inspect(bytes).unwrap_err().to_string();
+        assert!(
+            error_of(core).starts_with("not a WebAssembly component: it is a core module"),
+            "{}",
+            error_of(core)
+        );
+        assert!(error_of(core).contains("wasm32-wasip2"));
+        assert!(error_of(b"\n(component)").contains("text form"));
+        assert!(error_of(b"\0asm\x01\0").contains("is truncated"));
     }
 
     #[test]

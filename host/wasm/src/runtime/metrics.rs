@@ -14,7 +14,7 @@ const BUCKETS: u8 = 132;
 
 /// Metrics of a plugin since it was loaded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Counters {
+pub struct PluginCounters {
     /// Completed calls, regardless of outcome.
     pub calls: u64,
     /// Failed calls, by [`PluginError::code`].
@@ -23,7 +23,7 @@ pub struct Counters {
     pub p50_us: u64,
     /// 99th percentile of the call duration in microseconds. Overestimates by at most 19 %.
     pub p99_us: u64,
-    /// Verdicts of a health check, by [`Outcome::word`].
+    /// Verdicts of a health check, by [`Outcome::as_str`].
     pub verdicts: BTreeMap<&'static str, u64>,
     /// Total CPU time in milliseconds. Sampled: a call is charged for each 1 ms tick that occurs while it
     /// runs.
@@ -37,26 +37,26 @@ const OUTCOMES: [Outcome; 5] =
     [Outcome::Passed, Outcome::Warning, Outcome::Failed, Outcome::FailedNow, Outcome::Inconclusive];
 
 /// The live counters of one plugin version.
-pub struct Meter {
+pub struct PluginMeter {
     faults: [AtomicU64; PluginError::CODES.len()],
-    times: DurationHistogram,
+    durations: DurationHistogram,
     verdicts: [AtomicU64; OUTCOMES.len()],
     cpu_ms: AtomicU64,
     memory: AtomicU64,
 }
 
-impl std::fmt::Debug for Meter {
+impl std::fmt::Debug for PluginMeter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.read().fmt(f)
+        self.snapshot().fmt(f)
     }
 }
 
-impl Default for Meter {
+impl Default for PluginMeter {
     fn default() -> Self {
         let bound = |bucket: u8| Duration::from_micros(1).mul_f64((f64::from(bucket) / 4.0).exp2());
         Self {
             faults: std::array::from_fn(|_| AtomicU64::new(0)),
-            times: DurationHistogram::new((0..BUCKETS).map(bound)),
+            durations: DurationHistogram::new((0..BUCKETS).map(bound)),
             verdicts: std::array::from_fn(|_| AtomicU64::new(0)),
             cpu_ms: AtomicU64::new(0),
             memory: AtomicU64::new(0),
@@ -64,27 +64,27 @@ impl Default for Meter {
     }
 }
 
-impl Meter {
+impl PluginMeter {
     /// Records a completed call.
-    pub fn answered(&self, took: Duration) {
-        self.times.observe(took);
+    pub fn record_call(&self, took: Duration) {
+        self.durations.observe(took);
     }
 
-    pub(crate) fn failed(&self, error: &PluginError, took: Duration) {
-        self.answered(took);
+    pub(crate) fn record_failure(&self, error: &PluginError, took: Duration) {
+        self.record_call(took);
         if let Some(at) = PluginError::CODES.iter().position(|code| *code == error.code()) {
             self.faults[at].fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn judged(&self, outcome: Outcome) {
-        if let Some(at) = OUTCOMES.iter().position(|one| *one == outcome) {
+    pub(crate) fn record_verdict(&self, outcome: Outcome) {
+        if let Some(at) = OUTCOMES.iter().position(|entry| *entry == outcome) {
             self.verdicts[at].fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Records a call's CPU time in milliseconds and its memory in bytes.
-    pub(crate) fn used(&self, cpu_ms: u64, memory: u64) {
+    pub(crate) fn record_usage(&self, cpu_ms: u64, memory: u64) {
         if cpu_ms > 0 {
             self.cpu_ms.fetch_add(cpu_ms, Ordering::Relaxed);
         }
@@ -94,13 +94,15 @@ impl Meter {
     }
 
     /// Returns the current values.
-    pub fn read(&self) -> Counters {
+    pub fn snapshot(&self) -> PluginCounters {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let verdicts = OUTCOMES.iter().zip(&self.verdicts).map(|(one, count)| (one.word(), load(count)));
+        let verdicts =
+            OUTCOMES.iter().zip(&self.verdicts).map(|(entry, count)| (entry.as_str(), load(count)));
         let faults = PluginError::CODES.iter().zip(&self.faults).map(|(code, count)| (*code, load(count)));
-        let micros = |percent| u64::try_from(self.times.percentile(percent).as_micros()).unwrap_or(u64::MAX);
-        Counters {
-            calls: self.times.count(),
+        let micros =
+            |percent| u64::try_from(self.durations.percentile(percent).as_micros()).unwrap_or(u64::MAX);
+        PluginCounters {
+            calls: self.durations.count(),
             faults: faults.filter(|(_, count)| *count > 0).collect(),
             p50_us: micros(50),
             p99_us: micros(99),
@@ -116,39 +118,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_at_most_a_fifth_above_the_truth() {
-        let meter = Meter::default();
-        (1..=10_000).for_each(|us| meter.answered(Duration::from_micros(us)));
-        let counters = meter.read();
+    fn quantiles_overestimate_by_at_most_a_fifth() {
+        let meter = PluginMeter::default();
+        (1..=10_000).for_each(|us| meter.record_call(Duration::from_micros(us)));
+        let counters = meter.snapshot();
         assert!((5000..=6000).contains(&counters.p50_us), "{counters:?}");
         assert!((9900..=11_880).contains(&counters.p99_us), "{counters:?}");
         assert_eq!(counters.calls, 10_000);
     }
 
     #[test]
-    fn the_longest_and_the_shortest_times_have_a_bucket() {
-        let meter = Meter::default();
-        meter.answered(Duration::ZERO);
-        meter.answered(Duration::from_secs(1 << 40));
-        assert_eq!(meter.read().calls, 2);
+    fn extreme_durations_are_counted() {
+        let meter = PluginMeter::default();
+        meter.record_call(Duration::ZERO);
+        meter.record_call(Duration::from_secs(1 << 40));
+        assert_eq!(meter.snapshot().calls, 2);
     }
 
     #[test]
-    fn ends_are_counted_by_their_word() {
-        let meter = Meter::default();
+    fn faults_are_counted_by_code() {
+        let meter = PluginMeter::default();
         let trap = PluginError::Trap { plugin: "x".into(), text: String::new() };
-        meter.failed(&trap, Duration::from_micros(3));
-        meter.failed(&trap, Duration::from_micros(3));
-        assert_eq!(meter.read().faults, BTreeMap::from([("plugin.trap", 2)]));
+        meter.record_failure(&trap, Duration::from_micros(3));
+        meter.record_failure(&trap, Duration::from_micros(3));
+        assert_eq!(meter.snapshot().faults, BTreeMap::from([("plugin.trap", 2)]));
     }
 
     #[test]
-    fn verdicts_cpu_and_memory_are_kept() {
-        let meter = Meter::default();
-        meter.judged(Outcome::Warning);
-        meter.used(3, 100);
-        meter.used(0, 50);
-        let counters = meter.read();
+    fn verdicts_cpu_and_memory_are_recorded() {
+        let meter = PluginMeter::default();
+        meter.record_verdict(Outcome::Warning);
+        meter.record_usage(3, 100);
+        meter.record_usage(0, 50);
+        let counters = meter.snapshot();
         assert_eq!(counters.verdicts, BTreeMap::from([("warning", 1)]));
         assert_eq!((counters.cpu_ms, counters.memory), (3, 100));
     }

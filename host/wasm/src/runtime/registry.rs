@@ -2,11 +2,11 @@
 
 use crate::error::PluginError;
 use crate::input::requests::LookupCall;
-use crate::runtime::code_cache::Cache;
-use crate::runtime::inspect::Inspection;
-use crate::runtime::metrics::Counters;
-use crate::runtime::plugin::{Core, Plugin};
-use crate::sandbox::world::{CheckWorld, FilterWorld, LookupWorld, World};
+use crate::runtime::code_cache::CodeCache;
+use crate::runtime::inspect::ComponentInfo;
+use crate::runtime::metrics::PluginCounters;
+use crate::runtime::plugin::{HostShared, LoadedPlugin};
+use crate::sandbox::world::{CheckWorld, FilterWorld, LookupWorld, PluginWorld};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use muster_core::plugin::{Descriptor, PluginKind};
 use std::{
@@ -21,57 +21,57 @@ use tokio::{
 
 /// Host state kept alive by every handle.
 pub(crate) struct HostInner {
-    pub(crate) core: Arc<Core>,
-    pub(crate) cache: Option<Cache>,
+    pub(crate) core: Arc<HostShared>,
+    pub(crate) cache: Option<CodeCache>,
     /// Permits for concurrent loads.
     pub(crate) loading: Semaphore,
-    pub(crate) checks: Registry<CheckWorld>,
-    pub(crate) lookups: Registry<LookupWorld>,
-    pub(crate) filters: Registry<FilterWorld>,
+    pub(crate) checks: PluginRegistry<CheckWorld>,
+    pub(crate) lookups: PluginRegistry<LookupWorld>,
+    pub(crate) filters: PluginRegistry<FilterWorld>,
     /// The most recent lookup call and its plugin, for testing a candidate version with the same input.
-    pub(crate) asked: ArcSwapOption<(Arc<str>, LookupCall)>,
+    pub(crate) last_lookup: ArcSwapOption<(Arc<str>, LookupCall)>,
     pub(crate) max_in_flight: usize,
     pub(crate) handle: Handle,
     pub(crate) runtime: Option<Runtime>,
 }
 
 /// Holds the active version of a plugin.
-pub(crate) struct Slot<W: World>(ArcSwap<Plugin<W>>);
+pub(crate) struct PluginSlot<W: PluginWorld>(ArcSwap<LoadedPlugin<W>>);
 
-impl<W: World> Slot<W> {
+impl<W: PluginWorld> PluginSlot<W> {
     /// Returns the active version.
-    pub(crate) fn current(&self) -> Arc<Plugin<W>> {
+    pub(crate) fn current(&self) -> Arc<LoadedPlugin<W>> {
         self.0.load_full()
     }
 }
 
 /// The version that a handle calls.
-pub(crate) enum Of<W: World> {
+pub(crate) enum VersionRef<W: PluginWorld> {
     /// Whichever is active.
-    Newest(Arc<Slot<W>>),
+    Active(Arc<PluginSlot<W>>),
     /// A fixed version.
-    This(Arc<Plugin<W>>),
+    Pinned(Arc<LoadedPlugin<W>>),
 }
 
-impl<W: World> Of<W> {
-    pub(crate) fn current(&self) -> Arc<Plugin<W>> {
+impl<W: PluginWorld> VersionRef<W> {
+    pub(crate) fn current(&self) -> Arc<LoadedPlugin<W>> {
         match self {
-            Self::Newest(slot) => slot.current(),
-            Self::This(plugin) => Arc::clone(plugin),
+            Self::Active(slot) => slot.current(),
+            Self::Pinned(plugin) => Arc::clone(plugin),
         }
     }
 }
 
-impl<W: World> Clone for Of<W> {
+impl<W: PluginWorld> Clone for VersionRef<W> {
     fn clone(&self) -> Self {
         match self {
-            Self::Newest(slot) => Self::Newest(Arc::clone(slot)),
-            Self::This(plugin) => Self::This(Arc::clone(plugin)),
+            Self::Active(slot) => Self::Active(Arc::clone(slot)),
+            Self::Pinned(plugin) => Self::Pinned(Arc::clone(plugin)),
         }
     }
 }
 
-pub(crate) type Registry<W> = RwLock<BTreeMap<String, Arc<Slot<W>>>>;
+pub(crate) type PluginRegistry<W> = RwLock<BTreeMap<String, Arc<PluginSlot<W>>>>;
 
 impl Drop for HostInner {
     fn drop(&mut self) {
@@ -111,7 +111,7 @@ pub enum PluginState {
         retry_in: Duration,
     },
     /// An operator has disabled it.
-    CalledOff,
+    Disabled,
 }
 
 /// Status of a loaded plugin.
@@ -124,58 +124,64 @@ pub struct PluginInfo {
     /// Version from its descriptor.
     pub version: String,
     /// World, imports, exports, size and digest.
-    pub inspection: Inspection,
+    pub inspection: ComponentInfo,
     /// Descriptor, including the settings schema.
     pub descriptor: Arc<Descriptor>,
     /// Whether it accepts calls.
     pub state: PluginState,
     /// Metrics since it was loaded.
-    pub counters: Counters,
+    pub counters: PluginCounters,
 }
 
-pub(crate) fn each<W: World>(registry: &Registry<W>, mut what: impl FnMut(&Arc<Plugin<W>>)) {
+pub(crate) fn for_each_plugin<W: PluginWorld>(
+    registry: &PluginRegistry<W>,
+    mut visit: impl FnMut(&Arc<LoadedPlugin<W>>),
+) {
     let slots: Vec<_> =
         registry.read().unwrap_or_else(PoisonError::into_inner).values().map(|slot| slot.current()).collect();
-    slots.iter().for_each(&mut what);
+    slots.iter().for_each(&mut visit);
 }
 
 /// Activates `plugin`. Returns the previous version, if different.
-pub(crate) fn register<W: World>(registry: &Registry<W>, plugin: Arc<Plugin<W>>) -> Option<Arc<Plugin<W>>> {
+pub(crate) fn register<W: PluginWorld>(
+    registry: &PluginRegistry<W>,
+    plugin: Arc<LoadedPlugin<W>>,
+) -> Option<Arc<LoadedPlugin<W>>> {
     let mut slots = registry.write().unwrap_or_else(PoisonError::into_inner);
-    plugin.revive();
+    plugin.reactivate();
     let Some(slot) = slots.get(&*plugin.name) else {
         let name = plugin.name.to_string();
-        slots.insert(name, Arc::new(Slot(ArcSwap::new(plugin))));
+        slots.insert(name, Arc::new(PluginSlot(ArcSwap::new(plugin))));
         return None;
     };
-    let former = slot.0.swap(Arc::clone(&plugin));
-    if Arc::ptr_eq(&former, &plugin) {
+    let previous = slot.0.swap(Arc::clone(&plugin));
+    if Arc::ptr_eq(&previous, &plugin) {
         return None;
     }
-    let left = former.retire();
+    let released = previous.retire();
     drop(slots);
     // Drop outside the lock, which every check takes.
-    drop(left);
-    Some(former)
+    drop(released);
+    Some(previous)
 }
 
-pub(crate) fn slot<W: World>(registry: &Registry<W>, name: &str) -> Option<Arc<Slot<W>>> {
+pub(crate) fn slot<W: PluginWorld>(registry: &PluginRegistry<W>, name: &str) -> Option<Arc<PluginSlot<W>>> {
     registry.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
 }
 
-pub(crate) fn names<W: World>(registry: &Registry<W>) -> Vec<String> {
+pub(crate) fn names<W: PluginWorld>(registry: &PluginRegistry<W>) -> Vec<String> {
     registry.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
 }
 
-pub(crate) fn infos<W: World>(registry: &Registry<W>) -> Vec<PluginInfo> {
+pub(crate) fn infos<W: PluginWorld>(registry: &PluginRegistry<W>) -> Vec<PluginInfo> {
     let mut all = Vec::new();
-    each(registry, |plugin| all.push(info(plugin)));
+    for_each_plugin(registry, |plugin| all.push(info(plugin)));
     all
 }
 
-pub(crate) fn info<W: World>(plugin: &Plugin<W>) -> PluginInfo {
+pub(crate) fn info<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> PluginInfo {
     let state = match plugin.quarantined() {
-        _ if plugin.is_called_off() => PluginState::CalledOff,
+        _ if plugin.is_disabled() => PluginState::Disabled,
         None => PluginState::Ready,
         Some(retry_in) => PluginState::Quarantined { retry_in },
     };
@@ -186,6 +192,6 @@ pub(crate) fn info<W: World>(plugin: &Plugin<W>) -> PluginInfo {
         inspection: plugin.inspection.clone(),
         descriptor: Arc::clone(&plugin.descriptor),
         state,
-        counters: plugin.meter.read(),
+        counters: plugin.meter.snapshot(),
     }
 }

@@ -1,48 +1,52 @@
 //! Settings validation for all plugin kinds.
 
 use crate::PluginError;
-use crate::input::sealed_secrets::{Sealed, lower};
-use crate::runtime::call::{self, Failure, Request, Validate};
-use crate::runtime::circuit_breaker::Party;
+use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
+use crate::runtime::call::{self, CallFailure, CallRequest, ValidateCall};
+use crate::runtime::circuit_breaker::PluginCaller;
 use crate::runtime::descriptor;
-use crate::runtime::plugin::Plugin;
+use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::HostInner;
-use crate::sandbox::world::World;
-use muster_core::plugin::{SettingProblem, Settings};
+use crate::sandbox::world::PluginWorld;
+use muster_core::plugin::{SettingError, Settings};
 use std::sync::Arc;
 
 /// Value that a guest sees instead of a secret.
-const SECRET: &str = "secret";
+const SECRET_PLACEHOLDER: &str = "secret";
 
 /// Validates against the schema first. Only conforming settings are passed to the plugin.
-pub(crate) async fn validate<W: World>(
+pub(crate) async fn validate<W: PluginWorld>(
     host: &HostInner,
-    plugin: Arc<Plugin<W>>,
+    plugin: Arc<LoadedPlugin<W>>,
     settings: &Settings,
-) -> Result<Vec<SettingProblem>, PluginError> {
-    let problems = plugin.descriptor.problems(settings);
+) -> Result<Vec<SettingError>, PluginError> {
+    let problems = plugin.descriptor.validate(settings);
     if !problems.is_empty() {
         return Ok(problems);
     }
     let mut settings = settings.clone();
     for key in plugin.descriptor.secrets() {
-        settings.entry(key.to_owned()).and_modify(|value| SECRET.clone_into(value));
+        settings.entry(key.to_owned()).and_modify(|value| SECRET_PLACEHOLDER.clone_into(value));
     }
     let name = Arc::clone(&plugin.name);
-    host.run(&name, async move { ask(&plugin, &settings).await }).await?
+    host.run(&name, async move { call_validate(&plugin, &settings).await }).await?
 }
 
-async fn ask<W: World>(plugin: &Plugin<W>, settings: &Settings) -> Result<Vec<SettingProblem>, PluginError> {
+async fn call_validate<W: PluginWorld>(
+    plugin: &LoadedPlugin<W>,
+    settings: &Settings,
+) -> Result<Vec<SettingError>, PluginError> {
     // Secrets are already masked.
-    let nothing = Sealed::default();
-    let export = Validate(lower(&plugin.descriptor, &nothing, settings));
-    let request = Request { party: Party::that_asks(settings), ..Request::about() };
+    let no_secrets = SealedSecrets::default();
+    let export = ValidateCall(guest_settings(&plugin.descriptor, &no_secrets, settings));
+    let request =
+        CallRequest { caller: PluginCaller::for_validation(settings), ..CallRequest::for_metadata() };
     let report = call::call(plugin, request, &export).await;
     match report.result {
-        Ok(said) => Ok(descriptor::problems(said)),
-        Err(Failure::Plugin(error)) => Err(error),
+        Ok(problems) => Ok(descriptor::problems(problems)),
+        Err(CallFailure::Plugin(error)) => Err(error),
         // There is no I/O to wait for.
-        Err(Failure::OutsideTooSlow | Failure::EndpointTooSlow) => {
+        Err(CallFailure::OutsideTooSlow | CallFailure::EndpointTooSlow) => {
             Err(PluginError::Deadline { plugin: plugin.name.to_string(), after: report.took })
         }
     }

@@ -2,7 +2,7 @@
 //! the query that follows it.
 
 use crate::input::requests::CheckCall;
-use crate::net::connection::Connection;
+use crate::net::connection::TargetConnection;
 use muster_core::plugin::{Settings, Target};
 use rustix::process::{Resource, getrlimit};
 use std::{
@@ -18,138 +18,149 @@ use tokio::time::Instant;
 
 /// Maximum age and idle time of a pooled connection. Limits how long it can go unnoticed that a target
 /// rejects new logins.
-const OLD: Duration = Duration::from_secs(60);
+const MAX_AGE: Duration = Duration::from_secs(60);
 /// Interval between sweeps for expired connections.
-const SWEEP: Duration = Duration::from_secs(5);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of pooled connections per plugin. Further ones are closed.
-const MOST: usize = 4_096;
+const MAX_POOLED: usize = 4_096;
 /// A pool may use the process's file descriptor limit divided by this.
-const SHARE: u64 = 8;
+const FD_LIMIT_DIVISOR: u64 = 8;
 /// Maximum size of the message sent before closing.
-pub(crate) const FAREWELL: usize = 256;
+pub(crate) const MAX_GOODBYE_BYTES: usize = 256;
 
 /// An idle connection between two probes.
-pub(crate) struct Kept {
+pub(crate) struct PooledConnection {
     /// `None` once taken.
-    connection: Option<Connection>,
+    connection: Option<TargetConnection>,
     /// Sent before the connection is closed.
-    farewell: Arc<[u8]>,
+    goodbye: Arc<[u8]>,
 }
 
-impl Kept {
-    pub(crate) fn new(mut connection: Connection, farewell: Arc<[u8]>) -> Self {
-        connection.kept_since.get_or_insert_with(Instant::now);
-        Self { connection: Some(connection), farewell }
+impl PooledConnection {
+    pub(crate) fn new(mut connection: TargetConnection, goodbye: Arc<[u8]>) -> Self {
+        connection.pooled_since.get_or_insert_with(Instant::now);
+        Self { connection: Some(connection), goodbye }
     }
 
     /// Takes the connection without sending the goodbye message.
-    pub(crate) fn take(mut self) -> Option<Connection> {
+    pub(crate) fn take(mut self) -> Option<TargetConnection> {
         self.connection.take()
     }
 
-    fn is_quiet(&self) -> bool {
-        self.connection.as_ref().is_some_and(Connection::is_quiet)
+    fn is_idle(&self) -> bool {
+        self.connection.as_ref().is_some_and(TargetConnection::is_idle)
     }
 
-    fn is_old(&self, now: Instant) -> bool {
-        let since = self.connection.as_ref().and_then(|connection| connection.kept_since);
-        since.is_none_or(|since| now.saturating_duration_since(since) >= OLD)
+    fn exceeds_max_age(&self, now: Instant) -> bool {
+        let since = self.connection.as_ref().and_then(|connection| connection.pooled_since);
+        since.is_none_or(|since| now.saturating_duration_since(since) >= MAX_AGE)
     }
 }
 
-impl Drop for Kept {
+impl Drop for PooledConnection {
     fn drop(&mut self) {
         if let Some(connection) = &mut self.connection {
-            connection.say(&self.farewell);
+            connection.send_goodbye(&self.goodbye);
         }
     }
 }
 
 /// A pooled connection with its target and settings.
-struct Left {
+struct PoolEntry {
     target: Arc<Target>,
     settings: Arc<Settings>,
-    kept: Kept,
-    at: Instant,
+    connection: PooledConnection,
+    pooled_at: Instant,
 }
 
-impl Left {
+impl PoolEntry {
     /// Returns whether the connection can no longer be reused.
-    fn is_over(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.at) >= OLD || !self.kept.is_quiet()
+    fn is_expired(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.pooled_at) >= MAX_AGE || !self.connection.is_idle()
     }
 }
 
 /// Pooled connections of one plugin version.
-pub(crate) struct Pool {
+pub(crate) struct ProbeConnectionPool {
     /// Entries by address.
-    all: Mutex<HashMap<SocketAddr, Vec<Left>>>,
-    swept: Mutex<Instant>,
+    entries: Mutex<HashMap<SocketAddr, Vec<PoolEntry>>>,
+    last_sweep: Mutex<Instant>,
     count: AtomicUsize,
-    most: usize,
+    capacity: usize,
 }
 
-impl Pool {
+impl ProbeConnectionPool {
     /// Creates an empty pool.
     pub(crate) fn new() -> Self {
-        let files = getrlimit(Resource::Nofile).current.map_or(u64::MAX, |files| files / SHARE);
-        let most = usize::try_from(files).map_or(MOST, |files| files.min(MOST));
-        Self { all: Mutex::default(), swept: Mutex::new(Instant::now()), count: AtomicUsize::new(0), most }
+        let files = getrlimit(Resource::Nofile).current.map_or(u64::MAX, |files| files / FD_LIMIT_DIVISOR);
+        let capacity = usize::try_from(files).map_or(MAX_POOLED, |files| files.min(MAX_POOLED));
+        Self {
+            entries: Mutex::default(),
+            last_sweep: Mutex::new(Instant::now()),
+            count: AtomicUsize::new(0),
+            capacity,
+        }
     }
 
     /// Removes and returns the pooled connection for this probe.
-    pub(crate) fn take(&self, call: &CheckCall) -> Option<Kept> {
+    pub(crate) fn take(&self, call: &CheckCall) -> Option<PooledConnection> {
         if self.count.load(Ordering::Relaxed) == 0 {
             return None;
         }
-        let mut all = self.all();
-        let here = all.get_mut(&call.reach)?;
-        let at = here.iter().position(|left| left.target == call.target && left.settings == call.settings)?;
-        let left = here.swap_remove(at);
+        let mut all = self.entries();
+        let bucket = all.get_mut(&call.address)?;
+        let at =
+            bucket.iter().position(|entry| entry.target == call.target && entry.settings == call.settings)?;
+        let entry = bucket.swap_remove(at);
         drop(all);
         self.count.fetch_sub(1, Ordering::Relaxed);
-        (!left.is_over(Instant::now())).then_some(left.kept)
+        (!entry.is_expired(Instant::now())).then_some(entry.connection)
     }
 
     /// Pools a connection for the next identical probe, unless it is too old.
-    pub(crate) fn leave(&self, call: &CheckCall, kept: Kept) {
+    pub(crate) fn put(&self, call: &CheckCall, pooled: PooledConnection) {
         let at = Instant::now();
-        if kept.is_old(at) || self.count.load(Ordering::Relaxed) >= self.most {
+        if pooled.exceeds_max_age(at) || self.count.load(Ordering::Relaxed) >= self.capacity {
             return;
         }
         let (target, settings) = (Arc::clone(&call.target), Arc::clone(&call.settings));
         self.count.fetch_add(1, Ordering::Relaxed);
-        self.all().entry(call.reach).or_default().push(Left { target, settings, kept, at });
+        self.entries().entry(call.address).or_default().push(PoolEntry {
+            target,
+            settings,
+            connection: pooled,
+            pooled_at: at,
+        });
         self.sweep(at);
     }
 
     /// Closes expired connections if a sweep is due. Probes trigger this themselves, because the host's
     /// sweeper does not see candidate versions.
     pub(crate) fn sweep(&self, now: Instant) {
-        let mut swept = self.swept.lock().unwrap_or_else(PoisonError::into_inner);
-        if now.saturating_duration_since(*swept) < SWEEP {
+        let mut last_sweep = self.last_sweep.lock().unwrap_or_else(PoisonError::into_inner);
+        if now.saturating_duration_since(*last_sweep) < SWEEP_INTERVAL {
             return;
         }
-        *swept = now;
-        drop(swept);
-        let mut over = Vec::new();
-        self.all().retain(|_, here| {
-            over.extend(here.extract_if(.., |left| left.is_over(now)));
-            !here.is_empty()
+        *last_sweep = now;
+        drop(last_sweep);
+        let mut expired = Vec::new();
+        self.entries().retain(|_, bucket| {
+            expired.extend(bucket.extract_if(.., |entry| entry.is_expired(now)));
+            !bucket.is_empty()
         });
-        self.count.fetch_sub(over.len(), Ordering::Relaxed);
+        self.count.fetch_sub(expired.len(), Ordering::Relaxed);
     }
 
     /// Empties the pool. Dropping the returned value closes the connections, which can be slow.
     #[must_use]
     pub(crate) fn clear(&self) -> impl Sized + use<> {
-        let all = std::mem::take(&mut *self.all());
+        let all = std::mem::take(&mut *self.entries());
         self.count.fetch_sub(all.values().map(Vec::len).sum(), Ordering::Relaxed);
         all
     }
 
-    fn all(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<Left>>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+    fn entries(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<PoolEntry>>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -162,13 +173,13 @@ mod tests {
     };
 
     /// Returns a check call, a connection to its target, and the server's end of that connection.
-    async fn pair() -> (CheckCall, Kept, TcpStream) {
+    async fn pair() -> (CheckCall, PooledConnection, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let reach = listener.local_addr().unwrap();
-        let (ours, theirs) = tokio::join!(TcpStream::connect(reach), listener.accept());
+        let address = listener.local_addr().unwrap();
+        let (client, server) = tokio::join!(TcpStream::connect(address), listener.accept());
         let target = Target {
             address: "db".into(),
-            port: reach.port(),
+            port: address.port(),
             namespace: "public".into(),
             group: "DEFAULT_GROUP".into(),
             service: "web".into(),
@@ -176,75 +187,75 @@ mod tests {
             metadata: Vec::new(),
         };
         let (target, settings) = (Arc::new(target), Arc::default());
-        let call = CheckCall { target, reach, settings, deadline: Duration::from_secs(1), trace: false };
-        (call, Kept::new(ours.unwrap().into(), b"bye".as_slice().into()), theirs.unwrap().0)
+        let call = CheckCall { target, address, settings, deadline: Duration::from_secs(1), trace: false };
+        (call, PooledConnection::new(client.unwrap().into(), b"bye".as_slice().into()), server.unwrap().0)
     }
 
-    async fn heard(mut stream: TcpStream) -> String {
+    async fn read_all(mut stream: TcpStream) -> String {
         let mut text = String::new();
         stream.read_to_string(&mut text).await.unwrap();
         text
     }
 
     #[tokio::test]
-    async fn it_is_for_one_check_of_the_same_target_and_settings() {
-        let pool = Pool::new();
-        let (call, kept, theirs) = pair().await;
-        pool.leave(&call, kept);
+    async fn connection_is_reused_once_for_the_same_target_and_settings() {
+        let pool = ProbeConnectionPool::new();
+        let (call, pooled, server) = pair().await;
+        pool.put(&call, pooled);
         let target = Target { namespace: "other".into(), ..Target::clone(&call.target) };
         assert!(pool.take(&CheckCall { target: target.into(), ..call.clone() }).is_none());
         let settings: Settings = [("user".into(), "other".into())].into();
         assert!(pool.take(&CheckCall { settings: settings.into(), ..call.clone() }).is_none());
         let equal = CheckCall { settings: Arc::default(), ..call };
-        let kept = pool.take(&equal).unwrap();
+        let pooled = pool.take(&equal).unwrap();
         assert!(pool.take(&equal).is_none());
-        drop(kept);
-        assert_eq!((heard(theirs).await.as_str(), pool.count.into_inner()), ("bye", 0));
+        drop(pooled);
+        assert_eq!((read_all(server).await.as_str(), pool.count.into_inner()), ("bye", 0));
     }
 
     #[tokio::test]
-    async fn it_is_closed_with_a_farewell_when_nobody_asks_for_it() {
-        let pool = Pool::new();
-        let (call, kept, theirs) = pair().await;
-        pool.leave(&call, kept);
-        pool.sweep(Instant::now() + SWEEP);
-        assert_eq!(pool.all().len(), 1);
-        pool.sweep(Instant::now() + OLD);
-        assert_eq!(heard(theirs).await, "bye");
-        assert!(pool.all().is_empty());
+    async fn unused_connection_is_closed_with_a_goodbye() {
+        let pool = ProbeConnectionPool::new();
+        let (call, pooled, server) = pair().await;
+        pool.put(&call, pooled);
+        pool.sweep(Instant::now() + SWEEP_INTERVAL);
+        assert_eq!(pool.entries().len(), 1);
+        pool.sweep(Instant::now() + MAX_AGE);
+        assert_eq!(read_all(server).await, "bye");
+        assert!(pool.entries().is_empty());
     }
 
     #[tokio::test]
-    async fn the_check_that_finds_it_old_closes_it_when_it_is_done() {
-        let pool = Pool::new();
-        let (call, mut kept, theirs) = pair().await;
-        kept.connection.as_mut().unwrap().kept_since = Instant::now().checked_sub(OLD);
-        pool.leave(&call, kept);
+    async fn expired_connection_is_closed_instead_of_pooled() {
+        let pool = ProbeConnectionPool::new();
+        let (call, mut pooled, server) = pair().await;
+        pooled.connection.as_mut().unwrap().pooled_since = Instant::now().checked_sub(MAX_AGE);
+        pool.put(&call, pooled);
         assert!(pool.take(&call).is_none());
-        assert_eq!(heard(theirs).await, "bye");
+        assert_eq!(read_all(server).await, "bye");
     }
 
     #[tokio::test]
-    async fn there_are_so_many_at_most() {
-        let pool = Pool { most: 1, ..Pool::new() };
+    async fn pool_size_is_limited() {
+        let pool = ProbeConnectionPool { capacity: 1, ..ProbeConnectionPool::new() };
         let (one, first, _theirs) = pair().await;
-        let (other, second, theirs) = pair().await;
-        pool.leave(&one, first);
-        pool.leave(&other, second);
-        assert_eq!(heard(theirs).await, "bye");
+        let (other, second, server) = pair().await;
+        pool.put(&one, first);
+        pool.put(&other, second);
+        assert_eq!(read_all(server).await, "bye");
         drop(pool.clear());
         assert_eq!(pool.count.load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test]
-    async fn one_on_which_the_target_spoke_is_given_to_nobody() {
-        let pool = Pool::new();
-        let (call, kept, mut theirs) = pair().await;
-        theirs.write_all(b"I am going").await.unwrap();
-        while kept.is_quiet() {
+    async fn connection_with_unread_data_is_not_reused() {
+        let pool = ProbeConnectionPool::new();
+        let (call, pooled, mut server) = pair().await;
+        server.write_all(b"I am going").await.unwrap();
+        while pooled.is_idle() {
             tokio::task::yield_now().await;
         }
-        pool.leave(&call, kept);
+        pool.put(&call, pooled);
         assert!(pool.take(&call).is_none());
     }
 }

@@ -1,21 +1,21 @@
 //! Store data: the guest's inert WASI context, its memory limiter and the state of the current call.
 
-use crate::clock_random::Noticed;
-use crate::input::requests::Question;
-use crate::input::sealed_secrets::Unsealed;
-use crate::net::egress::Lacking;
-use crate::policy::call_scope::{Reach, Reaching};
-use crate::policy::denial::Refusal;
-use crate::policy::manifest::Manifest;
-use crate::policy::operator_limits::Limit;
-use crate::sandbox::connection_pool::Kept;
-use crate::sandbox::probe_replay::{Learnt, Opening};
-use crate::sandbox::resource_limiter::Memory;
-use crate::sandbox::stderr::Stderr;
-use crate::sandbox::wasi::{self, SocketTarget};
+use crate::clock_random::NondeterminismFlag;
+use crate::input::requests::CheckInput;
+use crate::input::sealed_secrets::CallSecrets;
+use crate::net::egress::MissingRule;
+use crate::policy::call_scope::{CallScope, EgressContext};
+use crate::policy::denial::AccessDenial;
+use crate::policy::manifest::PluginManifest;
+use crate::policy::operator_limits::CallLimit;
+use crate::sandbox::connection_pool::PooledConnection;
+use crate::sandbox::probe_replay::{ProbeReplay, ReplayCacheUpdate};
+use crate::sandbox::resource_limiter::MemoryLimiter;
+use crate::sandbox::stderr::StderrCapture;
+use crate::sandbox::wasi::{self, SocketPolicy};
 use crate::sanitize;
-use crate::trace::json::Word;
-use crate::trace::{Pending, Sent, Tape, Turn};
+use crate::trace::json::TraceValue;
+use crate::trace::{HostCallSource, InputEncoder, PendingTraceStep, TraceTape};
 use muster_core::plugin::Settings;
 use serde_json::Value;
 use std::{collections::BTreeSet, future::poll_fn, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
@@ -26,44 +26,44 @@ use wasmtime_wasi::{WasiCtx, WasiCtxView, WasiView};
 /// Maximum number of resource handles per instance.
 const MAX_HANDLES: usize = 64;
 /// Maximum number of log lines per call.
-const LOG_LINES: u8 = 16;
+const MAX_LOG_LINES: u8 = 16;
 /// Maximum number of distinct denials logged per instance.
-const TOLD: usize = 16;
+const MAX_LOGGED_DENIALS: usize = 16;
 /// After an I/O wait at least this long, the elapsed epoch is not charged to the guest.
-const REAL_WAIT: Duration = Duration::from_millis(1);
+const MIN_CREDITED_WAIT: Duration = Duration::from_millis(1);
 
 /// The data of a store.
 pub(crate) struct GuestState {
     pub(crate) plugin: Arc<str>,
     pub(crate) table: ResourceTable,
     wasi: WasiCtx,
-    pub(crate) memory: Memory,
-    pub(crate) stderr: Stderr,
+    pub(crate) memory: MemoryLimiter,
+    pub(crate) stderr: StderrCapture,
     pub(crate) call: CallState,
     /// Policy for WASI sockets, if granted.
-    pub(crate) sockets: Option<SocketTarget>,
+    pub(crate) sockets: Option<SocketPolicy>,
     /// Hosts that it may reach besides a check's target.
-    pub(crate) reaching: Reaching,
+    pub(crate) egress: EgressContext,
     /// Denial hints already logged.
-    told: BTreeSet<String>,
+    logged_denials: BTreeSet<String>,
     /// Identifies the settings that the guest last saw.
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: SettingsStamp,
     /// Whether the guest read a clock or a random source.
-    noticed: Noticed,
+    nondeterminism: NondeterminismFlag,
 }
 
 impl GuestState {
     pub(crate) fn new(
         plugin: Arc<str>,
-        manifest: &Manifest,
-        reaching: Reaching,
-        tape: Option<&Tape>,
+        manifest: &PluginManifest,
+        egress: EgressContext,
+        tape: Option<&TraceTape>,
     ) -> Self {
         let mut table = ResourceTable::new();
         table.set_max_capacity(MAX_HANDLES);
-        let (stderr, noticed) = (Stderr::default(), Noticed::default());
-        let (wasi, sockets) = wasi::wasi(manifest, &reaching.beyond, stderr.clone(), tape, &noticed);
-        let memory = Memory::new(manifest.limits.memory);
+        let (stderr, nondeterminism) = (StderrCapture::default(), NondeterminismFlag::default());
+        let (wasi, sockets) = wasi::wasi(manifest, &egress.policy, stderr.clone(), tape, &nondeterminism);
+        let memory = MemoryLimiter::new(manifest.limits.memory);
         Self {
             plugin,
             table,
@@ -72,46 +72,47 @@ impl GuestState {
             stderr,
             call: CallState::between_calls(),
             sockets,
-            reaching,
-            told: BTreeSet::new(),
-            stamp: Stamp::default(),
-            noticed,
+            egress,
+            logged_denials: BTreeSet::new(),
+            stamp: SettingsStamp::default(),
+            nondeterminism,
         }
     }
 
     /// Installs the state of a new call.
-    pub(crate) fn begin(&mut self, call: CallState) {
+    pub(crate) fn begin_call(&mut self, call: CallState) {
         if let Some(sockets) = &self.sockets {
             // A new call has no denials yet.
-            let _ = sockets.reach(call.target(), call.connections);
+            let _ = sockets.reset(call.target(), call.connections);
         }
         self.stderr.clear();
         self.call = call;
     }
 
     /// Clears the call state and returns what the call produced.
-    pub(crate) fn end(&mut self) -> Scene {
-        let refused = self.sockets.as_ref().and_then(|sockets| sockets.reach(None, 0));
-        if let Some((address, lacking)) = refused {
-            self.refuse_place(lacking, None, address);
+    pub(crate) fn end_call(&mut self) -> FinishedCall {
+        let denied = self.sockets.as_ref().and_then(|sockets| sockets.reset(None, 0));
+        if let Some((address, missing)) = denied {
+            self.deny_host(missing, None, address);
         }
         let call = &mut self.call;
-        (call.settings, call.unsealed, call.question) = (None, None, None);
+        (call.settings, call.unsealed, call.check_input) = (None, None, None);
         (call.connections, call.traffic, call.log_lines, call.ticks) = (0, 0, 0, 0);
         call.tape = None;
         let mut trace = call.trace.take();
-        let refusal = call
-            .refusal
-            .take()
-            .map(|refusal| refusal.of_whose_limit_it_is(&self.plugin, self.reaching.narrowed));
-        if let Some(refusal) = &refusal {
+        let denial =
+            call.denial.take().map(|denial| denial.attribute_limit(&self.plugin, self.egress.capped));
+        if let Some(denial) = &denial {
             if let Some(trace) = &mut trace {
-                let detail = refusal.to_string();
+                let detail = denial.to_string();
                 trace.push(HostCall { call: "refused", detail, took: Duration::ZERO });
             }
-            let Refusal { section, file, line, .. } = refusal;
+            let AccessDenial { section, file, line, .. } = denial;
             // Log once per instance, which serves many calls. The caller reports its own hints.
-            if !section.is_empty() && self.told.len() < TOLD && self.told.insert(line.clone()) {
+            if !section.is_empty()
+                && self.logged_denials.len() < MAX_LOGGED_DENIALS
+                && self.logged_denials.insert(line.clone())
+            {
                 let plugin = &*self.plugin;
                 tracing::warn!(
                     plugin,
@@ -123,21 +124,27 @@ impl GuestState {
             }
         }
         let trace = trace.unwrap_or_default();
-        let opening = std::mem::take(&mut call.opening);
+        let replay = std::mem::take(&mut call.replay);
         // A call that depended on time or randomness is not cacheable.
-        let learnt = if self.noticed.take() { None } else { opening.learnt() };
-        let kept = call.kept.take();
-        Scene { reach: std::mem::replace(&mut call.reach, Reach::Nothing), trace, refusal, learnt, kept }
+        let cache_update = if self.nondeterminism.take() { None } else { replay.into_update() };
+        let pooled = call.pooled.take();
+        FinishedCall {
+            scope: std::mem::replace(&mut call.scope, CallScope::Nothing),
+            trace,
+            denial,
+            cache_update,
+            pooled,
+        }
     }
 
     /// Records a denied host, with the line that would allow it.
-    pub(crate) fn refuse_place(&mut self, lacking: Lacking, name: Option<&str>, address: SocketAddr) {
-        let line = self.reaching.beyond.line(lacking, name, address.ip(), address.port());
-        let refusal = match lacking {
-            Lacking::Request => Refusal::of_manifest(None, line),
-            Lacking::Grant => Refusal::of_settings(&self.plugin, line),
+    pub(crate) fn deny_host(&mut self, missing: MissingRule, name: Option<&str>, address: SocketAddr) {
+        let line = self.egress.policy.hint_line(missing, name, address.ip(), address.port());
+        let denial = match missing {
+            MissingRule::Manifest => AccessDenial::in_manifest(None, line),
+            MissingRule::Operator => AccessDenial::in_settings(&self.plugin, line),
         };
-        self.call.refusal.get_or_insert(refusal);
+        self.call.denial.get_or_insert(denial);
     }
 }
 
@@ -149,15 +156,15 @@ impl WasiView for GuestState {
 
 /// Tracks the settings that an instance was last called with.
 #[derive(Default)]
-pub(crate) struct Stamp {
+pub(crate) struct SettingsStamp {
     settings: Option<Arc<Settings>>,
     number: u32,
 }
 
-impl Stamp {
+impl SettingsStamp {
     /// Returns a number that changes whenever the settings do.
-    pub(crate) fn of(&mut self, settings: Arc<Settings>) -> u32 {
-        if !self.settings.as_ref().is_some_and(|known| Arc::ptr_eq(known, &settings)) {
+    pub(crate) fn for_settings(&mut self, settings: Arc<Settings>) -> u32 {
+        if !self.settings.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &settings)) {
             // Hold the `Arc` so that its address cannot be reused.
             *self = Self { settings: Some(settings), number: self.number.wrapping_add(1) };
         }
@@ -166,21 +173,21 @@ impl Stamp {
 }
 
 /// Data produced by a call.
-pub(crate) struct Scene {
-    pub(crate) reach: Reach,
+pub(crate) struct FinishedCall {
+    pub(crate) scope: CallScope,
     pub(crate) trace: Vec<HostCall>,
     /// The first denied access.
-    pub(crate) refusal: Option<Refusal>,
+    pub(crate) denial: Option<AccessDenial>,
     /// Update for the probe replay cache.
-    pub(crate) learnt: Option<Learnt>,
+    pub(crate) cache_update: Option<ReplayCacheUpdate>,
     /// Connection to pool for the next probe.
-    pub(crate) kept: Option<Kept>,
+    pub(crate) pooled: Option<PooledConnection>,
 }
 
 /// State of the current call.
 pub(crate) struct CallState {
-    pub(crate) reach: Reach,
-    pub(crate) ends: Instant,
+    pub(crate) scope: CallScope,
+    pub(crate) deadline: Instant,
     /// Remaining connection budget.
     pub(crate) connections: u32,
     /// Number of open connections.
@@ -193,84 +200,84 @@ pub(crate) struct CallState {
     /// Whether the call is currently waiting for I/O.
     pub(crate) waiting: bool,
     /// Whether the I/O is with an endpoint other than a check's target.
-    pub(crate) elsewhere: bool,
+    pub(crate) on_endpoint: bool,
     /// Whether the next tick elapsed during a wait and is not charged.
-    pub(crate) credit: bool,
+    pub(crate) skip_next_tick: bool,
     /// Log of host calls, if requested.
     pub(crate) trace: Option<Vec<HostCall>>,
     /// Set if the call is recorded or replayed.
-    pub(crate) tape: Option<Tape>,
+    pub(crate) tape: Option<TraceTape>,
     /// The first denied access.
-    refusal: Option<Refusal>,
+    denial: Option<AccessDenial>,
     /// Settings including secrets, for TLS.
     pub(crate) settings: Option<Arc<Settings>>,
     /// Secrets hidden from the guest.
-    pub(crate) unsealed: Option<Box<Unsealed>>,
+    pub(crate) unsealed: Option<Box<CallSecrets>>,
     /// Input of a health check.
-    pub(crate) question: Option<Question>,
+    pub(crate) check_input: Option<CheckInput>,
     /// Initial connection and traffic budgets.
-    allowed: (u32, u64),
+    limits: (u32, u64),
     /// State of the probe replay cache.
-    pub(crate) opening: Opening,
+    pub(crate) replay: ProbeReplay,
     /// The pooled connection offered to the call, and later the one that it returns.
-    pub(crate) kept: Option<Kept>,
+    pub(crate) pooled: Option<PooledConnection>,
     /// An AAAA query failed, so IPv6 addresses may be missing.
     pub(crate) lacks_ipv6: bool,
 }
 
 impl CallState {
     pub(crate) fn new(
-        manifest: &Manifest,
-        reach: Reach,
-        ends: Instant,
+        manifest: &PluginManifest,
+        scope: CallScope,
+        deadline: Instant,
         trace: bool,
-        tape: Option<Tape>,
+        tape: Option<TraceTape>,
     ) -> Self {
         Self {
-            reach,
-            ends,
+            scope,
+            deadline,
             connections: manifest.limits.connections,
             open: 0,
             traffic: manifest.limits.traffic,
-            log_lines: LOG_LINES,
+            log_lines: MAX_LOG_LINES,
             ticks: u32::try_from(manifest.cpu().as_millis()).unwrap_or(u32::MAX),
             waiting: false,
-            elsewhere: false,
-            credit: false,
+            on_endpoint: false,
+            skip_next_tick: false,
             trace: trace.then(Vec::new),
             tape,
-            refusal: None,
+            denial: None,
             settings: None,
             unsealed: None,
-            question: None,
-            allowed: (manifest.limits.connections, manifest.limits.traffic),
-            opening: Opening::None,
-            kept: None,
+            check_input: None,
+            limits: (manifest.limits.connections, manifest.limits.traffic),
+            replay: ProbeReplay::Disabled,
+            pooled: None,
             lacks_ipv6: false,
         }
     }
 
     fn between_calls() -> Self {
         Self {
-            reach: Reach::Nothing,
-            ends: Instant::now(),
+            scope: CallScope::Nothing,
+            deadline: Instant::now(),
             connections: 0,
             open: 0,
             traffic: 0,
             log_lines: 0,
             ticks: 0,
             waiting: false,
-            elsewhere: false,
-            credit: false,
+            on_endpoint: false,
+            skip_next_tick: false,
             trace: None,
             tape: None,
-            refusal: None,
+            denial: None,
             settings: None,
             unsealed: None,
-            question: None,
-            allowed: (0, 0),
-            opening: Opening::None,
-            kept: None,
+            check_input: None,
+            limits: (0, 0),
+            replay: ProbeReplay::Disabled,
+            pooled: None,
             lacks_ipv6: false,
         }
     }
@@ -279,112 +286,122 @@ impl CallState {
     ///
     /// # Errors
     /// Fails if the call differs from the trace, or the recorded call ended during it.
-    pub(crate) fn turn<T: Word>(
+    pub(crate) fn begin_host_call<T: TraceValue>(
         &self,
         call: &'static str,
-        input: impl FnOnce(&Sent<'_>) -> Value,
-    ) -> wasmtime::Result<Turn<T>> {
+        input: impl FnOnce(&InputEncoder<'_>) -> Value,
+    ) -> wasmtime::Result<HostCallSource<T>> {
         match &self.tape {
-            None => Ok(Turn::Live(Pending::unrecorded())),
-            Some(tape) => tape.turn(call, input),
+            None => Ok(HostCallSource::Live(PendingTraceStep::unrecorded())),
+            Some(tape) => tape.begin_step(call, input),
         }
     }
 
     /// Records the result of the host call started as `pending`.
-    pub(crate) fn done<T: Word>(&self, pending: &Pending, began: Instant, answer: impl FnOnce() -> T) {
+    pub(crate) fn end_host_call<T: TraceValue>(
+        &self,
+        pending: &PendingTraceStep,
+        started: Instant,
+        output: impl FnOnce() -> T,
+    ) {
         if let Some(tape) = self.tape.as_ref().filter(|_| pending.is_recorded()) {
-            tape.done(pending, &answer(), began.elapsed());
+            tape.end_step(pending, &output(), started.elapsed());
         }
     }
 
     /// Charges one connection. Returns `None` if the limit is reached.
-    pub(crate) fn take_connection(&mut self) -> Option<()> {
-        let left = self.connections.checked_sub(1);
-        if left.is_none() {
-            let more = self.allowed.0.saturating_mul(2);
-            self.refuse(Some(Limit::Connections), || format!("connections = {more}"));
+    pub(crate) fn charge_connection(&mut self) -> Option<()> {
+        let remaining = self.connections.checked_sub(1);
+        if remaining.is_none() {
+            let suggested = self.limits.0.saturating_mul(2);
+            self.deny(Some(CallLimit::Connections), || format!("connections = {suggested}"));
         }
-        self.connections = left?;
+        self.connections = remaining?;
         Some(())
     }
 
     /// Charges bytes about to be sent or received. Returns `None` if they exceed the remaining budget.
-    pub(crate) fn take_traffic(&mut self, bytes: u64) -> Option<()> {
-        let left = self.traffic.checked_sub(bytes);
-        if left.is_none() {
-            let more = self.allowed.1.saturating_mul(2).div_ceil(1 << 20);
-            self.refuse(Some(Limit::Traffic), || format!("traffic = \"{more}MiB\""));
+    pub(crate) fn charge_traffic(&mut self, bytes: u64) -> Option<()> {
+        let remaining = self.traffic.checked_sub(bytes);
+        if remaining.is_none() {
+            let suggested = self.limits.1.saturating_mul(2).div_ceil(1 << 20);
+            self.deny(Some(CallLimit::Traffic), || format!("traffic = \"{suggested}MiB\""));
         }
-        self.traffic = left?;
+        self.traffic = remaining?;
         Some(())
     }
 
     /// Records that a requested name is not in `granted`. `grant` is the manifest key.
-    pub(crate) fn refuse_name(&mut self, grant: &str, granted: Vec<String>, asked: &str) {
-        self.refuse(None, || {
-            let all = granted.into_iter().chain([sanitize::one_line(asked, 64)]);
+    pub(crate) fn deny_name(&mut self, grant: &str, granted: Vec<String>, requested: &str) {
+        self.deny(None, || {
+            let all = granted.into_iter().chain([sanitize::one_line(requested, 64)]);
             format!("{grant} = [{}]", all.map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", "))
         });
     }
 
     /// Records that a lookup requested a resource that only the plugin names, using the caller's hint if
     /// there is one.
-    pub(crate) fn refuse_withheld(&mut self) {
-        let Reach::Lookup(folder, ..) = &self.reach else { return };
-        if let Some(lacking) = &folder.lacking {
-            self.refusal.get_or_insert(Refusal::of_caller(lacking.clone()));
+    pub(crate) fn deny_withheld(&mut self) {
+        let CallScope::Lookup(folder, ..) = &self.scope else { return };
+        if let Some(hint) = &folder.denial_hint {
+            self.denial.get_or_insert(AccessDenial::from_caller(hint.clone()));
         }
     }
 
     /// Records the manifest line that would allow a denied access. Only a call's first denial is kept.
-    fn refuse(&mut self, limit: Option<Limit>, line: impl FnOnce() -> String) {
-        self.refusal.get_or_insert_with(|| Refusal::of_manifest(limit, line()));
+    fn deny(&mut self, limit: Option<CallLimit>, line: impl FnOnce() -> String) {
+        self.denial.get_or_insert_with(|| AccessDenial::in_manifest(limit, line()));
     }
 
     /// Returns the target of a health check.
     pub(crate) fn target(&self) -> Option<SocketAddr> {
-        match self.reach {
-            Reach::Target(address, _) => Some(address),
-            Reach::Nothing | Reach::Lookup(..) | Reach::Filter(_) => None,
+        match self.scope {
+            CallScope::Target(address, _) => Some(address),
+            CallScope::Nothing | CallScope::Lookup(..) | CallScope::Filter(_) => None,
         }
     }
 
     /// Returns the address or host name under which the target is registered.
     pub(crate) fn target_name(&self) -> Option<String> {
-        self.question.as_ref().map(|question| question.target.address.clone())
+        self.check_input.as_ref().map(|input| input.target.address.clone())
     }
 
     /// Awaits I/O. A timeout in here is attributed to the peer.
-    pub(crate) async fn wait<F: Future>(&mut self, outside: F) -> F::Output {
-        let mut outside = pin!(outside);
+    pub(crate) async fn wait<F: Future>(&mut self, io: F) -> F::Output {
+        let mut io = pin!(io);
         // Most I/O is ready immediately; avoid reading the clock then.
-        let mut began = None;
-        let answer = poll_fn(|context| {
-            let polled = outside.as_mut().poll(context);
+        let mut started = None;
+        let output = poll_fn(|context| {
+            let polled = io.as_mut().poll(context);
             if polled.is_pending() {
                 self.waiting = true;
-                began.get_or_insert_with(Instant::now);
+                started.get_or_insert_with(Instant::now);
             }
             polled
         })
         .await;
         self.waiting = false;
-        self.credit |= began.is_some_and(|began| began.elapsed() >= REAL_WAIT);
-        answer
+        self.skip_next_tick |= started.is_some_and(|started| started.elapsed() >= MIN_CREDITED_WAIT);
+        output
     }
 
     /// Returns the time until the call's deadline.
     pub(crate) fn remaining(&self) -> Duration {
-        self.ends.saturating_duration_since(Instant::now())
+        self.deadline.saturating_duration_since(Instant::now())
     }
 
     /// Logs a host call if tracing was requested.
-    pub(crate) fn note(&mut self, call: &'static str, began: Instant, detail: impl FnOnce() -> String) {
-        const MOST: usize = 1000;
+    pub(crate) fn log_host_call(
+        &mut self,
+        call: &'static str,
+        started: Instant,
+        detail: impl FnOnce() -> String,
+    ) {
+        const MAX_LOGGED_CALLS: usize = 1000;
         if let Some(trace) = &mut self.trace
-            && trace.len() < MOST
+            && trace.len() < MAX_LOGGED_CALLS
         {
-            trace.push(HostCall { call, detail: detail(), took: began.elapsed() });
+            trace.push(HostCall { call, detail: detail(), took: started.elapsed() });
         }
     }
 }

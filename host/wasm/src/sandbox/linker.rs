@@ -1,7 +1,7 @@
 //! Links the host functions that a manifest grants.
 
 use crate::bindings::since_v0_1_4::{candidates, dial, fetch, files, host, names, question, tls};
-use crate::policy::manifest::Manifest;
+use crate::policy::manifest::PluginManifest;
 use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
 use wasmtime::{
@@ -18,44 +18,46 @@ use wasmtime_wasi::{
 };
 
 /// WASI interfaces that every guest may import.
-const INERT: [&str; 5] = ["wasi:cli/", "wasi:io/", "wasi:clocks/", "wasi:random/", "wasi:filesystem/"];
+const INERT_INTERFACES: [&str; 5] =
+    ["wasi:cli/", "wasi:io/", "wasi:clocks/", "wasi:random/", "wasi:filesystem/"];
 
 /// Checks that `import` (such as `muster:plugin/dial@0.1.0`) is granted. The error says how to grant it.
-pub(crate) fn check(manifest: &Manifest, import: &str) -> Result<(), String> {
+pub(crate) fn check(manifest: &PluginManifest, import: &str) -> Result<(), String> {
     use PluginKind::{HealthCheck, MemberLookup, PushFilter};
-    let bare = import.split('@').next().unwrap_or(import);
+    let interface = import.split('@').next().unwrap_or(import);
     let grants = &manifest.grants;
-    let unless = |granted: bool, line: &str| {
+    let require = |granted: bool, line: &str| {
         if granted { Ok(()) } else { Err(format!("add to [grants] in the manifest: {line}")) }
     };
-    match (bare, manifest.plugin.kind) {
+    match (interface, manifest.plugin.kind) {
         ("muster:plugin/types" | "muster:plugin/host", _) | ("muster:plugin/question", HealthCheck) => Ok(()),
         ("muster:plugin/dial" | "muster:plugin/fetch" | "muster:plugin/tls", HealthCheck) => {
-            unless(grants.dial, "dial = true")
+            require(grants.dial, "dial = true")
         }
         ("muster:plugin/fetch" | "muster:plugin/tls", MemberLookup) => {
-            unless(!grants.fetch.is_empty(), "fetch = [\"the setting that holds the URL\"]")
+            require(!grants.fetch.is_empty(), "fetch = [\"the setting that holds the URL\"]")
         }
         ("muster:plugin/files", MemberLookup) => {
-            unless(!grants.files.is_empty(), "files = [\"the name of the file\"]")
+            require(!grants.files.is_empty(), "files = [\"the name of the file\"]")
         }
         ("muster:plugin/names", MemberLookup) => {
-            unless(!grants.names.is_empty(), "names = [\"the setting that holds the name\"]")
+            require(!grants.names.is_empty(), "names = [\"the setting that holds the name\"]")
         }
         ("muster:plugin/candidates", PushFilter) => Ok(()),
-        (bare, HealthCheck) if bare.starts_with("wasi:sockets/") => {
+        (interface, HealthCheck) if interface.starts_with("wasi:sockets/") => {
             if grants.wasi_sockets {
                 return Ok(());
             }
-            Err("for TCP, add to [grants] in the manifest: wasi-sockets = true; UDP cannot be granted".to_owned())
+            Err("for TCP, add to [grants] in the manifest: wasi-sockets = true; UDP cannot be granted"
+                .to_owned())
         }
-        (bare, _) if INERT.iter().any(|prefix| bare.starts_with(prefix)) => Ok(()),
+        (interface, _) if INERT_INTERFACES.iter().any(|prefix| interface.starts_with(prefix)) => Ok(()),
         (_, kind) => Err(format!("it cannot be granted to a {}", kind.world())),
     }
 }
 
 /// Builds a linker with exactly the interfaces that the manifest grants.
-pub(crate) fn linker(engine: &Engine, manifest: &Manifest) -> wasmtime::Result<Linker<GuestState>> {
+pub(crate) fn linker(engine: &Engine, manifest: &PluginManifest) -> wasmtime::Result<Linker<GuestState>> {
     let mut linker = Linker::new(engine);
     inert_wasi(&mut linker)?;
     host::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
@@ -140,12 +142,12 @@ fn sockets(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
 mod tests {
     use super::*;
 
-    fn manifest(kind: PluginKind) -> Manifest {
-        Manifest::bundled("x", kind)
+    fn manifest(kind: PluginKind) -> PluginManifest {
+        PluginManifest::bundled("x", kind)
     }
 
     #[test]
-    fn an_import_too_many_is_answered_with_the_line_that_allows_it() {
+    fn ungranted_import_reports_the_manifest_line_to_add() {
         let mut check_only = manifest(PluginKind::HealthCheck);
         check_only.grants.dial = false;
         let hint = check(&check_only, "muster:plugin/dial@0.1.0").unwrap_err();

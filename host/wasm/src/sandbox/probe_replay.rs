@@ -12,9 +12,9 @@
 
 use crate::bindings::since_v0_1_4::dial::{self, DialError};
 use crate::bindings::since_v0_1_4::fetch::{self, Request, Response};
-use crate::net::connection::Connection;
-use crate::net::tls::Wishes;
-use crate::sandbox::connection_pool::Kept;
+use crate::net::connection::TargetConnection;
+use crate::net::tls::GuestTlsOptions;
+use crate::sandbox::connection_pool::PooledConnection;
 use muster_core::plugin::{Settings, Verdict};
 use std::{
     collections::{HashMap, VecDeque},
@@ -25,20 +25,20 @@ use std::{
 };
 
 /// Maximum number of entries per plugin. When it is reached, the cache is cleared.
-const MOST: usize = 1_024;
+const MAX_ENTRIES: usize = 1_024;
 /// Maximum number of bytes that a prefix sends. The guest sends the rest itself.
-const MOST_SENT: usize = 4 << 10;
+const MAX_PREFIX_SEND_BYTES: usize = 4 << 10;
 /// Maximum number of verdicts per prefix. The oldest is evicted first.
-const MOST_JUDGED: usize = 8;
+const MAX_CACHED_VERDICTS: usize = 8;
 /// Maximum size of a response whose verdict is cached, and of the verdict's strings.
-const MOST_SAID: usize = 1 << 10;
+const MAX_CACHED_RESPONSE_BYTES: usize = 1 << 10;
 
 /// Result of an HTTP request, with or without TLS.
-pub(crate) type Answer = Result<Response, fetch::SecureError>;
+pub(crate) type FetchResult = Result<Response, fetch::SecureError>;
 
 /// The parts of an HTTP response to return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum ResponseDetail {
     /// The whole response, up to the size limit.
     All,
     /// Only the status code.
@@ -47,7 +47,7 @@ pub(crate) enum Wanted {
 
 /// A host call in a prefix, with its arguments. May contain a secret, so it implements `Debug` only in tests.
 #[cfg_attr(test, derive(Debug))]
-pub(crate) enum Move {
+pub(crate) enum PrefixCall {
     /// `dial.connect`
     Connect(Option<u32>),
     /// `dial.write`
@@ -55,25 +55,25 @@ pub(crate) enum Move {
     /// `dial.read`
     Read(u32),
     /// `dial.secure`
-    Secure(Arc<Wishes>),
+    Secure(Arc<GuestTlsOptions>),
     /// A `fetch` function called on the target; over TLS if options are given.
-    Fetch(Box<Request>, Wanted, Option<Arc<Wishes>>),
+    Fetch(Box<Request>, ResponseDetail, Option<Arc<GuestTlsOptions>>),
 }
 
 /// Result of a prefix call.
-pub(crate) enum Reply {
+pub(crate) enum PrefixReply {
     /// The connection is stored separately from the replies.
     Connected(Result<(), DialError>),
     Written(Result<(), DialError>),
     Read(Result<Vec<u8>, DialError>),
     Secured(Result<Option<String>, dial::SecureError>),
-    Fetched(Box<Answer>),
+    Fetched(Box<FetchResult>),
 }
 
 /// The target's response to a successful prefix.
 #[derive(Clone, Default, PartialEq, Eq)]
 #[cfg_attr(test, derive(Debug))]
-pub(crate) struct Said {
+pub(crate) struct TargetResponse {
     read: Vec<u8>,
     protocol: Option<String>,
     status: Option<u16>,
@@ -82,129 +82,143 @@ pub(crate) struct Said {
 /// The initial host calls of a probe.
 #[derive(Default)]
 #[cfg_attr(test, derive(Debug))]
-pub(crate) struct Beginning {
+pub(crate) struct ProbePrefix {
     /// Whether the calls use a pooled connection, which the guest requests first.
-    on_kept: bool,
-    moves: Vec<Move>,
+    on_pooled: bool,
+    calls: Vec<PrefixCall>,
 }
 
 /// A prefix and the verdicts cached for its responses.
-pub(crate) struct Known {
-    beginning: Beginning,
-    judged: Mutex<VecDeque<(Said, Judged)>>,
+pub(crate) struct ReplayEntry {
+    prefix: ProbePrefix,
+    verdicts: Mutex<VecDeque<(TargetResponse, CachedVerdict)>>,
 }
 
 #[derive(Clone)]
-struct Judged {
+struct CachedVerdict {
     verdict: Verdict,
     /// The goodbye message, if the guest pooled the connection.
-    keeps: Option<Arc<[u8]>>,
+    goodbye: Option<Arc<[u8]>>,
 }
 
 /// Replay cache state of the current call.
 #[derive(Default)]
-pub(crate) enum Opening {
+pub(crate) enum ProbeReplay {
     /// The cache is not used.
     #[default]
-    None,
+    Disabled,
     /// The prefix is being recorded.
-    Heard(Heard),
+    Recording(PrefixRecorder),
     /// A cached prefix is waiting for the host to execute it.
-    Known(Arc<Known>),
+    Cached(Arc<ReplayEntry>),
     /// The host has executed the prefix.
-    Made(Made),
+    Executed(ExecutedPrefix),
 }
 
 /// Records a guest's host calls up to the target's first response.
 #[derive(Default)]
-pub(crate) struct Heard {
-    beginning: Beginning,
+pub(crate) struct PrefixRecorder {
+    prefix: ProbePrefix,
     sent: usize,
-    is_over: bool,
+    is_complete: bool,
 }
 
 /// A prefix executed by the host, with the replies that the guest has yet to consume.
-pub(crate) struct Made {
-    known: Arc<Known>,
+pub(crate) struct ExecutedPrefix {
+    entry: Arc<ReplayEntry>,
     /// Number of calls that the guest has repeated.
-    followed: usize,
-    replies: VecDeque<Reply>,
+    consumed: usize,
+    replies: VecDeque<PrefixReply>,
     /// Held until the guest requests it.
-    connection: Option<Connection>,
+    connection: Option<TargetConnection>,
     /// Cache key of the verdict. `None` once the verdict depends on anything else.
-    said: Option<Said>,
-    keeps: Option<Arc<[u8]>>,
+    response: Option<TargetResponse>,
+    goodbye: Option<Arc<[u8]>>,
 }
 
 /// Data that a finished call adds to the cache.
-pub(crate) enum Learnt {
+pub(crate) enum ReplayCacheUpdate {
     /// A recorded prefix.
-    Opening(Beginning),
+    Prefix(ProbePrefix),
     /// The response behind the call's verdict, and the goodbye message if it pooled its connection.
-    Answer(Arc<Known>, Said, Option<Arc<[u8]>>),
+    Verdict(Arc<ReplayEntry>, TargetResponse, Option<Arc<[u8]>>),
 }
 
 /// The guest made a different host call than the cached prefix.
 #[derive(Debug, thiserror::Error)]
 #[error("the probe deviated from the cached prefix")]
-pub(crate) struct Otherwise;
+pub(crate) struct PrefixMismatch;
 
-impl Opening {
+impl ProbeReplay {
     /// Creates the state after the host has executed one prefix call per reply.
-    pub(crate) fn made(known: Arc<Known>, replies: VecDeque<Reply>, connection: Option<Connection>) -> Self {
-        let said = said(&known.beginning.moves, &replies);
-        Self::Made(Made { known, followed: 0, replies, connection, said, keeps: None })
+    pub(crate) fn executed(
+        entry: Arc<ReplayEntry>,
+        replies: VecDeque<PrefixReply>,
+        connection: Option<TargetConnection>,
+    ) -> Self {
+        let said = target_response(&entry.prefix.calls, &replies);
+        Self::Executed(ExecutedPrefix {
+            entry,
+            consumed: 0,
+            replies,
+            connection,
+            response: said,
+            goodbye: None,
+        })
     }
 
     /// Returns the reply to the guest's next call if the host has already executed it.
     ///
     /// # Errors
     /// Returns [`PrefixMismatch`] if the host executed a different call.
-    pub(crate) fn reply(&mut self, is_it: impl FnOnce(&Move) -> bool) -> Result<Option<Reply>, Otherwise> {
-        let Self::Made(made) = self else { return Ok(None) };
-        let Some(reply) = made.replies.pop_front() else {
-            made.said = None;
+    pub(crate) fn next_reply(
+        &mut self,
+        is_match: impl FnOnce(&PrefixCall) -> bool,
+    ) -> Result<Option<PrefixReply>, PrefixMismatch> {
+        let Self::Executed(executed) = self else { return Ok(None) };
+        let Some(reply) = executed.replies.pop_front() else {
+            executed.response = None;
             return Ok(None);
         };
-        if !made.known.beginning.moves.get(made.followed).is_some_and(is_it) {
-            return Err(Otherwise);
+        if !executed.entry.prefix.calls.get(executed.consumed).is_some_and(is_match) {
+            return Err(PrefixMismatch);
         }
-        made.followed += 1;
+        executed.consumed += 1;
         Ok(Some(reply))
     }
 
     /// Returns whether the next call may belong to a prefix being recorded.
-    pub(crate) const fn listens(&self) -> bool {
-        matches!(self, Self::Heard(heard) if !heard.is_over)
+    pub(crate) const fn is_recording(&self) -> bool {
+        matches!(self, Self::Recording(recorder) if !recorder.is_complete)
     }
 
     /// Records a host call made by the guest.
-    pub(crate) fn hear(&mut self, made: impl FnOnce() -> Move, went_well: bool) {
-        if let Self::Heard(heard) = self
-            && !heard.is_over
+    pub(crate) fn record(&mut self, call: impl FnOnce() -> PrefixCall, succeeded: bool) {
+        if let Self::Recording(recorder) = self
+            && !recorder.is_complete
         {
-            heard.hear(made(), went_well);
+            recorder.record(call(), succeeded);
         }
     }
 
     /// Excludes all further calls from the prefix.
-    pub(crate) fn end(&mut self) {
-        if let Self::Heard(heard) = self {
-            heard.is_over = true;
+    pub(crate) fn stop_recording(&mut self) {
+        if let Self::Recording(recorder) = self {
+            recorder.is_complete = true;
         }
     }
 
     /// Marks the verdict as depending on more than the target's response, or the probe as having side
     /// effects.
-    pub(crate) fn is_not_for_others(&mut self) {
-        if let Self::Made(made) = self {
-            made.said = None;
+    pub(crate) fn mark_uncacheable(&mut self) {
+        if let Self::Executed(executed) = self {
+            executed.response = None;
         }
     }
 
     /// Takes the connection that the host opened for the guest.
-    pub(crate) fn connection(&mut self) -> Option<Connection> {
-        if let Self::Made(made) = self { made.connection.take() } else { None }
+    pub(crate) fn take_connection(&mut self) -> Option<TargetConnection> {
+        if let Self::Executed(executed) = self { executed.connection.take() } else { None }
     }
 
     /// Returns the pooled connection to the guest: `pooled`, unless the host has already used it for the
@@ -212,195 +226,215 @@ impl Opening {
     ///
     /// # Errors
     /// Returns [`PrefixMismatch`] if the host should have used it and did not.
-    pub(crate) fn kept(&mut self, kept: &mut Option<Kept>) -> Result<Option<Connection>, Otherwise> {
-        if let Self::Made(made) = self
-            && made.known.beginning.on_kept
-            && made.followed == 0
+    pub(crate) fn take_pooled(
+        &mut self,
+        pooled: &mut Option<PooledConnection>,
+    ) -> Result<Option<TargetConnection>, PrefixMismatch> {
+        if let Self::Executed(executed) = self
+            && executed.entry.prefix.on_pooled
+            && executed.consumed == 0
         {
-            return Ok(made.connection.take());
+            return Ok(executed.connection.take());
         }
-        let Some(connection) = kept.take().and_then(Kept::take) else { return Ok(None) };
+        let Some(connection) = pooled.take().and_then(PooledConnection::take) else { return Ok(None) };
         match self {
-            Self::Heard(heard) if heard.beginning.moves.is_empty() => heard.beginning.on_kept = true,
-            Self::Made(made) if !made.replies.is_empty() => return Err(Otherwise),
+            Self::Recording(recorder) if recorder.prefix.calls.is_empty() => recorder.prefix.on_pooled = true,
+            Self::Executed(executed) if !executed.replies.is_empty() => return Err(PrefixMismatch),
             _ => {
-                self.end();
-                self.is_not_for_others();
+                self.stop_recording();
+                self.mark_uncacheable();
             }
         }
         Ok(Some(connection))
     }
 
     /// Records that the guest pooled its connection.
-    pub(crate) fn keeps(&mut self, farewell: &Arc<[u8]>) {
-        if let Self::Made(made) = self {
-            made.keeps = Some(Arc::clone(farewell));
+    pub(crate) fn record_keep(&mut self, goodbye: &Arc<[u8]>) {
+        if let Self::Executed(executed) = self {
+            executed.goodbye = Some(Arc::clone(goodbye));
         }
     }
 
     /// Returns the verdict cached for this response, and the connection to pool if that probe pooled its own.
-    pub(crate) fn judged(&mut self) -> Option<(Verdict, Option<Kept>)> {
-        let Self::Made(Made { known, said: Some(said), connection, .. }) = self else { return None };
-        let judged = known.judged();
-        let (_, Judged { verdict, keeps }) = judged.iter().find(|(known, _)| known == said)?;
-        let kept = keeps.clone().and_then(|farewell| Some(Kept::new(connection.take()?, farewell)));
-        Some((verdict.clone(), kept))
+    pub(crate) fn cached_verdict(&mut self) -> Option<(Verdict, Option<PooledConnection>)> {
+        let Self::Executed(ExecutedPrefix { entry, response: Some(target_response), connection, .. }) = self
+        else {
+            return None;
+        };
+        let verdicts = entry.verdicts();
+        let (_, CachedVerdict { verdict, goodbye }) =
+            verdicts.iter().find(|(entry, _)| entry == target_response)?;
+        let pooled =
+            goodbye.clone().and_then(|goodbye| Some(PooledConnection::new(connection.take()?, goodbye)));
+        Some((verdict.clone(), pooled))
     }
 
     /// Returns the data to add to the cache.
-    pub(crate) fn learnt(self) -> Option<Learnt> {
+    pub(crate) fn into_update(self) -> Option<ReplayCacheUpdate> {
         match self {
-            Self::Heard(heard) if !heard.beginning.moves.is_empty() => Some(Learnt::Opening(heard.beginning)),
-            Self::Made(Made { known, said: Some(said), keeps, .. }) => {
-                Some(Learnt::Answer(known, said, keeps))
+            Self::Recording(recorder) if !recorder.prefix.calls.is_empty() => {
+                Some(ReplayCacheUpdate::Prefix(recorder.prefix))
+            }
+            Self::Executed(ExecutedPrefix { entry, response: Some(target_response), goodbye, .. }) => {
+                Some(ReplayCacheUpdate::Verdict(entry, target_response, goodbye))
             }
             _ => None,
         }
     }
 }
 
-impl Heard {
-    fn hear(&mut self, made: Move, went_well: bool) {
-        let Beginning { on_kept, moves } = &mut self.beginning;
-        let (is_first, is_connected) = (moves.is_empty(), *on_kept || !moves.is_empty());
-        let belongs = match &made {
-            Move::Connect(_) | Move::Fetch(..) => is_first && !is_connected,
-            Move::Write(bytes) => {
+impl PrefixRecorder {
+    fn record(&mut self, call: PrefixCall, succeeded: bool) {
+        let ProbePrefix { on_pooled, calls } = &mut self.prefix;
+        let (is_first, is_connected) = (calls.is_empty(), *on_pooled || !calls.is_empty());
+        let belongs = match &call {
+            PrefixCall::Connect(_) | PrefixCall::Fetch(..) => is_first && !is_connected,
+            PrefixCall::Write(bytes) => {
                 self.sent += bytes.len();
-                is_connected && self.sent <= MOST_SENT
+                is_connected && self.sent <= MAX_PREFIX_SEND_BYTES
             }
-            Move::Read(_) | Move::Secure(_) => is_connected,
+            PrefixCall::Read(_) | PrefixCall::Secure(_) => is_connected,
         };
         // The prefix ends with the first response, and never includes a second connection.
-        self.is_over = !belongs || matches!(made, Move::Read(_) | Move::Fetch(..));
-        if !went_well {
+        self.is_complete = !belongs || matches!(call, PrefixCall::Read(_) | PrefixCall::Fetch(..));
+        if !succeeded {
             // Record nothing from an unavailable target.
-            moves.clear();
-            self.is_over = true;
+            calls.clear();
+            self.is_complete = true;
         } else if belongs {
-            moves.push(made);
+            calls.push(call);
         }
     }
 }
 
-impl Reply {
+impl PrefixReply {
     pub(crate) fn has_failed(&self) -> bool {
         match self {
-            Self::Connected(answer) => answer.is_err(),
-            Self::Written(answer) => answer.is_err(),
-            Self::Read(answer) => answer.is_err(),
-            Self::Secured(answer) => answer.is_err(),
-            Self::Fetched(answer) => answer.is_err(),
+            Self::Connected(result) => result.is_err(),
+            Self::Written(result) => result.is_err(),
+            Self::Read(result) => result.is_err(),
+            Self::Secured(result) => result.is_err(),
+            Self::Fetched(result) => result.is_err(),
         }
     }
 }
 
 /// Returns the target's response if it is cacheable. Failures and long responses are not. For HTTP only the
 /// status is, because headers keep changing.
-fn said(moves: &[Move], replies: &VecDeque<Reply>) -> Option<Said> {
-    let mut said = Said::default();
-    for (one, reply) in moves.iter().zip(replies) {
-        match (one, reply) {
-            (_, Reply::Connected(Ok(())) | Reply::Written(Ok(()))) => {}
-            (_, Reply::Read(Ok(bytes))) if bytes.len() <= MOST_SAID => said.read.clone_from(bytes),
-            (_, Reply::Secured(Ok(protocol))) => said.protocol.clone_from(protocol),
-            (Move::Fetch(_, Wanted::Status, _), Reply::Fetched(answer)) => {
-                said.status = Some(answer.as_ref().as_ref().ok()?.status);
+fn target_response(calls: &[PrefixCall], replies: &VecDeque<PrefixReply>) -> Option<TargetResponse> {
+    let mut target_response = TargetResponse::default();
+    for (call, reply) in calls.iter().zip(replies) {
+        match (call, reply) {
+            (_, PrefixReply::Connected(Ok(())) | PrefixReply::Written(Ok(()))) => {}
+            (_, PrefixReply::Read(Ok(bytes))) if bytes.len() <= MAX_CACHED_RESPONSE_BYTES => {
+                target_response.read.clone_from(bytes)
+            }
+            (_, PrefixReply::Secured(Ok(protocol))) => target_response.protocol.clone_from(protocol),
+            (PrefixCall::Fetch(_, ResponseDetail::Status, _), PrefixReply::Fetched(result)) => {
+                target_response.status = Some(result.as_ref().as_ref().ok()?.status);
             }
             _ => return None,
         }
     }
-    Some(said)
+    Some(target_response)
 }
 
-pub(crate) fn is_same(one: &Request, other: &Request) -> bool {
+pub(crate) fn is_same_request(one: &Request, other: &Request) -> bool {
     let Request { method, path, headers, body, timeout_ms } = one;
     (method, path, headers, body, timeout_ms)
         == (&other.method, &other.path, &other.headers, &other.body, &other.timeout_ms)
 }
 
-impl Known {
+impl ReplayEntry {
     /// Returns whether the prefix uses a pooled connection, and its calls.
-    pub(crate) fn beginning(&self) -> (bool, &[Move]) {
-        (self.beginning.on_kept, &self.beginning.moves)
+    pub(crate) fn prefix(&self) -> (bool, &[PrefixCall]) {
+        (self.prefix.on_pooled, &self.prefix.calls)
     }
 
-    fn judged(&self) -> MutexGuard<'_, VecDeque<(Said, Judged)>> {
-        self.judged.lock().unwrap_or_else(PoisonError::into_inner)
+    fn verdicts(&self) -> MutexGuard<'_, VecDeque<(TargetResponse, CachedVerdict)>> {
+        self.verdicts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Cached prefixes and verdicts of one plugin version, keyed by settings.
-pub(crate) struct Openings {
-    known: Mutex<HashMap<Arc<Settings>, Both>>,
+pub(crate) struct ProbeReplayCache {
+    entries: Mutex<HashMap<Arc<Settings>, ReplayEntryPair>>,
     /// Whether the plugin is declared pure and has never deviated.
     is_pure: AtomicBool,
 }
 
 /// Entries for probes without and with a pooled connection.
-type Both = [Option<Arc<Known>>; 2];
+type ReplayEntryPair = [Option<Arc<ReplayEntry>>; 2];
 
-impl Openings {
+impl ProbeReplayCache {
     /// Creates an empty cache.
     pub(crate) fn new(is_pure: bool) -> Self {
-        Self { known: Mutex::default(), is_pure: is_pure.into() }
+        Self { entries: Mutex::default(), is_pure: is_pure.into() }
     }
 
     /// Returns the initial replay state for a call with these settings.
-    pub(crate) fn of(&self, settings: &Arc<Settings>, has_kept: bool) -> Opening {
+    pub(crate) fn lookup(&self, settings: &Arc<Settings>, has_pooled: bool) -> ProbeReplay {
         if !self.is_pure.load(Ordering::Relaxed) {
-            return Opening::None;
+            return ProbeReplay::Disabled;
         }
-        match self.known().get(settings).and_then(|both| both[usize::from(has_kept)].as_ref()) {
-            Some(known) => Opening::Known(Arc::clone(known)),
-            None => Opening::Heard(Heard::default()),
+        match self.entries().get(settings).and_then(|pair| pair[usize::from(has_pooled)].as_ref()) {
+            Some(entry) => ProbeReplay::Cached(Arc::clone(entry)),
+            None => ProbeReplay::Recording(PrefixRecorder::default()),
         }
     }
 
     /// Adds the data from a call that ended with `verdict`.
-    pub(crate) fn learn(&self, settings: &Arc<Settings>, has_kept: bool, learnt: Learnt, verdict: &Verdict) {
-        match learnt {
-            Learnt::Opening(beginning) => {
-                let mut all = self.known();
-                if all.len() >= MOST && !all.contains_key(settings) {
+    pub(crate) fn update(
+        &self,
+        settings: &Arc<Settings>,
+        has_pooled: bool,
+        update: ReplayCacheUpdate,
+        verdict: &Verdict,
+    ) {
+        match update {
+            ReplayCacheUpdate::Prefix(prefix) => {
+                let mut all = self.entries();
+                if all.len() >= MAX_ENTRIES && !all.contains_key(settings) {
                     all.clear();
                 }
-                let both = all.entry(Arc::clone(settings)).or_default();
-                let new = || Arc::new(Known { beginning, judged: Mutex::default() });
-                both[usize::from(has_kept)].get_or_insert_with(new);
+                let pair = all.entry(Arc::clone(settings)).or_default();
+                let new = || Arc::new(ReplayEntry { prefix, verdicts: Mutex::default() });
+                pair[usize::from(has_pooled)].get_or_insert_with(new);
             }
-            Learnt::Answer(known, said, keeps) => {
-                let mut judged = known.judged();
+            ReplayCacheUpdate::Verdict(entry, target_response, goodbye) => {
+                let mut verdicts = entry.verdicts();
                 // A concurrent probe may have added the same response.
-                if length(verdict) > MOST_SAID || judged.iter().any(|(known, _)| *known == said) {
+                if text_len(verdict) > MAX_CACHED_RESPONSE_BYTES
+                    || verdicts.iter().any(|(entry, _)| *entry == target_response)
+                {
                     return;
                 }
-                if judged.len() >= MOST_JUDGED {
-                    judged.pop_front();
+                if verdicts.len() >= MAX_CACHED_VERDICTS {
+                    verdicts.pop_front();
                 }
-                judged.push_back((said, Judged { verdict: verdict.clone(), keeps }));
+                verdicts.push_back((target_response, CachedVerdict { verdict: verdict.clone(), goodbye }));
             }
         }
     }
 
     /// Clears the cache, because the plugin is quarantined and must prove that it works, or is retired.
-    pub(crate) fn forget(&self) {
-        self.known().clear();
+    pub(crate) fn clear(&self) {
+        self.entries().clear();
     }
 
     /// Disables the cache after a mismatch. Returns whether it was enabled.
-    pub(crate) fn give_up(&self) -> bool {
-        self.forget();
+    pub(crate) fn disable(&self) -> bool {
+        self.clear();
         self.is_pure.swap(false, Ordering::Relaxed)
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<Arc<Settings>, Both>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn entries(&self) -> MutexGuard<'_, HashMap<Arc<Settings>, ReplayEntryPair>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Returns the total length of the verdict's strings, in bytes.
-fn length(verdict: &Verdict) -> usize {
+fn text_len(verdict: &Verdict) -> usize {
     let facts = verdict.facts.iter().map(|(key, value)| key.len() + value.len());
     verdict.code.len() + verdict.message.len() + facts.sum::<usize>()
 }

@@ -2,18 +2,18 @@
 
 use wasmtime::ResourceLimiter;
 
-const TABLE_ELEMENTS: usize = 20_000;
+const MAX_TABLE_ELEMENTS: usize = 20_000;
 /// Maximum number each of core instances, tables and memories per component. A Python guest has about 30
 /// instances.
-const PARTS: usize = 64;
+const MAX_CORE_ITEMS: usize = 64;
 
 /// Limits the total linear memory of an instance.
-pub(crate) struct Memory {
+pub(crate) struct MemoryLimiter {
     cap: u64,
     used: u64,
 }
 
-impl Memory {
+impl MemoryLimiter {
     pub(crate) fn new(cap: u64) -> Self {
         Self { cap, used: 0 }
     }
@@ -24,12 +24,12 @@ impl Memory {
     }
 
     /// Returns whether the instance uses so much memory that it should be discarded.
-    pub(crate) fn is_swollen(&self) -> bool {
+    pub(crate) fn is_over_half_full(&self) -> bool {
         self.used > self.cap / 2
     }
 }
 
-impl ResourceLimiter for Memory {
+impl ResourceLimiter for MemoryLimiter {
     fn memory_growing(
         &mut self,
         current: usize,
@@ -50,18 +50,18 @@ impl ResourceLimiter for Memory {
         desired: usize,
         _maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        Ok(desired <= TABLE_ELEMENTS)
+        Ok(desired <= MAX_TABLE_ELEMENTS)
     }
 
     fn instances(&self) -> usize {
-        PARTS
+        MAX_CORE_ITEMS
     }
 
     fn tables(&self) -> usize {
-        PARTS
+        MAX_CORE_ITEMS
     }
 
     fn memories(&self) -> usize {
-        PARTS
+        MAX_CORE_ITEMS
     }
 }

@@ -14,39 +14,40 @@ use wasmtime_wasi::{
 };
 
 /// Maximum number of bytes captured per call. The rest is dropped.
-const KEPT: usize = 4096;
+const MAX_CAPTURED_BYTES: usize = 4096;
 /// Number of bytes shown from each end of long output: a panic starts with the cause, a traceback ends with
 /// it.
-const ENDS: usize = 200;
+const EXCERPT_BYTES: usize = 200;
 
 /// Buffer shared by the streams of one instance.
 #[derive(Clone, Default)]
-pub(crate) struct Stderr(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct StderrCapture(Arc<Mutex<Vec<u8>>>);
 
-impl Stderr {
+impl StderrCapture {
     pub(crate) fn clear(&self) {
         self.lock().clear();
     }
 
     /// Returns all captured output.
-    pub(crate) fn whole(&self) -> String {
+    pub(crate) fn contents(&self) -> String {
         String::from_utf8_lossy(&self.lock()).into_owned()
     }
 
     /// Returns the output on one line, shortened if long.
-    pub(crate) fn text(&self) -> String {
-        let text = crate::sanitize::one_line(&self.whole(), KEPT);
-        if text.len() <= 2 * ENDS {
+    pub(crate) fn summary(&self) -> String {
+        let text = crate::sanitize::one_line(&self.contents(), MAX_CAPTURED_BYTES);
+        if text.len() <= 2 * EXCERPT_BYTES {
             return text;
         }
-        let (start, end) = (text.floor_char_boundary(ENDS), text.ceil_char_boundary(text.len() - ENDS));
+        let (start, end) =
+            (text.floor_char_boundary(EXCERPT_BYTES), text.ceil_char_boundary(text.len() - EXCERPT_BYTES));
         format!("{} ... {}", &text[..start], &text[end..])
     }
 
-    pub(crate) fn add(&self, bytes: &[u8]) {
-        let mut kept = self.lock();
-        let room = KEPT.saturating_sub(kept.len());
-        kept.extend_from_slice(&bytes[..bytes.len().min(room)]);
+    pub(crate) fn append(&self, bytes: &[u8]) {
+        let mut buffer = self.lock();
+        let remaining = MAX_CAPTURED_BYTES.saturating_sub(buffer.len());
+        buffer.extend_from_slice(&bytes[..bytes.len().min(remaining)]);
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
@@ -54,13 +55,13 @@ impl Stderr {
     }
 }
 
-impl IsTerminal for Stderr {
+impl IsTerminal for StderrCapture {
     fn is_terminal(&self) -> bool {
         false
     }
 }
 
-impl StdoutStream for Stderr {
+impl StdoutStream for StderrCapture {
     fn async_stream(&self) -> Box<dyn AsyncWrite + Send + Sync> {
         Box::new(self.clone())
     }
@@ -70,9 +71,9 @@ impl StdoutStream for Stderr {
     }
 }
 
-impl AsyncWrite for Stderr {
+impl AsyncWrite for StderrCapture {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.add(bytes);
+        self.append(bytes);
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -86,14 +87,14 @@ impl AsyncWrite for Stderr {
 }
 
 #[wasmtime_wasi::async_trait]
-impl Pollable for Stderr {
+impl Pollable for StderrCapture {
     async fn ready(&mut self) {}
 }
 
 #[wasmtime_wasi::async_trait]
-impl OutputStream for Stderr {
+impl OutputStream for StderrCapture {
     fn write(&mut self, bytes: bytes::Bytes) -> StreamResult<()> {
-        self.add(&bytes);
+        self.append(&bytes);
         Ok(())
     }
 
@@ -102,7 +103,7 @@ impl OutputStream for Stderr {
     }
 
     fn check_write(&mut self) -> StreamResult<usize> {
-        Ok(KEPT)
+        Ok(MAX_CAPTURED_BYTES)
     }
 }
 
@@ -111,13 +112,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_many_words_the_first_and_the_last_are_shown() {
-        let said = Stderr::default();
-        said.add(b"Traceback:\n");
-        said.add("  äöü\n".repeat(200).as_bytes());
-        said.add(b"NameError: name 'x' is not defined\n");
-        let text = said.text();
+    fn long_output_is_summarised_by_its_start_and_end() {
+        let stderr = StderrCapture::default();
+        stderr.append(b"Traceback:\n");
+        stderr.append("  äöü\n".repeat(200).as_bytes());
+        stderr.append(b"NameError: name 'x' is not defined\n");
+        let text = stderr.summary();
         assert!(text.starts_with("Traceback:") && text.ends_with("name 'x' is not defined"), "{text}");
-        assert!(text.len() <= 2 * ENDS + 5, "{text}");
+        assert!(text.len() <= 2 * EXCERPT_BYTES + 5, "{text}");
     }
 }

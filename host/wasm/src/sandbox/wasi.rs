@@ -4,11 +4,11 @@
 //! Sockets exist only if the manifest grants them. They reach the current check's target and the addresses
 //! that both the manifest and the operator allow.
 
-use crate::clock_random::{MonotonicClock, Noticed, WallClock};
-use crate::net::egress::{Beyond, Lacking};
-use crate::policy::manifest::Manifest;
-use crate::sandbox::stderr::Stderr;
-use crate::trace::{Tape, taped};
+use crate::clock_random::{MonotonicClock, NondeterminismFlag, WallClock};
+use crate::net::egress::{EgressPolicy, MissingRule};
+use crate::policy::manifest::PluginManifest;
+use crate::sandbox::stderr::StderrCapture;
+use crate::trace::{TraceTape, install_taped_sources};
 use muster_core::plugin::PluginKind;
 use std::{
     net::SocketAddr,
@@ -18,18 +18,18 @@ use std::{
 use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, random::Deterministic, sockets::SocketAddrUse};
 
 /// Maximum number of random bytes per request.
-const MAX_RANDOM: u64 = 64 << 10;
+const MAX_RANDOM_BYTES: u64 = 64 << 10;
 
 /// Builds the WASI context of one instance, and its socket policy if sockets are granted.
 pub(crate) fn wasi(
-    manifest: &Manifest,
-    beyond: &Arc<Beyond>,
-    stderr: Stderr,
-    tape: Option<&Tape>,
-    noticed: &Noticed,
-) -> (WasiCtx, Option<SocketTarget>) {
+    manifest: &PluginManifest,
+    egress: &Arc<EgressPolicy>,
+    stderr: StderrCapture,
+    tape: Option<&TraceTape>,
+    nondeterminism: &NondeterminismFlag,
+) -> (WasiCtx, Option<SocketPolicy>) {
     let mut builder = WasiCtxBuilder::new();
-    builder.stderr(stderr).max_random_size(MAX_RANDOM);
+    builder.stderr(stderr).max_random_size(MAX_RANDOM_BYTES);
     if manifest.plugin.kind == PluginKind::PushFilter {
         // Filters must be deterministic so that their selections can be cached.
         builder
@@ -40,11 +40,11 @@ pub(crate) fn wasi(
             .insecure_random(Deterministic::new(SEED.to_vec()))
             .insecure_random_seed(u128::from_be_bytes(SEED));
     } else if let Some(tape) = tape {
-        taped(&mut builder, tape);
+        install_taped_sources(&mut builder, tape);
     } else if manifest.instances.pure {
-        noticed.watch(&mut builder);
+        nondeterminism.install(&mut builder);
     }
-    let sockets = manifest.grants.wasi_sockets.then(|| SocketTarget::new(Arc::clone(beyond)));
+    let sockets = manifest.grants.wasi_sockets.then(|| SocketPolicy::new(Arc::clone(egress)));
     if let Some(target) = &sockets {
         let target = target.clone();
         builder.allow_tcp(true).socket_addr_check(move |address, reason| {
@@ -60,52 +60,52 @@ const SEED: [u8; 16] = *b"muster fixed rng";
 
 /// Restricts an instance's sockets to the current call's target and the granted hosts.
 #[derive(Clone, Default)]
-pub(crate) struct SocketTarget {
-    beyond: Arc<Beyond>,
-    now: Arc<Mutex<Sockets>>,
+pub(crate) struct SocketPolicy {
+    egress: Arc<EgressPolicy>,
+    state: Arc<Mutex<SocketState>>,
 }
 
 /// Peers that a call's sockets have connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Dialled {
+pub(crate) enum DialledPeers {
     #[default]
-    Nobody,
+    None,
     Target,
     Others,
 }
 
 #[derive(Default)]
-struct Sockets {
+struct SocketState {
     target: Option<SocketAddr>,
-    dialled: Dialled,
+    dialled: DialledPeers,
     /// Remaining connection budget.
-    left: u32,
+    remaining: u32,
     /// The first address denied for lack of a rule.
-    refused: Option<(SocketAddr, Lacking)>,
+    denied: Option<(SocketAddr, MissingRule)>,
 }
 
-impl SocketTarget {
-    fn new(beyond: Arc<Beyond>) -> Self {
-        Self { beyond, now: Arc::default() }
+impl SocketPolicy {
+    fn new(egress: Arc<EgressPolicy>) -> Self {
+        Self { egress, state: Arc::default() }
     }
 
     /// Resets the state at the start or end of a call. Returns the first denial since the last reset.
-    pub(crate) fn reach(
+    pub(crate) fn reset(
         &self,
         target: Option<SocketAddr>,
         connections: u32,
-    ) -> Option<(SocketAddr, Lacking)> {
-        let new = Sockets { target, left: connections, ..Sockets::default() };
-        std::mem::replace(&mut *self.now(), new).refused
+    ) -> Option<(SocketAddr, MissingRule)> {
+        let new = SocketState { target, remaining: connections, ..SocketState::default() };
+        std::mem::replace(&mut *self.state(), new).denied
     }
 
     /// Returns the peers that the call has connected to so far.
-    pub(crate) fn dialled(&self) -> Dialled {
-        self.now().dialled
+    pub(crate) fn dialled(&self) -> DialledPeers {
+        self.state().dialled
     }
 
-    fn now(&self) -> MutexGuard<'_, Sockets> {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, SocketState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Wasmtime checks the implicit bind first (pitfall 2). The wildcard address with port 0 is harmless.
@@ -114,28 +114,28 @@ impl SocketTarget {
             SocketAddrUse::TcpBind => address.ip().is_unspecified() && address.port() == 0,
             // The source port of a guest's own socket is unknown here, so the node could not tell it from a local caller.
             SocketAddrUse::TcpConnect => {
-                !muster_base::self_connections::leads_here(address) && self.connects(address)
+                !muster_base::self_connections::leads_here(address) && self.allows_connect(address)
             }
             _ => false,
         }
     }
 
-    fn connects(&self, address: SocketAddr) -> bool {
-        let mut now = self.now();
-        let judged = match now.target {
+    fn allows_connect(&self, address: SocketAddr) -> bool {
+        let mut state = self.state();
+        let decision = match state.target {
             None => return false,
             Some(target) if target == address => Ok(()),
-            Some(_) => self.beyond.allows(None, address.ip(), address.port()),
+            Some(_) => self.egress.allows(None, address.ip(), address.port()),
         };
-        if let Err(lacking) = judged {
-            now.refused.get_or_insert((address, lacking));
+        if let Err(missing) = decision {
+            state.denied.get_or_insert((address, missing));
         }
-        let allowed = judged.is_ok() && now.left > 0;
-        now.left -= u32::from(allowed);
-        if allowed && now.target != Some(address) {
-            now.dialled = Dialled::Others;
-        } else if allowed && now.dialled == Dialled::Nobody {
-            now.dialled = Dialled::Target;
+        let allowed = decision.is_ok() && state.remaining > 0;
+        state.remaining -= u32::from(allowed);
+        if allowed && state.target != Some(address) {
+            state.dialled = DialledPeers::Others;
+        } else if allowed && state.dialled == DialledPeers::None {
+            state.dialled = DialledPeers::Target;
         }
         allowed
     }
@@ -147,48 +147,48 @@ mod tests {
 
     #[test]
     fn sockets_reach_the_target_and_the_implicit_bind_only() {
-        let target = SocketTarget::default();
+        let target = SocketPolicy::default();
         let address = |text: &str| text.parse::<SocketAddr>().unwrap();
-        assert_eq!(target.reach(Some(address("127.0.0.1:80")), 2), None);
+        assert_eq!(target.reset(Some(address("127.0.0.1:80")), 2), None);
         assert!(target.allows(address("0.0.0.0:0"), SocketAddrUse::TcpBind));
         assert!(target.allows(address("[::]:0"), SocketAddrUse::TcpBind));
         assert!(!target.allows(address("0.0.0.0:80"), SocketAddrUse::TcpBind));
         assert!(!target.allows(address("127.0.0.1:0"), SocketAddrUse::TcpBind));
         assert!(!target.allows(address("127.0.0.1:81"), SocketAddrUse::TcpConnect));
         assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::UdpBind));
-        assert_eq!(target.dialled(), Dialled::Nobody);
+        assert_eq!(target.dialled(), DialledPeers::None);
         assert!(target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
         assert!(target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
         assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect), "a third connection");
-        assert_eq!(target.dialled(), Dialled::Target);
-        let refused = target.reach(None, 0);
-        assert_eq!(refused, Some((address("127.0.0.1:81"), Lacking::Request)));
+        assert_eq!(target.dialled(), DialledPeers::Target);
+        let denied = target.reset(None, 0);
+        assert_eq!(denied, Some((address("127.0.0.1:81"), MissingRule::Manifest)));
         assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
     }
 
     #[test]
     fn sockets_do_not_reach_the_http_port_of_the_node() {
-        let (target, node) = (SocketTarget::default(), "127.0.0.77:8848".parse().unwrap());
-        let _ = target.reach(Some(node), 2);
+        let (target, node) = (SocketPolicy::default(), "127.0.0.77:8848".parse().unwrap());
+        let _ = target.reset(Some(node), 2);
         assert!(target.allows(node, SocketAddrUse::TcpConnect));
         muster_base::self_connections::watch(node);
         assert!(!target.allows(node, SocketAddrUse::TcpConnect));
     }
 
     #[test]
-    fn sockets_reach_what_is_granted_beyond_the_target_and_only_within_a_call() {
+    fn sockets_reach_granted_hosts_only_during_a_call() {
         let rules = |texts: [&str; 2]| texts.map(|text| text.parse().unwrap()).to_vec();
         let requested = rules(["10.1.0.0/16:443", "127.0.0.1:9"]);
         let granted = rules(["10.1.2.0/24:*", "127.0.0.1:9"]).into();
-        let target = SocketTarget::new(Arc::new(Beyond { requested, granted }));
+        let target = SocketPolicy::new(Arc::new(EgressPolicy { requested, granted }));
         let address = |text: &str| text.parse::<SocketAddr>().unwrap();
         let connects = |text: &str| target.allows(address(text), SocketAddrUse::TcpConnect);
         assert!(!connects("10.1.2.3:443"), "between calls");
-        assert_eq!(target.reach(Some(address("10.9.9.9:80")), 2), None);
+        assert_eq!(target.reset(Some(address("10.9.9.9:80")), 2), None);
         assert!(!connects("10.1.3.3:443") && !connects("10.1.2.3:80"));
         assert!(connects("10.1.2.3:443") && connects("127.0.0.1:9"));
-        assert_eq!(target.dialled(), Dialled::Others);
+        assert_eq!(target.dialled(), DialledPeers::Others);
         assert!(!connects("10.1.2.3:443"), "a third connection");
-        assert_eq!(target.reach(None, 0), Some((address("10.1.3.3:443"), Lacking::Grant)));
+        assert_eq!(target.reset(None, 0), Some((address("10.1.3.3:443"), MissingRule::Operator)));
     }
 }

@@ -6,7 +6,7 @@ use muster_core::plugin::PluginKind;
 use wasmtime::{Store, component::InstancePre};
 
 /// A plugin kind, as seen by wasmtime.
-pub(crate) trait World: Sized + Send + Sync + 'static {
+pub(crate) trait PluginWorld: Sized + Send + Sync + 'static {
     const KIND: PluginKind;
     /// Linked and type-checked, ready to instantiate.
     type Pre: Send + Sync + 'static;
@@ -37,7 +37,7 @@ macro_rules! world {
         $(#[$doc])*
         pub(crate) enum $name {}
 
-        impl World for $name {
+        impl PluginWorld for $name {
             const KIND: PluginKind = PluginKind::$kind;
             type Pre = $bindings::$pre<GuestState>;
             type Exports = $bindings::$exports;
@@ -84,7 +84,7 @@ pub(crate) enum CheckExports {
     Prober(health_probe::HealthProbe),
 }
 
-impl World for CheckWorld {
+impl PluginWorld for CheckWorld {
     const KIND: PluginKind = PluginKind::HealthCheck;
     type Pre = CheckPre;
     type Exports = CheckExports;

@@ -1,12 +1,12 @@
 //! Fault injection: simulates failing targets through host call results, without dialling.
 
-use super::Step;
-use super::json::{Bytes, Word};
+use super::TraceStep;
+use super::json::{TraceBytes, TraceValue};
 use serde_json::{Value, json};
 
 /// A way in which a target is clearly down or responds with garbage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Illness {
+pub enum TargetFault {
     /// It refuses connections.
     Refuses,
     /// There is no route to it.
@@ -20,16 +20,16 @@ pub enum Illness {
 }
 
 /// Number of responses of each kind in a synthetic trace.
-const ANSWERS: usize = 32;
+const SYNTHETIC_RESPONSES: usize = 32;
 /// Length of a random response if there is no original to match.
-const NOISE: usize = 64;
+const DEFAULT_NOISE_BYTES: usize = 64;
 
-impl Illness {
+impl TargetFault {
     /// All faults.
     pub const ALL: [Self; 5] = [Self::Refuses, Self::Unreachable, Self::TimesOut, Self::Closes, Self::Noise];
 
     /// Returns a phrase that completes "a target that".
-    pub const fn does(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             Self::Refuses => "refuses connections",
             Self::Unreachable => "is unreachable",
@@ -40,13 +40,18 @@ impl Illness {
     }
 
     /// Returns whether a plugin must read from the target to detect this fault.
-    pub const fn is_in_answers(self) -> bool {
+    pub const fn requires_read(self) -> bool {
         matches!(self, Self::Closes | Self::Noise)
     }
 
     /// Returns the result of a host call under this fault, or `None` if it is unaffected. `noise` fills a
     /// buffer.
-    fn answer(self, call: &str, well: Option<&Value>, noise: &mut dyn FnMut(&mut [u8])) -> Option<Value> {
+    fn response(
+        self,
+        call: &str,
+        healthy: Option<&Value>,
+        noise: &mut dyn FnMut(&mut [u8]),
+    ) -> Option<Value> {
         Some(match (self, call) {
             (Self::Refuses, "dial.connect" | "fetch.send") => json!({"error": "refused"}),
             (Self::Unreachable, "dial.connect" | "fetch.send") => json!({"error": "unreachable"}),
@@ -54,40 +59,43 @@ impl Illness {
             (Self::Closes, "dial.read") => json!({"ok": ""}),
             (Self::Closes | Self::Noise, "fetch.send") => json!({"error": {"bad-response": "not HTTP"}}),
             (Self::Noise, "dial.read") => {
-                let length = well.and_then(|well| Bytes::read(well.get("ok")?)).map(|bytes| bytes.0.len());
-                let mut bytes = vec![0; length.map_or(NOISE, |length| length.max(16))];
+                let length = healthy
+                    .and_then(|healthy| TraceBytes::read(healthy.get("ok")?))
+                    .map(|bytes| bytes.0.len());
+                let mut bytes = vec![0; length.map_or(DEFAULT_NOISE_BYTES, |length| length.max(16))];
                 noise(&mut bytes);
-                json!({"ok": Bytes(bytes).write()})
+                json!({"ok": TraceBytes(bytes).write()})
             }
             _ => return None,
         })
     }
 
     /// Returns whether this fault changes any of `steps`.
-    pub fn touches(self, steps: &[Step]) -> bool {
-        steps.iter().any(|step| self.answer(&step.call, None, &mut |_| ()).is_some())
+    pub fn affects(self, steps: &[TraceStep]) -> bool {
+        steps.iter().any(|step| self.response(&step.call, None, &mut |_| ()).is_some())
     }
 
     /// Injects this fault into `steps`.
-    pub fn spoil(self, steps: &mut [Step], mut noise: impl FnMut(&mut [u8])) {
+    pub fn inject(self, steps: &mut [TraceStep], mut noise: impl FnMut(&mut [u8])) {
         for step in steps {
-            if let Some(answer) = self.answer(&step.call, step.output.as_ref(), &mut noise) {
-                step.output = Some(answer);
+            if let Some(response) = self.response(&step.call, step.output.as_ref(), &mut noise) {
+                step.output = Some(response);
             }
         }
     }
 
     /// Generates the steps of a target that has this fault from the start.
-    pub(crate) fn born(self, mut noise: impl FnMut(&mut [u8])) -> Vec<Step> {
-        let step = |call: &str, output| Step { call: call.to_owned(), input: Value::Null, output, us: 0 };
+    pub(crate) fn synthetic_steps(self, mut noise: impl FnMut(&mut [u8])) -> Vec<TraceStep> {
+        let step =
+            |call: &str, output| TraceStep { call: call.to_owned(), input: Value::Null, output, us: 0 };
         let mut steps = Vec::new();
-        if self.is_in_answers() {
+        if self.requires_read() {
             steps.push(step("dial.connect", Some(json!({"ok": 0}))));
         }
-        for _ in 0..ANSWERS {
+        for _ in 0..SYNTHETIC_RESPONSES {
             for call in ["dial.connect", "dial.read", "fetch.send"] {
-                if let Some(answer) = self.answer(call, None, &mut noise) {
-                    steps.push(step(call, Some(answer)));
+                if let Some(response) = self.response(call, None, &mut noise) {
+                    steps.push(step(call, Some(response)));
                 }
             }
         }
@@ -99,37 +107,45 @@ impl Illness {
 mod tests {
     use super::*;
 
-    fn steps() -> Vec<Step> {
-        let step =
-            |call: &str, output| Step { call: call.into(), input: Value::Null, output: Some(output), us: 0 };
+    fn steps() -> Vec<TraceStep> {
+        let step = |call: &str, output| TraceStep {
+            call: call.into(),
+            input: Value::Null,
+            output: Some(output),
+            us: 0,
+        };
         vec![step("dial.connect", json!({"ok": 0})), step("dial.read", json!({"ok": "+PONG"}))]
     }
 
     #[test]
-    fn who_only_connects_knows_of_no_noise() {
+    fn connect_only_check_is_unaffected_by_response_faults() {
         let (all, first) = (steps(), &steps()[..1]);
-        assert!(Illness::ALL.iter().all(|ill| ill.touches(&all)));
-        let seen: Vec<_> = Illness::ALL.into_iter().filter(|ill| ill.touches(first)).collect();
-        assert_eq!(seen, [Illness::Refuses, Illness::Unreachable, Illness::TimesOut]);
+        assert!(TargetFault::ALL.iter().all(|fault| fault.affects(&all)));
+        let seen: Vec<_> = TargetFault::ALL.into_iter().filter(|fault| fault.affects(first)).collect();
+        assert_eq!(seen, [TargetFault::Refuses, TargetFault::Unreachable, TargetFault::TimesOut]);
     }
 
     #[test]
-    fn answers_are_spoilt_and_everything_else_is_as_it_was() {
-        let mut spoilt = steps();
-        Illness::Noise.spoil(&mut spoilt, |bytes| bytes.fill(0xff));
-        assert_eq!(spoilt[0], steps()[0]);
-        let read = Bytes::read(&spoilt[1].output.as_ref().unwrap()["ok"]).unwrap();
+    fn injection_changes_only_responses() {
+        let mut injected = steps();
+        TargetFault::Noise.inject(&mut injected, |bytes| bytes.fill(0xff));
+        assert_eq!(injected[0], steps()[0]);
+        let read = TraceBytes::read(&injected[1].output.as_ref().unwrap()["ok"]).unwrap();
         assert_eq!(read.0, [0xff; 16]);
     }
 
     #[test]
-    fn a_target_that_was_never_well_is_ill_however_often_it_is_asked() {
-        let count =
-            |ill: Illness, call: &str| ill.born(|_| ()).iter().filter(|step| step.call == call).count();
+    fn synthetic_target_fails_on_every_attempt() {
+        let count = |fault: TargetFault, call: &str| {
+            fault.synthetic_steps(|_| ()).iter().filter(|step| step.call == call).count()
+        };
         assert_eq!(
-            (count(Illness::Refuses, "dial.connect"), count(Illness::Refuses, "dial.read")),
-            (ANSWERS, 0)
+            (count(TargetFault::Refuses, "dial.connect"), count(TargetFault::Refuses, "dial.read")),
+            (SYNTHETIC_RESPONSES, 0)
         );
-        assert_eq!((count(Illness::Noise, "dial.connect"), count(Illness::Noise, "dial.read")), (1, ANSWERS));
+        assert_eq!(
+            (count(TargetFault::Noise, "dial.connect"), count(TargetFault::Noise, "dial.read")),
+            (1, SYNTHETIC_RESPONSES)
+        );
     }
 }

@@ -9,23 +9,23 @@ use std::collections::BTreeMap;
 pub const TRACE_VERSION: u32 = 1;
 
 /// Maximum size of a trace file.
-pub const MAX_TRACE: usize = 16 << 20;
+pub const MAX_TRACE_BYTES: usize = 16 << 20;
 
 /// Recording of one plugin call.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Trace {
+pub struct CallTrace {
     /// The plugin and its input.
-    pub head: Head,
+    pub header: TraceHeader,
     /// The host calls, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<TraceStep>,
     /// The outcome.
-    pub end: End,
+    pub end: TraceEnd,
 }
 
 /// The first line of a trace.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Head {
+pub struct TraceHeader {
     /// Format version.
     pub muster_trace: u32,
     /// Whether the trace was written by hand. It then has no WASI calls: clocks are frozen at one second and
@@ -46,22 +46,23 @@ pub struct Head {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub withheld: Vec<String>,
     /// Input of the call.
-    pub question: Question,
+    #[serde(rename = "question")]
+    pub input: TraceInput,
 }
 
 /// Input of a recorded call, by plugin kind.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Question {
+pub enum TraceInput {
     /// Input of a health check.
-    Check(CheckQuestion),
+    Check(CheckTraceInput),
     /// Input of a member lookup.
-    Find(FindQuestion),
+    Find(FindTraceInput),
     /// Input of a push filter.
-    Select(SelectQuestion),
+    Select(SelectTraceInput),
 }
 
-impl Question {
+impl TraceInput {
     /// Returns the plugin kind that takes this input.
     pub const fn kind(&self) -> PluginKind {
         match self {
@@ -74,9 +75,9 @@ impl Question {
     /// Returns the settings of the call.
     pub const fn settings(&self) -> &BTreeMap<String, String> {
         match self {
-            Self::Check(CheckQuestion { settings, .. })
-            | Self::Find(FindQuestion { settings, .. })
-            | Self::Select(SelectQuestion { settings, .. }) => settings,
+            Self::Check(CheckTraceInput { settings, .. })
+            | Self::Find(FindTraceInput { settings, .. })
+            | Self::Select(SelectTraceInput { settings, .. }) => settings,
         }
     }
 }
@@ -84,7 +85,7 @@ impl Question {
 /// Input of `checker.check`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CheckQuestion {
+pub struct CheckTraceInput {
     /// IP address or host name.
     pub address: String,
     /// Instance port.
@@ -108,7 +109,7 @@ pub struct CheckQuestion {
 /// Input of `lookup.find`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct FindQuestion {
+pub struct FindTraceInput {
     /// Address of the calling node.
     pub address: String,
     /// Its main port.
@@ -126,7 +127,7 @@ pub struct FindQuestion {
 /// Input of `filter.select`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SelectQuestion {
+pub struct SelectTraceInput {
     /// Namespace ID.
     pub namespace: String,
     /// Group name.
@@ -143,7 +144,7 @@ pub struct SelectQuestion {
 /// One host call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Step {
+pub struct TraceStep {
     /// Interface and function, such as `dial.read`.
     pub call: String,
     /// The arguments.
@@ -159,7 +160,7 @@ pub struct Step {
 /// The last line of a trace: the outcome of the call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum End {
+pub enum TraceEnd {
     /// The plugin returned a result.
     Answer(Value),
     /// The deadline expired while the plugin waited for I/O.
@@ -176,7 +177,7 @@ pub enum End {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LastLine {
-    end: End,
+    end: TraceEnd,
 }
 
 /// Error parsing a trace.
@@ -198,40 +199,40 @@ pub enum TraceError {
     },
     /// The end line is missing.
     #[error("the trace is truncated: its last line must contain \"end\"")]
-    BrokenOff,
+    Truncated,
     /// The trace exceeds the size limit.
-    #[error("the trace is {0} bytes; the maximum is {MAX_TRACE}")]
+    #[error("the trace is {0} bytes; the maximum is {MAX_TRACE_BYTES}")]
     TooLarge(usize),
 }
 
-impl Trace {
+impl CallTrace {
     /// Parses a trace.
     ///
     /// # Errors
     /// Returns a [`TraceError`] that names the line.
     pub fn parse(text: &str) -> Result<Self, TraceError> {
-        if text.len() > MAX_TRACE {
+        if text.len() > MAX_TRACE_BYTES {
             return Err(TraceError::TooLarge(text.len()));
         }
         let mut lines: Vec<_> =
             text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).collect();
-        let wrong = |at: usize| {
+        let line_error = |at: usize| {
             move |error: serde_json::Error| TraceError::Line { line: at + 1, text: error.to_string() }
         };
-        let (last, end) = lines.pop().ok_or(TraceError::BrokenOff)?;
+        let (last, end) = lines.pop().ok_or(TraceError::Truncated)?;
         let mut lines = lines.into_iter();
-        let (_, first) = lines.next().ok_or(TraceError::BrokenOff)?;
+        let (_, first) = lines.next().ok_or(TraceError::Truncated)?;
         check_version(first)?;
-        let head: Head = serde_json::from_str(first).map_err(wrong(0))?;
-        let end: Value = serde_json::from_str(end).map_err(wrong(last))?;
+        let header: TraceHeader = serde_json::from_str(first).map_err(line_error(0))?;
+        let end: Value = serde_json::from_str(end).map_err(line_error(last))?;
         if end.get("end").is_none() {
-            return Err(TraceError::BrokenOff);
+            return Err(TraceError::Truncated);
         }
-        let LastLine { end } = serde_json::from_value(end).map_err(wrong(last))?;
+        let LastLine { end } = serde_json::from_value(end).map_err(line_error(last))?;
         let steps = lines
-            .map(|(at, line)| serde_json::from_str(line).map_err(wrong(at)))
+            .map(|(at, line)| serde_json::from_str(line).map_err(line_error(at)))
             .collect::<Result<_, _>>()?;
-        Ok(Self { head, steps, end })
+        Ok(Self { header, steps, end })
     }
 
     /// Serializes the trace in the format that [`Self::parse`] reads.
@@ -242,7 +243,7 @@ impl Trace {
             text.push_str(&value.unwrap_or_default());
             text.push('\n');
         };
-        line(serde_json::to_string(&self.head));
+        line(serde_json::to_string(&self.header));
         self.steps.iter().for_each(|step| line(serde_json::to_string(step)));
         line(serde_json::to_string(&LastLine { end: self.end.clone() }));
         text
@@ -250,13 +251,13 @@ impl Trace {
 }
 
 /// Checks the version first, because a newer header may have unknown keys.
-fn check_version(head: &str) -> Result<(), TraceError> {
-    let wrong = |text: &str| TraceError::Line { line: 1, text: text.to_owned() };
-    let head: Value = serde_json::from_str(head).map_err(|error| wrong(&error.to_string()))?;
-    let version = head
+fn check_version(header: &str) -> Result<(), TraceError> {
+    let line_error = |text: &str| TraceError::Line { line: 1, text: text.to_owned() };
+    let header: Value = serde_json::from_str(header).map_err(|error| line_error(&error.to_string()))?;
+    let version = header
         .get("muster-trace")
         .and_then(Value::as_u64)
-        .ok_or_else(|| wrong("not a trace: \"muster-trace\" is missing"))?;
+        .ok_or_else(|| line_error("not a trace: \"muster-trace\" is missing"))?;
     match u32::try_from(version).unwrap_or(u32::MAX) {
         TRACE_VERSION => Ok(()),
         found => Err(TraceError::Version { found }),
@@ -268,8 +269,8 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn trace() -> Trace {
-        let question = CheckQuestion {
+    fn trace() -> CallTrace {
+        let input = CheckTraceInput {
             address: "10.0.0.1".into(),
             port: 6379,
             namespace: "public".into(),
@@ -279,8 +280,8 @@ mod tests {
             metadata: vec![("k".into(), "v".into())],
             settings: [("a".into(), "b".into())].into(),
         };
-        Trace {
-            head: Head {
+        CallTrace {
+            header: TraceHeader {
                 muster_trace: TRACE_VERSION,
                 scripted: false,
                 plugin: "REDIS".into(),
@@ -289,43 +290,43 @@ mod tests {
                 deadline_ms: 500,
                 seed: "0".repeat(32),
                 withheld: vec![],
-                question: Question::Check(question),
+                input: TraceInput::Check(input),
             },
             steps: vec![
-                Step {
+                TraceStep {
                     call: "dial.connect".into(),
                     input: json!({"timeout-ms": null}),
                     output: Some(json!({"ok": 0})),
                     us: 7,
                 },
-                Step { call: "dial.read".into(), input: json!({"connection": 0}), output: None, us: 9 },
+                TraceStep { call: "dial.read".into(), input: json!({"connection": 0}), output: None, us: 9 },
             ],
-            end: End::TimedOut,
+            end: TraceEnd::TimedOut,
         }
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn trace_round_trips() {
         let text = trace().to_text();
         assert_eq!(text.lines().count(), 4);
-        assert_eq!(Trace::parse(&text).unwrap(), trace());
+        assert_eq!(CallTrace::parse(&text).unwrap(), trace());
         assert!(!text.contains("scripted"));
-        let scripted = Trace { head: Head { scripted: true, ..trace().head }, ..trace() };
-        assert_eq!(Trace::parse(&scripted.to_text()).unwrap(), scripted);
-        let error = End::Error { code: "plugin.trap".into(), message: "x".into() };
-        let other = Trace { end: error, ..trace() };
-        assert_eq!(Trace::parse(&other.to_text()).unwrap(), other);
+        let scripted = CallTrace { header: TraceHeader { scripted: true, ..trace().header }, ..trace() };
+        assert_eq!(CallTrace::parse(&scripted.to_text()).unwrap(), scripted);
+        let error = TraceEnd::Error { code: "plugin.trap".into(), message: "x".into() };
+        let other = CallTrace { end: error, ..trace() };
+        assert_eq!(CallTrace::parse(&other.to_text()).unwrap(), other);
     }
 
     #[test]
-    fn what_is_no_trace_is_refused_with_the_line() {
+    fn invalid_trace_is_rejected_with_its_line_number() {
         let text = trace().to_text();
-        let refused = |text: &str| Trace::parse(text).unwrap_err().to_string();
-        assert!(refused("").contains("is truncated"));
-        assert!(refused("{}\n{}").contains("muster-trace"));
-        assert!(refused(&text.replacen(":1,", ":2,", 1)).contains("version 2"), "{text}");
-        let cut: Vec<_> = text.lines().take(3).collect();
-        assert!(refused(&cut.join("\n")).contains("is truncated"));
-        assert!(refused(&text.replace("dial.read\"", "dial.read\",\"x\":1,\"y\":\"")).contains("line 3"));
+        let error_of = |text: &str| CallTrace::parse(text).unwrap_err().to_string();
+        assert!(error_of("").contains("is truncated"));
+        assert!(error_of("{}\n{}").contains("muster-trace"));
+        assert!(error_of(&text.replacen(":1,", ":2,", 1)).contains("version 2"), "{text}");
+        let truncated: Vec<_> = text.lines().take(3).collect();
+        assert!(error_of(&truncated.join("\n")).contains("is truncated"));
+        assert!(error_of(&text.replace("dial.read\"", "dial.read\",\"x\":1,\"y\":\"")).contains("line 3"));
     }
 }

@@ -12,13 +12,13 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
 /// A value that can be written to and read from a trace.
-pub(crate) trait Word: Sized {
+pub(crate) trait TraceValue: Sized {
     fn write(&self) -> Value;
     fn read(value: &Value) -> Option<Self>;
 }
 
 /// `{"ok": …}` or `{"error": …}`.
-impl<T: Word, E: Word> Word for Result<T, E> {
+impl<T: TraceValue, E: TraceValue> TraceValue for Result<T, E> {
     fn write(&self) -> Value {
         match self {
             Ok(value) => json!({"ok": value.write()}),
@@ -39,7 +39,7 @@ impl<T: Word, E: Word> Word for Result<T, E> {
 #[derive(Debug)]
 pub(crate) enum Never {}
 
-impl Word for Never {
+impl TraceValue for Never {
     fn write(&self) -> Value {
         match *self {}
     }
@@ -49,7 +49,7 @@ impl Word for Never {
     }
 }
 
-impl Word for () {
+impl TraceValue for () {
     fn write(&self) -> Value {
         Value::Bool(true)
     }
@@ -61,7 +61,7 @@ impl Word for () {
 
 macro_rules! impl_serde_value {
     ($($type:ty),+) => {
-        $(impl Word for $type {
+        $(impl TraceValue for $type {
             fn write(&self) -> Value {
                 // Cannot fail for numbers, strings and lists of them.
                 serde_json::to_value(self).unwrap_or_default()
@@ -78,9 +78,9 @@ impl_serde_value!(u32, u64, String, Option<String>, Vec<String>, Vec<u16>, Vec<u
 
 /// Bytes, encoded as text if printable and as base64 otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Bytes(pub(crate) Vec<u8>);
+pub(crate) struct TraceBytes(pub(crate) Vec<u8>);
 
-impl Word for Bytes {
+impl TraceValue for TraceBytes {
     fn write(&self) -> Value {
         let readable = |c: char| !c.is_control() || matches!(c, '\r' | '\n' | '\t');
         match std::str::from_utf8(&self.0) {
@@ -99,7 +99,7 @@ impl Word for Bytes {
 
 macro_rules! impl_error_value {
     ($type:ident: $($word:literal = $variant:ident),+; $($named:literal = $with:ident),*) => {
-        impl Word for $type {
+        impl TraceValue for $type {
             fn write(&self) -> Value {
                 match self {
                     $(Self::$variant => Value::from($word),)+
@@ -132,7 +132,7 @@ impl_error_value! {
 macro_rules! impl_secure_error_value {
     ($type:path) => {
         /// Encoded as the inner error, or as `{"settings": {"key": …, "message": …}}`.
-        impl Word for $type {
+        impl TraceValue for $type {
             fn write(&self) -> Value {
                 match self {
                     Self::Failed(error) => error.write(),
@@ -143,7 +143,7 @@ macro_rules! impl_secure_error_value {
             }
 
             fn read(value: &Value) -> Option<Self> {
-                let Some(problem) = value.get("settings") else { return Word::read(value).map(Self::Failed) };
+                let Some(problem) = value.get("settings") else { return TraceValue::read(value).map(Self::Failed) };
                 let text = |key: &str| problem.get(key)?.as_str().map(str::to_owned);
                 Some(Self::Settings(Problem { key: text("key")?, message: text("message")? }))
             }
@@ -162,7 +162,7 @@ impl_error_value! {
         "other" = Other
 }
 
-impl Word for Vec<Service> {
+impl TraceValue for Vec<Service> {
     fn write(&self) -> Value {
         let service = |one: &Service| {
             json!({
@@ -181,16 +181,16 @@ impl Word for Vec<Service> {
                 port: number("port")?,
                 priority: number("priority")?,
                 weight: number("weight")?,
-                addresses: Word::read(value.get("addresses")?)?,
+                addresses: TraceValue::read(value.get("addresses")?)?,
             })
         };
         value.as_array()?.iter().map(service).collect()
     }
 }
 
-impl Word for Response {
+impl TraceValue for Response {
     fn write(&self) -> Value {
-        let body = Bytes(self.body.clone()).write();
+        let body = TraceBytes(self.body.clone()).write();
         json!({"status": self.status, "headers": self.headers, "body": body, "cut": self.cut})
     }
 
@@ -198,24 +198,24 @@ impl Word for Response {
         Some(Self {
             status: u16::try_from(value.get("status")?.as_u64()?).ok()?,
             headers: serde_json::from_value(value.get("headers")?.clone()).ok()?,
-            body: Bytes::read(value.get("body")?)?.0,
+            body: TraceBytes::read(value.get("body")?)?.0,
             cut: value.get("cut")?.as_bool()?,
         })
     }
 }
 
-impl Word for Content {
+impl TraceValue for Content {
     fn write(&self) -> Value {
-        json!({"bytes": Bytes(self.bytes.clone()).write(), "stamp": self.stamp})
+        json!({"bytes": TraceBytes(self.bytes.clone()).write(), "stamp": self.stamp})
     }
 
     fn read(value: &Value) -> Option<Self> {
         let stamp = value.get("stamp")?.as_str()?.to_owned();
-        Some(Self { bytes: Bytes::read(value.get("bytes")?)?.0, stamp })
+        Some(Self { bytes: TraceBytes::read(value.get("bytes")?)?.0, stamp })
     }
 }
 
-impl Word for Column {
+impl TraceValue for Column {
     fn write(&self) -> Value {
         json!({"values": self.values, "codes": self.codes})
     }
@@ -225,7 +225,7 @@ impl Word for Column {
     }
 }
 
-impl Word for Option<Instance> {
+impl TraceValue for Option<Instance> {
     fn write(&self) -> Value {
         let Some(found) = self else { return Value::Null };
         json!({
@@ -256,40 +256,45 @@ impl Word for Option<Instance> {
 mod tests {
     use super::*;
 
-    fn again<T: Word>(word: &T) -> Value {
-        let written = word.write();
-        T::read(&written).map(|read| read.write()).filter(|again| *again == written).unwrap()
+    fn round_trip<T: TraceValue>(value: &T) -> Value {
+        let written = value.write();
+        T::read(&written).map(|read| read.write()).filter(|round_trip| *round_trip == written).unwrap()
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
-        assert_eq!(again(&Bytes(b"PING\r\n".to_vec())), json!("PING\r\n"));
-        assert_eq!(again(&Bytes(vec![0, 255])), json!({"base64": "AP8="}));
-        assert_eq!(again(&Ok::<_, DialError>(7_u32)), json!({"ok": 7}));
-        assert_eq!(again(&Err::<u32, _>(DialError::TimedOut)), json!({"error": "timed-out"}));
-        assert_eq!(again(&Err::<(), _>(FetchError::Tls("no".into()))), json!({"error": {"tls": "no"}}));
-        assert_eq!(again(&Ok::<_, FileError>(())), json!({"ok": true}));
-        assert_eq!(again(&Ok::<_, dial::SecureError>(Some("h2".to_owned()))), json!({"ok": "h2"}));
-        assert_eq!(again(&Ok::<_, dial::SecureError>(None::<String>)), json!({"ok": Value::Null}));
+    fn values_round_trip() {
+        assert_eq!(round_trip(&TraceBytes(b"PING\r\n".to_vec())), json!("PING\r\n"));
+        assert_eq!(round_trip(&TraceBytes(vec![0, 255])), json!({"base64": "AP8="}));
+        assert_eq!(round_trip(&Ok::<_, DialError>(7_u32)), json!({"ok": 7}));
+        assert_eq!(round_trip(&Err::<u32, _>(DialError::TimedOut)), json!({"error": "timed-out"}));
+        assert_eq!(round_trip(&Err::<(), _>(FetchError::Tls("no".into()))), json!({"error": {"tls": "no"}}));
+        assert_eq!(round_trip(&Ok::<_, FileError>(())), json!({"ok": true}));
+        assert_eq!(round_trip(&Ok::<_, dial::SecureError>(Some("h2".to_owned()))), json!({"ok": "h2"}));
+        assert_eq!(round_trip(&Ok::<_, dial::SecureError>(None::<String>)), json!({"ok": Value::Null}));
         let problem = Problem { key: "tls-ca".into(), message: "holds no certificate".into() };
         let problem = fetch::SecureError::Settings(problem);
-        assert_eq!(again(&Err::<u32, _>(problem))["error"]["settings"]["key"], "tls-ca");
+        assert_eq!(round_trip(&Err::<u32, _>(problem))["error"]["settings"]["key"], "tls-ca");
         let refused = fetch::SecureError::Failed(FetchError::Refused);
-        assert_eq!(again(&Err::<u32, _>(refused)), json!({"error": "refused"}));
-        again(&Response { status: 200, headers: vec![("a".into(), "b".into())], body: vec![1], cut: false });
-        again(&Content { bytes: b"x".to_vec(), stamp: "s".into() });
+        assert_eq!(round_trip(&Err::<u32, _>(refused)), json!({"error": "refused"}));
+        round_trip(&Response {
+            status: 200,
+            headers: vec![("a".into(), "b".into())],
+            body: vec![1],
+            cut: false,
+        });
+        round_trip(&Content { bytes: b"x".to_vec(), stamp: "s".into() });
         let addresses = vec!["10.0.0.1".into()];
         let service = Service { target: "a".into(), port: 1, priority: 2, weight: 3, addresses };
-        again(&Ok::<_, NameError>(vec![service]));
-        again(&Err::<Vec<String>, _>(NameError::Other("no".into())));
-        again(&Column { values: vec!["a".into()], codes: vec![0, 1] });
+        round_trip(&Ok::<_, NameError>(vec![service]));
+        round_trip(&Err::<Vec<String>, _>(NameError::Other("no".into())));
+        round_trip(&Column { values: vec!["a".into()], codes: vec![0, 1] });
     }
 
     #[test]
-    fn what_is_wrong_is_not_read() {
+    fn invalid_values_are_rejected() {
         assert!(Result::<u32, DialError>::read(&json!({"error": "nonsense"})).is_none());
         assert!(Result::<u32, DialError>::read(&json!({"ok": "text"})).is_none());
         assert!(Result::<u32, DialError>::read(&json!({})).is_none());
-        assert!(Bytes::read(&json!({"base64": "?"})).is_none());
+        assert!(TraceBytes::read(&json!({"base64": "?"})).is_none());
     }
 }

@@ -10,11 +10,11 @@ pub(crate) mod json;
 mod record_replay;
 mod wasi;
 
-pub use fault_injection::Illness;
+pub use fault_injection::TargetFault;
 pub use format::{
-    CheckQuestion, End, FindQuestion, Head, MAX_TRACE, Question, SelectQuestion, Step, TRACE_VERSION, Trace,
-    TraceError,
+    CallTrace, CheckTraceInput, FindTraceInput, MAX_TRACE_BYTES, SelectTraceInput, TRACE_VERSION, TraceEnd,
+    TraceError, TraceHeader, TraceInput, TraceStep,
 };
-pub use record_replay::Divergence;
-pub(crate) use record_replay::{HeldUp, Pending, Sent, Tape, Turn};
-pub(crate) use wasi::taped;
+pub use record_replay::ReplayDivergence;
+pub(crate) use record_replay::{HostCallSource, InputEncoder, PendingTraceStep, RecordedTimeout, TraceTape};
+pub(crate) use wasi::install_taped_sources;

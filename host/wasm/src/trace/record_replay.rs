@@ -1,8 +1,8 @@
 //! Intercepts a guest's host calls while a call is recorded or replayed.
 
-use super::format::Step;
-use super::json::{Bytes, Word};
-use crate::input::redaction::Secrets;
+use super::format::TraceStep;
+use super::json::{TraceBytes, TraceValue};
+use crate::input::redaction::SecretRedactor;
 use rand::{RngCore, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 use std::{
@@ -15,37 +15,37 @@ use std::{
 const MAX_STEPS: usize = 20_000;
 
 /// Value of a clock that is not in the trace. Non-zero because Go treats 0 as a broken clock.
-const STILL: u64 = 1_000_000_000;
+const FROZEN_CLOCK_NANOS: u64 = 1_000_000_000;
 /// Amount by which a synthetic clock advances on each read in lenient mode.
-const AHEAD: u64 = 500_000_000;
+const CLOCK_STEP_NANOS: u64 = 500_000_000;
 /// Maximum number of random bytes synthesized at once.
-const MOST_CHANCE: usize = 64 << 10;
+const MAX_RANDOM_BYTES: usize = 64 << 10;
 
 /// Records or replays host calls. Shared by the imports, the clocks and the caller.
 #[derive(Clone)]
-pub(crate) struct Tape(Arc<Mutex<Reel>>);
+pub(crate) struct TraceTape(Arc<Mutex<TapeState>>);
 
-struct Reel {
-    mode: Mode,
-    steps: Vec<Step>,
+struct TapeState {
+    mode: TapeMode,
+    steps: Vec<TraceStep>,
     /// Index of the next step to replay.
-    at: usize,
+    position: usize,
     /// Connection numbers by resource handle.
     connections: BTreeMap<u32, u32>,
     opened: u32,
-    secrets: Secrets,
+    secrets: SecretRedactor,
     seed: u128,
-    diverged: Option<Divergence>,
+    diverged: Option<ReplayDivergence>,
     /// Whether a secret was written to the log or standard error.
     logged_secret: bool,
     /// Whether the guest read a response from the target.
-    listened: bool,
+    has_read: bool,
     /// Number of clock or random reads that the trace had no result for.
-    made_up: u64,
+    synthesized: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum TapeMode {
     /// The host executes the calls.
     Record,
     /// Results come from the trace, and the calls must match it.
@@ -53,12 +53,12 @@ enum Mode {
     /// Like `Replay`, but the trace has no WASI clock or random calls.
     Script,
     /// Results come from the trace where possible, whatever is called.
-    Improvise,
+    Lenient,
 }
 
 /// The first difference between a replay and its trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Divergence {
+pub struct ReplayDivergence {
     /// Step number, starting at 1. The number after the last step denotes the end.
     pub step: usize,
     /// The step in the trace.
@@ -67,7 +67,7 @@ pub struct Divergence {
     pub found: String,
 }
 
-impl std::fmt::Display for Divergence {
+impl std::fmt::Display for ReplayDivergence {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -78,17 +78,17 @@ impl std::fmt::Display for Divergence {
 }
 
 /// Source of a host call's result.
-pub(crate) enum Turn<T> {
+pub(crate) enum HostCallSource<T> {
     /// The host must execute the call and pass the result to [`TraceTape::end_step`].
-    Live(Pending),
+    Live(PendingTraceStep),
     /// The result from the trace.
-    Played(T),
+    Replayed(T),
 }
 
 /// A host call in progress. Holds `None` if it is not recorded.
-pub(crate) struct Pending(Option<usize>);
+pub(crate) struct PendingTraceStep(Option<usize>);
 
-impl Pending {
+impl PendingTraceStep {
     pub(crate) const fn unrecorded() -> Self {
         Self(None)
     }
@@ -101,43 +101,43 @@ impl Pending {
 /// The recorded call ended during this host call, so the replay ends too.
 #[derive(Debug, thiserror::Error)]
 #[error("the recorded call ended while waiting here")]
-pub(crate) struct HeldUp;
+pub(crate) struct RecordedTimeout;
 
 /// The replay diverged from the trace; [`TraceTape::finish`] reports where.
 #[derive(Debug, thiserror::Error)]
 #[error("the call differs from its trace")]
-struct OffScript;
+struct ReplayDiverged;
 
-impl Tape {
+impl TraceTape {
     pub(crate) fn record(secrets: impl IntoIterator<Item = String>, seed: u128) -> Self {
-        Self::new(Mode::Record, Vec::new(), Secrets::of(secrets), seed)
+        Self::new(TapeMode::Record, Vec::new(), SecretRedactor::new(secrets), seed)
     }
 
-    pub(crate) fn replay(steps: Vec<Step>, withheld: bool, seed: u128) -> Self {
-        Self::new(Mode::Replay, steps, Secrets::withheld(withheld), seed)
+    pub(crate) fn replay(steps: Vec<TraceStep>, withheld: bool, seed: u128) -> Self {
+        Self::new(TapeMode::Replay, steps, SecretRedactor::withheld(withheld), seed)
     }
 
-    pub(crate) fn script(steps: Vec<Step>, withheld: bool, seed: u128) -> Self {
-        Self::new(Mode::Script, steps, Secrets::withheld(withheld), seed)
+    pub(crate) fn script(steps: Vec<TraceStep>, withheld: bool, seed: u128) -> Self {
+        Self::new(TapeMode::Script, steps, SecretRedactor::withheld(withheld), seed)
     }
 
-    pub(crate) fn improvise(steps: Vec<Step>, withheld: bool, seed: u128) -> Self {
-        Self::new(Mode::Improvise, steps, Secrets::withheld(withheld), seed)
+    pub(crate) fn lenient(steps: Vec<TraceStep>, withheld: bool, seed: u128) -> Self {
+        Self::new(TapeMode::Lenient, steps, SecretRedactor::withheld(withheld), seed)
     }
 
-    fn new(mode: Mode, steps: Vec<Step>, secrets: Secrets, seed: u128) -> Self {
-        Self(Arc::new(Mutex::new(Reel {
+    fn new(mode: TapeMode, steps: Vec<TraceStep>, secrets: SecretRedactor, seed: u128) -> Self {
+        Self(Arc::new(Mutex::new(TapeState {
             mode,
             steps,
-            at: 0,
+            position: 0,
             connections: BTreeMap::new(),
             opened: 0,
             secrets,
             seed,
             diverged: None,
             logged_secret: false,
-            listened: false,
-            made_up: 0,
+            has_read: false,
+            synthesized: 0,
         })))
     }
 
@@ -145,41 +145,43 @@ impl Tape {
     ///
     /// # Errors
     /// Fails with [`RecordedTimeout`], or if the call differs from the trace.
-    pub(crate) fn turn<T: Word>(
+    pub(crate) fn begin_step<T: TraceValue>(
         &self,
         call: &'static str,
-        input: impl FnOnce(&Sent<'_>) -> Value,
-    ) -> wasmtime::Result<Turn<T>> {
-        let mut reel = self.lock();
-        reel.listened |= matches!(call, "dial.read" | "fetch.send");
-        let input = input(&Sent { secrets: &reel.secrets, connections: &reel.connections });
-        let played = match reel.mode {
-            Mode::Record => return Ok(Turn::Live(reel.begin(call, input))),
-            Mode::Script if call.starts_with("wasi.") => stand_in(call).ok_or(HeldUp)?,
-            Mode::Replay | Mode::Script => reel.next(call, &input)?,
-            Mode::Improvise => reel.anything_like(call, &input).ok_or(HeldUp)?,
+        input: impl FnOnce(&InputEncoder<'_>) -> Value,
+    ) -> wasmtime::Result<HostCallSource<T>> {
+        let mut state = self.lock();
+        state.has_read |= matches!(call, "dial.read" | "fetch.send");
+        let input = input(&InputEncoder { secrets: &state.secrets, connections: &state.connections });
+        let replayed = match state.mode {
+            TapeMode::Record => return Ok(HostCallSource::Live(state.begin(call, input))),
+            TapeMode::Script if call.starts_with("wasi.") => {
+                scripted_wasi_result(call).ok_or(RecordedTimeout)?
+            }
+            TapeMode::Replay | TapeMode::Script => state.next(call, &input)?,
+            TapeMode::Lenient => state.next_lenient(call, &input).ok_or(RecordedTimeout)?,
         };
-        match T::read(&played) {
-            Some(answer) => Ok(Turn::Played(answer)),
-            None => Err(reel.off(call.to_owned(), Some(format!("an invalid result: {played}")))),
+        match T::read(&replayed) {
+            Some(result) => Ok(HostCallSource::Replayed(result)),
+            None => Err(state.diverge(call.to_owned(), Some(format!("an invalid result: {replayed}")))),
         }
     }
 
     /// Records the result of the host call started as `pending`.
-    pub(crate) fn done<T: Word>(&self, pending: &Pending, answer: &T, took: Duration) {
+    pub(crate) fn end_step<T: TraceValue>(&self, pending: &PendingTraceStep, result: &T, took: Duration) {
         let Some(at) = pending.0 else { return };
-        let mut reel = self.lock();
-        let output = strike(&reel.secrets, answer.write());
-        if let Some(step) = reel.steps.get_mut(at) {
+        let mut state = self.lock();
+        let output = redact(&state.secrets, result.write());
+        if let Some(step) = state.steps.get_mut(at) {
             step.output = Some(output);
             step.us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         }
     }
 
-    pub(crate) fn open(&self) -> u32 {
-        let mut reel = self.lock();
-        reel.opened += 1;
-        reel.opened - 1
+    pub(crate) fn next_connection_number(&self) -> u32 {
+        let mut state = self.lock();
+        state.opened += 1;
+        state.opened - 1
     }
 
     /// Associates a resource handle with a connection number.
@@ -193,32 +195,32 @@ impl Tape {
     }
 
     /// Returns whether the guest read a response from the target.
-    pub(crate) fn has_listened(&self) -> bool {
-        self.lock().listened
+    pub(crate) fn has_read(&self) -> bool {
+        self.lock().has_read
     }
 
     /// Returns the steps and the first divergence. With `check_unused`, steps that were never reached count
     /// as a divergence.
-    pub(crate) fn finish(&self, count_rest: bool) -> (Vec<Step>, Option<Divergence>) {
-        let mut reel = self.lock();
-        let exact = matches!(reel.mode, Mode::Replay | Mode::Script);
-        if count_rest && exact && reel.diverged.is_none() && reel.at < reel.steps.len() {
+    pub(crate) fn finish(&self, check_unused: bool) -> (Vec<TraceStep>, Option<ReplayDivergence>) {
+        let mut state = self.lock();
+        let exact = matches!(state.mode, TapeMode::Replay | TapeMode::Script);
+        if check_unused && exact && state.diverged.is_none() && state.position < state.steps.len() {
             let found = "end".to_owned();
             // The error is only useful to a running guest.
-            let _ = reel.off(found, None);
+            let _ = state.diverge(found, None);
         }
-        (reel.steps.clone(), reel.diverged.clone())
+        (state.steps.clone(), state.diverged.clone())
     }
 
     /// Returns `text` with secrets redacted.
-    pub(crate) fn strike_text(&self, text: &str) -> String {
-        self.lock().secrets.strike_text(text)
+    pub(crate) fn redact_text(&self, text: &str) -> String {
+        self.lock().secrets.redact_text(text)
     }
 
     /// Checks the guest's log or standard error output for secrets.
-    pub(crate) fn logged(&self, text: &str) {
-        let mut reel = self.lock();
-        reel.logged_secret |= reel.secrets.is_in(text);
+    pub(crate) fn scan_log(&self, text: &str) {
+        let mut state = self.lock();
+        state.logged_secret |= state.secrets.occurs_in(text);
     }
 
     /// Returns whether a secret was written to the log or standard error.
@@ -227,30 +229,30 @@ impl Tape {
     }
 
     /// Returns whether `text` contains a secret.
-    pub(crate) fn shows_secret(&self, text: &str) -> bool {
-        self.lock().secrets.is_in(text)
+    pub(crate) fn contains_secret(&self, text: &str) -> bool {
+        self.lock().secrets.occurs_in(text)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Reel> {
+    fn lock(&self) -> MutexGuard<'_, TapeState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Encodes the input of a step.
-pub(crate) struct Sent<'a> {
-    secrets: &'a Secrets,
+pub(crate) struct InputEncoder<'a> {
+    secrets: &'a SecretRedactor,
     connections: &'a BTreeMap<u32, u32>,
 }
 
-impl Sent<'_> {
+impl InputEncoder<'_> {
     /// Encodes bytes from the guest, or withholds them if it has a secret.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Value {
-        self.secrets.sent(Bytes(bytes.to_vec()).write())
+        self.secrets.mask_outgoing(TraceBytes(bytes.to_vec()).write())
     }
 
     /// Encodes any other value, or withholds it if the guest has a secret.
     pub(crate) fn value(&self, value: impl Into<Value>) -> Value {
-        self.secrets.sent(value.into())
+        self.secrets.mask_outgoing(value.into())
     }
 
     /// Returns the number of a connection.
@@ -259,34 +261,36 @@ impl Sent<'_> {
     }
 }
 
-impl Reel {
-    fn begin(&mut self, call: &str, input: Value) -> Pending {
+impl TapeState {
+    fn begin(&mut self, call: &str, input: Value) -> PendingTraceStep {
         if self.steps.len() >= MAX_STEPS {
-            return Pending::unrecorded();
+            return PendingTraceStep::unrecorded();
         }
-        self.steps.push(Step { call: call.to_owned(), input, output: None, us: 0 });
-        Pending(Some(self.steps.len() - 1))
+        self.steps.push(TraceStep { call: call.to_owned(), input, output: None, us: 0 });
+        PendingTraceStep(Some(self.steps.len() - 1))
     }
 
     fn next(&mut self, call: &str, input: &Value) -> wasmtime::Result<Value> {
         if self.diverged.is_some() {
-            return Err(OffScript.into());
+            return Err(ReplayDiverged.into());
         }
-        let Some(step) = self.steps.get(self.at) else { return Err(self.off(shown(call, input), None)) };
+        let Some(step) = self.steps.get(self.position) else {
+            return Err(self.diverge(format_step(call, input), None));
+        };
         if step.call != call || step.input != *input {
-            return Err(self.off(shown(call, input), None));
+            return Err(self.diverge(format_step(call, input), None));
         }
         let output = step.output.clone();
-        self.at += 1;
-        Ok(output.ok_or(HeldUp)?)
+        self.position += 1;
+        Ok(output.ok_or(RecordedTimeout)?)
     }
 
     /// Returns the next result of a call with this name, or a default that ends the exchange.
-    fn anything_like(&mut self, call: &str, input: &Value) -> Option<Value> {
-        let rest = self.steps.get(self.at..).unwrap_or_default();
-        if let Some(ahead) = rest.iter().position(|step| step.call == call) {
-            let output = rest[ahead].output.clone();
-            self.at += ahead + 1;
+    fn next_lenient(&mut self, call: &str, input: &Value) -> Option<Value> {
+        let rest = self.steps.get(self.position..).unwrap_or_default();
+        if let Some(offset) = rest.iter().position(|step| step.call == call) {
+            let output = rest[offset].output.clone();
+            self.position += offset + 1;
             return output;
         }
         match call {
@@ -297,59 +301,61 @@ impl Reel {
             "files.read" | "names.addresses" | "names.services" => Some(json!({"error": "missing"})),
             "dial.write" | "host.log" => Some(json!({"ok": true})),
             "host.remaining-ms" => Some(json!({"ok": 1})),
-            _ => self.made_up(call, input),
+            _ => self.synthesized(call, input),
         }
     }
 
     /// Synthesizes an advancing clock and varying random bytes, to expose guests that depend on them.
-    fn made_up(&mut self, call: &str, input: &Value) -> Option<Value> {
-        self.made_up += 1;
+    fn synthesized(&mut self, call: &str, input: &Value) -> Option<Value> {
+        self.synthesized += 1;
         match call {
-            "wasi.wall-clock" | "wasi.monotonic-clock" => Some(json!({"ok": STILL + self.made_up * AHEAD})),
+            "wasi.wall-clock" | "wasi.monotonic-clock" => {
+                Some(json!({"ok": FROZEN_CLOCK_NANOS + self.synthesized * CLOCK_STEP_NANOS}))
+            }
             "wasi.random" | "wasi.insecure-random" => {
                 let length = usize::try_from(input.get("length")?.as_u64()?).ok()?;
-                let mut bytes = vec![0; length.min(MOST_CHANCE)];
+                let mut bytes = vec![0; length.min(MAX_RANDOM_BYTES)];
                 let seed = u64::try_from(self.seed & u128::from(u64::MAX)).ok()?;
-                StdRng::seed_from_u64(seed ^ self.made_up << 32).fill_bytes(&mut bytes);
-                Some(json!({"ok": Bytes(bytes).write()}))
+                StdRng::seed_from_u64(seed ^ self.synthesized << 32).fill_bytes(&mut bytes);
+                Some(json!({"ok": TraceBytes(bytes).write()}))
             }
             _ => None,
         }
     }
 
-    fn off(&mut self, found: String, expected: Option<String>) -> wasmtime::Error {
+    fn diverge(&mut self, found: String, expected: Option<String>) -> wasmtime::Error {
         let expected = expected.unwrap_or_else(|| {
             self.steps
-                .get(self.at)
-                .map_or_else(|| "the end".to_owned(), |step| shown(&step.call, &step.input))
+                .get(self.position)
+                .map_or_else(|| "the end".to_owned(), |step| format_step(&step.call, &step.input))
         });
-        self.diverged.get_or_insert(Divergence { step: self.at + 1, expected, found });
-        OffScript.into()
+        self.diverged.get_or_insert(ReplayDivergence { step: self.position + 1, expected, found });
+        ReplayDiverged.into()
     }
 }
 
 /// Returns the result of a WASI call in a scripted trace. Clocks are frozen; for random bytes the caller
 /// falls back to zeros.
-fn stand_in(call: &str) -> Option<Value> {
-    matches!(call, "wasi.wall-clock" | "wasi.monotonic-clock").then(|| json!({"ok": STILL}))
+fn scripted_wasi_result(call: &str) -> Option<Value> {
+    matches!(call, "wasi.wall-clock" | "wasi.monotonic-clock").then(|| json!({"ok": FROZEN_CLOCK_NANOS}))
 }
 
 /// Formats a step on one line, truncating it if long.
-fn shown(call: &str, input: &Value) -> String {
+fn format_step(call: &str, input: &Value) -> String {
     let text = if input.is_null() { call.to_owned() } else { format!("{call} {input}") };
     crate::sanitize::one_line(&text, 200)
 }
 
 /// Redacts secrets from a result.
-fn strike(secrets: &Secrets, value: Value) -> Value {
+fn redact(secrets: &SecretRedactor, value: Value) -> Value {
     match value {
-        Value::String(text) => secrets.strike_text(&text).into(),
-        Value::Array(items) => items.into_iter().map(|item| strike(secrets, item)).collect(),
+        Value::String(text) => secrets.redact_text(&text).into(),
+        Value::Array(items) => items.into_iter().map(|item| redact(secrets, item)).collect(),
         Value::Object(_) if value.get("base64").is_some() => {
-            Bytes::read(&value).map_or(value, |bytes| Bytes(secrets.strike(&bytes.0)).write())
+            TraceBytes::read(&value).map_or(value, |bytes| TraceBytes(secrets.redact(&bytes.0)).write())
         }
         Value::Object(fields) => {
-            fields.into_iter().map(|(key, value)| (key, strike(secrets, value))).collect()
+            fields.into_iter().map(|(key, value)| (key, redact(secrets, value))).collect()
         }
         other => other,
     }

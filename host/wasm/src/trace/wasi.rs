@@ -1,7 +1,7 @@
 //! Routes WASI clocks and random bytes through the tape.
 
-use super::json::{Bytes, Never, Word};
-use super::record_replay::{Tape, Turn};
+use super::json::{Never, TraceBytes, TraceValue};
+use super::record_replay::{HostCallSource, TraceTape};
 use crate::clock_random::{MonotonicClock, RandomBytes, WallClock, nanos, random, wall_time};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -10,33 +10,39 @@ use wasmtime_wasi::WasiCtxBuilder;
 
 /// Returns the replayed result, or calls the host. A diverged call gets `fallback`: it cannot be aborted from
 /// here, but its next other host call aborts it.
-fn through<T: Word>(tape: &Tape, call: &'static str, input: Value, live: impl FnOnce() -> T, lost: T) -> T {
-    let began = Instant::now();
-    match tape.turn::<Result<T, Never>>(call, |_| input) {
-        Ok(Turn::Played(Ok(answer))) => answer,
-        Ok(Turn::Live(pending)) => {
-            let answer = Ok::<_, Never>(live());
-            tape.done(&pending, &answer, began.elapsed());
-            match answer {
-                Ok(answer) => answer,
+fn via_tape<T: TraceValue>(
+    tape: &TraceTape,
+    call: &'static str,
+    input: Value,
+    live: impl FnOnce() -> T,
+    fallback: T,
+) -> T {
+    let started = Instant::now();
+    match tape.begin_step::<Result<T, Never>>(call, |_| input) {
+        Ok(HostCallSource::Replayed(Ok(result))) => result,
+        Ok(HostCallSource::Live(pending)) => {
+            let result = Ok::<_, Never>(live());
+            tape.end_step(&pending, &result, started.elapsed());
+            match result {
+                Ok(result) => result,
                 Err(never) => match never {},
             }
         }
-        Ok(Turn::Played(Err(never))) => match never {},
-        Err(_) => lost,
+        Ok(HostCallSource::Replayed(Err(never))) => match never {},
+        Err(_) => fallback,
     }
 }
 
 /// Installs clocks and random sources that go through the tape.
-pub(crate) fn taped(builder: &mut WasiCtxBuilder, tape: &Tape) {
-    let began = Instant::now();
+pub(crate) fn install_taped_sources(builder: &mut WasiCtxBuilder, tape: &TraceTape) {
+    let started = Instant::now();
     let (wall, monotonic) = (tape.clone(), tape.clone());
     let wall = move || {
         let now = || nanos(wall_time());
-        Duration::from_nanos(through(&wall, "wasi.wall-clock", Value::Null, now, 0))
+        Duration::from_nanos(via_tape(&wall, "wasi.wall-clock", Value::Null, now, 0))
     };
     let monotonic =
-        move || through(&monotonic, "wasi.monotonic-clock", Value::Null, || nanos(began.elapsed()), 0);
+        move || via_tape(&monotonic, "wasi.monotonic-clock", Value::Null, || nanos(started.elapsed()), 0);
     builder
         .wall_clock(WallClock(wall))
         .monotonic_clock(MonotonicClock(monotonic))
@@ -46,19 +52,19 @@ pub(crate) fn taped(builder: &mut WasiCtxBuilder, tape: &Tape) {
 }
 
 /// Returns one of the two random sources.
-fn bytes(tape: &Tape, call: &'static str) -> impl FnMut(&mut [u8]) + Send + 'static {
+fn bytes(tape: &TraceTape, call: &'static str) -> impl FnMut(&mut [u8]) + Send + 'static {
     let tape = tape.clone();
     move |bytes| {
         let length = bytes.len();
         let live = || {
             let mut fresh = vec![0; length];
             random(&mut fresh);
-            Bytes(fresh)
+            TraceBytes(fresh)
         };
-        let got = through(&tape, call, json!({"length": length}), live, Bytes(vec![0; length]));
+        let recorded = via_tape(&tape, call, json!({"length": length}), live, TraceBytes(vec![0; length]));
         // An edited trace may contain fewer bytes.
         bytes.fill(0);
-        let most = length.min(got.0.len());
-        bytes[..most].copy_from_slice(&got.0[..most]);
+        let len = length.min(recorded.0.len());
+        bytes[..len].copy_from_slice(&recorded.0[..len]);
     }
 }

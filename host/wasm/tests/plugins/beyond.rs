@@ -3,8 +3,8 @@
 use crate::support::*;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use muster_wasm::{
-    CheckCall, CheckRun, End, HealthCheck, HostOptions, HostRule, LiveCall, LoadError, Manifest, PluginState,
-    Settings, Trace, Trial,
+    CallTrace, CheckCall, CheckRun, HealthCheck, HostRule, LiveCall, LoadError, PluginHostOptions,
+    PluginManifest, PluginState, Settings, TestCallReport, TraceEnd,
 };
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -26,12 +26,12 @@ fn rules(texts: &[&str]) -> Vec<HostRule> {
 }
 
 /// Returns a fixture whose operator grants `hosts` to the guest.
-async fn granting(hosts: &[&str], name_server: Option<SocketAddr>) -> Stage {
+async fn fixture_with_grants(hosts: &[&str], name_server: Option<SocketAddr>) -> HostFixture {
     let hosts = [("guest".to_owned(), rules(hosts))].into();
-    Stage::with(HostOptions { hosts, name_server, ..options() }).await
+    HostFixture::with(PluginHostOptions { hosts, name_server, ..options() }).await
 }
 
-fn asking(hosts: &[&str]) -> impl FnOnce(&mut Manifest) {
+fn request_hosts(hosts: &[&str]) -> impl FnOnce(&mut PluginManifest) {
     let hosts = rules(hosts);
     |manifest| {
         manifest.grants.fetch = vec!["url".into()];
@@ -39,33 +39,33 @@ fn asking(hosts: &[&str]) -> impl FnOnce(&mut Manifest) {
     }
 }
 
-fn question(stage: &Stage, settings: &[(&str, &str)]) -> CheckCall {
+fn check_call(fixture: &HostFixture, settings: &[(&str, &str)]) -> CheckCall {
     let settings: Settings =
         settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     CheckCall {
         settings: Arc::new(settings),
         trace: true,
         deadline: Duration::from_secs(5),
-        ..call(stage.silent, "")
+        ..call(fixture.silent, "")
     }
 }
 
-async fn beyond(stage: &Stage, check: &HealthCheck, url: &str) -> CheckRun {
-    check.check(question(stage, &[("what", "beyond url"), ("url", url)])).await
+async fn fetch_url(fixture: &HostFixture, check: &HealthCheck, url: &str) -> CheckRun {
+    check.check(check_call(fixture, &[("what", "beyond url"), ("url", url)])).await
 }
 
 /// Returns the line that would have allowed the denied access.
-fn refused(run: &CheckRun) -> String {
+fn denial_hint(run: &CheckRun) -> String {
     let found = run.trace.iter().find(|call| call.call == "refused");
     found.unwrap_or_else(|| panic!("nothing was refused: {run:?}")).detail.clone()
 }
 
-async fn hello() -> SocketAddr {
-    answering(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello".to_vec()).await
+async fn hello_server() -> SocketAddr {
+    serve_response(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello".to_vec()).await
 }
 
-pub async fn both_sides() {
-    let server = hello().await;
+pub async fn manifest_and_operator_must_allow() {
+    let server = hello_server().await;
     let (url, exact) = (format!("http://{server}/"), server.to_string());
     let port = server.port();
     let wide = format!("0.0.0.0/0:{port}");
@@ -85,153 +85,158 @@ pub async fn both_sides() {
         (vec![wide.as_str()], vec![wide.as_str()], Err(manifest(&after(&wide)))),
         (vec![exact.as_str()], vec![other_port.as_str()], Err(settings(&after(&other_port)))),
     ] {
-        let stage = granting(&granted, None).await;
-        let check = stage.check_with("reaches_beyond", asking(&requested)).await;
-        let run = beyond(&stage, &check, &url).await;
+        let fixture = fixture_with_grants(&granted, None).await;
+        let check = fixture.check_with("reaches_beyond", request_hosts(&requested)).await;
+        let run = fetch_url(&fixture, &check, &url).await;
         match expected {
-            Ok(()) => assert_eq!(said(run.result), "200 hello"),
+            Ok(()) => assert_eq!(verdict_message(run.result), "200 hello"),
             Err(line) => {
-                assert_eq!(refused(&run), line);
-                assert!(said(run.result).contains("Denied"));
+                assert_eq!(denial_hint(&run), line);
+                assert!(verdict_message(run.result).contains("Denied"));
             }
         }
     }
-    let stage = granting(&[&exact], None).await;
-    let check = stage.check_with("reaches_beyond", asking(&[&exact])).await;
+    let fixture = fixture_with_grants(&[&exact], None).await;
+    let check = fixture.check_with("reaches_beyond", request_hosts(&[&exact])).await;
     let mapped = format!("http://[::ffff:127.0.0.1]:{port}/");
-    assert_eq!(said(beyond(&stage, &check, &mapped).await.result), "200 hello", "the same address");
+    assert_eq!(
+        verdict_message(fetch_url(&fixture, &check, &mapped).await.result),
+        "200 hello",
+        "the same address"
+    );
     for url in ["http://127.0.0.1:0/", "ftp://127.0.0.1/", "http://user@127.0.0.1/", ""] {
-        assert!(!said(beyond(&stage, &check, url).await.result).contains("hello"), "{url}");
+        assert!(!verdict_message(fetch_url(&fixture, &check, url).await.result).contains("hello"), "{url}");
     }
-    let unnamed = question(&stage, &[("what", "beyond unnamed"), ("unnamed", &url)]);
+    let unnamed = check_call(&fixture, &[("what", "beyond unnamed"), ("unnamed", &url)]);
     let run = check.check(unnamed).await;
-    assert_eq!(refused(&run), "add to [grants] in the manifest: fetch = [\"url\", \"unnamed\"]");
-    stage.still_serves().await;
+    assert_eq!(denial_hint(&run), "add to [grants] in the manifest: fetch = [\"url\", \"unnamed\"]");
+    fixture.assert_still_serves().await;
 }
 
 /// Uses the same instance before and after each change.
-pub async fn changed_while_loaded() {
-    let server = hello().await;
+pub async fn grants_change_while_loaded() {
+    let server = hello_server().await;
     let (url, exact) = (format!("http://{server}/"), server.to_string());
-    let stage = granting(&[], None).await;
-    let check = stage.check_with("reaches_beyond", asking(&[&exact])).await;
+    let fixture = fixture_with_grants(&[], None).await;
+    let check = fixture.check_with("reaches_beyond", request_hosts(&[&exact])).await;
     for granted in [&[][..], &[exact.as_str()], &["10.0.0.0/8:443"], &[exact.as_str()]] {
-        stage.host.grant_hosts("guest", rules(granted));
-        let run = beyond(&stage, &check, &url).await;
+        fixture.host.grant_hosts("guest", rules(granted));
+        let run = fetch_url(&fixture, &check, &url).await;
         if granted.contains(&exact.as_str()) {
-            assert_eq!(said(run.result), "200 hello");
+            assert_eq!(verdict_message(run.result), "200 hello");
         } else {
             assert!(
-                refused(&run).starts_with("add to [plugins.grants.guest] in the node's settings: hosts = [")
+                denial_hint(&run)
+                    .starts_with("add to [plugins.grants.guest] in the node's settings: hosts = [")
             );
         }
     }
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 /// Starts a server that responds to A queries with successive addresses, and counts the queries.
 async fn name_server(addresses: Vec<Ipv4Addr>) -> (SocketAddr, Arc<AtomicUsize>) {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
-    let asked = Arc::new(AtomicUsize::new(0));
-    let count = Arc::clone(&asked);
+    let queries = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&queries);
     tokio::spawn(async move {
         let mut packet = [0; 512];
         while let Ok((length, from)) = socket.recv_from(&mut packet).await {
-            let question = &packet[..length];
-            let is_a = question[length - 4..] == [0, 1, 0, 1];
-            let mut answer = question.to_vec();
-            (answer[2], answer[3]) = (0x81, 0x80);
+            let query = &packet[..length];
+            let is_a = query[length - 4..] == [0, 1, 0, 1];
+            let mut response = query.to_vec();
+            (response[2], response[3]) = (0x81, 0x80);
             if is_a {
                 let nth = count.fetch_add(1, Ordering::SeqCst);
-                answer[7] = 1;
-                answer.extend([0xc0, 0x0c, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
-                answer.extend(addresses[nth.min(addresses.len() - 1)].octets());
+                response[7] = 1;
+                response.extend([0xc0, 0x0c, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
+                response.extend(addresses[nth.min(addresses.len() - 1)].octets());
             }
             // The client may be gone.
-            let _ = socket.send_to(&answer, from).await;
+            let _ = socket.send_to(&response, from).await;
         }
     });
-    (address, asked)
+    (address, queries)
 }
 
-pub async fn names() {
-    let server = hello().await;
+pub async fn resolved_addresses_are_checked() {
+    let server = hello_server().await;
     let (exact, port) = (server.to_string(), server.port());
     let url = format!("http://auth.example:{port}/");
     let named = format!("Auth.Example.:{port}");
     // A name that resolves to loopback is denied.
     let (dns, _) = name_server(vec![Ipv4Addr::LOCALHOST]).await;
-    let stage = granting(&[&named], Some(dns)).await;
-    let check = stage.check_with("reaches_beyond", asking(&[&named])).await;
-    let run = beyond(&stage, &check, &url).await;
+    let fixture = fixture_with_grants(&[&named], Some(dns)).await;
+    let check = fixture.check_with("reaches_beyond", request_hosts(&[&named])).await;
+    let run = fetch_url(&fixture, &check, &url).await;
     assert_eq!(
-        refused(&run),
+        denial_hint(&run),
         format!("add to [grants] in the manifest: hosts = [\"127.0.0.1:{port}\", \"auth.example:{port}\"]")
     );
-    assert!(said(run.result).contains("Denied"));
+    assert!(verdict_message(run.result).contains("Denied"));
     // It is allowed if the address is granted too, and the checked address is the one dialled.
-    let (dns, asked) = name_server(vec![Ipv4Addr::LOCALHOST, Ipv4Addr::new(127, 0, 0, 2)]).await;
-    let stage = granting(&[&exact], Some(dns)).await;
-    let check = stage.check_with("reaches_beyond", asking(&[&exact])).await;
-    assert_eq!(said(beyond(&stage, &check, &url).await.result), "200 hello");
-    assert_eq!(asked.load(Ordering::SeqCst), 1, "looked up once for one exchange");
-    let run = beyond(&stage, &check, &url).await;
+    let (dns, queries) = name_server(vec![Ipv4Addr::LOCALHOST, Ipv4Addr::new(127, 0, 0, 2)]).await;
+    let fixture = fixture_with_grants(&[&exact], Some(dns)).await;
+    let check = fixture.check_with("reaches_beyond", request_hosts(&[&exact])).await;
+    assert_eq!(verdict_message(fetch_url(&fixture, &check, &url).await.result), "200 hello");
+    assert_eq!(queries.load(Ordering::SeqCst), 1, "looked up once for one exchange");
+    let run = fetch_url(&fixture, &check, &url).await;
     assert_eq!(
-        refused(&run),
+        denial_hint(&run),
         format!("add to [grants] in the manifest: hosts = [\"127.0.0.1:{port}\", \"127.0.0.2:{port}\"]"),
         "the name now resolves to another address"
     );
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
-pub async fn sockets() {
+pub async fn sockets_reach_granted_hosts() {
     let other = silent().await.to_string();
-    let elsewhere = |stage: &Stage| question(stage, &[("what", &format!("elsewhere {other}"))]);
-    let sockets = |hosts: &[&str]| {
+    let elsewhere = |fixture: &HostFixture| check_call(fixture, &[("what", &format!("elsewhere {other}"))]);
+    let sockets_reach_granted_hosts = |hosts: &[&str]| {
         let hosts = rules(hosts);
-        |manifest: &mut Manifest| {
+        |manifest: &mut PluginManifest| {
             manifest.grants.wasi_sockets = true;
             manifest.grants.hosts = hosts;
         }
     };
-    let stage = granting(&[&other], None).await;
-    let check = stage.check_with("dials_elsewhere", sockets(&[])).await;
-    let run = check.check(elsewhere(&stage)).await;
-    assert_eq!(refused(&run), format!("add to [grants] in the manifest: hosts = [\"{other}\"]"));
-    assert_eq!(said(run.result), "PermissionDenied");
-    let check = stage.check_with("dials_elsewhere", sockets(&[&other])).await;
-    assert_eq!(said(check.check(elsewhere(&stage)).await.result), "reached");
-    stage.still_serves().await;
+    let fixture = fixture_with_grants(&[&other], None).await;
+    let check = fixture.check_with("dials_elsewhere", sockets_reach_granted_hosts(&[])).await;
+    let run = check.check(elsewhere(&fixture)).await;
+    assert_eq!(denial_hint(&run), format!("add to [grants] in the manifest: hosts = [\"{other}\"]"));
+    assert_eq!(verdict_message(run.result), "PermissionDenied");
+    let check = fixture.check_with("dials_elsewhere", sockets_reach_granted_hosts(&[&other])).await;
+    assert_eq!(verdict_message(check.check(elsewhere(&fixture)).await.result), "reached");
+    fixture.assert_still_serves().await;
 }
 
-async fn record(stage: &Stage, call: CheckCall) -> Trial {
-    stage.host.record("guest", LiveCall::Check(call), false).await.unwrap()
+async fn record(fixture: &HostFixture, call: CheckCall) -> TestCallReport {
+    fixture.host.record("guest", LiveCall::Check(call), false).await.unwrap()
 }
 
-pub async fn hangs(stage: &Stage) {
-    let silent = stage.silent.to_string();
-    let stage = granting(&[&silent], None).await;
-    let check = stage.check_with("reaches_beyond", asking(&[&silent])).await;
+pub async fn endpoint_timeout(fixture: &HostFixture) {
+    let silent = fixture.silent.to_string();
+    let fixture = fixture_with_grants(&[&silent], None).await;
+    let check = fixture.check_with("reaches_beyond", request_hosts(&[&silent])).await;
     let call = || {
         let url = format!("http://{silent}/");
-        let call = question(&stage, &[("what", "beyond url"), ("url", &url)]);
+        let call = check_call(&fixture, &[("what", "beyond url"), ("url", &url)]);
         CheckCall { deadline: Duration::from_millis(300), ..call }
     };
     for _ in 0..6 {
         let error = check.check(call()).await.result.unwrap_err();
         assert_eq!(error.code(), "plugin.endpoint-timed-out", "{error}");
     }
-    let info = stage.host.list().into_iter().find(|info| info.name == "guest").unwrap();
+    let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert_eq!(info.state, PluginState::Ready, "it is not the plugin's fault either");
-    let trial = record(&stage, call()).await;
-    let again = stage.host.replay("guest", &trial.trace).await.unwrap();
-    assert_eq!(again.diverged.map(|off| off.found), None);
+    let report = record(&fixture, call()).await;
+    let replayed = fixture.host.replay("guest", &report.trace).await.unwrap();
+    assert_eq!(replayed.diverged.map(|divergence| divergence.found), None);
 }
 
-pub async fn gives_up(stage: &Stage) {
-    let check = stage.check_with("reaches_beyond", asking(&[])).await;
-    let call = || question(stage, &[("what", "gives-up url"), ("url", "http://10.1.2.3/")]);
+pub async fn fault_after_denial(fixture: &HostFixture) {
+    let check = fixture.check_with("reaches_beyond", request_hosts(&[])).await;
+    let call = || check_call(fixture, &[("what", "gives-up url"), ("url", "http://10.1.2.3/")]);
     for _ in 0..30 {
         let error = check.check(call()).await.result.unwrap_err();
         assert_eq!(
@@ -241,24 +246,28 @@ pub async fn gives_up(stage: &Stage) {
         );
         assert_eq!(error.code(), "plugin.refused");
     }
-    let info = stage.host.list().into_iter().find(|info| info.name == "guest").unwrap();
+    let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert_eq!(info.state, PluginState::Ready);
     assert_eq!(info.counters.faults.get("plugin.refused"), Some(&30));
     // A replay does not consult the host, so the outcome is the guest's own fault and the hint is reported
     // separately.
-    let trial = record(stage, call()).await;
-    assert!(trial.refused.as_ref().is_some_and(|line| line.contains("hosts = [")), "{:?}", trial.refused);
-    assert!(matches!(&trial.trace.end, End::Error { code, .. } if code == "plugin.fault.internal"));
-    assert_eq!(stage.host.replay("guest", &trial.trace).await.unwrap().diverged, None);
+    let report = record(fixture, call()).await;
+    assert!(
+        report.denial_hint.as_ref().is_some_and(|line| line.contains("hosts = [")),
+        "{:?}",
+        report.denial_hint
+    );
+    assert!(matches!(&report.trace.end, TraceEnd::Error { code, .. } if code == "plugin.fault.internal"));
+    assert_eq!(fixture.host.replay("guest", &report.trace).await.unwrap().diverged, None);
 }
 
 /// Starts a server that echoes the `x-auth` header, plain and encoded, after `before` bytes of padding.
 async fn echo(before: usize) -> SocketAddr {
     serve(move |mut stream| async move {
-        let mut asked = vec![0; 4096];
-        let length = stream.read(&mut asked).await.unwrap_or(0);
-        asked.truncate(length);
-        let text = String::from_utf8_lossy(&asked).into_owned();
+        let mut request = vec![0; 4096];
+        let length = stream.read(&mut request).await.unwrap_or(0);
+        request.truncate(length);
+        let text = String::from_utf8_lossy(&request).into_owned();
         let value = text.lines().find_map(|line| line.strip_prefix("x-auth: ")).unwrap_or("none").to_owned();
         let encoded = STANDARD.encode(&value);
         let page = format!("{}{value}, {encoded}", " ".repeat(before));
@@ -270,78 +279,81 @@ async fn echo(before: usize) -> SocketAddr {
 }
 
 /// Returns whether `text` contains a recognisable part of the secret.
-fn shows(text: &str) -> bool {
+fn leaks_secret(text: &str) -> bool {
     let encoded = STANDARD.encode(SECRET);
     text.contains(&SECRET[..8]) || text.contains(&encoded[..12])
 }
 
-pub async fn sealed(stage: &Stage) {
-    let seal = |manifest: &mut Manifest| manifest.grants.sealed_secrets = vec!["token".into()];
-    let check = stage.check_with("reaches_beyond", seal).await;
-    let call = |reach: SocketAddr, what: &str| CheckCall {
-        reach,
-        ..question(stage, &[("what", what), ("token", SECRET), ("other", "not sealed")])
+pub async fn sealed_secret_is_sent(fixture: &HostFixture) {
+    let seal = |manifest: &mut PluginManifest| manifest.grants.sealed_secrets = vec!["token".into()];
+    let check = fixture.check_with("reaches_beyond", seal).await;
+    let call = |address: SocketAddr, mode: &str| CheckCall {
+        address,
+        ..check_call(fixture, &[("what", mode), ("token", SECRET), ("other", "not sealed")])
     };
-    assert_eq!(said(check.check(call(stage.silent, "told token")).await.result), "${secret.token}");
-    assert_eq!(said(check.check(call(stage.silent, "told other")).await.result), "not sealed");
-    let (heard, server) = hears().await;
+    assert_eq!(
+        verdict_message(check.check(call(fixture.silent, "told token")).await.result),
+        "${secret.token}"
+    );
+    assert_eq!(verdict_message(check.check(call(fixture.silent, "told other")).await.result), "not sealed");
+    let (received, server) = recording_server().await;
     let run = check.check(call(server, "header Bearer ${secret.token}")).await;
-    assert_eq!(said(run.result), "200 hello");
-    assert_eq!(heard.lock().unwrap().as_str(), format!("Bearer {SECRET}"), "the target gets it");
+    assert_eq!(verdict_message(run.result), "200 hello");
+    assert_eq!(received.lock().unwrap().as_str(), format!("Bearer {SECRET}"), "the target gets it");
     // A target that echoes the secret, at the start of the body or across the truncation point.
     for before in [0, (64 << 10) - 16] {
         let run = check.check(call(echo(before).await, "logs Bearer ${secret.token}")).await;
         let all = format!("{run:?}");
-        assert!(!shows(&all), "{all}");
+        assert!(!leaks_secret(&all), "{all}");
         assert!(all.contains("200 "), "{all}");
     }
-    for what in ["header Bearer ${secret.token}", "logs ${secret.token}"] {
-        let trial = record(stage, call(echo(0).await, what)).await;
-        let text = trial.trace.to_text();
-        assert!(!trial.shows_secret && !shows(&text), "{text}");
-        let trace = Trace::parse(&text).unwrap();
-        assert_eq!(stage.host.replay("guest", &trace).await.unwrap().diverged, None);
+    for mode in ["header Bearer ${secret.token}", "logs ${secret.token}"] {
+        let report = record(fixture, call(echo(0).await, mode)).await;
+        let text = report.trace.to_text();
+        assert!(!report.leaks_secret && !leaks_secret(&text), "{text}");
+        let trace = CallTrace::parse(&text).unwrap();
+        assert_eq!(fixture.host.replay("guest", &trace).await.unwrap().diverged, None);
     }
-    let shown = format!("{:?}", stage.host.list());
-    assert!(!shows(&shown), "{shown}");
+    let listing = format!("{:?}", fixture.host.list());
+    assert!(!leaks_secret(&listing), "{listing}");
     // An unset secret cannot be sent, which says nothing about the target.
-    let without = question(stage, &[("what", "header ${secret.token}")]);
-    assert!(said(check.check(without).await.result).contains("Denied"));
-    let run = check.check(call(stage.silent, "header ${secret.other}")).await;
-    assert_eq!(refused(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\", \"other\"]");
+    let without = check_call(fixture, &[("what", "header ${secret.token}")]);
+    assert!(verdict_message(check.check(without).await.result).contains("Denied"));
+    let run = check.check(call(fixture.silent, "header ${secret.other}")).await;
+    assert_eq!(denial_hint(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\", \"other\"]");
 }
 
 /// Starts a server that records the `x-auth` header of the last request.
-async fn hears() -> (Arc<std::sync::Mutex<String>>, SocketAddr) {
-    let heard = Arc::new(std::sync::Mutex::new(String::new()));
-    let keep = Arc::clone(&heard);
+async fn recording_server() -> (Arc<std::sync::Mutex<String>>, SocketAddr) {
+    let received = Arc::new(std::sync::Mutex::new(String::new()));
+    let shared = Arc::clone(&received);
     let address = serve(move |mut stream| {
-        let keep = Arc::clone(&keep);
+        let shared = Arc::clone(&shared);
         async move {
-            let mut asked = vec![0; 4096];
-            let length = stream.read(&mut asked).await.unwrap_or(0);
-            let text = String::from_utf8_lossy(&asked[..length]).into_owned();
+            let mut request = vec![0; 4096];
+            let length = stream.read(&mut request).await.unwrap_or(0);
+            let text = String::from_utf8_lossy(&request[..length]).into_owned();
             let value = text.lines().find_map(|line| line.strip_prefix("x-auth: ")).unwrap_or_default();
-            value.clone_into(&mut keep.lock().unwrap());
+            value.clone_into(&mut shared.lock().unwrap());
             // The client may be gone.
             let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await;
         }
     })
     .await;
-    (heard, address)
+    (received, address)
 }
 
-pub async fn not_sealed(stage: &Stage) {
-    let check = stage.check("reaches_beyond").await;
-    let call = |what: &str| question(stage, &[("what", what), ("token", SECRET)]);
-    assert_eq!(said(check.check(call("told token")).await.result), SECRET);
+pub async fn unsealed_secret_is_not_substituted(fixture: &HostFixture) {
+    let check = fixture.check("reaches_beyond").await;
+    let call = |mode: &str| check_call(fixture, &[("what", mode), ("token", SECRET)]);
+    assert_eq!(verdict_message(check.check(call("told token")).await.result), SECRET);
     let run = check.check(call("header ${secret.token}")).await;
-    assert_eq!(refused(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\"]");
-    assert!(said(run.result).contains("Denied"));
+    assert_eq!(denial_hint(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\"]");
+    assert!(verdict_message(run.result).contains("Denied"));
     for wrong in ["url", "absent"] {
         let mut manifest = manifest();
         manifest.grants.sealed_secrets = vec![wrong.into()];
-        let error = stage.load("reaches_beyond", manifest).await.unwrap_err();
+        let error = fixture.load("reaches_beyond", manifest).await.unwrap_err();
         assert!(matches!(&error, LoadError::Manifest(text) if text.contains(wrong)), "{error}");
     }
 }

@@ -3,30 +3,33 @@
 use crate::support::*;
 use muster_core::ServiceKey;
 use muster_wasm::{
-    Asked, Candidate, Candidates, Column, FilterCall, FilterSubscriber, PluginError, PluginKind, PushFilter,
-    Selection,
+    Candidate, CandidateColumn, Candidates, FilterCall, FilterSubscriber, PluginError, PluginKind,
+    PushFilter, Selection, SubscriberReads,
 };
 use std::{sync::Arc, time::Duration};
 
 /// Instances that cycle through three zones; every fourth has none.
-struct Zones {
+struct ZonedCandidates {
     count: u32,
-    zones: Arc<Column>,
+    zones: Arc<CandidateColumn>,
 }
 
-fn zones(count: u32) -> Arc<Zones> {
+fn zones(count: u32) -> Arc<ZonedCandidates> {
     let values = ["a", "b", "c"].map(str::to_owned).to_vec();
-    Arc::new(Zones { count, zones: Arc::new(Column { values, codes: (0..count).map(|n| n % 4).collect() }) })
+    Arc::new(ZonedCandidates {
+        count,
+        zones: Arc::new(CandidateColumn { values, codes: (0..count).map(|n| n % 4).collect() }),
+    })
 }
 
-impl Candidates for Zones {
+impl Candidates for ZonedCandidates {
     fn count(&self) -> u32 {
         self.count
     }
-    fn metadata(&self, key: &str) -> Arc<Column> {
+    fn metadata(&self, key: &str) -> Arc<CandidateColumn> {
         if key == "zone" { Arc::clone(&self.zones) } else { Arc::default() }
     }
-    fn clusters(&self) -> Arc<Column> {
+    fn clusters(&self) -> Arc<CandidateColumn> {
         Arc::default()
     }
     fn addresses(&self) -> Arc<[String]> {
@@ -46,7 +49,7 @@ impl Candidates for Zones {
     }
 }
 
-fn question(zone: Option<&str>, count: u32, what: &str) -> FilterCall {
+fn filter_call(zone: Option<&str>, count: u32, mode: &str) -> FilterCall {
     FilterCall {
         service: ServiceKey::new("public", "DEFAULT_GROUP", "web"),
         subscriber: FilterSubscriber {
@@ -55,63 +58,63 @@ fn question(zone: Option<&str>, count: u32, what: &str) -> FilterCall {
             ..FilterSubscriber::default()
         },
         candidates: zones(count),
-        settings: settings(what),
+        settings: settings(mode),
         deadline: Duration::from_millis(200),
     }
 }
 
-async fn filter(stage: &Stage, guest: &str) -> PushFilter {
-    stage.load(guest, named("guest", PluginKind::PushFilter)).await.unwrap();
-    stage.host.push_filter("guest").unwrap()
+async fn filter(fixture: &HostFixture, guest: &str) -> PushFilter {
+    fixture.load(guest, named("guest", PluginKind::PushFilter)).await.unwrap();
+    fixture.host.push_filter("guest").unwrap()
 }
 
-pub async fn wrong_indices(stage: &Stage) {
-    let filter = filter(stage, "wrong_indices").await;
-    let ask = async |what: &str| filter.select(question(None, 5, what)).await;
-    for what in ["past the end", "twice", "descending"] {
-        let error = ask(what).await.unwrap_err();
-        assert!(matches!(error, PluginError::WrongAnswer { .. }), "{what}: {error}");
+pub async fn wrong_indices(fixture: &HostFixture) {
+    let filter = filter(fixture, "wrong_indices").await;
+    let select = async |mode: &str| filter.select(filter_call(None, 5, mode)).await;
+    for mode in ["past the end", "twice", "descending"] {
+        let error = select(mode).await.unwrap_err();
+        assert!(matches!(error, PluginError::InvalidOutput { .. }), "{mode}: {error}");
     }
-    assert_eq!(ask("").await.unwrap(), (Selection::All, Asked::default()));
-    let error = ask("many").await.unwrap_err();
-    let refused = matches!(error, PluginError::WrongAnswer { .. } | PluginError::OutputTooLarge { .. });
-    assert!(refused, "{error}");
+    assert_eq!(select("").await.unwrap(), (Selection::All, SubscriberReads::default()));
+    let error = select("many").await.unwrap_err();
+    let rejected = matches!(error, PluginError::InvalidOutput { .. } | PluginError::OutputTooLarge { .. });
+    assert!(rejected, "{error}");
 }
 
-pub async fn zone_filter(stage: &Stage) {
-    let filter = filter(stage, "zone_filter").await;
-    let (selection, asked) = filter.select(question(Some("b"), 10, "")).await.unwrap();
+pub async fn zone_filter(fixture: &HostFixture) {
+    let filter = filter(fixture, "zone_filter").await;
+    let (selection, reads) = filter.select(filter_call(Some("b"), 10, "")).await.unwrap();
     assert_eq!(selection, Selection::Only(vec![2, 6]));
-    assert_eq!(asked.labels, [("zone".to_owned(), Some("b".to_owned()))].into());
-    assert_eq!((asked.address, asked.app, asked.agent), (None, None, None), "these were not read");
-    let (selection, asked) = filter.select(question(None, 10, "")).await.unwrap();
+    assert_eq!(reads.labels, [("zone".to_owned(), Some("b".to_owned()))].into());
+    assert_eq!((reads.address, reads.app, reads.agent), (None, None, None), "these were not read");
+    let (selection, reads) = filter.select(filter_call(None, 10, "")).await.unwrap();
     assert_eq!(selection, Selection::All);
-    assert!(asked.same_for(&FilterSubscriber::default()));
-    let (selection, _) = filter.select(question(Some("d"), 10, "")).await.unwrap();
+    assert!(reads.matches(&FilterSubscriber::default()));
+    let (selection, _) = filter.select(filter_call(Some("d"), 10, "")).await.unwrap();
     assert_eq!(selection, Selection::Only(vec![]));
-    let (selection, _) = filter.select(question(Some("a"), 10_000, "")).await.unwrap();
+    let (selection, _) = filter.select(filter_call(Some("a"), 10_000, "")).await.unwrap();
     let Selection::Only(indices) = selection else { panic!("all of them") };
     assert_eq!(indices.len(), 2500);
 }
 
-pub async fn tells_time(stage: &Stage) {
-    let filter = filter(stage, "tells_time").await;
-    let (first, _) = filter.select(question(None, 64, "")).await.unwrap();
+pub async fn selection_is_deterministic(fixture: &HostFixture) {
+    let filter = filter(fixture, "tells_time").await;
+    let (first, _) = filter.select(filter_call(None, 64, "")).await.unwrap();
     assert_ne!(first, Selection::Only(vec![]), "the guest decides nothing");
     for _ in 0..5 {
         // A new version has new instances, so no state remains from the first call.
-        let filter = self::filter(stage, "tells_time").await;
-        let (again, _) = filter.select(question(None, 64, "")).await.unwrap();
+        let filter = self::filter(fixture, "tells_time").await;
+        let (again, _) = filter.select(filter_call(None, 64, "")).await.unwrap();
         assert_eq!(again, first);
     }
 }
 
 /// A version reports how many instances it would select before it is activated.
-pub async fn chooses_nobody(stage: &Stage) {
+pub async fn selection_size_is_known_before_activation(fixture: &HostFixture) {
     let manifest = || named("guest", PluginKind::PushFilter);
-    for (guest, left) in [("chooses_nobody", 0), ("zone_filter", 5)] {
-        let version = stage.host.prepare(component(guest).await, manifest()).await.unwrap();
-        let leaves = version.leaves(question(None, 5, "")).unwrap();
-        assert_eq!(leaves.await.unwrap(), left, "{guest}");
+    for (guest, expected) in [("chooses_nobody", 0), ("zone_filter", 5)] {
+        let version = fixture.host.prepare(component(guest).await, manifest()).await.unwrap();
+        let selected = version.count_selected(filter_call(None, 5, "")).unwrap();
+        assert_eq!(selected.await.unwrap(), expected, "{guest}");
     }
 }

@@ -5,7 +5,7 @@
 //! directories, so every guest must have a test.
 
 use crate::support::*;
-use muster_wasm::{FaultKind, HostOptions, LoadError, Outcome, PluginError, PluginKind, Settings};
+use muster_wasm::{FaultKind, LoadError, Outcome, PluginError, PluginHostOptions, PluginKind, Settings};
 use std::time::{Duration, Instant};
 
 macro_rules! guests {
@@ -14,10 +14,10 @@ macro_rules! guests {
             use super::*;
             $(#[tokio::test]
             async fn $test() {
-                let stage = Stage::new().await;
+                let stage = HostFixture::new().await;
                 let $stage = &stage;
                 $body
-                stage.still_serves().await;
+                stage.assert_still_serves().await;
             })+
         })+
         const TESTED: &[&str] = &[$(stringify!($guest)),+];
@@ -28,7 +28,7 @@ macro_rules! guests {
 fn every_guest_on_disk_has_a_test() {
     let mut tested: Vec<_> = TESTED.iter().map(|guest| (*guest).to_owned()).collect();
     tested.sort();
-    assert_eq!(tested, muster_test_guests::on_disk());
+    assert_eq!(tested, muster_test_guests::guest_names());
 }
 
 guests! {
@@ -49,12 +49,12 @@ guests! {
         async fn each_misbehaviour_has_the_expected_error(stage) {
             stage.load("chaos", named("CHAOS", PluginKind::HealthCheck)).await.unwrap();
             let chaos = stage.host.health_check("CHAOS").unwrap();
-            let told = |word: u8| serve(move |mut stream| async move {
+            let output = |word: u8| serve(move |mut stream| async move {
                 // The guest may be gone.
                 let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, &[word]).await;
             });
-            let good = told(b'g').await;
-            for (word, ends) in [
+            let good = output(b'g').await;
+            for (word, outcomes) in [
                 (b't', "plugin.trap"),
                 (b'a', "plugin.trap"),
                 (b's', "plugin.cpu"),
@@ -65,16 +65,16 @@ guests! {
                 (b'i', "plugin.fault.internal"),
                 (b'?', "plugin.fault.unsupported"),
             ] {
-                assert_eq!(code(&run(&chaos, told(word).await, "").await.result), ends, "{}", char::from(word));
+                assert_eq!(code(&run(&chaos, output(word).await, "").await.result), outcomes, "{}", char::from(word));
                 // Stay below five consecutive faults and half of twenty calls, to avoid quarantine.
                 for _ in 0..2 {
-                    assert_eq!(said(run(&chaos, good, "").await.result), "good");
+                    assert_eq!(verdict_message(run(&chaos, good, "").await.result), "good");
                 }
             }
             // May end in a fault or a timeout, but never in a verdict.
-            let flood = run(&chaos, told(b'f').await, "").await.result;
+            let flood = run(&chaos, output(b'f').await, "").await.result;
             assert!(flood.is_err(), "{flood:?}");
-            assert_eq!(said(run(&chaos, told(b'h').await, "").await.result), "hoards");
+            assert_eq!(verdict_message(run(&chaos, output(b'h').await, "").await.result), "hoards");
         }
     }
     subtly_wrong {
@@ -93,9 +93,9 @@ guests! {
                 ("sleeps", "Err(Crashed { fault: Refuses"),
             ] {
                 let check = stage.check(&format!("subtly_wrong:{way}")).await;
-                let said = format!("{:?}", check.meets_the_ill(call(well, "")).await);
+                let said = format!("{:?}", check.test_synthetic_faults(call(well, "")).await);
                 assert!(said.starts_with(alone), "{way}: {said}");
-                let spoilt = check.meets_the_spoilt(call(well, "")).await;
+                let spoilt = check.test_injected_faults(call(well, "")).await;
                 // A guest that never contacts its target is caught only by the synthetic faults.
                 assert_eq!(spoilt == Ok(true), ["honest", "always"].contains(&way), "{way}: {spoilt:?}");
                 assert_ne!(spoilt, Ok(false), "{way}: the target is healthy");
@@ -107,17 +107,17 @@ guests! {
             {
                 let guest = format!("subtly_wrong:{way}");
                 let check = stage.check_with(&guest, |manifest| manifest.grants.wasi_sockets = true).await;
-                let said = check.meets_the_ill(call(stage.silent, "")).await;
+                let said = check.test_synthetic_faults(call(stage.silent, "")).await;
                 assert_eq!(format!("{said:?}"), expected, "{way}");
             }
         }
         async fn connect_only_check_passes_fault_injection(stage) {
             let good = stage.host.health_check("good").unwrap();
-            let began = Instant::now();
-            assert_eq!(good.meets_the_ill(call(stage.silent, "")).await, Ok(()));
-            assert_eq!(good.meets_the_spoilt(call(stage.silent, "")).await, Ok(true));
-            assert_eq!(good.meets_the_spoilt(call(closed().await, "")).await, Ok(false));
-            assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+            let started = Instant::now();
+            assert_eq!(good.test_synthetic_faults(call(stage.silent, "")).await, Ok(()));
+            assert_eq!(good.test_injected_faults(call(stage.silent, "")).await, Ok(true));
+            assert_eq!(good.test_injected_faults(call(closed().await, "")).await, Ok(false));
+            assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
         }
     }
     connects {
@@ -209,8 +209,8 @@ guests! {
     watches_clocks {
         async fn sees_the_clocks_advance(stage) {
             let check = stage.check("watches_clocks").await;
-            let first = said(run(&check, stage.silent, "").await.result);
-            assert_ne!(first, said(run(&check, stage.silent, "").await.result));
+            let first = verdict_message(run(&check, stage.silent, "").await.result);
+            assert_ne!(first, verdict_message(run(&check, stage.silent, "").await.result));
         }
     }
     tells_secrets {
@@ -221,10 +221,10 @@ guests! {
     memory_bomb {
         async fn is_stopped_at_its_memory_limit(stage) {
             let check = stage.check("memory_bomb").await;
-            let before = resident();
+            let before = resident_bytes();
             let run = run(&check, stage.silent, "").await;
             assert_eq!(code(&run.result), "plugin.trap");
-            let grown = resident().saturating_sub(before);
+            let grown = resident_bytes().saturating_sub(before);
             assert!(grown < 64 << 20, "the process grew by {grown} bytes");
         }
         async fn fails_to_load_with_a_limit_below_its_initial_memory(stage) {
@@ -291,10 +291,10 @@ guests! {
         }
         async fn megabytes_of_output_are_not_copied_to_the_host(stage) {
             let check = stage.check("huge_output").await;
-            let before = resident();
+            let before = resident_bytes();
             let run = run(&check, stage.silent, "too much").await;
             assert_eq!(code(&run.result), "plugin.output-too-large", "{:?}", run.result);
-            assert!(resident().saturating_sub(before) < 32 << 20);
+            assert!(resident_bytes().saturating_sub(before) < 32 << 20);
         }
         async fn validation_problems_are_truncated(stage) {
             let check = stage.check("huge_output").await;
@@ -307,7 +307,7 @@ guests! {
         async fn log_is_limited_to_a_few_lines(stage) {
             let check = stage.check("huge_log").await;
             let run = check.check(muster_wasm::CheckCall { trace: true, ..call(stage.silent, "") }).await;
-            assert_eq!(said(run.result), "logged");
+            assert_eq!(verdict_message(run.result), "logged");
             assert_eq!(run.trace.len(), 16);
             assert!(run.trace.iter().all(|line| line.detail.len() <= 512 && !line.detail.contains('\n')));
         }
@@ -353,13 +353,13 @@ guests! {
                 ("listen 0.0.0.0:0".into(), "PermissionDenied"),
                 ("elsewhere localhost:80".into(), "PermissionDenied"),
             ] {
-                let told = said(run(&check, stage.silent, &what).await.result);
-                let fine = told == expected || (expected != "reached" && told != "reached");
-                assert!(fine, "{what}: {told}");
+                let output = verdict_message(run(&check, stage.silent, &what).await.result);
+                let fine = output == expected || (expected != "reached" && output != "reached");
+                assert!(fine, "{what}: {output}");
             }
         }
         async fn reaches_granted_hosts(_stage) {
-            crate::beyond::sockets().await;
+            crate::beyond::sockets_reach_granted_hosts().await;
         }
         async fn waits_for_its_target(stage) {
             let check = stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
@@ -371,22 +371,22 @@ guests! {
                 manifest.grants.wasi_sockets = true;
                 manifest.limits.connections = 1;
             }).await;
-            assert_eq!(said(run(&check, stage.silent, "").await.result), "reached");
-            assert_ne!(said(run(&check, stage.silent, "twice").await.result), "reached");
+            assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), "reached");
+            assert_ne!(verdict_message(run(&check, stage.silent, "twice").await.result), "reached");
         }
     }
     looks_around {
         async fn finds_nothing(stage) {
             let check = stage.check("looks_around").await;
-            assert_eq!(said(run(&check, stage.silent, "").await.result), "");
+            assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), "");
         }
     }
     too_many_connections {
         async fn the_ninth_is_denied(stage) {
             let check = stage.check("too_many_connections").await;
-            let told = said(run(&check, stage.silent, "9").await.result);
-            assert!(told.starts_with("8 then") && told.contains("Denied"), "{told}");
-            assert_eq!(said(run(&check, stage.silent, "8").await.result), "8 connections");
+            let output = verdict_message(run(&check, stage.silent, "9").await.result);
+            assert!(output.starts_with("8 then") && output.contains("Denied"), "{output}");
+            assert_eq!(verdict_message(run(&check, stage.silent, "8").await.result), "8 connections");
         }
         async fn denial_reports_the_line_to_add(stage) {
             let check = stage.check("too_many_connections").await;
@@ -400,29 +400,29 @@ guests! {
             assert_eq!(refused(check.check(traced("8")).await), [""; 0]);
         }
         async fn operator_can_cap_the_manifest_limit(_stage) {
-            let bounds = muster_wasm::Bounds { connections: Some(2), ..Default::default() };
-            let options = HostOptions { bounds: [("guest".to_owned(), bounds)].into(), ..options() };
-            let stage = Stage::with(options).await;
+            let bounds = muster_wasm::PluginLimitCaps { connections: Some(2), ..Default::default() };
+            let options = PluginHostOptions { bounds: [("guest".to_owned(), bounds)].into(), ..options() };
+            let stage = HostFixture::with(options).await;
             let check = stage.check("too_many_connections").await;
             let run = check.check(muster_wasm::CheckCall { trace: true, ..call(stage.silent, "9") }).await;
             let refused = run.trace.iter().find(|call| call.call == "refused").map(|call| call.detail.as_str());
             assert_eq!(refused, Some("add to [plugins.grants.guest] in the node's settings: connections = 4"));
-            assert!(said(run.result).starts_with("2 then"));
+            assert!(verdict_message(run.result).starts_with("2 then"));
         }
         async fn exceeding_the_handle_limit_traps(stage) {
             let check = stage.check_with("too_many_connections", |manifest| {
                 manifest.limits.connections = 1000;
             }).await;
             assert_eq!(code(&run(&check, stage.silent, "100").await.result), "plugin.trap");
-            assert_eq!(said(run(&check, stage.silent, "30").await.result), "30 connections");
+            assert_eq!(verdict_message(run(&check, stage.silent, "30").await.result), "30 connections");
         }
     }
     too_much_traffic {
         async fn is_denied_in_both_directions(stage) {
             let check = stage.check("too_much_traffic").await;
             for (target, what) in [(stage.silent, "write"), (flood().await, "read")] {
-                let told = said(run(&check, target, what).await.result);
-                assert!(told.starts_with("1048576 then") && told.contains("Denied"), "{what}: {told}");
+                let output = verdict_message(run(&check, target, what).await.result);
+                assert!(output.starts_with("1048576 then") && output.contains("Denied"), "{what}: {output}");
             }
         }
         async fn single_oversized_write_aborts_the_call(stage) {
@@ -435,7 +435,7 @@ guests! {
         async fn instance_with_an_open_connection_is_not_reused(stage) {
             let check = stage.check("keeps_connection").await;
             for _ in 0..3 {
-                assert_eq!(said(run(&check, stage.silent, "").await.result), "new");
+                assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), "new");
             }
         }
     }
@@ -443,7 +443,7 @@ guests! {
         async fn instance_is_reused(stage) {
             let check = stage.check("counts_calls").await;
             for n in 1..=3 {
-                assert_eq!(said(run(&check, stage.silent, "").await.result), format!("{n} from public"));
+                assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), format!("{n} from public"));
             }
         }
         async fn fresh_mode_uses_a_new_instance_per_call(stage) {
@@ -451,28 +451,28 @@ guests! {
                 manifest.instances.mode = muster_wasm::InstanceMode::Fresh;
             }).await;
             for _ in 0..3 {
-                assert_eq!(said(run(&check, stage.silent, "").await.result), "1 from public");
+                assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), "1 from public");
             }
         }
         async fn instance_is_discarded_at_the_call_limit(stage) {
             let check = stage.check_with("counts_calls", |manifest| manifest.instances.calls = 2).await;
-            let mut told = Vec::new();
+            let mut output = Vec::new();
             for _ in 0..4 {
-                told.push(said(run(&check, stage.silent, "").await.result));
+                output.push(verdict_message(run(&check, stage.silent, "").await.result));
             }
-            assert_eq!(told, ["1 from public", "2 from public", "1 from public", "2 from public"]);
+            assert_eq!(output, ["1 from public", "2 from public", "1 from public", "2 from public"]);
         }
         async fn instance_is_discarded_after_high_memory_use(stage) {
             let check = stage.check("counts_calls").await;
-            assert_eq!(said(run(&check, stage.silent, "swell").await.result), "1 from public");
-            assert_eq!(said(run(&check, stage.silent, "").await.result), "1 from public");
+            assert_eq!(verdict_message(run(&check, stage.silent, "swell").await.result), "1 from public");
+            assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), "1 from public");
         }
         async fn instance_with_secrets_serves_one_namespace(stage) {
             let check = stage.check("counts_calls").await;
             for (namespace, expected) in [("a", "1 from a"), ("b", "1 from b"), ("a", "2 from a"), ("b", "2 from b")] {
                 let mut call = call(stage.silent, "");
                 std::sync::Arc::make_mut(&mut call.target).namespace = namespace.into();
-                assert_eq!(said(check.check(call).await.result), expected);
+                assert_eq!(verdict_message(check.check(call).await.result), expected);
             }
         }
         async fn secrets_are_masked_for_validation(stage) {
@@ -491,20 +491,20 @@ guests! {
     starts_tls {
         async fn accepts_any_certificate_without_verification(stage) {
             let check = stage.check("starts_tls").await;
-            assert_eq!(said(run(&check, crate::traps::tls_echo().await, "").await.result), "ping");
+            assert_eq!(verdict_message(run(&check, crate::traps::tls_echo().await, "").await.result), "ping");
         }
         async fn accepts_a_version_1_certificate_without_verification(stage) {
             // As generated by `openssl x509 -req` without extensions.
             let server = crate::traps::tls_echo_as(include_bytes!("tls/version-1.pem")).await;
             let check = stage.check("starts_tls").await;
-            assert_eq!(said(run(&check, server, "").await.result), "ping");
-            let told = said(run(&check, server, "verify").await.result);
-            assert!(told.contains("Tls"), "{told}");
+            assert_eq!(verdict_message(run(&check, server, "").await.result), "ping");
+            let output = verdict_message(run(&check, server, "verify").await.result);
+            assert!(output.contains("Tls"), "{output}");
         }
         async fn untrusted_certificate_is_reported(stage) {
             let check = stage.check("starts_tls").await;
-            let told = said(run(&check, crate::traps::tls_echo().await, "verify").await.result);
-            assert!(told.contains("Tls") && told.contains("certificate"), "{told}");
+            let output = verdict_message(run(&check, crate::traps::tls_echo().await, "verify").await.result);
+            assert!(output.contains("Tls") && output.contains("certificate"), "{output}");
         }
         async fn a_silent_server_is_the_targets_failure(stage) {
             let check = stage.check("starts_tls").await;
@@ -514,25 +514,25 @@ guests! {
     }
     speaks_tls {
         async fn trusts_the_configured_cas(stage) {
-            crate::tls::trusts_whom_it_is_told_to(stage).await;
+            crate::tls::trusts_the_configured_cas(stage).await;
         }
         async fn presents_a_sealed_client_certificate(stage) {
-            crate::tls::shows_a_certificate_that_it_never_sees(stage).await;
+            crate::tls::presents_a_sealed_client_certificate(stage).await;
         }
         async fn accepts_common_pem_layouts(stage) {
-            crate::tls::takes_keys_and_certificates_as_people_have_them(stage).await;
+            crate::tls::accepts_common_pem_layouts(stage).await;
         }
         async fn negotiates_alpn(stage) {
-            crate::tls::agrees_on_a_protocol(stage).await;
+            crate::tls::negotiates_alpn(stage).await;
         }
         async fn is_never_downgraded(stage) {
-            crate::tls::gets_no_less_than_it_wishes(stage).await;
+            crate::tls::is_never_downgraded(stage).await;
         }
         async fn host_performs_the_handshake_of_a_pure_check(stage) {
-            crate::tls::is_begun_by_the_host_when_it_is_pure(stage).await;
+            crate::tls::host_performs_the_handshake_of_a_pure_check(stage).await;
         }
         async fn trace_omits_certificates_and_keys(stage) {
-            crate::tls::leaves_a_trace_without_what_it_used(stage).await;
+            crate::tls::trace_omits_certificates_and_keys(stage).await;
         }
     }
     fetches {
@@ -543,30 +543,30 @@ guests! {
                 page.resize(page.len() + size, b'x');
                 page
             };
-            let told = said(run(&check, answering(page(100)).await, "/health").await.result);
-            assert_eq!(told, "200 with 100 bytes, cut false");
-            let told = said(run(&check, answering(page(65_536)).await, "/").await.result);
-            assert_eq!(told, "200 with 65536 bytes, cut false");
-            let told = said(run(&check, answering(page(1_000_000)).await, "/").await.result);
-            assert_eq!(told, "200 with 65536 bytes, cut true");
+            let output = verdict_message(run(&check, serve_response(page(100)).await, "/health").await.result);
+            assert_eq!(output, "200 with 100 bytes, cut false");
+            let output = verdict_message(run(&check, serve_response(page(65_536)).await, "/").await.result);
+            assert_eq!(output, "200 with 65536 bytes, cut false");
+            let output = verdict_message(run(&check, serve_response(page(1_000_000)).await, "/").await.result);
+            assert_eq!(output, "200 with 65536 bytes, cut true");
         }
         async fn follows_no_redirect_and_is_denied_other_endpoints(stage) {
             let check = stage.check("fetches").await;
             let away = b"HTTP/1.1 302 Found\r\nlocation: http://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n";
-            let told = said(run(&check, answering(away.to_vec()).await, "/").await.result);
-            assert_eq!(told, "302 with 0 bytes, cut false");
-            let told = said(run(&check, stage.silent, "elsewhere").await.result);
-            assert!(told.contains("Denied"), "{told}");
+            let output = verdict_message(run(&check, serve_response(away.to_vec()).await, "/").await.result);
+            assert_eq!(output, "302 with 0 bytes, cut false");
+            let output = verdict_message(run(&check, stage.silent, "elsewhere").await.result);
+            assert!(output.contains("Denied"), "{output}");
         }
         async fn malformed_responses_are_errors(stage) {
             let check = stage.check("fetches").await;
             for answer in ["", "hello\r\n\r\n", "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nxx", "HTTP/1.1 999999 x\r\n\r\n"] {
-                let told = said(run(&check, answering(answer.into()).await, "/").await.result);
-                assert!(told.contains("BadResponse"), "{answer:?}: {told}");
+                let output = verdict_message(run(&check, serve_response(answer.into()).await, "/").await.result);
+                assert!(output.contains("BadResponse"), "{answer:?}: {output}");
             }
             let endless = format!("HTTP/1.1 200 OK\r\nx: {}", "y".repeat(1 << 20));
-            let told = said(run(&check, answering(endless.into()).await, "/").await.result);
-            assert!(told.contains("BadResponse"), "{told}");
+            let output = verdict_message(run(&check, serve_response(endless.into()).await, "/").await.result);
+            assert!(output.contains("BadResponse"), "{output}");
         }
         async fn a_silent_server_is_the_targets_failure(stage) {
             let check = stage.check("fetches").await;
@@ -576,25 +576,25 @@ guests! {
     }
     reaches_beyond {
         async fn reaches_hosts_allowed_by_manifest_and_operator(_stage) {
-            crate::beyond::both_sides().await;
+            crate::beyond::manifest_and_operator_must_allow().await;
         }
         async fn grants_can_change_while_it_is_loaded(_stage) {
-            crate::beyond::changed_while_loaded().await;
+            crate::beyond::grants_change_while_loaded().await;
         }
         async fn name_is_checked_by_its_resolved_address(_stage) {
-            crate::beyond::names().await;
+            crate::beyond::resolved_addresses_are_checked().await;
         }
         async fn an_endpoint_that_hangs_is_not_the_targets_failure(stage) {
-            crate::beyond::hangs(stage).await;
+            crate::beyond::endpoint_timeout(stage).await;
         }
         async fn fault_from_a_missing_grant_names_it_and_is_not_counted(stage) {
-            crate::beyond::gives_up(stage).await;
+            crate::beyond::fault_after_denial(stage).await;
         }
         async fn sends_a_sealed_secret(stage) {
-            crate::beyond::sealed(stage).await;
+            crate::beyond::sealed_secret_is_sent(stage).await;
         }
         async fn unsealed_secret_is_not_substituted(stage) {
-            crate::beyond::not_sealed(stage).await;
+            crate::beyond::unsealed_secret_is_not_substituted(stage).await;
         }
     }
     asks_for_more {
@@ -607,10 +607,10 @@ guests! {
     }
     remembers {
         async fn verdict_is_cached_by_response(stage) {
-            crate::pure::judges_an_answer_once(stage).await;
+            crate::pure::verdict_is_cached_by_response(stage).await;
         }
         async fn is_called_every_time_when_it_reads_a_clock(stage) {
-            crate::pure::is_asked_each_time_when_it_looks_at_a_clock(stage).await;
+            crate::pure::is_called_every_time_when_it_reads_a_clock(stage).await;
         }
         async fn is_called_every_time_when_it_reads_its_target(stage) {
             crate::pure::is_called_every_time_when_it_reads_its_target(stage).await;
@@ -619,28 +619,28 @@ guests! {
             crate::pure::is_called_every_time_when_it_continues_after_a_response(stage).await;
         }
         async fn slow_target_occupies_no_instance(stage) {
-            crate::pure::has_no_instance_that_waits_for_a_target(stage).await;
+            crate::pure::slow_target_occupies_no_instance(stage).await;
         }
         async fn deviating_probe_is_retried(stage) {
-            crate::pure::that_begins_otherwise_is_made_again(stage).await;
+            crate::pure::deviating_probe_is_retried(stage).await;
         }
         async fn connection_is_reused_by_the_next_probe(stage) {
-            crate::kept::leaves_its_connection_to_the_next_check(stage).await;
+            crate::kept::connection_is_reused_by_the_next_probe(stage).await;
         }
         async fn connection_is_pooled_on_a_cache_hit(stage) {
-            crate::kept::leaves_its_connection_when_it_is_not_asked_again(stage).await;
+            crate::kept::connection_is_pooled_on_a_cache_hit(stage).await;
         }
         async fn reconnects_when_the_pooled_connection_is_closed(stage) {
-            crate::kept::is_asked_on_a_new_connection_when_the_old_one_is_gone(stage).await;
+            crate::kept::reconnects_when_the_pooled_connection_is_closed(stage).await;
         }
         async fn fresh_mode_pools_no_connection(stage) {
-            crate::kept::outlives_no_call_where_nothing_shall(stage).await;
+            crate::kept::fresh_mode_pools_no_connection(stage).await;
         }
         async fn silent_pooled_connection_is_inconclusive(stage) {
-            crate::kept::cannot_tell_when_the_old_connection_is_silent(stage).await;
+            crate::kept::silent_pooled_connection_is_inconclusive(stage).await;
         }
         async fn oversized_goodbye_traps(stage) {
-            crate::kept::traps_with_a_farewell_that_is_too_long(stage).await;
+            crate::kept::oversized_goodbye_traps(stage).await;
         }
     }
     huge_cookie {
@@ -669,7 +669,7 @@ guests! {
     }
     chooses_nobody {
         async fn empty_selection_is_visible_before_activation(stage) {
-            crate::filters::chooses_nobody(stage).await;
+            crate::filters::selection_size_is_known_before_activation(stage).await;
         }
     }
     zone_filter {
@@ -679,14 +679,14 @@ guests! {
     }
     tells_time {
         async fn is_deterministic(stage) {
-            crate::filters::tells_time(stage).await;
+            crate::filters::selection_is_deterministic(stage).await;
         }
     }
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_component_are_refused() {
-    let stage = Stage::new().await;
+async fn invalid_component_bytes_are_rejected() {
+    let stage = HostFixture::new().await;
     let good = component("well_behaved").await;
     let mut broken = good.to_vec();
     let middle = broken.len() / 2;
@@ -698,18 +698,23 @@ async fn bytes_that_are_no_component_are_refused() {
         let unreadable = matches!(error, LoadError::NotAComponent(_) | LoadError::Compile { .. });
         assert!(unreadable, "{error}");
     }
-    stage.still_serves().await;
+    stage.assert_still_serves().await;
 }
 
 #[tokio::test]
-async fn a_thousand_broken_calls_leave_no_trace() {
-    let stage = Stage::new().await;
+async fn a_thousand_failing_calls_do_not_affect_other_plugins() {
+    let stage = HostFixture::new().await;
     let check = stage.check("panics").await;
-    let began = Instant::now();
-    let mut ends = std::collections::BTreeMap::new();
+    let started = Instant::now();
+    let mut outcomes = std::collections::BTreeMap::new();
     for _ in 0..1000 {
-        *ends.entry(code(&run(&check, stage.silent, "abort").await.result)).or_insert(0) += 1;
+        *outcomes.entry(code(&run(&check, stage.silent, "abort").await.result)).or_insert(0) += 1;
     }
-    assert_eq!(ends, [("plugin.trap", 5), ("plugin.quarantined", 995)].into(), "after {:?}", began.elapsed());
-    stage.still_serves().await;
+    assert_eq!(
+        outcomes,
+        [("plugin.trap", 5), ("plugin.quarantined", 995)].into(),
+        "after {:?}",
+        started.elapsed()
+    );
+    stage.assert_still_serves().await;
 }

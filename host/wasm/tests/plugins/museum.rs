@@ -3,8 +3,8 @@
 
 use crate::support::*;
 use muster_wasm::{
-    Candidate, Candidates, CheckCall, Column, FilterCall, FilterSubscriber, Grants, LookupAnswer, LookupCall,
-    LookupFiles, LookupNames, Outcome, PluginKind, Selection, Settings, ThisNode,
+    Candidate, CandidateColumn, Candidates, CheckCall, FilterCall, FilterSubscriber, LookupCall, LookupFiles,
+    LookupNames, LookupResponse, ManifestGrants, Outcome, PluginKind, Selection, Settings, ThisNode,
 };
 use sha2::{Digest as _, Sha256};
 use std::{
@@ -31,13 +31,13 @@ fn digests(file: &Path) -> BTreeMap<String, String> {
     text.lines().filter_map(pair).collect()
 }
 
-fn names(folder: &Path) -> BTreeSet<String> {
-    let entries = fs::read_dir(folder).unwrap().flatten();
+fn names(dir: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(dir).unwrap().flatten();
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
 }
 
 #[test]
-fn frozen_interfaces_are_what_they_were() {
+fn frozen_interfaces_are_unchanged() {
     let frozen = digests(&root().join("wit/frozen.sha256"));
     for (path, expected) in &frozen {
         assert_eq!(
@@ -46,10 +46,10 @@ fn frozen_interfaces_are_what_they_were() {
             "{path} is frozen: create a new directory (wit/README.md)"
         );
     }
-    let folders = names(&root().join("wit")).into_iter().filter(|name| name.starts_with("since_"));
-    for folder in folders {
-        for file in names(&root().join("wit").join(&folder)) {
-            let path = format!("wit/{folder}/{file}");
+    let dirs = names(&root().join("wit")).into_iter().filter(|name| name.starts_with("since_"));
+    for dir in dirs {
+        for file in names(&root().join("wit").join(&dir)) {
+            let path = format!("wit/{dir}/{file}");
             assert!(
                 frozen.contains_key(&path),
                 "{path} is not in wit/frozen.sha256: sha256sum {path} >> wit/frozen.sha256"
@@ -59,18 +59,18 @@ fn frozen_interfaces_are_what_they_were() {
 }
 
 #[test]
-fn every_frozen_folder_has_its_components_and_they_are_what_they_were() {
+fn every_frozen_version_has_unchanged_components() {
     let museum = root().join("tests/museum");
     let versions: BTreeSet<_> = names(&root().join("wit"))
         .iter()
         .filter_map(|name| name.strip_prefix("since_v").map(str::to_owned))
         .collect();
-    let kept: BTreeSet<_> = names(&museum).into_iter().filter(|name| name != "README.md").collect();
-    assert_eq!(kept, versions);
+    let present: BTreeSet<_> = names(&museum).into_iter().filter(|name| name != "README.md").collect();
+    assert_eq!(present, versions);
     for version in versions {
         let sums = digests(&museum.join(&version).join("SHA256SUMS"));
-        let kept = names(&museum.join(&version)).into_iter().filter(|name| name != "SHA256SUMS");
-        assert!(kept.eq(sums.keys().cloned()), "{version}: {sums:?}");
+        let present = names(&museum.join(&version)).into_iter().filter(|name| name != "SHA256SUMS");
+        assert!(present.eq(sums.keys().cloned()), "{version}: {sums:?}");
         for kind in ["health-check.wasm", "member-lookup.wasm", "push-filter.wasm"] {
             assert!(sums.contains_key(kind), "{version}: no {kind}");
         }
@@ -80,18 +80,24 @@ fn every_frozen_folder_has_its_components_and_they_are_what_they_were() {
     }
 }
 
-fn exhibit(version: &str, name: &str) -> bytes::Bytes {
+fn released_component(version: &str, name: &str) -> bytes::Bytes {
     let file = root().join("tests/museum").join(version).join(format!("{name}.wasm"));
     fs::read(file).unwrap().into()
 }
 
-async fn load(stage: &Stage, version: &str, name: &str, kind: PluginKind, grant: impl Fn(&mut Grants)) {
+async fn load(
+    fixture: &HostFixture,
+    version: &str,
+    name: &str,
+    kind: PluginKind,
+    grant: impl Fn(&mut ManifestGrants),
+) {
     let mut manifest = named(name, kind);
     grant(&mut manifest.grants);
-    stage.host.load(exhibit(version, kind.world()), manifest).await.unwrap();
+    fixture.host.load(released_component(version, kind.world()), manifest).await.unwrap();
 }
 
-fn question(settings: Settings) -> LookupCall {
+fn lookup_call(settings: Settings) -> LookupCall {
     LookupCall {
         node: ThisNode { address: "10.0.0.1".into(), port: 8848, standalone: false },
         settings: Arc::new(settings),
@@ -99,52 +105,52 @@ fn question(settings: Settings) -> LookupCall {
         files: LookupFiles::default(),
         endpoints: Vec::new(),
         names: LookupNames::default(),
-        lacking: None,
+        denial_hint: None,
         deadline: Duration::from_secs(5),
     }
 }
 
-async fn addresses(stage: &Stage, name: &str, call: LookupCall) -> Vec<String> {
-    let answer = stage.host.member_lookup(name).unwrap().find(call).await.unwrap();
-    let LookupAnswer::Changed { members, .. } = answer else { panic!("no list") };
+async fn addresses(fixture: &HostFixture, name: &str, call: LookupCall) -> Vec<String> {
+    let response = fixture.host.member_lookup(name).unwrap().find(call).await.unwrap();
+    let LookupResponse::Changed { members, .. } = response else { panic!("no list") };
     members.into_iter().map(|found| found.address).collect()
 }
 
 #[tokio::test]
 async fn the_lookup_of_0_1_0_loads_and_reads_its_file() {
-    let stage = Stage::new().await;
-    load(&stage, "0.1.0", "file", PluginKind::MemberLookup, |grants| {
+    let fixture = HostFixture::new().await;
+    load(&fixture, "0.1.0", "file", PluginKind::MemberLookup, |grants| {
         grants.files = vec!["cluster.conf".into()];
     })
     .await;
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("cluster.conf"), "10.0.0.1:8848\n10.0.0.2:8848\n").unwrap();
-    let files = LookupFiles { folder: folder.path().into(), names: vec!["cluster.conf".into()] };
-    let call = LookupCall { files, ..question(Settings::default()) };
-    assert_eq!(addresses(&stage, "file", call).await, ["10.0.0.1", "10.0.0.2"]);
-    stage.still_serves().await;
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("cluster.conf"), "10.0.0.1:8848\n10.0.0.2:8848\n").unwrap();
+    let files = LookupFiles { dir: dir.path().into(), names: vec!["cluster.conf".into()] };
+    let call = LookupCall { files, ..lookup_call(Settings::default()) };
+    assert_eq!(addresses(&fixture, "file", call).await, ["10.0.0.1", "10.0.0.2"]);
+    fixture.assert_still_serves().await;
 }
 
 #[tokio::test]
-async fn the_lookups_since_0_1_1_load_and_ask_for_their_name() {
+async fn lookups_since_0_1_1_load_and_resolve_their_name() {
     for version in ["0.1.1", "0.1.2", "0.1.3", "0.1.4"] {
-        let stage = Stage::new().await;
-        load(&stage, version, "dns", PluginKind::MemberLookup, |grants| grants.names = vec!["name".into()])
+        let fixture = HostFixture::new().await;
+        load(&fixture, version, "dns", PluginKind::MemberLookup, |grants| grants.names = vec!["name".into()])
             .await;
         let settings = [("name", "m.example"), ("records", "address")];
         let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let server = Some(name_server().await);
         let names = LookupNames { keys: vec!["name".into()], server };
-        let call = LookupCall { names, ..question(settings.into()) };
-        assert_eq!(addresses(&stage, "dns", call).await, ["127.0.0.1"], "{version}");
+        let call = LookupCall { names, ..lookup_call(settings.into()) };
+        assert_eq!(addresses(&fixture, "dns", call).await, ["127.0.0.1"], "{version}");
         // A setting that the caller does not name is not granted.
         let denied = LookupCall {
             names: LookupNames { keys: Vec::new(), server },
-            ..question([("name".to_owned(), "m.example".to_owned())].into())
+            ..lookup_call([("name".to_owned(), "m.example".to_owned())].into())
         };
-        let error = stage.host.member_lookup("dns").unwrap().find(denied).await.unwrap_err();
+        let error = fixture.host.member_lookup("dns").unwrap().find(denied).await.unwrap_err();
         assert!(error.to_string().contains("does not grant"), "{version}: {error}");
-        stage.still_serves().await;
+        fixture.assert_still_serves().await;
     }
 }
 
@@ -157,30 +163,30 @@ async fn name_server() -> std::net::SocketAddr {
     tokio::spawn(async move {
         let mut bytes = [0; 512];
         while let Ok((length, from)) = socket.recv_from(&mut bytes).await {
-            let asked = Packet::parse(&bytes[..length]).unwrap();
-            let mut answer = Packet::new_reply(asked.id());
-            answer.questions = asked.questions;
-            if answer.questions[0].qtype == TYPE::A.into() {
+            let query = Packet::parse(&bytes[..length]).unwrap();
+            let mut response = Packet::new_reply(query.id());
+            response.questions = query.questions;
+            if response.questions[0].qtype == TYPE::A.into() {
                 let data = RData::A(A { address: 0x7f00_0001 });
-                let name = answer.questions[0].qname.clone();
-                answer.answers.push(ResourceRecord::new(name, CLASS::IN, 5, data));
+                let name = response.questions[0].qname.clone();
+                response.answers.push(ResourceRecord::new(name, CLASS::IN, 5, data));
             }
-            socket.send_to(&answer.build_bytes_vec().unwrap(), from).await.unwrap();
+            socket.send_to(&response.build_bytes_vec().unwrap(), from).await.unwrap();
         }
     });
     address
 }
 
 #[tokio::test]
-async fn the_checks_and_filters_of_every_version_load_and_give_right_answers() {
+async fn checks_and_filters_of_every_version_load_and_work() {
     for version in ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4"] {
-        let stage = Stage::new().await;
-        load(&stage, version, "TCP", PluginKind::HealthCheck, |_| {}).await;
-        let check = stage.host.health_check("TCP").unwrap();
-        assert_eq!(run(&check, stage.silent, "").await.result.unwrap().outcome, Outcome::Passed);
+        let fixture = HostFixture::new().await;
+        load(&fixture, version, "TCP", PluginKind::HealthCheck, |_| {}).await;
+        let check = fixture.host.health_check("TCP").unwrap();
+        assert_eq!(run(&check, fixture.silent, "").await.result.unwrap().outcome, Outcome::Passed);
         assert_eq!(run(&check, closed().await, "").await.result.unwrap().outcome, Outcome::FailedNow);
 
-        load(&stage, version, "same-cluster-first", PluginKind::PushFilter, |_| {}).await;
+        load(&fixture, version, "same-cluster-first", PluginKind::PushFilter, |_| {}).await;
         let call = FilterCall {
             service: muster_core::ServiceKey::new("public", "DEFAULT_GROUP", "web"),
             subscriber: FilterSubscriber {
@@ -191,25 +197,29 @@ async fn the_checks_and_filters_of_every_version_load_and_give_right_answers() {
             settings: Arc::new(Settings::default()),
             deadline: Duration::from_secs(5),
         };
-        let filter = stage.host.push_filter("same-cluster-first").unwrap();
+        let filter = fixture.host.push_filter("same-cluster-first").unwrap();
         let (selection, _) = filter.select(call).await.unwrap();
         assert_eq!(selection, Selection::Only(vec![1, 3]));
-        stage.still_serves().await;
+        fixture.assert_still_serves().await;
     }
 }
 
 /// Together these import every interface available to a check.
 #[tokio::test]
-async fn the_checks_that_ask_for_more_load_and_give_right_answers() {
-    let stage = Stage::new().await;
+async fn checks_with_more_imports_load_and_work() {
+    let fixture = HostFixture::new().await;
     for (version, name, file) in [
         ("0.1.3", "HTTP", "http-check"),
         ("0.1.3", "MYSQL", "mysql-check"),
         ("0.1.4", "HTTP", "http-check"),
         ("0.1.4", "GRPC", "grpc-check"),
     ] {
-        stage.host.load(exhibit(version, file), named(name, PluginKind::HealthCheck)).await.unwrap();
-        let check = stage.host.health_check(name).unwrap();
+        fixture
+            .host
+            .load(released_component(version, file), named(name, PluginKind::HealthCheck))
+            .await
+            .unwrap();
+        let check = fixture.host.health_check(name).unwrap();
         let verdict = run(&check, closed().await, "").await.result.unwrap();
         assert_eq!(verdict.outcome, Outcome::FailedNow, "{name}: {verdict:?}");
         if version == "0.1.4" {
@@ -217,11 +227,11 @@ async fn the_checks_that_ask_for_more_load_and_give_right_answers() {
             let server = crate::traps::tls_echo().await;
             let call = CheckCall { settings, deadline: Duration::from_secs(5), ..call(server, "") };
             let verdict = check.check(call).await.result.unwrap();
-            let is_told = verdict.code.ends_with(".tls") && verdict.message.contains("the certificate");
-            assert!(is_told, "{name}: {verdict:?}");
+            let is_reported = verdict.code.ends_with(".tls") && verdict.message.contains("the certificate");
+            assert!(is_reported, "{name}: {verdict:?}");
         }
     }
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 /// Four healthy instances in the clusters a, b, a, b.
@@ -231,11 +241,11 @@ impl Candidates for TwoClusters {
     fn count(&self) -> u32 {
         4
     }
-    fn metadata(&self, _: &str) -> Arc<Column> {
+    fn metadata(&self, _: &str) -> Arc<CandidateColumn> {
         Arc::default()
     }
-    fn clusters(&self) -> Arc<Column> {
-        Arc::new(Column { values: vec!["a".into(), "b".into()], codes: vec![1, 2, 1, 2] })
+    fn clusters(&self) -> Arc<CandidateColumn> {
+        Arc::new(CandidateColumn { values: vec!["a".into(), "b".into()], codes: vec![1, 2, 1, 2] })
     }
     fn addresses(&self) -> Arc<[String]> {
         Arc::default()

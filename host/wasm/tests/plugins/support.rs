@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use muster_wasm::{
-    CheckCall, CheckRun, HealthCheck, HostOptions, LoadError, Manifest, PluginError, PluginHost, PluginInfo,
-    PluginKind, Settings, Target, Verdict,
+    CheckCall, CheckRun, HealthCheck, LoadError, PluginError, PluginHost, PluginHostOptions, PluginInfo,
+    PluginKind, PluginManifest, Settings, Target, Verdict,
 };
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
@@ -15,28 +15,28 @@ use tokio::{
 pub const DEADLINE: Duration = Duration::from_millis(500);
 
 /// A plugin host and a target for it.
-pub struct Stage {
+pub struct HostFixture {
     pub host: PluginHost,
     /// Accepts connections and never responds.
     pub silent: SocketAddr,
 }
 
-pub fn options() -> HostOptions {
-    HostOptions { pool: 128, guest_threads: 2, max_in_flight: 115, ..HostOptions::default() }
+pub fn options() -> PluginHostOptions {
+    PluginHostOptions { pool: 128, guest_threads: 2, max_in_flight: 115, ..PluginHostOptions::default() }
 }
 
-impl Stage {
+impl HostFixture {
     pub async fn new() -> Self {
         Self::with(options()).await
     }
 
-    pub async fn with(options: HostOptions) -> Self {
-        let stage = Self { host: PluginHost::new(options).unwrap(), silent: silent().await };
-        stage.load("well_behaved", named("good", PluginKind::HealthCheck)).await.unwrap();
-        stage
+    pub async fn with(options: PluginHostOptions) -> Self {
+        let fixture = Self { host: PluginHost::new(options).unwrap(), silent: silent().await };
+        fixture.load("well_behaved", named("good", PluginKind::HealthCheck)).await.unwrap();
+        fixture
     }
 
-    pub async fn load(&self, guest: &str, manifest: Manifest) -> Result<PluginInfo, LoadError> {
+    pub async fn load(&self, guest: &str, manifest: PluginManifest) -> Result<PluginInfo, LoadError> {
         self.host.load(component(guest).await, manifest).await
     }
 
@@ -45,7 +45,7 @@ impl Stage {
         self.check_with(guest, |_| {}).await
     }
 
-    pub async fn check_with(&self, guest: &str, change: impl FnOnce(&mut Manifest)) -> HealthCheck {
+    pub async fn check_with(&self, guest: &str, change: impl FnOnce(&mut PluginManifest)) -> HealthCheck {
         let mut manifest = manifest();
         change(&mut manifest);
         self.load(guest, manifest).await.unwrap();
@@ -53,11 +53,11 @@ impl Stage {
     }
 
     /// Asserts that the well-behaved plugin still connects and has no faults.
-    pub async fn still_serves(&self) {
+    pub async fn assert_still_serves(&self) {
         let good = self.host.health_check("good").unwrap();
         for _ in 0..3 {
             let run = good.check(call(self.silent, "")).await;
-            assert_eq!(said(run.result), "connected");
+            assert_eq!(verdict_message(run.result), "connected");
         }
         let info = self.host.list().into_iter().find(|info| info.name == "good").unwrap();
         assert_eq!(info.counters.faults, [].into());
@@ -70,37 +70,37 @@ pub async fn component(guest: &str) -> Bytes {
     tokio::task::spawn_blocking(move || muster_test_guests::component(&guest)).await.unwrap().into()
 }
 
-pub fn named(name: &str, kind: PluginKind) -> Manifest {
-    Manifest::bundled(name, kind)
+pub fn named(name: &str, kind: PluginKind) -> PluginManifest {
+    PluginManifest::bundled(name, kind)
 }
 
-pub fn manifest() -> Manifest {
+pub fn manifest() -> PluginManifest {
     named("guest", PluginKind::HealthCheck)
 }
 
-pub fn settings(what: &str) -> Arc<Settings> {
-    let pair = |what: &str| ("what".to_owned(), what.to_owned());
-    Arc::new(Some(what).filter(|what| !what.is_empty()).map(pair).into_iter().collect())
+pub fn settings(mode: &str) -> Arc<Settings> {
+    let pair = |mode: &str| ("what".to_owned(), mode.to_owned());
+    Arc::new(Some(mode).filter(|mode| !mode.is_empty()).map(pair).into_iter().collect())
 }
 
-pub fn call(reach: SocketAddr, what: &str) -> CheckCall {
+pub fn call(address: SocketAddr, mode: &str) -> CheckCall {
     let target = Target {
-        address: reach.ip().to_string(),
-        port: reach.port(),
+        address: address.ip().to_string(),
+        port: address.port(),
         namespace: "public".into(),
         group: "DEFAULT_GROUP".into(),
         service: "web".into(),
         cluster: "DEFAULT".into(),
         metadata: vec![("zone".into(), "a".into())],
     };
-    CheckCall { target: target.into(), reach, settings: settings(what), deadline: DEADLINE, trace: false }
+    CheckCall { target: target.into(), address, settings: settings(mode), deadline: DEADLINE, trace: false }
 }
 
-pub async fn run(check: &HealthCheck, reach: SocketAddr, what: &str) -> CheckRun {
-    check.check(call(reach, what)).await
+pub async fn run(check: &HealthCheck, address: SocketAddr, mode: &str) -> CheckRun {
+    check.check(call(address, mode)).await
 }
 
-pub fn said(result: Result<Verdict, PluginError>) -> String {
+pub fn verdict_message(result: Result<Verdict, PluginError>) -> String {
     result.unwrap_or_else(|error| panic!("{}: {error}", error.code())).message
 }
 
@@ -142,15 +142,15 @@ pub async fn flood() -> SocketAddr {
 }
 
 /// Starts a server that responds to any request with these bytes and closes.
-pub async fn answering(answer: Vec<u8>) -> SocketAddr {
-    let answer = Arc::new(answer);
+pub async fn serve_response(response: Vec<u8>) -> SocketAddr {
+    let response = Arc::new(response);
     serve(move |mut stream| {
-        let answer = Arc::clone(&answer);
+        let response = Arc::clone(&response);
         async move {
-            let mut asked = [0; 4096];
-            if stream.read(&mut asked).await.is_ok() {
+            let mut request = [0; 4096];
+            if stream.read(&mut request).await.is_ok() {
                 // The client may close the connection early.
-                let _ = stream.write_all(&answer).await;
+                let _ = stream.write_all(&response).await;
             }
         }
     })
@@ -163,7 +163,7 @@ pub async fn closed() -> SocketAddr {
 }
 
 /// Returns the resident memory of this process.
-pub fn resident() -> u64 {
+pub fn resident_bytes() -> u64 {
     let pages: u64 = std::fs::read_to_string("/proc/self/statm")
         .ok()
         .and_then(|text| text.split(' ').nth(1)?.parse().ok())

@@ -1,7 +1,7 @@
 //! Recording and replay of calls.
 
 use crate::support::*;
-use muster_wasm::{CheckCall, End, LiveCall, Settings, Step, Trace, Trial};
+use muster_wasm::{CallTrace, CheckCall, LiveCall, Settings, TestCallReport, TraceEnd, TraceStep};
 use serde_json::json;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -10,143 +10,152 @@ fn name(guest: &str) -> &'static str {
     if guest == "well_behaved" { "good" } else { "guest" }
 }
 
-async fn record(stage: &Stage, guest: &str, reach: SocketAddr, what: &str) -> Trial {
+async fn record(fixture: &HostFixture, guest: &str, address: SocketAddr, mode: &str) -> TestCallReport {
     let name = name(guest);
     if name == "guest" {
-        stage.check(guest).await;
+        fixture.check(guest).await;
     }
-    stage.host.record(name, LiveCall::Check(call(reach, what)), false).await.unwrap()
+    fixture.host.record(name, LiveCall::Check(call(address, mode)), false).await.unwrap()
 }
 
 /// Replays after a round trip through the file format.
-async fn replay(stage: &Stage, trial: &Trial) -> Trial {
-    let trace = Trace::parse(&trial.trace.to_text()).unwrap();
-    assert_eq!(trace, trial.trace);
-    stage.host.replay(&trace.head.plugin, &trace).await.unwrap()
+async fn replay(fixture: &HostFixture, report: &TestCallReport) -> TestCallReport {
+    let trace = CallTrace::parse(&report.trace.to_text()).unwrap();
+    assert_eq!(trace, report.trace);
+    fixture.host.replay(&trace.header.plugin, &trace).await.unwrap()
 }
 
-fn calls(trace: &Trace) -> Vec<&str> {
+fn calls(trace: &CallTrace) -> Vec<&str> {
     trace.steps.iter().map(|step| step.call.as_str()).collect()
 }
 
-async fn does_the_same_again(guest: &str, reach: impl AsyncFn(&Stage) -> SocketAddr, what: &str) -> Trial {
-    let stage = Stage::new().await;
-    let reach = reach(&stage).await;
-    let trial = record(&stage, guest, reach, what).await;
-    let again = replay(&stage, &trial).await;
-    assert_eq!(again.diverged, None, "{guest}");
-    assert_eq!(again.trace.end, trial.trace.end);
-    assert_eq!(calls(&again.trace), calls(&trial.trace));
-    stage.still_serves().await;
-    trial
+async fn assert_replays(
+    guest: &str,
+    address: impl AsyncFn(&HostFixture) -> SocketAddr,
+    mode: &str,
+) -> TestCallReport {
+    let fixture = HostFixture::new().await;
+    let address = address(&fixture).await;
+    let report = record(&fixture, guest, address, mode).await;
+    let replayed = replay(&fixture, &report).await;
+    assert_eq!(replayed.diverged, None, "{guest}");
+    assert_eq!(replayed.trace.end, report.trace.end);
+    assert_eq!(calls(&replayed.trace), calls(&report.trace));
+    fixture.assert_still_serves().await;
+    report
 }
 
 #[tokio::test]
-async fn a_call_is_made_again_without_its_target() {
-    let trial = does_the_same_again("well_behaved", async |stage| stage.silent, "").await;
-    assert_eq!(calls(&trial.trace), ["dial.connect"]);
+async fn call_is_replayed_without_its_target() {
+    let report = assert_replays("well_behaved", async |fixture| fixture.silent, "").await;
+    assert_eq!(calls(&report.trace), ["dial.connect"]);
     assert!(
-        matches!(&trial.trace.end, End::Answer(said) if said["outcome"] == "passed"),
+        matches!(&report.trace.end, TraceEnd::Answer(output) if output["outcome"] == "passed"),
         "{:?}",
-        trial.trace.end
+        report.trace.end
     );
-    assert!(trial.cost.memory > 64 << 10 && trial.cost.connections == 1, "{:?}", trial.cost);
-    assert!(trial.cost.computing > Duration::ZERO && trial.cost.computing <= trial.took, "{:?}", trial.cost);
+    assert!(report.cost.memory > 64 << 10 && report.cost.connections == 1, "{:?}", report.cost);
+    assert!(
+        report.cost.cpu_time > Duration::ZERO && report.cost.cpu_time <= report.took,
+        "{:?}",
+        report.cost
+    );
 }
 
 #[tokio::test]
-async fn a_call_that_ended_in_a_wait_ends_there_again() {
-    let trial = does_the_same_again("hangs_in_host_call", async |stage| stage.silent, "").await;
-    assert_eq!(trial.trace.end, End::TimedOut);
-    assert_eq!(trial.trace.steps.last().unwrap().output, None);
+async fn timeout_is_replayed_at_the_same_step() {
+    let report = assert_replays("hangs_in_host_call", async |fixture| fixture.silent, "").await;
+    assert_eq!(report.trace.end, TraceEnd::TimedOut);
+    assert_eq!(report.trace.steps.last().unwrap().output, None);
 }
 
 #[tokio::test]
-async fn a_call_that_broke_breaks_again() {
-    let broken = |trial: &Trial, code: &str| {
-        assert!(matches!(&trial.trace.end, End::Error { code: c, .. } if c == code))
+async fn failure_is_reproduced_on_replay() {
+    let assert_error = |report: &TestCallReport, code: &str| {
+        assert!(matches!(&report.trace.end, TraceEnd::Error { code: c, .. } if c == code))
     };
-    broken(&does_the_same_again("panics", async |_| closed().await, "").await, "plugin.trap");
-    broken(
-        &does_the_same_again("panics", async |_| closed().await, "internal").await,
+    assert_error(&assert_replays("panics", async |_| closed().await, "").await, "plugin.trap");
+    assert_error(
+        &assert_replays("panics", async |_| closed().await, "internal").await,
         "plugin.fault.internal",
     );
-    broken(&does_the_same_again("endless_loop", async |_| closed().await, "").await, "plugin.cpu");
-    broken(&does_the_same_again("memory_bomb", async |_| closed().await, "").await, "plugin.trap");
+    assert_error(&assert_replays("endless_loop", async |_| closed().await, "").await, "plugin.cpu");
+    assert_error(&assert_replays("memory_bomb", async |_| closed().await, "").await, "plugin.trap");
 }
 
 #[tokio::test]
-async fn time_and_chance_come_from_the_tape() {
+async fn clocks_and_randomness_are_replayed() {
     // Its verdict contains both clocks and a randomly seeded hash.
-    let trial = does_the_same_again("watches_clocks", async |_| closed().await, "").await;
-    assert!(calls(&trial.trace).contains(&"wasi.wall-clock"), "{:?}", calls(&trial.trace));
+    let report = assert_replays("watches_clocks", async |_| closed().await, "").await;
+    assert!(calls(&report.trace).contains(&"wasi.wall-clock"), "{:?}", calls(&report.trace));
 }
 
 #[tokio::test]
-async fn an_http_exchange_is_made_again_without_its_server() {
+async fn http_request_is_replayed_without_its_server() {
     let page = b"HTTP/1.1 200 OK\r\nx-a: b\r\ncontent-length: 5\r\n\r\nhello".to_vec();
-    let trial = does_the_same_again("fetches", async move |_| answering(page.clone()).await, "/").await;
-    assert_eq!(calls(&trial.trace).last(), Some(&"fetch.send"));
+    let report = assert_replays("fetches", async move |_| serve_response(page.clone()).await, "/").await;
+    assert_eq!(calls(&report.trace).last(), Some(&"fetch.send"));
 }
 
 #[tokio::test]
-async fn another_plugin_diverges_at_the_step_that_it_does_otherwise() {
-    let stage = Stage::new().await;
-    let trial = record(&stage, "well_behaved", stage.silent, "").await;
-    stage.check("hangs_in_host_call").await;
-    let other = stage.host.replay("guest", &trial.trace).await.unwrap();
+async fn different_plugin_diverges_at_the_first_differing_step() {
+    let fixture = HostFixture::new().await;
+    let report = record(&fixture, "well_behaved", fixture.silent, "").await;
+    fixture.check("hangs_in_host_call").await;
+    let other = fixture.host.replay("guest", &report.trace).await.unwrap();
     let diverged = other.diverged.unwrap();
     assert_eq!(diverged.step, 2, "{diverged}");
     assert!(diverged.found.starts_with("dial.read") && diverged.expected == "the end", "{diverged}");
-    stage.check("does_nothing").await;
-    let other = stage.host.replay("guest", &trial.trace).await.unwrap().diverged.unwrap();
+    fixture.check("does_nothing").await;
+    let other = fixture.host.replay("guest", &report.trace).await.unwrap().diverged.unwrap();
     assert_eq!((other.step, other.found.as_str()), (1, "end"), "{other}");
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 #[tokio::test]
-async fn another_answer_of_the_target_is_another_end() {
-    let stage = Stage::new().await;
-    let mut trial = record(&stage, "well_behaved", stage.silent, "").await;
-    trial.trace.steps[0].output = Some(json!({"error": "refused"}));
-    let other = stage.host.replay("good", &trial.trace).await.unwrap();
+async fn changed_response_changes_the_outcome() {
+    let fixture = HostFixture::new().await;
+    let mut report = record(&fixture, "well_behaved", fixture.silent, "").await;
+    report.trace.steps[0].output = Some(json!({"error": "refused"}));
+    let other = fixture.host.replay("good", &report.trace).await.unwrap();
     assert!(other.diverged.unwrap().found.contains("Refused"));
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 #[tokio::test]
-async fn improvising_answers_what_the_trace_does_not_have() {
-    let stage = Stage::new().await;
-    let mut trial = record(&stage, "hangs_in_host_call", stage.silent, "").await;
-    trial.trace.steps.truncate(1);
-    let other = stage.host.improvise("guest", &trial.trace).await.unwrap();
+async fn lenient_replay_fills_in_missing_steps() {
+    let fixture = HostFixture::new().await;
+    let mut report = record(&fixture, "hangs_in_host_call", fixture.silent, "").await;
+    report.trace.steps.truncate(1);
+    let other = fixture.host.replay_lenient("guest", &report.trace).await.unwrap();
     assert!(
-        matches!(&other.trace.end, End::Answer(said) if said["message"] == "0 bytes"),
+        matches!(&other.trace.end, TraceEnd::Answer(output) if output["message"] == "0 bytes"),
         "{:?}",
         other.trace.end
     );
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 #[tokio::test]
-async fn trials_are_not_counted_and_cause_no_quarantine() {
-    let stage = Stage::new().await;
-    let check = stage.check("panics").await;
+async fn test_calls_are_not_counted_and_cause_no_quarantine() {
+    let fixture = HostFixture::new().await;
+    let check = fixture.check("panics").await;
     for _ in 0..20 {
-        let trial = stage.host.record("guest", LiveCall::Check(call(stage.silent, "")), false).await.unwrap();
-        assert!(matches!(trial.trace.end, End::Error { .. }));
+        let report =
+            fixture.host.record("guest", LiveCall::Check(call(fixture.silent, "")), false).await.unwrap();
+        assert!(matches!(report.trace.end, TraceEnd::Error { .. }));
     }
-    let info = stage.host.list().into_iter().find(|info| info.name == "guest").unwrap();
+    let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert_eq!((info.counters.calls, info.state), (0, muster_wasm::PluginState::Ready));
-    assert_eq!(said(run(&check, stage.silent, "nothing").await.result), "");
+    assert_eq!(verdict_message(run(&check, fixture.silent, "nothing").await.result), "");
 }
 
 /// `tells_secrets` leaks its password in the verdict, the log or standard error, or sends it.
-pub async fn no_secret_is_in_a_trace(stage: &Stage) {
-    stage.check("tells_secrets").await;
-    for (what, shown) in [("", true), ("log", true), ("stderr", true), ("quiet", false)] {
+pub async fn no_secret_is_in_a_trace(fixture: &HostFixture) {
+    fixture.check("tells_secrets").await;
+    for (mode, leaks) in [("", true), ("log", true), ("stderr", true), ("quiet", false)] {
         let mut settings = Settings::from([("password".to_owned(), "correct horse".to_owned())]);
-        settings.insert("what".into(), what.into());
+        settings.insert("what".into(), mode.into());
         let echo = serve(|mut stream| async move {
             let (mut reader, mut writer) = stream.split();
             // The guest may disconnect at any time.
@@ -154,29 +163,30 @@ pub async fn no_secret_is_in_a_trace(stage: &Stage) {
         })
         .await;
         let call = CheckCall { settings: Arc::new(settings), ..call(echo, "") };
-        let trial = stage.host.record("guest", LiveCall::Check(call), false).await.unwrap();
-        assert_eq!(trial.shows_secret, shown, "{what}");
-        let text = trial.trace.to_text();
-        assert!(!text.contains("correct horse"), "{what}: {text}");
-        assert_eq!(trial.trace.head.withheld, ["password"]);
-        if what == "quiet" {
-            let sent: Vec<&Step> =
-                trial.trace.steps.iter().filter(|step| step.call == "dial.write").collect();
+        let report = fixture.host.record("guest", LiveCall::Check(call), false).await.unwrap();
+        assert_eq!(report.leaks_secret, leaks, "{mode}");
+        let text = report.trace.to_text();
+        assert!(!text.contains("correct horse"), "{mode}: {text}");
+        assert_eq!(report.trace.header.withheld, ["password"]);
+        if mode == "quiet" {
+            let sent: Vec<&TraceStep> =
+                report.trace.steps.iter().filter(|step| step.call == "dial.write").collect();
             assert_eq!(sent[0].input["bytes"], json!({"withheld": true}));
             assert!(text.contains("*************"), "the echo is redacted: {text}");
-            let again = stage.host.replay("guest", &trial.trace).await.unwrap();
-            assert_eq!(again.diverged, None);
+            let replayed = fixture.host.replay("guest", &report.trace).await.unwrap();
+            assert_eq!(replayed.diverged, None);
         }
     }
 }
 
 #[tokio::test]
-async fn a_plugin_with_sockets_of_its_own_is_not_recorded() {
-    let stage = Stage::new().await;
-    stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
-    let error = stage.host.record("guest", LiveCall::Check(call(stage.silent, "")), false).await.unwrap_err();
+async fn plugin_with_wasi_sockets_cannot_be_recorded() {
+    let fixture = HostFixture::new().await;
+    fixture.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
+    let error =
+        fixture.host.record("guest", LiveCall::Check(call(fixture.silent, "")), false).await.unwrap_err();
     assert!(error.to_string().contains("wasi-sockets"), "{error}");
     let error =
-        stage.host.record("nobody", LiveCall::Check(call(stage.silent, "")), false).await.unwrap_err();
+        fixture.host.record("nobody", LiveCall::Check(call(fixture.silent, "")), false).await.unwrap_err();
     assert_eq!(error.to_string(), "no health-check named \"nobody\" is loaded");
 }

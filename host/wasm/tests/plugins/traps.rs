@@ -3,7 +3,7 @@
 
 use crate::support::*;
 use muster_wasm::{
-    CheckCall, HostOptions, InstanceMode, LookupCall, LookupFiles, LookupNames, Outcome, PluginHost,
+    CheckCall, InstanceMode, LookupCall, LookupFiles, LookupNames, Outcome, PluginHost, PluginHostOptions,
     PluginKind, ThisNode,
 };
 use std::{
@@ -24,21 +24,21 @@ use tokio_rustls::{
 
 /// A plain yield only requeues the guest's task, which starves timers and sockets.
 #[tokio::test]
-async fn trap_1_a_looping_guest_does_not_starve_the_others_on_one_thread() {
-    let stage = Stage::with(HostOptions { guest_threads: 1, ..options() }).await;
-    let looping = stage
+async fn pitfall_1_looping_guest_does_not_starve_others_on_one_thread() {
+    let fixture = HostFixture::with(PluginHostOptions { guest_threads: 1, ..options() }).await;
+    let looping = fixture
         .check_with("endless_loop", |manifest| manifest.limits.cpu = Some(Duration::from_millis(400)))
         .await;
-    let target = stage.silent;
+    let target = fixture.silent;
     let loops = tokio::spawn(async move {
         looping.check(CheckCall { deadline: Duration::from_secs(5), ..call(target, "") }).await
     });
-    let good = stage.host.health_check("good").unwrap();
+    let good = fixture.host.health_check("good").unwrap();
     let mut took = Vec::new();
     while !loops.is_finished() {
-        let began = Instant::now();
-        assert_eq!(said(run(&good, target, "").await.result), "connected");
-        took.push(began.elapsed());
+        let started = Instant::now();
+        assert_eq!(verdict_message(run(&good, target, "").await.result), "connected");
+        took.push(started.elapsed());
     }
     assert_eq!(code(&loops.await.unwrap().result), "plugin.cpu");
     took.sort();
@@ -46,46 +46,52 @@ async fn trap_1_a_looping_guest_does_not_starve_the_others_on_one_thread() {
     assert!(took.len() >= 20, "only {} other checks ended meanwhile", took.len());
     let median = took[took.len() / 2];
     assert!(median < Duration::from_millis(50), "half of the others took more than {median:?}");
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 /// `connect` checks the implicit bind first, so a policy that allows only the target denies everything.
 #[tokio::test]
-async fn trap_2_a_granted_socket_can_connect_although_it_is_bound_first() {
-    let stage = Stage::new().await;
-    let check = stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
-    assert_eq!(said(run(&check, stage.silent, "").await.result), "reached");
+async fn pitfall_2_granted_socket_connects_despite_the_implicit_bind() {
+    let fixture = HostFixture::new().await;
+    let check = fixture.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
+    assert_eq!(verdict_message(run(&check, fixture.silent, "").await.result), "reached");
     let elsewhere = silent().await;
-    assert_ne!(said(run(&check, stage.silent, &format!("elsewhere {elsewhere}")).await.result), "reached");
-    stage.still_serves().await;
+    assert_ne!(
+        verdict_message(run(&check, fixture.silent, &format!("elsewhere {elsewhere}")).await.result),
+        "reached"
+    );
+    fixture.assert_still_serves().await;
 }
 
 /// Without PAGEMAP_SCAN a fresh Rust instance costs 17-26 us instead of 7, because its dirty stack lies
 /// beyond the resident pages. This test checks that a reused slot is clean; the benchmark measures the cost.
 #[tokio::test]
-async fn trap_3_a_fresh_instance_is_clean() {
-    let stage = Stage::new().await;
-    let fresh = |manifest: &mut muster_wasm::Manifest| manifest.instances.mode = InstanceMode::Fresh;
-    let dirty = stage.check_with("counts_calls", fresh).await;
+async fn pitfall_3_fresh_instance_is_clean() {
+    let fixture = HostFixture::new().await;
+    let fresh = |manifest: &mut muster_wasm::PluginManifest| manifest.instances.mode = InstanceMode::Fresh;
+    let dirty = fixture.check_with("counts_calls", fresh).await;
     for _ in 0..20 {
-        assert_eq!(said(run(&dirty, stage.silent, "").await.result), "1 from public");
+        assert_eq!(verdict_message(run(&dirty, fixture.silent, "").await.result), "1 from public");
     }
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 /// The limit of 65,530 mappings caps live instances: a slot needs 2 and an instance 4.
 #[tokio::test]
-async fn trap_4_the_pool_stays_below_the_kernels_bound_on_mappings() {
-    let too_many =
-        HostOptions { pool: muster_wasm::MAX_POOL + 1, max_in_flight: 100, ..HostOptions::default() };
+async fn pitfall_4_pool_stays_below_the_kernel_mapping_limit() {
+    let too_many = PluginHostOptions {
+        pool: muster_wasm::MAX_POOL + 1,
+        max_in_flight: 100,
+        ..PluginHostOptions::default()
+    };
     assert!(PluginHost::new(too_many).is_err());
     let mappings = || std::fs::read_to_string("/proc/self/maps").unwrap().lines().count();
-    let stage = Stage::with(HostOptions { pool: 256, max_in_flight: 230, ..options() }).await;
-    let check = stage.check("hangs_in_host_call").await;
+    let fixture = HostFixture::with(PluginHostOptions { pool: 256, max_in_flight: 230, ..options() }).await;
+    let check = fixture.check("hangs_in_host_call").await;
     let before = mappings();
     let calls: Vec<_> = (0..200)
         .map(|_| {
-            let (check, target) = (check.clone(), stage.silent);
+            let (check, target) = (check.clone(), fixture.silent);
             let deadline = Duration::from_secs(2);
             tokio::spawn(async move { check.check(CheckCall { deadline, ..call(target, "") }).await })
         })
@@ -97,68 +103,67 @@ async fn trap_4_the_pool_stays_below_the_kernels_bound_on_mappings() {
     }
     // Other tests in this process add mappings, so the limit is generous but still safe for 4,096 instances.
     assert!(live < 200 * 12, "{live} mappings for 200 instances");
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 /// After a trap, an abort or a dropped call, the store fails with "cannot enter component instance".
 #[tokio::test]
-async fn trap_5_an_instance_that_broke_is_never_used_again() {
-    let stage = Stage::new().await;
-    let check = stage.check("panics").await;
+async fn pitfall_5_failed_instance_is_never_reused() {
+    let fixture = HostFixture::new().await;
+    let check = fixture.check("panics").await;
     for _ in 0..3 {
-        assert_eq!(code(&run(&check, stage.silent, "").await.result), "plugin.trap");
-        assert_eq!(said(run(&check, stage.silent, "nothing").await.result), "");
+        assert_eq!(code(&run(&check, fixture.silent, "").await.result), "plugin.trap");
+        assert_eq!(verdict_message(run(&check, fixture.silent, "nothing").await.result), "");
     }
-    let check = stage.check("hangs_in_host_call").await;
+    let check = fixture.check("hangs_in_host_call").await;
     let killed =
-        check.check(CheckCall { deadline: Duration::from_millis(50), ..call(stage.silent, "") }).await;
+        check.check(CheckCall { deadline: Duration::from_millis(50), ..call(fixture.silent, "") }).await;
     assert_eq!(killed.result.unwrap().code, "timed-out");
-    assert_eq!(said(run(&check, flood().await, "").await.result), "1 bytes");
-    stage.still_serves().await;
+    assert_eq!(verdict_message(run(&check, flood().await, "").await.result), "1 bytes");
+    fixture.assert_still_serves().await;
 }
 
 /// A reused store's epoch deadline is in the past, so each call must set its own.
 #[tokio::test]
-async fn trap_6_an_instance_that_was_idle_for_long_is_not_ended_at_once() {
-    let stage = Stage::new().await;
-    let check = stage
+async fn pitfall_6_long_idle_instance_is_not_interrupted_immediately() {
+    let fixture = HostFixture::new().await;
+    let check = fixture
         .check_with("counts_calls", |manifest| manifest.limits.cpu = Some(Duration::from_millis(2)))
         .await;
     // Keeps the epoch advancing while the other instance is idle.
-    let sleeping = stage.host.health_check("good").unwrap();
+    let sleeping = fixture.host.health_check("good").unwrap();
     for n in 1..=5 {
-        assert_eq!(said(run(&check, stage.silent, "").await.result), format!("{n} from public"));
-        let began = Instant::now();
-        while began.elapsed() < Duration::from_millis(60) {
-            assert_eq!(said(run(&sleeping, stage.silent, "").await.result), "connected");
+        assert_eq!(verdict_message(run(&check, fixture.silent, "").await.result), format!("{n} from public"));
+        let started = Instant::now();
+        while started.elapsed() < Duration::from_millis(60) {
+            assert_eq!(verdict_message(run(&sleeping, fixture.silent, "").await.result), "connected");
         }
     }
 }
 
 /// QuickJS expects a number where the ABI has 64 bits, and `from` is a WIT keyword.
 #[test]
-fn trap_7_the_interfaces_have_no_64_bit_integers() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.4");
-    let mut looked_at = 0;
-    for file in std::fs::read_dir(folder).unwrap().flatten().filter(|file| file.path().extension().is_some())
-    {
+fn pitfall_7_interfaces_have_no_64_bit_integers() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.4");
+    let mut scanned = 0;
+    for file in std::fs::read_dir(dir).unwrap().flatten().filter(|file| file.path().extension().is_some()) {
         let text = std::fs::read_to_string(file.path()).unwrap();
         let code = text.lines().map(|line| line.split("//").next().unwrap_or(""));
         for word in code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '-')) {
             assert!(!["u64", "s64", "from"].contains(&word), "{word} in {}", file.path().display());
-            looked_at += usize::from(!word.is_empty());
+            scanned += usize::from(!word.is_empty());
         }
     }
-    assert!(looked_at > 200, "there were only {looked_at} words");
+    assert!(scanned > 200, "there were only {scanned} words");
 }
 
 /// With the async component model, one instance would serve many calls and one trap would abort them all.
 #[tokio::test]
-async fn trap_8_a_trap_ends_one_call_and_no_other() {
+async fn pitfall_8_trap_aborts_only_its_own_call() {
     let manifest = include_str!("../../../../Cargo.toml");
     assert!(!manifest.contains("component-model-async"), "not ready for us, see host/wasm/README.md");
-    let stage = Stage::new().await;
-    let check = stage.check_with("counts_calls", |manifest| manifest.instances.calls = 1).await;
+    let fixture = HostFixture::new().await;
+    let check = fixture.check_with("counts_calls", |manifest| manifest.instances.calls = 1).await;
     let panics = {
         let mut other = named("guest", PluginKind::HealthCheck);
         other.limits.in_flight = 64;
@@ -166,7 +171,7 @@ async fn trap_8_a_trap_ends_one_call_and_no_other() {
         host.load(component("panics").await, other).await.unwrap();
         host.health_check("guest").unwrap()
     };
-    let target = stage.silent;
+    let target = fixture.silent;
     let calls: Vec<_> = (0..32)
         .map(|n| {
             let (check, panics) = (check.clone(), panics.clone());
@@ -174,19 +179,19 @@ async fn trap_8_a_trap_ends_one_call_and_no_other() {
                 match n {
                     3 => code(&run(&panics, target, "").await.result).to_owned(),
                     n if n % 2 == 0 => run(&panics, target, "nothing").await.result.unwrap().code,
-                    _ => said(run(&check, target, "").await.result),
+                    _ => verdict_message(run(&check, target, "").await.result),
                 }
             })
         })
         .collect();
-    let mut ends = Vec::new();
+    let mut outcomes = Vec::new();
     for call in calls {
-        ends.push(call.await.unwrap());
+        outcomes.push(call.await.unwrap());
     }
-    assert_eq!(ends.iter().filter(|end| *end == "plugin.trap").count(), 1);
-    assert_eq!(ends.iter().filter(|end| *end == "guest.passed").count(), 16);
-    assert_eq!(ends.iter().filter(|end| *end == "1 from public").count(), 15);
-    stage.still_serves().await;
+    assert_eq!(outcomes.iter().filter(|outcome| *outcome == "plugin.trap").count(), 1);
+    assert_eq!(outcomes.iter().filter(|outcome| *outcome == "guest.passed").count(), 16);
+    assert_eq!(outcomes.iter().filter(|outcome| *outcome == "1 from public").count(), 15);
+    fixture.assert_still_serves().await;
 }
 
 /// Starts a TLS echo server with an untrusted certificate.
@@ -199,20 +204,20 @@ pub async fn tls_echo_as(certificate: &[u8]) -> std::net::SocketAddr {
     let certificate = CertificateDer::from_pem_slice(certificate).unwrap();
     let key = PrivateKeyDer::from_pem_slice(include_bytes!("tls/key.pem")).unwrap();
     let key = ring::sign::any_supported_type(&key).unwrap();
-    let shown = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
+    let resolver = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
-        .with_cert_resolver(Arc::new(shown));
+        .with_cert_resolver(Arc::new(resolver));
     let acceptor = TlsAcceptor::from(Arc::new(config));
     serve(move |stream| {
         let acceptor = acceptor.clone();
         async move {
             let Ok(mut stream) = acceptor.accept(stream).await else { return };
-            let mut asked = [0; 64];
-            while let Ok(count @ 1..) = stream.read(&mut asked).await {
-                if stream.write_all(&asked[..count]).await.is_err() {
+            let mut request = [0; 64];
+            while let Ok(count @ 1..) = stream.read(&mut request).await {
+                if stream.write_all(&request[..count]).await.is_err() {
                     return;
                 }
             }
@@ -223,25 +228,25 @@ pub async fn tls_echo_as(certificate: &[u8]) -> std::net::SocketAddr {
 
 /// Host functions run on the guest's fiber, on top of the guest's own stack.
 #[tokio::test]
-async fn trap_9_a_tls_handshake_fits_although_the_guest_is_deep_in_its_stack() {
-    let stage = Stage::new().await;
-    let check = stage.check("starts_tls").await;
+async fn pitfall_9_tls_handshake_works_with_a_deep_guest_stack() {
+    let fixture = HostFixture::new().await;
+    let check = fixture.check("starts_tls").await;
     let server = tls_echo().await;
     for _ in 0..3 {
         let verdict = run(&check, server, "").await.result.unwrap();
         assert_eq!((verdict.outcome, verdict.message.as_str()), (Outcome::Passed, "ping"));
     }
-    stage.still_serves().await;
+    fixture.assert_still_serves().await;
 }
 
 /// The compiler would use every core. Components are compiled one at a time on one thread, never on the
 /// caller's or the guests' threads.
 #[tokio::test]
-async fn trap_10_compiling_holds_up_nobody() {
-    let stage = Stage::with(HostOptions { guest_threads: 1, ..options() }).await;
+async fn pitfall_10_compilation_does_not_block_calls() {
+    let fixture = HostFixture::with(PluginHostOptions { guest_threads: 1, ..options() }).await;
     let files = ["reads_around", "huge_cookie"];
     let loading = files.map(|guest| {
-        let host = stage.host.clone();
+        let host = fixture.host.clone();
         tokio::spawn(async move {
             let mut manifest = named("guest", PluginKind::MemberLookup);
             manifest.grants.fetch = vec!["url".into()];
@@ -249,13 +254,13 @@ async fn trap_10_compiling_holds_up_nobody() {
             host.load(component(guest).await, manifest).await.map(|info| info.name)
         })
     });
-    let good = stage.host.health_check("good").unwrap();
+    let good = fixture.host.health_check("good").unwrap();
     let mut worst = Duration::ZERO;
     let mut calls = 0;
     while !loading.iter().all(tokio::task::JoinHandle::is_finished) {
-        let began = Instant::now();
-        assert_eq!(said(run(&good, stage.silent, "").await.result), "connected");
-        worst = worst.max(began.elapsed());
+        let started = Instant::now();
+        assert_eq!(verdict_message(run(&good, fixture.silent, "").await.result), "connected");
+        worst = worst.max(started.elapsed());
         calls += 1;
         tokio::task::yield_now().await;
     }
@@ -264,17 +269,17 @@ async fn trap_10_compiling_holds_up_nobody() {
     }
     assert!(calls > 3, "{calls} checks while compiling");
     assert!(worst < Duration::from_secs(2), "a check took {worst:?} while compiling");
-    let lookup = stage.host.member_lookup("guest").unwrap();
-    let question = LookupCall {
+    let lookup = fixture.host.member_lookup("guest").unwrap();
+    let lookup_call = LookupCall {
         node: ThisNode { address: "127.0.0.1".into(), port: 1, standalone: true },
         settings: settings("fits"),
         cookie: None,
         files: LookupFiles::default(),
         endpoints: vec![],
         names: LookupNames::default(),
-        lacking: None,
+        denial_hint: None,
         deadline: Duration::from_secs(5),
     };
-    assert!(lookup.find(question).await.is_ok(), "whichever was loaded last answers");
-    stage.still_serves().await;
+    assert!(lookup.find(lookup_call).await.is_ok(), "whichever was loaded last answers");
+    fixture.assert_still_serves().await;
 }

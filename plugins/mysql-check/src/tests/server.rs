@@ -25,7 +25,7 @@ pub(super) fn greeting(version: &str, plugin: &str, capabilities: u32) -> Vec<u8
 }
 
 /// Returns a greeting whose challenge an authentication switch will replace.
-pub(super) fn other_greeting(version: &str, plugin: &str, capabilities: u32) -> Vec<u8> {
+pub(super) fn greeting_with_stale_nonce(version: &str, plugin: &str, capabilities: u32) -> Vec<u8> {
     greeting_with(&[b'z'; 20], version, plugin, capabilities)
 }
 
@@ -88,7 +88,7 @@ pub(super) fn ssl_request(capabilities: u32) -> Vec<u8> {
 }
 
 /// The client's parsed handshake response.
-pub(super) struct Login {
+pub(super) struct LoginPacket {
     pub(super) capabilities: u32,
     pub(super) character_set: u8,
     pub(super) user: String,
@@ -96,7 +96,7 @@ pub(super) struct Login {
     pub(super) plugin: String,
 }
 
-impl Login {
+impl LoginPacket {
     pub(super) fn packet_length(bytes: &[u8]) -> usize {
         4 + usize::from(bytes[0]) + 256 * usize::from(bytes[1])
     }

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use clap::ValueEnum;
 use muster_core::plugin::{Outcome, Target};
-use muster_wasm::{CheckCall, HealthCheck, HostOptions, Manifest, PluginHost};
+use muster_wasm::{CheckCall, HealthCheck, PluginHost, PluginHostOptions, PluginManifest};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn run(context: &mut Context) -> anyhow::Result<()> {
     // A host has one version of a plugin, so each setting needs its own. Hosts cannot be dropped in async code.
-    let host = || PluginHost::new(HostOptions { guest_threads: 1, ..HostOptions::default() });
+    let host = || PluginHost::new(PluginHostOptions { guest_threads: 1, ..PluginHostOptions::default() });
     let (cached, uncached, runtime) = (host()?, host()?, Runtime::new()?);
     for &protocol in Protocol::value_variants() {
         runtime.block_on(compare(context, protocol, &cached, &uncached))?;
@@ -70,7 +70,7 @@ impl Checker {
         let name = protocol.plugin();
         let bundled = muster_plugins_bundle::plugins().iter().find(|plugin| plugin.name == name);
         let bundled = bundled.with_context(|| format!("{name} is not bundled"))?;
-        let mut manifest = Manifest::parse(bundled.manifest)?;
+        let mut manifest = PluginManifest::parse(bundled.manifest)?;
         manifest.instances.pure = pure;
         // On a busy machine, time spent descheduled would count against the default limit.
         manifest.limits.cpu = Some(CHECK_TIMEOUT);
@@ -94,7 +94,7 @@ impl Checker {
         let (call, mut checks) = (call(address), 0);
         while checks == 0 || Instant::now() < end {
             if let Some(plugin) = &self.plugin {
-                let verdict = plugin.check_here(call.clone()).await.result?;
+                let verdict = plugin.check_inline(call.clone()).await.result?;
                 anyhow::ensure!(verdict.outcome == Outcome::Passed, "{}: {}", verdict.code, verdict.message);
             } else {
                 timeout(CHECK_TIMEOUT, self.protocol.check(address)).await??;
@@ -117,7 +117,7 @@ fn call(address: SocketAddr) -> CheckCall {
     };
     CheckCall {
         target: target.into(),
-        reach: address,
+        address,
         settings: Arc::default(),
         deadline: CHECK_TIMEOUT,
         trace: false,

@@ -10,7 +10,7 @@ use crate::process::Server;
 use crate::requests::{address, encode, request, with_body};
 use crate::wait::eventually;
 use anyhow::Context as _;
-use muster_trust::Statement;
+use muster_trust::PackageStatement;
 use serde_json::Value;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -63,7 +63,7 @@ impl GuestNode {
     /// Installs `component` as the next version and waits until it is active.
     pub(super) async fn install(&self, component: &str) -> anyhow::Result<()> {
         let wasm = muster_test_guests::component(component);
-        let digest = Statement::of(&wasm, MANIFEST.as_bytes()).digest();
+        let digest = PackageStatement::new(&wasm, MANIFEST.as_bytes()).digest();
         let query = format!("manifest={}&approve={}", encode(MANIFEST), encode(&digest));
         let path = format!("/nacos/v3/admin/muster/plugins/install?{query}");
         fetch(self.server.http, &with_body("POST", &path, "application/wasm", &wasm)).await?;

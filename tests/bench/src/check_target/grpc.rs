@@ -54,13 +54,13 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) -> i
             return Ok(());
         }
     }
-    let answer = [
+    let response = [
         frame(SETTINGS, END, 0, &[]),
         frame(HEADERS, END_HEADERS, 1, &[0x88]),
         frame(DATA, 0, 1, &SERVING),
         frame(HEADERS, END | END_HEADERS, 1, &[0x88]),
     ];
-    stream.write_all(&answer.concat()).await?;
+    stream.write_all(&response.concat()).await?;
     stream.flush().await?;
     // Wait for the client to close.
     while stream.read(&mut [0; 64]).await? > 0 {}

@@ -9,13 +9,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// Number of received bytes after which a connection-level `WINDOW_UPDATE` is sent.
-const REOPEN: u32 = 1 << 30;
+const WINDOW_UPDATE_THRESHOLD: u32 = 1 << 30;
 /// The receive window: the maximum.
 const WINDOW: u32 = (1 << 31) - 1;
 /// The protocol's initial window.
-const FIRST_WINDOW: u32 = 65_535;
+const INITIAL_WINDOW: u32 = 65_535;
 /// Default maximum frame size. Source: RFC 9113, SETTINGS_MAX_FRAME_SIZE.
-const FRAME: usize = 16_384;
+const MAX_FRAME_BYTES: usize = 16_384;
 
 /// Frame types and flags. Source: RFC 9113, section 6.
 const DATA: u8 = 0;
@@ -35,8 +35,8 @@ pub(crate) struct Transport {
     socket: TcpStream,
     received: BytesMut,
     out: Vec<u8>,
-    next: u32,
-    unreturned: u32,
+    next_stream: u32,
+    unacknowledged_bytes: u32,
 }
 
 /// A received frame.
@@ -59,14 +59,14 @@ impl Transport {
         let mut settings = vec![0, 2, 0, 0, 0, 0, 0, 4];
         settings.extend_from_slice(&WINDOW.to_be_bytes());
         frame(&mut out, SETTINGS, 0, 0, &settings);
-        frame(&mut out, WINDOW_UPDATE, 0, 0, &(WINDOW - FIRST_WINDOW).to_be_bytes());
-        Ok(Self { socket, received: BytesMut::new(), out, next: 1, unreturned: 0 })
+        frame(&mut out, WINDOW_UPDATE, 0, 0, &(WINDOW - INITIAL_WINDOW).to_be_bytes());
+        Ok(Self { socket, received: BytesMut::new(), out, next_stream: 1, unacknowledged_bytes: 0 })
     }
 
     /// Opens a stream with one framed message; `last` also ends the request.
     pub(crate) fn open(&mut self, path: &str, message: &[u8], last: bool) -> u32 {
-        let stream = self.next;
-        self.next += 2;
+        let stream = self.next_stream;
+        self.next_stream += 2;
         frame(&mut self.out, HEADERS, END_HEADERS, stream, &head(path));
         self.send(stream, message, last);
         stream
@@ -74,7 +74,7 @@ impl Transport {
 
     /// Adds a framed message to a request.
     pub(crate) fn send(&mut self, stream: u32, message: &[u8], last: bool) {
-        let mut pieces = message.chunks(FRAME).peekable();
+        let mut pieces = message.chunks(MAX_FRAME_BYTES).peekable();
         while let Some(piece) = pieces.next() {
             let end = if last && pieces.peek().is_none() { END_STREAM } else { 0 };
             frame(&mut self.out, DATA, end, stream, piece);
@@ -96,8 +96,8 @@ impl Transport {
             while let Some((kind, flags, stream, payload)) = self.split_frame() {
                 match kind {
                     DATA => {
-                        self.unreturned += u32::try_from(payload.len())?;
-                        self.reopen();
+                        self.unacknowledged_bytes += u32::try_from(payload.len())?;
+                        self.update_window();
                         return Ok(Frame::Data(stream, payload));
                     }
                     HEADERS if flags & END_STREAM != 0 => return Ok(Frame::End(stream)),
@@ -127,9 +127,9 @@ impl Transport {
         Some((kind, flags, stream, self.received.split_to(length).freeze()))
     }
 
-    fn reopen(&mut self) {
-        if self.unreturned >= REOPEN {
-            let by = std::mem::take(&mut self.unreturned);
+    fn update_window(&mut self) {
+        if self.unacknowledged_bytes >= WINDOW_UPDATE_THRESHOLD {
+            let by = std::mem::take(&mut self.unacknowledged_bytes);
             frame(&mut self.out, WINDOW_UPDATE, 0, 0, &by.to_be_bytes());
         }
     }

@@ -1,40 +1,40 @@
 //! Real SDKs listen to a configuration at a member whose disk is replaced.
 
 use muster_tests::client::{Client, GO_GRPC, JAVA_2, JAVA_3, PYTHON_3, PYTHON_HTTP, Sdk};
-use muster_tests::wait::hold;
+use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Node, Proxy, eventually, name};
 use serde_json::json;
 use std::time::Duration;
 
 /// Time for an SDK to notice a broken connection and to try its other addresses.
-const RECONNECT: Duration = Duration::from_secs(120);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn publish(node: &Node, id: &str, text: &str) {
-    eventually(RECONNECT, || {
+    eventually(RECONNECT_TIMEOUT, || {
         let reply = node.post(format!("/nacos/v1/cs/configs?dataId={id}&group=G&content={text}"));
-        hold(reply.status == 200, || reply.body.clone())
+        ensure(reply.status == 200, || reply.body.clone())
     });
 }
 
 #[track_caller]
-fn all_hear(clients: &[Client], id: &str, text: &str) {
+fn wait_all_notified(clients: &[Client], id: &str, text: &str) {
     for client in clients {
-        eventually(RECONNECT, || {
-            let texts = client.texts(id);
-            let heard = texts.last().is_some_and(|last| last == text);
-            hold(heard, || format!("{} heard {texts:?}, not {text:?}", client.sdk.name))
+        eventually(RECONNECT_TIMEOUT, || {
+            let contents = client.config_contents(id);
+            let received = contents.last().is_some_and(|last| last == text);
+            ensure(received, || format!("{} heard {contents:?}, not {text:?}", client.sdk.name))
         });
     }
 }
 
 /// Waits until `node` has responded to a long poll and a gRPC listen request, successfully or not.
 #[track_caller]
-fn is_asked_by_both(node: &Node) {
-    eventually(RECONNECT, || {
+fn wait_for_http_and_grpc_listeners(node: &Node) {
+    eventually(RECONNECT_TIMEOUT, || {
         let metrics = node.get("/metrics").body;
-        let asked =
+        let requested =
             ["/v1/cs/configs/listener", "ConfigBatchListenRequest"].map(|name| metrics.contains(name));
-        hold(asked == [true, true], || format!("asked over HTTP and gRPC: {asked:?}"))
+        ensure(requested == [true, true], || format!("asked over HTTP and gRPC: {requested:?}"))
     });
 }
 
@@ -43,40 +43,40 @@ fn is_asked_by_both(node: &Node) {
 #[track_caller]
 fn listeners_keep_their_configuration<const N: usize>(sdks: [&'static Sdk; N]) {
     let mut cluster = Cluster::start(3);
-    let (id, other) = (name("app"), Proxy::before(cluster.node(0).port()));
+    let (id, other) = (name("app"), Proxy::for_clients(cluster.node(0).port()));
     publish(cluster.node(2), &id, "zero");
-    let clients = Client::of_cluster(sdks, &[cluster.node(2).port(), other.port()]);
+    let clients = Client::start_for_cluster(sdks, &[cluster.node(2).port(), other.port()]);
     for client in &clients {
-        let what = json!({"config": id});
-        eventually(RECONNECT, || {
-            client.attempt("listen", what.clone()).ok_or("it does not listen".to_owned())
+        let args = json!({"config": id});
+        eventually(RECONNECT_TIMEOUT, || {
+            client.try_call("listen", args.clone()).ok_or("it does not listen".to_owned())
         });
     }
     other.cut();
     publish(cluster.node(2), &id, "one");
-    all_hear(&clients, &id, "one");
+    wait_all_notified(&clients, &id, "one");
 
     // Cut off from the others, it stays without data for as long as a large transfer would take.
     cluster.stop(2);
-    cluster.empty(2);
+    cluster.wipe_data(2);
     cluster.isolate(2);
     cluster.revive(2);
-    is_asked_by_both(cluster.node(2));
+    wait_for_http_and_grpc_listeners(cluster.node(2));
 
     // The clients move to a member that has the data.
-    other.mend();
+    other.heal();
     publish(cluster.node(0), &id, "two");
-    all_hear(&clients, &id, "two");
+    wait_all_notified(&clients, &id, "two");
 
     // They return while the member loads.
     other.cut();
     cluster.heal(2);
     publish(cluster.node(0), &id, "three");
-    all_hear(&clients, &id, "three");
+    wait_all_notified(&clients, &id, "three");
     for client in &clients {
-        let texts = client.texts(&id);
+        let contents = client.config_contents(&id);
         let is_published = |text: &String| ["zero", "one", "two", "three"].contains(&text.as_str());
-        assert!(texts.iter().all(is_published), "{} heard {texts:?}", client.sdk.name);
+        assert!(contents.iter().all(is_published), "{} heard {contents:?}", client.sdk.name);
     }
 }
 

@@ -1,46 +1,64 @@
 //! Conformance checks for push filters.
 
-use super::{Found, Report, health};
-use crate::plugin::ask::{Loaded, selected};
-use crate::plugin::list::List;
+use super::{CheckOutcome, ConformanceReport, health};
+use crate::plugin::call::{LoadedPlugin, filter_call};
+use crate::plugin::list::CandidateList;
 use crate::plugin::{Failure, failed};
 use muster_core::plugin::Settings;
-use muster_wasm::{End, LiveCall, Trial};
+use muster_wasm::{LiveCall, TestCallReport, TraceEnd};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_millis(500);
 
-pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report) -> Result<(), Failure> {
-    let settings = Arc::new(told.clone());
-    let ask = async |list: List, labels: &[(&str, &str)]| {
+pub(super) async fn check(
+    loaded: &LoadedPlugin,
+    plugin_settings: &Settings,
+    report: &mut ConformanceReport,
+) -> Result<(), Failure> {
+    let settings = Arc::new(plugin_settings.clone());
+    let run_filter = async |list: CandidateList, labels: &[(&str, &str)]| {
         let labels: BTreeMap<_, _> = labels.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-        let call = LiveCall::Select(selected(list, labels, Arc::clone(&settings), DEADLINE));
+        let call = LiveCall::Select(filter_call(list, labels, Arc::clone(&settings), DEADLINE));
         loaded.host.record(loaded.name(), call, false).await.map_err(failed)
     };
-    let placed: &[(&str, &str)] = &[("zone", "x"), ("cluster", "a"), ("version", "1")];
+    let default_labels: &[(&str, &str)] = &[("zone", "x"), ("cluster", "a"), ("version", "1")];
     let mut leaks = false;
     for (name, rule, list, labels) in [
-        ("empty-list", "handles an empty list", List::made(0, true), placed),
-        ("one-instance", "handles a single instance", List::made(1, true), placed),
-        ("unknown-subscriber", "handles a subscriber without labels", List::made(30, true), &[]),
-        ("unhealthy-list", "handles a list without healthy instances", List::made(30, false), placed),
-        ("many-instances", "handles 1,000 instances within its CPU and memory limits", List::made(1000, true), placed),
+        ("empty-list", "handles an empty list", CandidateList::generate(0, true), default_labels),
+        ("one-instance", "handles a single instance", CandidateList::generate(1, true), default_labels),
+        ("unknown-subscriber", "handles a subscriber without labels", CandidateList::generate(30, true), &[]),
+        (
+            "unhealthy-list",
+            "handles a list without healthy instances",
+            CandidateList::generate(30, false),
+            default_labels,
+        ),
+        (
+            "many-instances",
+            "handles 1,000 instances within its CPU and memory limits",
+            CandidateList::generate(1000, true),
+            default_labels,
+        ),
     ] {
-        let trial = ask(list, labels).await?;
-        leaks |= trial.shows_secret;
-        report.add(name, rule, answered(&trial));
+        let trial = run_filter(list, labels).await?;
+        leaks |= trial.leaks_secret;
+        report.add(name, rule, check_returned(&trial));
     }
-    let trial = ask(List::made(100, true), placed).await?;
+    let trial = run_filter(CandidateList::generate(100, true), default_labels).await?;
     report.add(
         "replays",
         "replaying a trace gives the same selection",
-        health::again(loaded, &trial).await?,
+        health::check_replay(loaded, &trial).await?,
     );
-    let twice = ask(List::made(100, true), placed).await?;
-    let same = twice.trace.end == trial.trace.end;
-    let found = if same { Ok(()) } else { Err("two calls with the same list and subscriber returned different results".into()) };
+    let second = run_filter(CandidateList::generate(100, true), default_labels).await?;
+    let same = second.trace.end == trial.trace.end;
+    let found = if same {
+        Ok(())
+    } else {
+        Err("two calls with the same list and subscriber returned different results".into())
+    };
     report.add("repeats", "results can be cached for equivalent subscribers", found);
     if loaded.descriptor.secrets().next().is_some() {
         let found = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
@@ -49,10 +67,10 @@ pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report)
     Ok(())
 }
 
-fn answered(trial: &Trial) -> Found {
+fn check_returned(trial: &TestCallReport) -> CheckOutcome {
     match &trial.trace.end {
-        End::Answer(_) => Ok(()),
-        End::TimedOut => Err("the call timed out".into()),
-        End::Error { code, message } => Err(format!("{code}: {message}")),
+        TraceEnd::Answer(_) => Ok(()),
+        TraceEnd::TimedOut => Err("the call timed out".into()),
+        TraceEnd::Error { code, message } => Err(format!("{code}: {message}")),
     }
 }

@@ -1,11 +1,11 @@
 //! Conformance checks for member lookups.
 
-use super::scene::{self, Manner};
-use super::{Found, Report, health};
-use crate::plugin::ask::{Loaded, this_node};
+use super::targets::{self, TargetBehavior};
+use super::{CheckOutcome, ConformanceReport, health};
+use crate::plugin::call::{LoadedPlugin, this_node};
 use crate::plugin::{Failure, failed};
 use muster_core::plugin::Settings;
-use muster_wasm::{End, LiveCall, LookupCall, LookupFiles, LookupNames, Trial};
+use muster_wasm::{LiveCall, LookupCall, LookupFiles, LookupNames, TestCallReport, TraceEnd};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,40 +13,44 @@ use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(1);
 
-pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report) -> Result<(), Failure> {
+pub(super) async fn check(
+    loaded: &LoadedPlugin,
+    plugin_settings: &Settings,
+    report: &mut ConformanceReport,
+) -> Result<(), Failure> {
     let mut leaks = false;
-    let mut ask = async |endpoint: Option<SocketAddr>, cookie: Option<Vec<u8>>| {
-        let call = question(loaded, told, endpoint, cookie);
+    let mut run_lookup = async |endpoint: Option<SocketAddr>, cookie: Option<Vec<u8>>| {
+        let call = build_call(loaded, plugin_settings, endpoint, cookie);
         let trial = loaded.host.record(loaded.name(), LiveCall::Find(call), false).await.map_err(failed)?;
-        leaks |= trial.shows_secret;
+        leaks |= trial.leaks_secret;
         Ok::<_, Failure>(trial)
     };
-    let nothing = ask(None, None).await?;
+    let without_sources = run_lookup(None, None).await?;
     report.add(
         "without-sources",
         "reports a fault, not an empty list, when no source is readable",
-        no_empty_list(&nothing),
+        no_empty_list(&without_sources),
     );
-    let closed = scene::closed().await.map_err(failed)?;
+    let closed = targets::closed().await.map_err(failed)?;
     report.add(
         "dead-endpoint",
         "returns no empty list when the endpoint is down",
-        no_empty_list(&ask(Some(closed), None).await?),
+        no_empty_list(&run_lookup(Some(closed), None).await?),
     );
-    for (name, rule, manner) in [
-        ("honours-deadline", "meets the deadline when the endpoint never responds", Manner::Silent),
-        ("noise", "returns no empty list for random bytes", Manner::Noise),
-        ("hangs-up", "returns no empty list when the endpoint closes immediately", Manner::HangsUp),
+    for (name, rule, behavior) in [
+        ("honours-deadline", "meets the deadline when the endpoint never responds", TargetBehavior::Silent),
+        ("noise", "returns no empty list for random bytes", TargetBehavior::Noise),
+        ("hangs-up", "returns no empty list when the endpoint closes immediately", TargetBehavior::Closes),
     ] {
-        let target = scene::open(manner).await.map_err(failed)?;
-        report.add(name, rule, no_empty_list(&ask(Some(target), None).await?));
+        let target = targets::open(behavior).await.map_err(failed)?;
+        report.add(name, rule, no_empty_list(&run_lookup(Some(target), None).await?));
     }
-    let noise = ask(None, Some(scene::noise(4096))).await?;
-    report.add("strange-cookie", "tolerates a cookie from another version", broken(&noise));
+    let noise = run_lookup(None, Some(targets::noise(4096))).await?;
+    report.add("strange-cookie", "tolerates a cookie from another version", check_no_crash(&noise));
     report.add(
         "replays",
         "replaying a trace gives the same list",
-        health::again(loaded, &nothing).await?,
+        health::check_replay(loaded, &without_sources).await?,
     );
     if loaded.descriptor.secrets().next().is_some() {
         let found = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
@@ -56,21 +60,19 @@ pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report)
 }
 
 /// Builds a call in which every URL setting points to `endpoint`, with no files or DNS names available.
-fn question(
-    loaded: &Loaded,
-    told: &Settings,
+fn build_call(
+    loaded: &LoadedPlugin,
+    plugin_settings: &Settings,
     endpoint: Option<SocketAddr>,
     cookie: Option<Vec<u8>>,
 ) -> LookupCall {
-    let mut settings = told.clone();
+    let mut settings = plugin_settings.clone();
     let endpoints = endpoint.map(|_| loaded.component.manifest.grants.fetch.clone()).unwrap_or_default();
     for key in &endpoints {
         settings.extend(endpoint.map(|address| (key.clone(), format!("http://{address}/members"))));
     }
-    let files = LookupFiles {
-        folder: PathBuf::from("/nowhere"),
-        names: loaded.component.manifest.grants.files.clone(),
-    };
+    let files =
+        LookupFiles { dir: PathBuf::from("/nowhere"), names: loaded.component.manifest.grants.files.clone() };
     LookupCall {
         node: this_node(),
         settings: Arc::new(settings),
@@ -78,15 +80,15 @@ fn question(
         files,
         endpoints,
         names: LookupNames::default(),
-        lacking: None,
+        denial_hint: None,
         deadline: DEADLINE,
     }
 }
 
-fn no_empty_list(trial: &Trial) -> Found {
-    broken(trial)?;
+fn no_empty_list(trial: &TestCallReport) -> CheckOutcome {
+    check_no_crash(trial)?;
     match &trial.trace.end {
-        End::Answer(said) if said["changed"]["members"].as_array().is_some_and(Vec::is_empty) => {
+        TraceEnd::Answer(output) if output["changed"]["members"].as_array().is_some_and(Vec::is_empty) => {
             Err("returned an empty list".into())
         }
         _ => Ok(()),
@@ -94,9 +96,9 @@ fn no_empty_list(trial: &Trial) -> Found {
 }
 
 /// Fails if the plugin crashed. A fault that it reports itself is acceptable.
-fn broken(trial: &Trial) -> Found {
+fn check_no_crash(trial: &TestCallReport) -> CheckOutcome {
     match &trial.trace.end {
-        End::Error { code, message } if !code.starts_with("plugin.fault.") => {
+        TraceEnd::Error { code, message } if !code.starts_with("plugin.fault.") => {
             Err(format!("{code}: {message}"))
         }
         _ => Ok(()),

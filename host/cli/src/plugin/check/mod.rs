@@ -6,28 +6,28 @@
 mod filter;
 mod health;
 mod lookup;
-mod scene;
 mod settings;
+mod targets;
 
-use super::ask::Loaded;
+use super::call::LoadedPlugin;
 use super::{Failure, pretty};
-use crate::arguments::flattened;
+use crate::arguments::parse_plugin_settings;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::PluginKind;
 use serde_json::{Value, json};
 
-pub(super) use settings::MARKER;
+pub(super) use settings::SECRET_MARKER;
 
 /// Starts a target that closes every connection, so that calls never block.
-pub(super) async fn brief_target() -> std::io::Result<std::net::SocketAddr> {
-    scene::open(scene::Manner::HangsUp).await
+pub(super) async fn closing_target() -> std::io::Result<std::net::SocketAddr> {
+    targets::open(targets::TargetBehavior::Closes).await
 }
 
 /// Result of one check, with the reason if it failed.
-type Found = Result<(), String>;
+type CheckOutcome = Result<(), String>;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Check {
+pub(crate) struct PluginCheckArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Plugin settings; missing required ones are generated
@@ -40,38 +40,38 @@ pub(crate) struct Check {
 
 /// Name, rule and outcome of each check, in order.
 #[derive(Debug, Default)]
-struct Report(Vec<(&'static str, &'static str, Found)>);
+struct ConformanceReport(Vec<(&'static str, &'static str, CheckOutcome)>);
 
-impl Report {
-    fn add(&mut self, name: &'static str, rule: &'static str, found: Found) {
-        self.0.push((name, rule, found));
+impl ConformanceReport {
+    fn add(&mut self, name: &'static str, rule: &'static str, outcome: CheckOutcome) {
+        self.0.push((name, rule, outcome));
     }
 
     fn failed(&self) -> usize {
-        self.0.iter().filter(|(_, _, found)| found.is_err()).count()
+        self.0.iter().filter(|(_, _, outcome)| outcome.is_err()).count()
     }
 
     fn as_text(&self) -> String {
-        let line = |(name, rule, found): &(&str, &str, Found)| match found {
+        let line = |(name, rule, outcome): &(&str, &str, CheckOutcome)| match outcome {
             Ok(()) => format!("ok      {name:<20} {rule}"),
-            Err(why) => format!("FAILED  {name:<20} {rule}\n        {why}"),
+            Err(reason) => format!("FAILED  {name:<20} {rule}\n        {reason}"),
         };
         self.0.iter().map(line).collect::<Vec<_>>().join("\n")
     }
 
     fn as_json(&self, plugin: &str) -> Value {
-        let one = |(name, rule, found): &(&str, &str, Found)| json!({"check": name, "rule": rule, "ok": found.is_ok(), "why": found.as_ref().err()});
+        let one = |(name, rule, outcome): &(&str, &str, CheckOutcome)| json!({"check": name, "rule": rule, "ok": outcome.is_ok(), "why": outcome.as_ref().err()});
         let checks: Vec<Value> = self.0.iter().map(one).collect();
         json!({"plugin": plugin, "ok": self.failed() == 0, "checks": checks})
     }
 }
 
-pub(super) fn run(check: &Check) -> Result<u8, Failure> {
-    let given = flattened(&check.settings).map_err(super::usage)?;
+pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
+    let overrides = parse_plugin_settings(&check.settings).map_err(super::usage)?;
     let (name, report) = runtime()?.block_on(async {
-        let mut report = Report::default();
+        let mut report = ConformanceReport::default();
         let rule = "is a component of a supported version, imports only what its manifest grants, and describes itself";
-        let loaded = match Loaded::new(&check.plugin).await {
+        let loaded = match LoadedPlugin::new(&check.plugin).await {
             Ok(loaded) => loaded,
             Err(failure) if failure.code() == exit::USAGE => return Err(failure),
             Err(failure) => {
@@ -80,12 +80,12 @@ pub(super) fn run(check: &Check) -> Result<u8, Failure> {
             }
         };
         report.add("loads", rule, Ok(()));
-        let told = loaded.descriptor.completed(given, MARKER);
-        settings::check(&loaded, &told, &mut report).await;
+        let plugin_settings = loaded.descriptor.with_samples(overrides, SECRET_MARKER);
+        settings::check(&loaded, &plugin_settings, &mut report).await;
         match loaded.kind {
-            PluginKind::HealthCheck => health::check(&loaded, &told, &mut report).await?,
-            PluginKind::MemberLookup => lookup::check(&loaded, &told, &mut report).await?,
-            PluginKind::PushFilter => filter::check(&loaded, &told, &mut report).await?,
+            PluginKind::HealthCheck => health::check(&loaded, &plugin_settings, &mut report).await?,
+            PluginKind::MemberLookup => lookup::check(&loaded, &plugin_settings, &mut report).await?,
+            PluginKind::PushFilter => filter::check(&loaded, &plugin_settings, &mut report).await?,
         }
         Ok((loaded.name().to_owned(), report))
     })?;

@@ -1,38 +1,38 @@
 //! Conformance checks for settings descriptions and validation.
 
-use super::{Found, Report};
-use crate::plugin::ask::Loaded;
+use super::{CheckOutcome, ConformanceReport};
+use crate::plugin::call::LoadedPlugin;
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
 
 /// A unique secret value for detecting leaks.
-pub(in crate::plugin) const MARKER: &str = "muster-check-5e7c1a94d2";
+pub(in crate::plugin) const SECRET_MARKER: &str = "muster-check-5e7c1a94d2";
 
-pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report) {
-    report.add("describes-settings", "every setting has a summary", described(&loaded.descriptor));
-    report.add("accepts-settings", "accepts valid settings", accepted(loaded, told).await);
+pub(super) async fn check(loaded: &LoadedPlugin, plugin_settings: &Settings, report: &mut ConformanceReport) {
+    report.add("describes-settings", "every setting has a summary", check_summaries(&loaded.descriptor));
+    report.add("accepts-settings", "accepts valid settings", check_accepted(loaded, plugin_settings).await);
     let unknown = [("no-such-setting".to_owned(), "x".to_owned())];
-    let found = refused(loaded, told, unknown).await;
+    let found = check_rejected(loaded, plugin_settings, unknown).await;
     report.add("refuses-unknown", "rejects unknown settings", found);
     let mut found = Ok(());
     for bad in loaded.descriptor.settings.iter().filter_map(bad) {
-        found = found.and(refused(loaded, told, [bad]).await);
+        found = found.and(check_rejected(loaded, plugin_settings, [bad]).await);
     }
     report.add("refuses-bad", "rejects values of the wrong kind", found);
-    let found = strange(loaded, told).await;
+    let found = check_unusual_values(loaded, plugin_settings).await;
     report.add("survives-strange", "validation handles empty, long and unusual strings", found);
 }
 
-fn described(descriptor: &Descriptor) -> Found {
-    let mute = descriptor.settings.iter().find(|spec| spec.summary.trim().is_empty());
-    match mute {
+fn check_summaries(descriptor: &Descriptor) -> CheckOutcome {
+    let undocumented = descriptor.settings.iter().find(|spec| spec.summary.trim().is_empty());
+    match undocumented {
         Some(spec) => Err(format!("setting '{}' has no summary", spec.key)),
         None if descriptor.summary.trim().is_empty() => Err("the plugin has no summary".into()),
         None => Ok(()),
     }
 }
 
-async fn accepted(loaded: &Loaded, told: &Settings) -> Found {
-    match loaded.problems(told).await {
+async fn check_accepted(loaded: &LoadedPlugin, plugin_settings: &Settings) -> CheckOutcome {
+    match loaded.validate_settings(plugin_settings).await {
         Ok(problems) if problems.is_empty() => Ok(()),
         Ok(problems) => {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
@@ -42,11 +42,15 @@ async fn accepted(loaded: &Loaded, told: &Settings) -> Found {
     }
 }
 
-async fn refused(loaded: &Loaded, told: &Settings, bad: impl IntoIterator<Item = (String, String)>) -> Found {
-    let mut settings = told.clone();
+async fn check_rejected(
+    loaded: &LoadedPlugin,
+    plugin_settings: &Settings,
+    bad: impl IntoIterator<Item = (String, String)>,
+) -> CheckOutcome {
+    let mut settings = plugin_settings.clone();
     let bad: Vec<_> = bad.into_iter().collect();
     settings.extend(bad.clone());
-    match loaded.problems(&settings).await {
+    match loaded.validate_settings(&settings).await {
         Ok(problems) if problems.is_empty() => Err(format!("accepted {bad:?}")),
         Ok(_) => Ok(()),
         Err(error) => Err(format!("{bad:?}: {error}")),
@@ -65,17 +69,17 @@ fn bad(spec: &SettingSpec) -> Option<(String, String)> {
 }
 
 /// Checks that validation completes, with any result, for unusual strings.
-async fn strange(loaded: &Loaded, told: &Settings) -> Found {
+async fn check_unusual_values(loaded: &LoadedPlugin, plugin_settings: &Settings) -> CheckOutcome {
     let long = "x".repeat(64 << 10);
     let texts =
         ["", " ", "\u{0}", "\n", "-1", "{\"a\":[1]}", "\u{1f980}\u{301}", "../../etc/passwd", long.as_str()];
     for spec in loaded.descriptor.settings.iter().filter(|spec| spec.kind == SettingKind::Text) {
         for text in texts {
-            let mut settings = told.clone();
+            let mut settings = plugin_settings.clone();
             settings.insert(spec.key.clone(), text.to_owned());
-            let shown: String = text.chars().take(16).collect();
-            let broke = |error| format!("setting '{}' = {shown:?}: {error}", spec.key);
-            loaded.problems(&settings).await.map_err(broke)?;
+            let excerpt: String = text.chars().take(16).collect();
+            let describe_error = |error| format!("setting '{}' = {excerpt:?}: {error}", spec.key);
+            loaded.validate_settings(&settings).await.map_err(describe_error)?;
         }
     }
     Ok(())

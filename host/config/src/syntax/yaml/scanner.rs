@@ -1,6 +1,6 @@
 //! The lexical part of YAML: white space, comments and scalars.
 
-use crate::syntax::mistake::{Parsed, fail};
+use crate::syntax::error::{ParseResult, fail};
 
 /// A position in the content.
 #[derive(Clone, Copy)]
@@ -52,9 +52,9 @@ impl<'a> Scanner<'a> {
         self.peek() == Some(c) && self.advance().is_some()
     }
 
-    pub(super) fn take_while(&mut self, is_wanted: impl Fn(char) -> bool) -> &'a str {
+    pub(super) fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> &'a str {
         let start = self.at.offset;
-        while self.peek().is_some_and(&is_wanted) {
+        while self.peek().is_some_and(&predicate) {
             self.advance();
         }
         &self.text[start..self.at.offset]
@@ -83,7 +83,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Skips spaces, comments and line breaks. SnakeYAML does not skip tabs here, unlike the standard.
-    pub(super) fn skip_to_token(&mut self) -> Parsed {
+    pub(super) fn skip_to_token(&mut self) -> ParseResult {
         loop {
             self.take_while(|c| c == ' ' || is_break(c));
             match self.peek() {
@@ -129,7 +129,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Scans a scalar in single or double quotes, and returns it with them. Its lines need no indentation.
-    pub(super) fn quoted_scalar(&mut self) -> Parsed<&'a str> {
+    pub(super) fn quoted_scalar(&mut self) -> ParseResult<&'a str> {
         let start = self.at.offset;
         let quote = self.advance();
         while !self.is_at_any_marker() {
@@ -146,7 +146,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Scans what follows the backslash at `start`. SnakeYAML accepts surrogates, and does not know `\/`.
-    fn escape(&mut self, start: usize) -> Parsed {
+    fn escape(&mut self, start: usize) -> ParseResult {
         let digits = match self.advance() {
             Some('x') => 2,
             Some('u') => 4,
@@ -162,11 +162,11 @@ impl<'a> Scanner<'a> {
     }
 
     /// Scans a scalar that starts with `|` or `>`, in a collection at `indent`.
-    pub(super) fn block_scalar(&mut self, indent: usize) -> Parsed {
-        let least = indent.max(1) + 1;
+    pub(super) fn block_scalar(&mut self, indent: usize) -> ParseResult {
+        let min_column = indent.max(1) + 1;
         let column = match self.block_scalar_header()? {
-            Some(increment) => least + increment - 1,
-            None => self.detect_indentation().max(least),
+            Some(increment) => min_column + increment - 1,
+            None => self.detect_indentation().max(min_column),
         };
         loop {
             while self.at.column < column && self.eat(' ') {}
@@ -178,7 +178,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Returns the indentation indicator, if there is one.
-    fn block_scalar_header(&mut self) -> Parsed<Option<usize>> {
+    fn block_scalar_header(&mut self) -> ParseResult<Option<usize>> {
         let start = self.at.offset;
         self.advance();
         let indicators = self.take_while(|c| c != ' ' && !is_break(c));

@@ -4,16 +4,16 @@
 //! Each member relays an inquiry once and relays the responses back, so a single broken link hides no client
 //! (the indirect probe of SWIM). Only overdue clients are queried, so a healthy cluster sends no inquiries.
 
-use crate::cluster::message::{Inquiry, MOST_KEYS};
-use crate::cluster::{Key, Message, NodeId};
+use crate::cluster::message::{LivenessInquiry, MAX_KEYS};
+use crate::cluster::{DistroMessage, NodeId, PublicationKey};
 use crate::ids::ClientId;
 use crate::naming::Naming;
-use crate::naming::registry::Heard;
+use crate::naming::registry::ContactSource;
 use crate::time::Millis;
 
 impl Naming {
     /// Queues an inquiry about a publication that has been silent for `silent`. It is sent at the end of the tick.
-    pub(in crate::naming) fn inquire(&mut self, key: Key, silent: Millis) {
+    pub(in crate::naming) fn inquire(&mut self, key: PublicationKey, silent: Millis) {
         if let Some(distro) = &mut self.distro {
             distro.inquiries.push((key, silent));
         }
@@ -27,34 +27,34 @@ impl Naming {
     pub(super) fn send_inquiries(&mut self) {
         let Some(distro) = &mut self.distro else { return };
         let asker = distro.id;
-        for silent in std::mem::take(&mut distro.inquiries).chunks(MOST_KEYS) {
-            self.broadcast_inquiry(&Inquiry { asker, silent: silent.to_vec() });
+        for silent in std::mem::take(&mut distro.inquiries).chunks(MAX_KEYS) {
+            self.broadcast_inquiry(&LivenessInquiry { asker, silent: silent.to_vec() });
         }
     }
 
     /// Includes members that seem down: the view lags behind a link that has recovered.
-    fn broadcast_inquiry(&mut self, inquiry: &Inquiry) {
+    fn broadcast_inquiry(&mut self, inquiry: &LivenessInquiry) {
         let Some(distro) = &self.distro else { return };
         let peers: Vec<NodeId> = distro.view.others.keys().copied().collect();
         for peer in peers.into_iter().filter(|peer| *peer != inquiry.asker) {
             self.send(
                 peer,
-                Message::Renew { heard: Vec::new(), inquiry: Some(inquiry.clone()), relay_to: None },
+                DistroMessage::Renew { heard: Vec::new(), inquiry: Some(inquiry.clone()), relay_to: None },
             );
         }
     }
 
     /// Reports the clients for which this node has a newer heartbeat than the originator, and relays the
     /// inquiry if it came directly.
-    pub(super) fn answer_inquiry(&mut self, now: Millis, from: NodeId, inquiry: &Inquiry) {
+    pub(super) fn handle_inquiry(&mut self, now: Millis, from: NodeId, inquiry: &LivenessInquiry) {
         let is_direct = from == inquiry.asker;
-        let newer = |(key, silent): &(Key, Millis)| {
+        let newer = |(key, silent): &(PublicationKey, Millis)| {
             self.own_silence(now, key).filter(|own| own < silent).map(|own| (key.clone(), own))
         };
         let heard: Vec<_> = inquiry.silent.iter().filter_map(newer).collect();
         if !heard.is_empty() {
             let relay_to = (!is_direct).then_some(inquiry.asker);
-            self.send(from, Message::Renew { heard, inquiry: None, relay_to });
+            self.send(from, DistroMessage::Renew { heard, inquiry: None, relay_to });
         }
         if is_direct {
             self.broadcast_inquiry(inquiry);
@@ -65,11 +65,13 @@ impl Naming {
     ///
     /// Relayed heartbeats do not count. Each hop makes one look newer, so members could keep a dead client
     /// alive between them.
-    fn own_silence(&self, now: Millis, key: &Key) -> Option<Millis> {
+    fn own_silence(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
         let beat = self.registry.services.get(&key.service)?.publications.get(&key.client)?.beat;
         match key.client {
-            ClientId::Connection(_) => self.hears(now, key).then_some(Millis(0)),
-            ClientId::Address { .. } => (beat.heard() == Heard::Here).then(|| now.since(beat.at())),
+            ClientId::Connection(_) => self.is_alive_locally(now, key).then_some(Millis(0)),
+            ClientId::Address { .. } => {
+                (beat.source() == ContactSource::Direct).then(|| now.since(beat.at()))
+            }
         }
     }
 }

@@ -2,8 +2,8 @@
 //! them.
 
 use super::record;
-use crate::cluster::message::{MOST_INSTANCES, MOST_RECORDS};
-use crate::cluster::{Key, Message, NodeId, Record};
+use crate::cluster::message::{MAX_INSTANCES, MAX_RECORDS};
+use crate::cluster::{DistroMessage, NodeId, PublicationKey, PublicationRecord};
 use crate::naming::{Effect, Naming};
 use crate::time::Millis;
 use std::collections::BTreeSet;
@@ -13,29 +13,29 @@ pub const LOAD_TIMEOUT: Millis = Millis::from_secs(3);
 
 /// Progress of the initial load.
 #[derive(Debug)]
-pub(super) enum Load {
-    Waiting,
-    Asking {
+pub(super) enum InitialLoad {
+    NotStarted,
+    Loading {
         from: NodeId,
         /// Members already tried.
         tried: BTreeSet<NodeId>,
         /// The last key received.
-        after: Option<Key>,
+        after: Option<PublicationKey>,
         /// Deadline for this member.
         until: Millis,
     },
     Done,
 }
 
-impl Load {
+impl InitialLoad {
     pub(super) fn is_done(&self) -> bool {
         matches!(self, Self::Done)
     }
 
     pub(super) fn deadline(&self) -> Option<Millis> {
         match self {
-            Self::Asking { until, .. } => Some(*until),
-            Self::Waiting | Self::Done => None,
+            Self::Loading { until, .. } => Some(*until),
+            Self::NotStarted | Self::Done => None,
         }
     }
 }
@@ -44,7 +44,7 @@ impl Naming {
     /// Starts the initial load, preferring serving members. [`Effect::Loaded`] follows when one has sent
     /// complete data, or when every member was tried.
     pub fn load(&mut self, now: Millis) {
-        self.ask_next(now, BTreeSet::new());
+        self.load_from_next(now, BTreeSet::new());
     }
 
     /// Returns whether the initial load has finished.
@@ -52,40 +52,40 @@ impl Naming {
         self.distro.as_ref().is_none_or(|distro| distro.load.is_done())
     }
 
-    fn ask_next(&mut self, now: Millis, tried: BTreeSet<NodeId>) {
+    fn load_from_next(&mut self, now: Millis, tried: BTreeSet<NodeId>) {
         let Some(distro) = &mut self.distro else { return };
         let others = || distro.view.others.iter().filter(|(id, _)| !tried.contains(id));
         let next = others().find(|(_, serves)| **serves).or_else(|| others().next());
         let Some(from) = next.map(|(id, _)| *id) else {
-            distro.load = Load::Done;
-            distro.former_until = Some(now + self.options.reconnect_grace);
-            self.out.push(Effect::Loaded);
+            distro.load = InitialLoad::Done;
+            distro.restart_grace_until = Some(now + self.options.reconnect_grace);
+            self.effects.push(Effect::Loaded);
             return;
         };
-        distro.load = Load::Asking { from, tried, after: None, until: now + LOAD_TIMEOUT };
-        self.send(from, Message::Load { after: None });
+        distro.load = InitialLoad::Loading { from, tried, after: None, until: now + LOAD_TIMEOUT };
+        self.send(from, DistroMessage::Load { after: None });
     }
 
     pub(super) fn load_due(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
-        if let Load::Asking { from, tried, until, .. } = &mut distro.load
+        if let InitialLoad::Loading { from, tried, until, .. } = &mut distro.load
             && *until <= now
         {
             tried.insert(*from);
             let tried = std::mem::take(tried);
-            self.ask_next(now, tried);
+            self.load_from_next(now, tried);
         }
     }
 
     /// Sends a page of all data. A node that found no member to load from counts as complete once the restart
     /// hold has passed.
-    pub(super) fn page(&mut self, now: Millis, to: NodeId, after: Option<Key>) {
+    pub(super) fn send_page(&mut self, now: Millis, to: NodeId, after: Option<PublicationKey>) {
         let held = now < self.hold_until();
         let Some(distro) = &self.distro else { return };
         let (mut records, mut weight, mut last) = (Vec::new(), 0, None);
         let mut keys = distro.ledger.keys_after(after.as_ref()).peekable();
-        while records.len() < MOST_RECORDS
-            && weight < MOST_INSTANCES
+        while records.len() < MAX_RECORDS
+            && weight < MAX_INSTANCES
             && let Some(key) = keys.next()
         {
             last = Some(key.clone());
@@ -96,17 +96,17 @@ impl Naming {
         }
         let next = keys.peek().is_some().then_some(last).flatten();
         drop(keys);
-        let complete = distro.load.is_done() && (distro.whole || !held);
-        self.send(to, Message::Page { after, records, next, complete });
+        let complete = distro.load.is_done() && (distro.is_complete || !held);
+        self.send(to, DistroMessage::Page { after, records, next, complete });
     }
 
-    pub(super) fn loaded_page(
+    pub(super) fn receive_page(
         &mut self,
         now: Millis,
         sender: NodeId,
-        asked: &Option<Key>,
-        records: Vec<Record>,
-        next: Option<Key>,
+        requested: &Option<PublicationKey>,
+        records: Vec<PublicationRecord>,
+        next: Option<PublicationKey>,
         complete: bool,
     ) {
         // Late pages are valid too.
@@ -114,23 +114,23 @@ impl Naming {
             self.merge(now, sender, record);
         }
         let Some(distro) = &mut self.distro else { return };
-        let Load::Asking { from, tried, after, until } = &mut distro.load else { return };
-        if *from != sender || after != asked {
+        let InitialLoad::Loading { from, tried, after, until } = &mut distro.load else { return };
+        if *from != sender || after != requested {
             return;
         }
         if let Some(next) = next {
             *after = Some(next.clone());
             *until = now + LOAD_TIMEOUT;
-            return self.send(sender, Message::Load { after: Some(next) });
+            return self.send(sender, DistroMessage::Load { after: Some(next) });
         }
         tried.insert(sender);
         let mut tried = std::mem::take(tried);
         if complete {
-            distro.whole = true;
+            distro.is_complete = true;
             tried.extend(distro.view.others.keys());
             // The sender's data is complete, so the last-known instances are obsolete.
-            self.forget_all(now);
+            self.clear_last_known(now);
         }
-        self.ask_next(now, tried);
+        self.load_from_next(now, tried);
     }
 }

@@ -4,56 +4,58 @@
 //! node.
 
 mod inquiry;
-mod judge;
 mod load;
 mod merge;
+mod ownership;
 mod stale;
 mod verify;
 
 use super::{Effect, Naming};
-use crate::cluster::ledger::Ledger;
-use crate::cluster::message::{MOST_INSTANCES, MOST_KEYS, MOST_RECORDS};
+use crate::cluster::ledger::VersionLedger;
+use crate::cluster::message::{MAX_INSTANCES, MAX_KEYS, MAX_RECORDS};
 use crate::cluster::outbox::Outbox;
-use crate::cluster::version::Stamps;
-use crate::cluster::{Gone, Key, Message, NodeId, Record, State, Version, View};
+use crate::cluster::version::HybridClock;
+use crate::cluster::{
+    DistroMessage, Gone, MemberView, NodeId, PublicationKey, PublicationRecord, PublicationState, Version,
+};
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
-use load::Load;
+use load::InitialLoad;
 use stale::StaleCopies;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use judge::{CLIENT_EXPIRY, RECONNECT_GRACE};
 pub use load::LOAD_TIMEOUT;
-pub use verify::VERIFY_EVERY;
+pub use ownership::{CLIENT_EXPIRY, RECONNECT_GRACE};
+pub use verify::VERIFY_INTERVAL;
 
 /// How long heartbeats are batched before they are forwarded to their owner.
-const RENEW_DELAY: Millis = Millis::from_secs(1);
+const RENEWAL_BATCH_DELAY: Millis = Millis::from_secs(1);
 
 /// Replication state of a cluster member.
 #[derive(Debug)]
 pub(super) struct Distro {
     id: NodeId,
-    view: View,
+    view: MemberView,
     ring: BTreeSet<NodeId>,
-    stamps: Stamps,
+    clock: HybridClock,
     /// Wall-clock time minus this node's running time, in milliseconds.
-    ahead: i64,
-    ledger: Ledger,
+    clock_offset: i64,
+    ledger: VersionLedger,
     outboxes: BTreeMap<NodeId, Outbox>,
     /// Arrival times of heartbeats from clients that other members own.
-    heard: BTreeMap<Key, Millis>,
+    pending_renewals: BTreeMap<PublicationKey, Millis>,
     renew_at: Option<Millis>,
     /// Overdue publications and their silence, to be queried at the end of this tick.
-    inquiries: Vec<(Key, Millis)>,
+    inquiries: Vec<(PublicationKey, Millis)>,
     verify_at: Option<Millis>,
-    load: Load,
+    load: InitialLoad,
     /// Whether the initial load came from a member with complete data.
-    whole: bool,
+    is_complete: bool,
     /// Writers that are not serving, and since when.
     absent: BTreeMap<NodeId, Millis>,
     sweep_at: Option<Millis>,
     /// Until when connections from before this node's restart may stay listed.
-    former_until: Option<Millis>,
+    restart_grace_until: Option<Millis>,
     stale: StaleCopies,
     shutting_down: bool,
     counters: DistroCounters,
@@ -69,7 +71,7 @@ pub struct DistroCounters {
     /// Publications that other members have not acknowledged.
     pub unacknowledged: usize,
     /// Retried syncs.
-    pub repeated: u64,
+    pub retried_syncs: u64,
     /// Received records that were newer.
     pub merged: u64,
     /// Digest comparisons that found a difference.
@@ -77,23 +79,23 @@ pub struct DistroCounters {
     /// Expiries by other members that this node overrode because the client is alive.
     pub objections: u64,
     /// Records rejected for a timestamp too far in the future.
-    pub disbelieved: u64,
+    pub future_records: u64,
 }
 
 /// The cause of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Word {
+pub(super) enum WriteOrigin {
     /// The client registered, deregistered or disconnected.
     Client,
     /// This node saw a heartbeat time out or resume.
     Node,
 }
 
-impl Word {
-    fn gone(self) -> Gone {
+impl WriteOrigin {
+    fn removal_reason(self) -> Gone {
         match self {
             Self::Client => Gone::Withdrawn,
-            Self::Node => Gone::Silent,
+            Self::Node => Gone::Expired,
         }
     }
 }
@@ -102,21 +104,21 @@ impl Distro {
     fn new(id: NodeId) -> Self {
         Self {
             id,
-            view: View::default(),
+            view: MemberView::default(),
             ring: BTreeSet::from([id]),
-            stamps: Stamps::new(id),
-            ahead: 0,
-            ledger: Ledger::default(),
+            clock: HybridClock::new(id),
+            clock_offset: 0,
+            ledger: VersionLedger::default(),
             outboxes: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            pending_renewals: BTreeMap::new(),
             renew_at: None,
             inquiries: Vec::new(),
             verify_at: None,
-            load: Load::Waiting,
-            whole: false,
+            load: InitialLoad::NotStarted,
+            is_complete: false,
             absent: BTreeMap::new(),
             sweep_at: None,
-            former_until: None,
+            restart_grace_until: None,
             stale: StaleCopies::default(),
             shutting_down: false,
             counters: DistroCounters::default(),
@@ -126,14 +128,16 @@ impl Distro {
     /// Versions a local write and queues it for all members. A client's write gets the current time. A node's
     /// write gets the next version after the known one, so it never overrides a client's write that is still
     /// in flight.
-    fn write(&mut self, now: Millis, key: Key, word: Word, there: bool) -> Version {
+    fn write(&mut self, now: Millis, key: PublicationKey, origin: WriteOrigin, is_live: bool) -> Version {
         let known = self.ledger.get(&key).map(|entry| entry.version);
-        let version = match (word, known) {
-            (Word::Node, Some(known)) => Version { stamp: known.stamp.saturating_add(1), node: self.id },
-            (Word::Node, None) | (Word::Client, _) => self.stamps.next(self.date(now)),
+        let version = match (origin, known) {
+            (WriteOrigin::Node, Some(known)) => {
+                Version { stamp: known.stamp.saturating_add(1), node: self.id }
+            }
+            (WriteOrigin::Node, None) | (WriteOrigin::Client, _) => self.clock.next(self.wall_time(now)),
         };
-        self.stamps.saw(version);
-        self.ledger.put(now, &key, version, (!there).then_some(word.gone()));
+        self.clock.observe(version);
+        self.ledger.put(now, &key, version, (!is_live).then_some(origin.removal_reason()));
         for outbox in self.outboxes.values_mut() {
             outbox.add(key.clone());
         }
@@ -141,8 +145,8 @@ impl Distro {
     }
 
     /// Returns the wall-clock time at `now`.
-    fn date(&self, now: Millis) -> Millis {
-        Millis(now.0.saturating_add_signed(self.ahead))
+    fn wall_time(&self, now: Millis) -> Millis {
+        Millis(now.0.saturating_add_signed(self.clock_offset))
     }
 
     fn next_deadline(&self) -> Option<Millis> {
@@ -167,9 +171,9 @@ impl Naming {
 
     /// Sets the wall-clock time of `now`. Versions use it because each member's `now` excludes the time for
     /// which it was stalled.
-    pub fn set_date(&mut self, now: Millis, date: Millis) {
+    pub fn set_wall_time(&mut self, now: Millis, date: Millis) {
         if let Some(distro) = &mut self.distro {
-            distro.ahead = date.0.wrapping_sub(now.0).cast_signed();
+            distro.clock_offset = date.0.wrapping_sub(now.0).cast_signed();
         }
     }
 
@@ -181,94 +185,104 @@ impl Naming {
             live,
             tombstones,
             unacknowledged: distro.outboxes.values().map(Outbox::len).sum(),
-            repeated: distro.outboxes.values().map(|outbox| outbox.repeated).sum(),
+            retried_syncs: distro.outboxes.values().map(|outbox| outbox.retries).sum(),
             ..distro.counters.clone()
         })
     }
 
     /// Handles a message from another member.
-    pub fn receive(&mut self, now: Millis, from: NodeId, message: Message) {
+    pub fn receive(&mut self, now: Millis, from: NodeId, message: DistroMessage) {
         if self.distro.is_none() {
             return;
         }
         match message {
-            Message::Sync { seq, records } => {
+            DistroMessage::Sync { seq, records } => {
                 for record in records {
                     self.merge(now, from, record);
                 }
-                self.send(from, Message::Ack { seq });
+                self.send(from, DistroMessage::Ack { seq });
             }
-            Message::Ack { seq } => self.acknowledged(from, seq),
-            Message::Verify { writers } => self.verify(from, &writers),
-            Message::Differ { writer, buckets } => self.differs(from, writer, &buckets),
-            Message::Versions { writer, buckets, known } => self.versions(from, writer, &buckets, known),
-            Message::Want { keys } => self.wanted(from, keys),
-            Message::Renew { inquiry: Some(inquiry), .. } => self.answer_inquiry(now, from, &inquiry),
-            Message::Renew { heard, relay_to: Some(asker), .. } => self.send(asker, Message::renew(heard)),
-            Message::Renew { heard, .. } => self.renewed(now, heard),
-            Message::Load { after } => self.page(now, from, after),
-            Message::Page { after, records, next, complete } => {
-                self.loaded_page(now, from, &after, records, next, complete);
+            DistroMessage::Ack { seq } => self.handle_ack(from, seq),
+            DistroMessage::Verify { writers } => self.handle_verify(from, &writers),
+            DistroMessage::Differ { writer, buckets } => self.handle_differ(from, writer, &buckets),
+            DistroMessage::Versions { writer, buckets, known } => {
+                self.handle_versions(from, writer, &buckets, known)
+            }
+            DistroMessage::Want { keys } => self.handle_want(from, keys),
+            DistroMessage::Renew { inquiry: Some(inquiry), .. } => self.handle_inquiry(now, from, &inquiry),
+            DistroMessage::Renew { heard, relay_to: Some(asker), .. } => {
+                self.send(asker, DistroMessage::renew(heard))
+            }
+            DistroMessage::Renew { heard, .. } => self.apply_renewals(now, heard),
+            DistroMessage::Load { after } => self.send_page(now, from, after),
+            DistroMessage::Page { after, records, next, complete } => {
+                self.receive_page(now, from, &after, records, next, complete);
             }
         }
     }
 
     /// Retries the sync in flight at once, after the connection to `peer` was re-established.
-    pub fn linked(&mut self, peer: NodeId) {
+    pub fn peer_reconnected(&mut self, peer: NodeId) {
         if let Some(outbox) = self.distro.as_mut().and_then(|distro| distro.outboxes.get_mut(&peer)) {
-            outbox.repeat();
+            outbox.requeue();
         }
     }
 
-    fn acknowledged(&mut self, from: NodeId, seq: u64) {
+    fn handle_ack(&mut self, from: NodeId, seq: u64) {
         if let Some(outbox) = self.distro.as_mut().and_then(|distro| distro.outboxes.get_mut(&from)) {
-            outbox.acknowledged(seq);
+            outbox.acknowledge(seq);
         }
     }
 
-    fn wanted(&mut self, from: NodeId, keys: Vec<Key>) {
+    fn handle_want(&mut self, from: NodeId, keys: Vec<PublicationKey>) {
         if let Some(outbox) = self.distro.as_mut().and_then(|distro| distro.outboxes.get_mut(&from)) {
             keys.into_iter().for_each(|key| outbox.add(key));
         }
     }
 
-    fn send(&mut self, to: NodeId, message: Message) {
-        self.out.push(Effect::Send { to, message: Box::new(message) });
+    fn send(&mut self, to: NodeId, message: DistroMessage) {
+        self.effects.push(Effect::Send { to, message: Box::new(message) });
     }
 
     /// Records a write that has been applied to the registry. A registration takes precedence over earlier
     /// ones.
-    pub(super) fn wrote(&mut self, now: Millis, client: &ClientId, service: &ServiceKey, word: Word) {
+    pub(super) fn record_write(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        origin: WriteOrigin,
+    ) {
         if !client.is_ephemeral() {
             return;
         }
-        let precedence = match (&mut self.distro, word) {
+        let precedence = match (&mut self.distro, origin) {
             (Some(distro), _) => {
-                let there = self.registry.publication(client, service).is_some();
-                distro.write(now, Key::new(client, service), word, there).stamp
+                let is_live = self.registry.publication(client, service).is_some();
+                distro.write(now, PublicationKey::new(client, service), origin, is_live).stamp
             }
-            (None, Word::Client) => {
+            (None, WriteOrigin::Client) => {
                 self.client_writes += 1;
                 self.client_writes
             }
-            (None, Word::Node) => return,
+            (None, WriteOrigin::Node) => return,
         };
         if self.registry.set_precedence(client, service, precedence) {
-            self.changed(now, service);
-            if let (Some(distro), Word::Client) = (&mut self.distro, word) {
+            self.mark_changed(now, service);
+            if let (Some(distro), WriteOrigin::Client) = (&mut self.distro, origin) {
                 distro.stale.contested.insert(service.clone());
             }
         }
     }
 
     /// Queues a heartbeat for the client's owner, if that is another member.
-    pub(super) fn heard(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
-        if self.judges(client) {
+    pub(super) fn forward_heartbeat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+        if self.owns(client) {
             return;
         }
         if let Some(distro) = &mut self.distro {
-            distro.heard.insert(Key::new(client, service), now);
-            distro.renew_at.get_or_insert(now + RENEW_DELAY);
+            distro.pending_renewals.insert(PublicationKey::new(client, service), now);
+            distro.renew_at.get_or_insert(now + RENEWAL_BATCH_DELAY);
         }
     }
 
@@ -278,7 +292,7 @@ impl Naming {
         distro.outboxes.values_mut().for_each(|outbox| outbox.tick(now));
         distro.ledger.purge(now);
         if distro.renew_at.is_some_and(|at| at <= now) {
-            self.pass_on(now);
+            self.flush_renewals(now);
         }
         self.verify_due(now);
         self.sweep_due(now);
@@ -292,25 +306,25 @@ impl Naming {
     }
 
     /// Forwards the queued heartbeats.
-    fn pass_on(&mut self, now: Millis) {
+    fn flush_renewals(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         distro.renew_at = None;
-        let heard = std::mem::take(&mut distro.heard);
+        let heard = std::mem::take(&mut distro.pending_renewals);
         let entries = heard.into_iter().map(|(key, at)| (key, now.since(at))).collect();
-        self.renew(entries);
+        self.send_renewals(entries);
     }
 
     /// Sends each entry to the owner of its client.
-    fn renew(&mut self, entries: Vec<(Key, Millis)>) {
-        let mut by_owner: BTreeMap<NodeId, Vec<(Key, Millis)>> = BTreeMap::new();
+    fn send_renewals(&mut self, entries: Vec<(PublicationKey, Millis)>) {
+        let mut by_owner: BTreeMap<NodeId, Vec<(PublicationKey, Millis)>> = BTreeMap::new();
         for (key, age) in entries {
             if let Some(owner) = self.owner_of(&key.client) {
                 by_owner.entry(owner).or_default().push((key, age));
             }
         }
         for (owner, entries) in by_owner {
-            for part in entries.chunks(MOST_KEYS) {
-                self.send(owner, Message::renew(part.to_vec()));
+            for part in entries.chunks(MAX_KEYS) {
+                self.send(owner, DistroMessage::renew(part.to_vec()));
             }
         }
     }
@@ -322,32 +336,36 @@ impl Naming {
         for (peer, outbox) in &mut distro.outboxes {
             let (mut records, mut weight) = (Vec::new(), 0);
             let ledger = &distro.ledger;
-            let next = outbox.next(now, |key| {
+            let next = outbox.next_batch(now, |key| {
                 let Some(record) = record(ledger, registry, key) else { return true };
                 weight += record.state.weight();
-                let fits = records.is_empty() || (records.len() < MOST_RECORDS && weight <= MOST_INSTANCES);
+                let fits = records.is_empty() || (records.len() < MAX_RECORDS && weight <= MAX_INSTANCES);
                 if fits {
                     records.push(record);
                 }
                 fits
             });
             if let Some((seq, _)) = next {
-                let message = Box::new(Message::Sync { seq, records });
-                self.out.push(Effect::Send { to: *peer, message });
+                let message = Box::new(DistroMessage::Sync { seq, records });
+                self.effects.push(Effect::Send { to: *peer, message });
             }
         }
     }
 }
 
 /// Returns the latest version of a publication, if it is still known.
-fn record(ledger: &Ledger, registry: &super::registry::Registry, key: &Key) -> Option<Record> {
+fn record(
+    ledger: &VersionLedger,
+    registry: &super::registry::Registry,
+    key: &PublicationKey,
+) -> Option<PublicationRecord> {
     let entry = ledger.get(key)?;
-    let state = match entry.gone {
-        Some(why) => State::Gone(why),
+    let state = match entry.removed {
+        Some(reason) => PublicationState::Gone(reason),
         None => {
             let service = registry.services.get(&key.service)?;
-            State::Live(service.publications.get(&key.client)?.instances.to_vec())
+            PublicationState::Live(service.publications.get(&key.client)?.instances.to_vec())
         }
     };
-    Some(Record { key: key.clone(), version: entry.version, state })
+    Some(PublicationRecord { key: key.clone(), version: entry.version, state })
 }

@@ -7,9 +7,9 @@
 //! a *suspect*, and is removed only if no member answers the [inquiries](super::inquiry) about it. Should that be wrong, the
 //! member that holds the connection objects, which restores the copy.
 
-use crate::cluster::{Key, NodeId, Version};
+use crate::cluster::{NodeId, PublicationKey, Version};
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, Place};
+use crate::instance::{Instance, InstanceSortKey};
 use crate::naming::Naming;
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -23,11 +23,11 @@ const INQUIRY_INTERVAL: Millis = Millis::from_secs(1);
 /// Copies that are, or may be, stale.
 #[derive(Debug, Default)]
 pub(super) struct StaleCopies {
-    suspects: BTreeMap<Key, Suspect>,
+    suspects: BTreeMap<PublicationKey, Suspect>,
     /// Time of the next inquiry.
     pub(super) inquire_at: Option<Millis>,
     /// Copies whose member announced its shutdown, with the end of their reconnect grace.
-    closed: BTreeMap<Key, Millis>,
+    closed: BTreeMap<PublicationKey, Millis>,
     /// Services in which a client has just registered an instance that another client may publish, too.
     pub(super) contested: BTreeSet<ServiceKey>,
 }
@@ -48,7 +48,7 @@ impl Naming {
     }
 
     /// Notes that `member` is shutting down. The instances of its connections stay listed for the reconnect grace.
-    pub fn member_shuts_down(&mut self, now: Millis, member: NodeId) {
+    pub fn handle_member_shutdown(&mut self, now: Millis, member: NodeId) {
         let Some(distro) = &mut self.distro else { return };
         let until = now + self.options.reconnect_grace;
         let keys = distro.ledger.written_by(member).into_iter();
@@ -94,25 +94,25 @@ impl Naming {
     }
 
     /// Returns the copies in `service` that duplicate what live clients of this node publish.
-    fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<Key> {
+    fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<PublicationKey> {
         let Some(known) = self.registry.services.get(service) else { return Vec::new() };
-        let (mut live, mut copies) = (HashMap::<Place<'_>, HashSet<&str>>::new(), Vec::new());
+        let (mut live, mut copies) = (HashMap::<InstanceSortKey<'_>, HashSet<&str>>::new(), Vec::new());
         for (client, publication) in known.contested_publications() {
-            let key = Key::new(client, service);
+            let key = PublicationKey::new(client, service);
             if self.is_copy(client) {
                 copies.push((key, &publication.instances));
-            } else if self.hears(now, &key) {
+            } else if self.is_alive_locally(now, &key) {
                 publication
                     .instances
                     .iter()
-                    .for_each(|one| live.entry(one.place()).or_default().extend(host(client)));
+                    .for_each(|one| live.entry(one.sort_key()).or_default().extend(host(client)));
             }
         }
         copies.retain(|(key, instances)| {
             let is_same_host =
                 |hosts: &HashSet<&str>| host(&key.client).is_some_and(|host| hosts.contains(host));
-            let is_taken = |one: &Instance| live.contains_key(&one.place());
-            is_superseded(instances, is_taken, |one| live.get(&one.place()).is_some_and(is_same_host))
+            let is_taken = |one: &Instance| live.contains_key(&one.sort_key());
+            is_superseded(instances, is_taken, |one| live.get(&one.sort_key()).is_some_and(is_same_host))
         });
         copies.into_iter().map(|(key, _)| key).collect()
     }
@@ -136,15 +136,16 @@ impl Naming {
                 is_taken(one) && host(other) == host(client)
             }) && self.is_copy(other)
         });
-        let is_orphan = |key: &Key| self.is_holder_down(key) || distro.stale.closed.contains_key(key);
+        let is_orphan =
+            |key: &PublicationKey| self.is_holder_down(key) || distro.stale.closed.contains_key(key);
         let (orphans, others): (BTreeSet<_>, BTreeSet<_>) =
-            copies.map(|(other, _)| Key::new(other, service)).partition(is_orphan);
+            copies.map(|(other, _)| PublicationKey::new(other, service)).partition(is_orphan);
         orphans.iter().for_each(|key| self.remove_copy(now, key, "it was deregistered at another member"));
         others.into_iter().for_each(|key| self.suspect(now, key));
     }
 
     /// Starts the inquiries about a copy, unless they are under way.
-    pub(super) fn suspect(&mut self, now: Millis, key: Key) {
+    pub(super) fn suspect(&mut self, now: Millis, key: PublicationKey) {
         let (Some(version), Some(distro)) = (self.live_version(&key), &mut self.distro) else { return };
         if distro.stale.suspects.get(&key).is_none_or(|suspect| suspect.version != version) {
             distro.stale.suspects.insert(key, Suspect { version, inquiries: 0 });
@@ -153,7 +154,7 @@ impl Naming {
     }
 
     /// Ends the suspicion of a copy whose member has answered. That member is alive, so its connections get their full time again.
-    pub(super) fn confirm_connection(&mut self, now: Millis, key: &Key) {
+    pub(super) fn confirm_connection(&mut self, now: Millis, key: &PublicationKey) {
         let Some(distro) = &mut self.distro else { return };
         if let Some(suspect) = distro.stale.suspects.remove(key) {
             distro.absent.entry(suspect.version.node).and_modify(|since| *since = now);
@@ -185,29 +186,29 @@ impl Naming {
         }
     }
 
-    fn remove_copy(&mut self, now: Millis, key: &Key, reason: &str) {
+    fn remove_copy(&mut self, now: Millis, key: &PublicationKey, reason: &str) {
         tracing::info!(client = %key.client, service = %key.service, reason, "removed a stale registration");
-        self.write_gone(now, key);
+        self.write_removal(now, key);
     }
 
     /// Returns whether `client` is a connection to another member, or to this node before its restart.
     fn is_copy(&self, client: &ClientId) -> bool {
-        matches!(client, ClientId::Connection(_)) && !self.is_here(client)
+        matches!(client, ClientId::Connection(_)) && !self.is_local(client)
     }
 
     /// Returns whether the writer of a copy is not serving. That includes this node before its restart.
-    fn is_holder_down(&self, key: &Key) -> bool {
+    fn is_holder_down(&self, key: &PublicationKey) -> bool {
         let holder = self.live_version(key).zip(self.distro.as_ref());
-        holder.is_some_and(|(version, distro)| !distro.view.serves(version.node))
+        holder.is_some_and(|(version, distro)| !distro.view.is_serving(version.node))
     }
 
-    fn live_version(&self, key: &Key) -> Option<Version> {
+    fn live_version(&self, key: &PublicationKey) -> Option<Version> {
         let entry = self.distro.as_ref()?.ledger.get(key)?;
-        entry.gone.is_none().then_some(entry.version)
+        entry.removed.is_none().then_some(entry.version)
     }
 }
 
-/// Returns whether other clients have taken over a publication. `is_taken` tests one instance;
+/// Returns whether other clients have taken over a publication. `is_reserved` tests one instance;
 /// `is_taken_by_same_host` also requires the client to connect from the publisher's host.
 ///
 /// A batch is removed only as a whole, so a partial match is enough only in the second case: an SDK

@@ -3,15 +3,15 @@
 //! Each node sends the digest of its own writes, and those of writers that are not serving.
 
 use crate::cluster::ledger::{BUCKETS, Digest};
-use crate::cluster::message::MOST_KEYS;
+use crate::cluster::message::MAX_KEYS;
 use crate::cluster::outbox::Outbox;
-use crate::cluster::{Key, Message, NodeId, Version};
+use crate::cluster::{DistroMessage, NodeId, PublicationKey, Version};
 use crate::naming::Naming;
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Interval between comparisons. Source: Nacos `nacos.core.protocol.distro.data.verify.intervalMs`.
-pub const VERIFY_EVERY: Millis = Millis::from_secs(5);
+pub const VERIFY_INTERVAL: Millis = Millis::from_secs(5);
 
 impl Naming {
     pub(super) fn verify_due(&mut self, now: Millis) {
@@ -19,25 +19,25 @@ impl Naming {
         if distro.verify_at.is_none_or(|at| at > now) {
             return;
         }
-        distro.verify_at = Some(now + VERIFY_EVERY);
+        distro.verify_at = Some(now + VERIFY_INTERVAL);
         if !distro.load.is_done() {
             return;
         }
         // Include members with no data here: their first write may have to arrive through a third member.
         let known = distro.ledger.writers().chain(distro.view.others.keys().copied());
-        let absent = known.filter(|writer| !distro.view.serves(*writer));
+        let absent = known.filter(|writer| !distro.view.is_serving(*writer));
         let writers: BTreeSet<NodeId> = absent.chain([distro.id]).collect();
         let writers: Vec<_> =
             writers.into_iter().map(|writer| (writer, distro.ledger.digest(writer))).collect();
-        let settled = |peer: &NodeId| distro.outboxes.get(peer).is_some_and(Outbox::is_empty);
-        let peers: Vec<NodeId> = distro.view.others.keys().copied().filter(settled).collect();
+        let is_idle = |peer: &NodeId| distro.outboxes.get(peer).is_some_and(Outbox::is_empty);
+        let peers: Vec<NodeId> = distro.view.others.keys().copied().filter(is_idle).collect();
         for peer in peers {
-            self.send(peer, Message::Verify { writers: writers.clone() });
+            self.send(peer, DistroMessage::Verify { writers: writers.clone() });
         }
     }
 
     /// Compares another member's digests with the local ones.
-    pub(super) fn verify(&mut self, from: NodeId, writers: &[(NodeId, Digest)]) {
+    pub(super) fn handle_verify(&mut self, from: NodeId, writers: &[(NodeId, Digest)]) {
         let Some(distro) = &mut self.distro else { return };
         let differs = |(writer, digest): &&(NodeId, Digest)| distro.ledger.digest(*writer) != *digest;
         let differing: Vec<NodeId> = writers.iter().filter(differs).map(|(writer, _)| *writer).collect();
@@ -45,12 +45,12 @@ impl Naming {
             let Some(distro) = &mut self.distro else { return };
             distro.counters.differences += 1;
             let buckets = distro.ledger.buckets(writer);
-            self.send(from, Message::Differ { writer, buckets });
+            self.send(from, DistroMessage::Differ { writer, buckets });
         }
     }
 
     /// Sends the local versions in the buckets that differ.
-    pub(super) fn differs(&mut self, from: NodeId, writer: NodeId, theirs: &[u64]) {
+    pub(super) fn handle_differ(&mut self, from: NodeId, writer: NodeId, theirs: &[u64]) {
         let Some(distro) = &self.distro else { return };
         if theirs.len() != BUCKETS {
             return;
@@ -58,7 +58,7 @@ impl Naming {
         let ours = distro.ledger.buckets(writer);
         let differing: BTreeSet<u8> =
             (0..=u8::MAX).filter(|at| ours[usize::from(*at)] != theirs[usize::from(*at)]).collect();
-        let mut by_bucket: BTreeMap<u8, Vec<(Key, Version)>> =
+        let mut by_bucket: BTreeMap<u8, Vec<(PublicationKey, Version)>> =
             differing.iter().map(|bucket| (*bucket, Vec::new())).collect();
         for (key, version) in distro.ledger.versions(writer, &differing) {
             let bucket = u8::try_from(key.hash() % BUCKETS as u64).unwrap_or_default();
@@ -66,30 +66,30 @@ impl Naming {
         }
         let (mut buckets, mut known) = (Vec::new(), Vec::new());
         for (bucket, keys) in by_bucket {
-            if !known.is_empty() && known.len() + keys.len() > MOST_KEYS {
+            if !known.is_empty() && known.len() + keys.len() > MAX_KEYS {
                 let (buckets, known) = (std::mem::take(&mut buckets), std::mem::take(&mut known));
-                self.send(from, Message::Versions { writer, buckets, known });
+                self.send(from, DistroMessage::Versions { writer, buckets, known });
             }
             buckets.push(bucket);
             known.extend(keys);
         }
         if !buckets.is_empty() {
-            self.send(from, Message::Versions { writer, buckets, known });
+            self.send(from, DistroMessage::Versions { writer, buckets, known });
         }
     }
 
     /// Sends the records that the other member lacks, and requests those that this node lacks.
-    pub(super) fn versions(
+    pub(super) fn handle_versions(
         &mut self,
         from: NodeId,
         writer: NodeId,
         buckets: &[u8],
-        known: Vec<(Key, Version)>,
+        known: Vec<(PublicationKey, Version)>,
     ) {
         let Some(distro) = &mut self.distro else { return };
         let Some(outbox) = distro.outboxes.get_mut(&from) else { return };
         let buckets: BTreeSet<u8> = buckets.iter().copied().collect();
-        let known: BTreeMap<Key, Version> = known.into_iter().collect();
+        let known: BTreeMap<PublicationKey, Version> = known.into_iter().collect();
         for (key, _) in distro.ledger.versions(writer, &buckets) {
             if !known.contains_key(&key) {
                 outbox.add(key);
@@ -103,8 +103,8 @@ impl Naming {
                 _ => want.push(key),
             }
         }
-        for keys in want.chunks(MOST_KEYS) {
-            self.send(from, Message::Want { keys: keys.to_vec() });
+        for keys in want.chunks(MAX_KEYS) {
+            self.send(from, DistroMessage::Want { keys: keys.to_vec() });
         }
     }
 }

@@ -1,26 +1,30 @@
 //! Flap damping, as readers see it.
 
 use super::*;
-use crate::health::{Layer, Rule, Rules, Scope};
+use crate::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
 
 /// Damping for this service only, with a half-life of a minute.
-fn damped(service: &str) -> Node {
-    let scope = Scope { service: Some(service.to_owned()), ..Scope::default() };
-    let layer = Layer { flap_half_life: Some(Millis::from_secs(60)), rise: Some(1), ..Layer::default() };
-    let rules = Rules::new(vec![Rule { scope, layer }]);
-    Node::new(Options { rules, ..Options::default() })
+fn damped(service: &str) -> TestNode {
+    let scope = ServiceScope { service: Some(service.to_owned()), ..ServiceScope::default() };
+    let layer = CheckOverrides {
+        flap_half_life: Some(Millis::from_secs(60)),
+        rise: Some(1),
+        ..CheckOverrides::default()
+    };
+    let rules = CheckRules::new(vec![CheckRule { scope, overrides: layer }]);
+    TestNode::new(NamingOptions { rules, ..NamingOptions::default() })
 }
 
-fn says(node: &mut Node, outcome: Outcome) -> bool {
-    until_probe(node);
+fn is_healthy_after(node: &mut TestNode, outcome: Outcome) -> bool {
+    run_until_probe(node);
     node.report(outcome);
-    node.shown()[0].1
+    node.listed()[0].1
 }
 
-fn flap(node: &mut Node, times: usize) -> Vec<bool> {
+fn flap(node: &mut TestNode, times: usize) -> Vec<bool> {
     let flap = |_| {
-        assert!(!says(node, Outcome::FailedNow));
-        (0..3).map(|_| says(node, Outcome::Passed)).last().unwrap_or_default()
+        assert!(!is_healthy_after(node, Outcome::FailedNow));
+        (0..3).map(|_| is_healthy_after(node, Outcome::Passed)).last().unwrap_or_default()
     };
     (0..times).map(flap).collect()
 }
@@ -32,33 +36,33 @@ fn an_instance_that_flaps_is_held_until_it_is_steady() {
     assert_eq!(flap(&mut node, 3), [true, true, false]);
     assert_eq!((node.naming.counters().damped, node.naming.counters().damped_total), (1, 1));
     let explained = node.naming.explain(node.now, &web(), IP, 80).unwrap();
-    let numbers = explained.profile.damping();
+    let damping = explained.profile.damping();
     let source = explained.origins.iter().find(|origin| origin.field == "flapHalfLife").unwrap();
     assert_eq!(source.source, "settings: service=web");
     let state = explained.probe.unwrap();
-    let left = state.damping.held_for(node.now, &numbers).unwrap();
+    let remaining = state.damping.suppressed_for(node.now, &damping).unwrap();
     let history: Vec<_> = state.history.newest_first().map(|streak| streak.outcome).take(2).collect();
     assert_eq!(history, [Outcome::Passed, Outcome::FailedNow]);
-    let free = node.now + left;
-    while !says(&mut node, Outcome::Passed) {
-        assert!(node.now <= free + Millis::from_secs(5), "suppressed for longer than reported");
+    let release_at = node.now + remaining;
+    while !is_healthy_after(&mut node, Outcome::Passed) {
+        assert!(node.now <= release_at + Millis::from_secs(5), "suppressed for longer than reported");
     }
-    assert!(node.now >= free, "released too early");
+    assert!(node.now >= release_at, "released too early");
     assert_eq!((node.naming.counters().damped, node.naming.counters().damped_total), (0, 1));
 }
 
 #[test]
-fn damping_is_off_unless_a_rule_says_so() {
+fn damping_is_disabled_by_default() {
     let mut node = damped("another");
     node.register_persistent(persistent(80));
     for _ in 0..10 {
-        assert!(!says(&mut node, Outcome::FailedNow));
-        assert_eq!([(); 3].map(|()| says(&mut node, Outcome::Passed)), [false, false, true]);
+        assert!(!is_healthy_after(&mut node, Outcome::FailedNow));
+        assert_eq!([(); 3].map(|()| is_healthy_after(&mut node, Outcome::Passed)), [false, false, true]);
     }
 }
 
 #[test]
-fn one_that_is_held_when_it_goes_is_not_counted_any_more() {
+fn removed_instance_no_longer_counts_as_suppressed() {
     let mut node = damped("web");
     node.register_persistent(persistent(80));
     flap(&mut node, 3);
@@ -69,24 +73,27 @@ fn one_that_is_held_when_it_goes_is_not_counted_any_more() {
 }
 
 #[test]
-fn what_other_members_do_not_see_is_no_flapping() {
-    let mut node = careful_with(Layer { flap_half_life: Some(Millis::from_secs(60)), ..Layer::default() });
-    let port = node.shown()[0].0;
+fn unconfirmed_failures_add_no_penalty() {
+    let mut node = node_with_second_opinions_and(CheckOverrides {
+        flap_half_life: Some(Millis::from_secs(60)),
+        ..CheckOverrides::default()
+    });
+    let port = node.listed()[0].0;
     for _ in 0..10 {
-        fails_twice(&mut node);
-        let (id, _) = node.asked.pop().unwrap();
-        node.step(|naming, _| naming.opinions(id, &[Outcome::Passed, Outcome::Passed]));
-        assert!(node.shown()[0].1);
+        fail_twice(&mut node);
+        let (id, _) = node.opinion_requests.pop().unwrap();
+        node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Passed, Outcome::Passed]));
+        assert!(node.listed()[0].1);
     }
     let explained = node.naming.explain(node.now, &web(), IP, port).unwrap();
     let state = explained.probe.unwrap();
     assert!(state.damping.penalty(node.now, &explained.profile.damping()) < 0.01);
-    assert_eq!((state.contested, node.naming.counters().damped), (10, 0));
+    assert_eq!((state.unconfirmed_failures, node.naming.counters().damped), (10, 0));
 
-    fails_twice(&mut node);
-    let (id, _) = node.asked.pop().unwrap();
-    node.step(|naming, _| naming.opinions(id, &[Outcome::Failed, Outcome::Failed]));
-    assert!(!node.shown()[0].1);
+    fail_twice(&mut node);
+    let (id, _) = node.opinion_requests.pop().unwrap();
+    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Failed, Outcome::Failed]));
+    assert!(!node.listed()[0].1);
     let state = node.naming.explain(node.now, &web(), IP, port).unwrap().probe.unwrap();
     assert!(
         state.damping.penalty(node.now, &explained.profile.damping()) > 0.5,

@@ -2,11 +2,11 @@
 
 use super::*;
 
-fn register(node: &mut Node, client: &ClientId, version: &str) {
+fn register(node: &mut TestNode, client: &ClientId, version: &str) {
     node.step(|naming, now| naming.register(now, client, &web(), with(80, &[("v", version)]))).unwrap();
 }
 
-fn listed(node: &Node) -> Vec<&str> {
+fn listed(node: &TestNode) -> Vec<&str> {
     node.published[&web()].instances.iter().filter_map(|one| one.metadata.get("v")).collect()
 }
 
@@ -38,7 +38,7 @@ fn heartbeats_and_timeouts_do_not_change_which_registration_is_newest() {
     register(&mut node, &ClientId::address(IP, 80, true), "old");
     register(&mut node, &ClientId::Connection("1_x_1".into()), "new");
     node.run_to(20_000);
-    assert_eq!(node.shown(), [(80, true)]);
+    assert_eq!(node.listed(), [(80, true)]);
     assert!(node.beat(80, None).known);
     assert_eq!(listed(&node), ["new"]);
 }

@@ -4,8 +4,8 @@ use super::*;
 
 const HOME: Option<&str> = Some("127.0.0.8");
 
-fn limited(quotas: Quotas) -> Node {
-    Node::new(Options { quotas, ..Options::default() })
+fn limited(quotas: Quotas) -> TestNode {
+    TestNode::new(NamingOptions { quotas, ..NamingOptions::default() })
 }
 
 fn service(number: u16) -> ServiceKey {
@@ -18,7 +18,7 @@ fn connection(id: &str) -> ClientId {
 
 /// Registers a batch of `count`; the error is the name of the setting.
 fn register(
-    node: &mut Node,
+    node: &mut TestNode,
     from: Option<&str>,
     client: &ClientId,
     number: u16,
@@ -29,7 +29,7 @@ fn register(
         .map_err(setting)
 }
 
-fn subscribe(node: &mut Node, client: &ClientId, number: u16, clusters: &str) -> Result<(), String> {
+fn subscribe(node: &mut TestNode, client: &ClientId, number: u16, clusters: &str) -> Result<(), String> {
     let subscription = Subscription {
         client: client.clone(),
         login: None,
@@ -71,7 +71,7 @@ fn instances_count_against_their_connection_and_address_until_they_are_removed()
 fn a_full_heartbeat_counts_as_a_registration() {
     let mut node = limited(Quotas { instances_per_address: 1, ..Quotas::default() });
     let mut beat = |port| {
-        let beat = Beat { ip: IP.into(), port, full: Some(Instance::new(IP, port)) };
+        let beat = Heartbeat { ip: IP.into(), port, instance: Some(Instance::new(IP, port)) };
         node.step(|naming, now| naming.beat_from(now, HOME, &service(1), beat)).is_ok()
     };
     assert_eq!([beat(1), beat(2), beat(1)], [true, false, true]);
@@ -101,7 +101,9 @@ fn committed_rows_are_counted_but_never_refused() {
     let instance = |port| Instance { ephemeral: false, ..Instance::new(IP, port) };
     for number in 1..=3 {
         let key = RowKey::Instance(service(number), instance(1).address());
-        node.step(|naming, now| naming.committed(now, Change { key, row: Some(Row::Instance(instance(1))) }));
+        node.step(|naming, now| {
+            naming.apply_committed(now, RowChange { key, row: Some(Row::Instance(instance(1))) })
+        });
     }
     assert_eq!(node.published.len(), 3);
     let mut prepare = |key: ServiceKey, port| node.naming.prepare_persistent(Millis(0), &key, instance(port));

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn node(metadata: &[(&str, &str)]) -> Node {
-    let mut node = Node::new(Options::default());
+fn node(metadata: &[(&str, &str)]) -> TestNode {
+    let mut node = TestNode::new(NamingOptions::default());
     let metadata = metadata.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     node.propose(Command::CreateService {
         service: web(),
@@ -14,8 +14,8 @@ fn node(metadata: &[(&str, &str)]) -> Node {
 }
 
 /// Completes a probe, and returns the published warning and the number of targets with one.
-fn says(node: &mut Node, outcome: Outcome) -> (Option<String>, usize) {
-    until_probe(node);
+fn warning_after(node: &mut TestNode, outcome: Outcome) -> (Option<String>, usize) {
+    run_until_probe(node);
     node.report(outcome);
     let seen = node.published[&web()].instances[0].metadata.get("muster.warning").map(str::to_owned);
     (seen, node.naming.counters().warned.first().map_or(0, |(_, count)| *count))
@@ -24,22 +24,22 @@ fn says(node: &mut Node, outcome: Outcome) -> (Option<String>, usize) {
 #[test]
 fn a_warning_is_counted_until_three_checks_come_without_one() {
     let mut node = node(&[]);
-    assert_eq!(says(&mut node, Outcome::Passed), (None, 0));
-    assert_eq!(says(&mut node, Outcome::Warning), (None, 1));
-    assert!(node.shown()[0].1, "a warning does not change health");
+    assert_eq!(warning_after(&mut node, Outcome::Passed), (None, 0));
+    assert_eq!(warning_after(&mut node, Outcome::Warning), (None, 1));
+    assert!(node.listed()[0].1, "a warning does not change health");
     let after = [Outcome::Passed, Outcome::Inconclusive, Outcome::Passed, Outcome::Passed];
-    assert_eq!(after.map(|outcome| says(&mut node, outcome).1), [1, 1, 1, 0]);
-    says(&mut node, Outcome::Warning);
+    assert_eq!(after.map(|outcome| warning_after(&mut node, outcome).1), [1, 1, 1, 0]);
+    warning_after(&mut node, Outcome::Warning);
     node.propose(Command::DeregisterInstance { service: web(), address: at(80).address() });
     assert_eq!(node.naming.counters().warned, []);
 }
 
 #[test]
-fn consumers_see_it_where_the_service_asks_for_it() {
+fn warning_is_published_if_the_service_opts_in() {
     let mut node = node(&[("muster.warnings", "true")]);
     let code = Some("test".to_owned());
-    assert_eq!(says(&mut node, Outcome::Warning), (code.clone(), 1));
-    assert_eq!(says(&mut node, Outcome::Passed), (code.clone(), 1));
-    assert_eq!(says(&mut node, Outcome::Passed), (code, 1));
-    assert_eq!(says(&mut node, Outcome::Passed), (None, 0));
+    assert_eq!(warning_after(&mut node, Outcome::Warning), (code.clone(), 1));
+    assert_eq!(warning_after(&mut node, Outcome::Passed), (code.clone(), 1));
+    assert_eq!(warning_after(&mut node, Outcome::Passed), (code, 1));
+    assert_eq!(warning_after(&mut node, Outcome::Passed), (None, 0));
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::config::{Act, ConfigKey, Edit, GrayRule, Keep, Md5};
+use crate::config::{ConfigEdit, ConfigKey, ConfigOp, GrayRule, HistoryRetention, Md5};
 use crate::persist::{Command, MemoryRows};
 use crate::time::Millis;
 use std::collections::BTreeSet;
@@ -8,9 +8,10 @@ fn key(name: &str) -> ConfigKey {
     ConfigKey::new("", "G", name)
 }
 
-fn edit(name: &str, act: Act, keep: u64) -> Command {
-    let keep = Keep { since: Millis(0), bytes: keep };
-    Edit { key: key(name), act, at: Millis(1), user: None, ip: "".into(), keep }.command()
+fn edit(name: &str, act: ConfigOp, keep: u64) -> Command {
+    let keep = HistoryRetention { since: Millis(0), max_bytes: keep };
+    ConfigEdit { key: key(name), op: act, at: Millis(1), user: None, ip: "".into(), retention: keep }
+        .command()
 }
 
 fn content(id: u64) -> String {
@@ -21,21 +22,32 @@ fn content(id: u64) -> String {
 fn upload(rows: &mut MemoryRows, id: u64, missing: usize) {
     let content = content(id);
     let chunks = split(&content);
-    let begin =
-        UploadAct::Begin { id, chunks: chunks.len().try_into().unwrap(), bytes: content.len() as u64 };
+    let begin = UploadOp::Begin { id, chunks: chunks.len().try_into().unwrap(), bytes: content.len() as u64 };
     assert_eq!(rows.run(&Command::Upload(begin)).0, Reply::Done);
     for (number, text) in (0..).zip(&chunks[..chunks.len() - missing]) {
-        let chunk = UploadAct::Chunk { id, number, text: (*text).to_owned() };
+        let chunk = UploadOp::Chunk { id, number, text: (*text).to_owned() };
         assert_eq!(rows.run(&Command::Upload(chunk)).0, Reply::Done);
     }
 }
 
-fn commit(upload: u64, gray: Option<GrayRule>, only_if: Option<&str>) -> Act {
-    Act::Commit { upload, md5: Md5([1; 16]), given: Box::default(), gray, only_if: only_if.map(Into::into) }
+fn commit(upload: u64, gray: Option<GrayRule>, only_if: Option<&str>) -> ConfigOp {
+    ConfigOp::CommitUpload {
+        upload,
+        md5: Md5([1; 16]),
+        metadata: Box::default(),
+        gray,
+        expected_md5: only_if.map(Into::into),
+    }
 }
 
-fn small() -> Act {
-    Act::Publish { text: "x".into(), md5: Md5([2; 16]), given: Box::default(), gray: None, only_if: None }
+fn small() -> ConfigOp {
+    ConfigOp::Publish {
+        content: "x".into(),
+        md5: Md5([2; 16]),
+        metadata: Box::default(),
+        gray: None,
+        expected_md5: None,
+    }
 }
 
 /// Every reference resolves, every chunk has exactly one owner, and the history is counted right.
@@ -56,11 +68,11 @@ fn check(rows: &MemoryRows) {
             (_, Row::Text(text)) => text.len(),
             _ => 0,
         };
-        history += if matches!(key, RowKey::PastText(_)) { bytes as u64 } else { 0 };
+        history += if matches!(key, RowKey::HistoryContent(_)) { bytes as u64 } else { 0 };
     }
     assert_eq!(owned, stored);
     if let Some(Row::ConfigCounters(counters)) = rows.0.get(&RowKey::ConfigCounters) {
-        assert_eq!(counters.past_bytes, history);
+        assert_eq!(counters.history_bytes, history);
     }
 }
 
@@ -84,13 +96,13 @@ fn an_upload_that_fails_leaves_nothing() {
     rows.run(&edit("app", small(), u64::MAX));
     let before = rows.clone();
     upload(&mut rows, 1, 1);
-    assert_eq!(rows.run(&edit("app", commit(1, None, None), u64::MAX)).0, Reply::Torn);
+    assert_eq!(rows.run(&edit("app", commit(1, None, None), u64::MAX)).0, Reply::IncompleteUpload);
     upload(&mut rows, 2, 0);
     assert_eq!(rows.run(&edit("app", commit(2, None, Some("other")), u64::MAX)).0, Reply::Conflict);
     upload(&mut rows, 3, 1);
-    rows.run(&Command::Upload(UploadAct::Abort { id: 3 }));
-    let late = UploadAct::Chunk { id: 3, number: 1, text: "x".into() };
-    assert_eq!(rows.run(&Command::Upload(late)).0, Reply::Torn);
+    rows.run(&Command::Upload(UploadOp::Abort { id: 3 }));
+    let late = UploadOp::Chunk { id: 3, number: 1, text: "x".into() };
+    assert_eq!(rows.run(&Command::Upload(late)).0, Reply::IncompleteUpload);
     assert_eq!(rows, before);
 }
 
@@ -99,20 +111,20 @@ fn a_late_abort_does_not_touch_published_content() {
     let mut rows = MemoryRows::default();
     upload(&mut rows, 1, 0);
     assert_eq!(rows.run(&edit("app", commit(1, None, None), u64::MAX)).0, Reply::Done);
-    assert_eq!(rows.run(&Command::Upload(UploadAct::Abort { id: 1 })), (Reply::Done, Vec::new()));
+    assert_eq!(rows.run(&Command::Upload(UploadOp::Abort { id: 1 })), (Reply::Done, Vec::new()));
     check(&rows);
 }
 
 #[test]
 fn a_purge_removes_the_whole_history_of_one_configuration_in_bounded_steps() {
     let mut rows = MemoryRows::default();
-    rows.run(&Command::AppendPast);
+    rows.run(&Command::EnableHistoryAppend);
     rows.run(&edit("other", small(), u64::MAX));
     let others: Vec<_> = rows.0.keys().cloned().collect();
     for _ in 0..200 {
         rows.run(&edit("app", small(), u64::MAX));
     }
-    let purge = edit("app", Act::Purge { gray: None }, u64::MAX);
+    let purge = edit("app", ConfigOp::Purge { gray: None }, u64::MAX);
     let steps = std::iter::repeat_with(|| rows.run(&purge).0).take_while(|reply| *reply == Reply::NotEmpty);
     assert!(steps.count() > 1);
     assert_eq!(rows.0.keys().cloned().collect::<Vec<_>>(), others);
@@ -123,26 +135,26 @@ fn a_purge_removes_the_whole_history_of_one_configuration_in_bounded_steps() {
 fn chunks_live_exactly_as_long_as_something_refers_to_them() {
     for seed in 1..=12_u64 {
         let (mut rows, mut state) = (MemoryRows::default(), seed);
-        let mut draw = |bound: u64| {
+        let mut random = |bound: u64| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) % bound
         };
         if seed % 2 == 0 {
-            rows.run(&Command::AppendPast);
+            rows.run(&Command::EnableHistoryAppend);
         }
         for id in 0..60 {
-            let name = if draw(2) == 0 { "a" } else { "b" };
-            let gray = (draw(3) == 0).then(|| GrayRule::Tag("t".into()));
-            let act = match draw(8) {
-                0 => Act::Purge { gray: gray.map(|rule| rule.name()) },
-                1 | 2 => Act::Remove { gray: gray.map(|rule| rule.name()) },
+            let name = if random(2) == 0 { "a" } else { "b" };
+            let gray = (random(3) == 0).then(|| GrayRule::Tag("t".into()));
+            let act = match random(8) {
+                0 => ConfigOp::Purge { gray: gray.map(|rule| rule.name()) },
+                1 | 2 => ConfigOp::Remove { gray: gray.map(|rule| rule.name()) },
                 3 => small(),
                 _ => {
                     upload(&mut rows, id, 0);
                     commit(id, gray, None)
                 }
             };
-            rows.run(&edit(name, act, draw(10) * MAX_INLINE as u64));
+            rows.run(&edit(name, act, random(10) * MAX_INLINE as u64));
             check(&rows);
         }
     }

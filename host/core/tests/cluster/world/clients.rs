@@ -1,8 +1,8 @@
 //! Simulated clients: HTTP clients that send heartbeats to any node, and gRPC clients connected to one.
 
-use super::promises::{Promise, hold};
-use super::{Connected, Event, Http, Sabotage, World, service};
-use muster_core::naming::{Beat, Subscription};
+use super::invariants::{Invariant, assert_invariant};
+use super::{Event, GrpcClient, HttpClient, InjectedBug, World, service};
+use muster_core::naming::{Heartbeat, Subscription};
 use muster_core::{ClientId, Instance};
 
 impl World {
@@ -10,22 +10,22 @@ impl World {
     pub(super) fn any_node(&mut self, side: usize) -> Option<usize> {
         let first = self.up_to(self.plan.nodes as u64 - 1) as usize;
         let all = (0..self.plan.nodes).map(|step| (first + step) % self.plan.nodes);
-        let fits = |node: &usize| {
+        let is_reachable = |node: &usize| {
             self.side[*node] == side && self.nodes[*node].as_ref().is_some_and(|node| node.ready)
         };
         let all: Vec<usize> = all.collect();
-        all.into_iter().find(fits)
+        all.into_iter().find(is_reachable)
     }
 
     pub(super) fn http(&mut self, client: usize) {
         let next = 1_500 + self.up_to(9_000);
-        if self.stormy() {
-            self.at(next, Event::Http(client));
+        if self.is_fault_period() {
+            self.schedule(next, Event::Http(client));
         } else {
             return;
         }
         if let Some(node) = self.any_node(self.http[client].side) {
-            let Http { id, services, .. } = &self.http[client];
+            let HttpClient { id, services, .. } = &self.http[client];
             let (id, index) = (id.clone(), if client == 0 { 0 } else { 1 + self.random as usize % 3 });
             let key = service(index);
             // The first client publishes the stable service and never stops.
@@ -59,16 +59,16 @@ impl World {
     }
 
     pub(super) fn beat(&mut self, client: usize) {
-        self.at(5_000, Event::Beat(client));
+        self.schedule(5_000, Event::Beat(client));
         for index in self.http[client].services.clone() {
             let Some(node) = self.any_node(self.http[client].side) else { continue };
             let id = self.http[client].id.clone();
             let (ip, port) = id.ip_and_port();
-            let beat = Beat { ip: ip.to_owned(), port: port.parse().unwrap(), full: None };
+            let beat = Heartbeat { ip: ip.to_owned(), port: port.parse().unwrap(), instance: None };
             let reply =
                 self.step(node, |naming, now| naming.beat(now, &service(index), beat)).unwrap().unwrap();
             if !reply.known {
-                self.may_be_forgotten(client);
+                self.assert_expiry_is_allowed(client);
                 self.register(node, client, index);
             }
         }
@@ -76,12 +76,12 @@ impl World {
 
     /// On a healthy network, an instance with heartbeats is never unknown, unless its registration is still
     /// in flight, its node crashed just after accepting it, or all nodes crashed.
-    fn may_be_forgotten(&self, client: usize) {
+    fn assert_expiry_is_allowed(&self, client: usize) {
         let since = self.http[client].since;
         let crashed = self.crashes.iter().any(|at| (since..since + 200).contains(at));
         let young = self.now < since + 200;
         let rough = self.is_network_faulty() || self.plan.blackouts;
-        hold(Promise::NobodyWhoBeatsIsForgotten, rough || crashed || young, || {
+        assert_invariant(Invariant::HeartbeatsPreventExpiry, rough || crashed || young, || {
             format!("client {client} at {}", self.now)
         });
     }
@@ -93,12 +93,13 @@ impl World {
         if lost {
             let side = self.up_to(1) as usize;
             let Some(node) = self.any_node(side).or_else(|| self.any_node(1 - side)) else {
-                return self.at(wait, Event::Connection(client));
+                return self.schedule(wait, Event::Connection(client));
             };
             let known = &mut self.connected[client];
-            known.life += 1;
+            known.incarnation += 1;
             known.node = node;
-            known.id = ClientId::Connection(format!("{}_10.0.1.{client}_{}", known.life, known.port).into());
+            known.id =
+                ClientId::Connection(format!("{}_10.0.1.{client}_{}", known.incarnation, known.port).into());
             known.services.insert(0);
             let id = known.id.clone();
             let subscription = Subscription {
@@ -122,7 +123,7 @@ impl World {
                     self.register_connected(client, index);
                 }
             }
-        } else if self.stormy() {
+        } else if self.is_fault_period() {
             let index = 1 + self.up_to(2) as usize;
             if self.connected[client].services.contains(&index) {
                 self.deregister_connected(client, index);
@@ -131,13 +132,13 @@ impl World {
                 self.register_connected(client, index);
             }
         }
-        if self.stormy() {
-            self.at(wait, Event::Connection(client));
+        if self.is_fault_period() {
+            self.schedule(wait, Event::Connection(client));
         }
     }
 
     fn deregister_connected(&mut self, client: usize, index: usize) {
-        let is_named = !self.sabotaged(Sabotage::IgnoresTheDeregisteredAddress);
+        let is_named = !self.has_bug(InjectedBug::IgnoresTheDeregisteredAddress);
         let known = &mut self.connected[client];
         known.services.remove(&index);
         known.written.insert(index, self.now);
@@ -148,9 +149,9 @@ impl World {
 
     fn register_connected(&mut self, client: usize, index: usize) {
         self.connected[client].written.insert(index, self.now);
-        let Connected { id, node, port, life, .. } = &self.connected[client];
-        if (self.sabotaged(Sabotage::DropsAWrite) && client == 1)
-            || (self.sabotaged(Sabotage::DropsAnUpdate) && *life > 1)
+        let GrpcClient { id, node, port, incarnation: life, .. } = &self.connected[client];
+        if (self.has_bug(InjectedBug::DropsAWrite) && client == 1)
+            || (self.has_bug(InjectedBug::DropsAnUpdate) && *life > 1)
         {
             return;
         }

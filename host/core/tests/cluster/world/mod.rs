@@ -1,41 +1,41 @@
 //! The simulated world: nodes, network, clients, check targets and invariants.
 
 mod clients;
+mod invariants;
 mod network;
 mod nodes;
-mod promises;
 mod targets;
 
-pub(crate) use promises::Promise;
+pub(crate) use invariants::Invariant;
 
-use muster_core::cluster::{Members, Message};
+use invariants::assert_invariant;
+use muster_core::cluster::{DistroMessage, MemberList};
 use muster_core::naming::{Naming, ServiceSnapshot, TargetId};
 use muster_core::plugin::Outcome;
 use muster_core::{ClientId, Instance, ServiceKey};
-use promises::hold;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
-use targets::{Durable, Target};
+use targets::{RaftModel, SimTarget};
 
-const BASE: u64 = 1_700_000_000_000;
+const EPOCH: u64 = 1_700_000_000_000;
 /// How long faults are injected.
-const STORM: u64 = 120_000;
+const FAULT_PERIOD: u64 = 120_000;
 /// End of the time for reports, retries and anti-entropy after the faults.
-const HEALED: u64 = STORM + 45_000;
+const HEALED_AT: u64 = FAULT_PERIOD + 45_000;
 /// The same when a node may have started without a complete member to load from, and so lists last-known
 /// instances for a restart hold.
-const HELD: u64 = STORM + 110_000;
+const HOLD_ENDED_AT: u64 = FAULT_PERIOD + 110_000;
 /// By now the connections of crashed nodes have expired too.
-const SETTLED: u64 = HELD + 200_000;
+const SETTLED_AT: u64 = HOLD_ENDED_AT + 200_000;
 /// Maximum time for a change to reach the other nodes.
-const UNDER_WAY: u64 = 200;
+const PROPAGATION_DELAY: u64 = 200;
 /// Timeout of a liveness report.
 const REPORT_DEADLINE: u64 = 3_000;
 
 /// The faults to inject.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct FaultPlan {
     pub(crate) nodes: usize,
     /// Packet loss in percent.
     pub(crate) loss: u64,
@@ -52,32 +52,32 @@ pub(crate) struct Plan {
     /// Every probe of the first node fails, and all nodes ask for two second opinions.
     pub(crate) blind: bool,
     /// A deliberate bug that must violate an invariant.
-    pub(crate) sabotage: Option<Sabotage>,
+    pub(crate) injected_bug: Option<InjectedBug>,
 }
 
 /// Deliberate bugs, which show that each invariant is really checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sabotage {
+pub(crate) enum InjectedBug {
     /// A registration is acknowledged but not applied.
     DropsAWrite,
     /// The first node sends no data after the fault period.
-    KeepsToItself,
+    StopsReplicating,
     /// The first node sees no other members.
-    BelievesToBeAlone,
+    IgnoresMembers,
     /// A snapshot is published twice.
     PublishesTwice,
     /// Last-known instances are not restored.
-    ForgetsLists,
+    DropsLastKnown,
     /// A nonexistent member owns a share of the clients.
-    CountsAGhost,
+    CountsUnknownMember,
     /// Health transitions are not stored.
     DropsFlips,
     /// A plugin fault counts as a failed check.
     CountsBrokenChecks,
     /// Second opinions are inconclusive.
-    HearsNoOpinions,
+    IgnoresOpinions,
     /// Timers are always due.
-    NeverDone,
+    BusyLoops,
     /// Clients expire without an inquiry.
     DropsInquiries,
     /// A re-registration is acknowledged, but the previous one stays.
@@ -87,9 +87,9 @@ pub(crate) enum Sabotage {
 }
 
 enum Packet {
-    Message(Message),
+    Message(DistroMessage),
     Report { starting: bool, call: u64 },
-    Answer { starting: bool, call: u64 },
+    Response { starting: bool, call: u64 },
 }
 
 enum Event {
@@ -108,7 +108,7 @@ enum Event {
     Http(usize),
     Connection(usize),
     Beat(usize),
-    Weather,
+    InjectFaults,
     Restart(usize),
     Load(usize),
     Store(u16),
@@ -118,21 +118,21 @@ enum Event {
     },
     Probed {
         node: usize,
-        life: u64,
+        incarnation: u64,
         id: TargetId,
         outcome: Outcome,
     },
     Opinions {
         node: usize,
-        life: u64,
+        incarnation: u64,
         id: TargetId,
         outcomes: Vec<Outcome>,
     },
 }
 
-struct Node {
+struct SimNode {
     naming: Naming,
-    members: Members,
+    members: MemberList,
     published: BTreeMap<ServiceKey, Arc<ServiceSnapshot>>,
     skew: u64,
     /// Start time, which identifies the incarnation.
@@ -142,7 +142,7 @@ struct Node {
     calls: BTreeSet<u64>,
 }
 
-struct Http {
+struct HttpClient {
     id: ClientId,
     side: usize,
     alive: bool,
@@ -151,24 +151,24 @@ struct Http {
     since: u64,
 }
 
-struct Connected {
+struct GrpcClient {
     port: u16,
     id: ClientId,
     node: usize,
     /// Counts its connections, and is the weight of the instances that it registers.
-    life: u64,
+    incarnation: u64,
     services: BTreeSet<usize>,
     /// Time of its last registration or deregistration in each service.
     written: BTreeMap<usize, u64>,
 }
 
 pub(crate) struct World {
-    plan: Plan,
+    plan: FaultPlan,
     random: u64,
     now: u64,
-    nodes: Vec<Option<Node>>,
+    nodes: Vec<Option<SimNode>>,
     /// The lists that each crashed node had on disk.
-    remembered: Vec<Vec<(ServiceKey, Vec<Instance>)>>,
+    last_known: Vec<Vec<(ServiceKey, Vec<Instance>)>>,
     /// The partition of each node.
     side: Vec<usize>,
     /// Two nodes that cannot reach each other.
@@ -176,16 +176,16 @@ pub(crate) struct World {
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
     next_event: u64,
-    http: Vec<Http>,
-    connected: Vec<Connected>,
+    http: Vec<HttpClient>,
+    connected: Vec<GrpcClient>,
     calls: u64,
     /// Number of addresses given to clients.
     deployments: u16,
     crashes: Vec<u64>,
     /// A service that always has a provider.
     stable: ServiceKey,
-    durable: Durable,
-    targets: BTreeMap<String, Target>,
+    durable: RaftModel,
+    targets: BTreeMap<String, SimTarget>,
 }
 
 fn service(index: usize) -> ServiceKey {
@@ -202,13 +202,13 @@ fn address(node: usize) -> String {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, plan: Plan) -> Self {
+    pub(crate) fn new(seed: u64, plan: FaultPlan) -> Self {
         let mut world = Self {
             plan,
             random: (seed + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1,
             now: 0,
             nodes: Vec::new(),
-            remembered: vec![Vec::new(); plan.nodes],
+            last_known: vec![Vec::new(); plan.nodes],
             side: vec![0; plan.nodes],
             broken_link: None,
             queue: BinaryHeap::new(),
@@ -220,7 +220,7 @@ impl World {
             deployments: 0,
             crashes: Vec::new(),
             stable: service(0),
-            durable: Durable::default(),
+            durable: RaftModel::default(),
             targets: BTreeMap::new(),
         };
         world.add_targets();
@@ -228,66 +228,68 @@ impl World {
         (0..plan.nodes).for_each(|node| world.start(node));
         for index in 0..6 {
             let id = ClientId::address(&format!("10.0.0.{index}"), 80, true);
-            world.http.push(Http { id, side: 0, alive: true, services: BTreeSet::new(), since: 0 });
+            world.http.push(HttpClient { id, side: 0, alive: true, services: BTreeSet::new(), since: 0 });
             let at = world.up_to(3_000);
-            world.at(at, Event::Http(index));
+            world.schedule(at, Event::Http(index));
             let beat = world.up_to(5_000);
-            world.at(beat, Event::Beat(index));
+            world.schedule(beat, Event::Beat(index));
         }
         for index in 0..3_u16 {
             let id = ClientId::Connection("none".into());
-            let client = Connected {
+            let client = GrpcClient {
                 port: 9_000 + index,
                 id,
                 node: usize::MAX,
-                life: 0,
+                incarnation: 0,
                 services: BTreeSet::new(),
                 written: BTreeMap::new(),
             };
             world.connected.push(client);
             let at = 6_000 + world.up_to(1_000);
-            world.at(at, Event::Connection(usize::from(index)));
+            world.schedule(at, Event::Connection(usize::from(index)));
         }
-        world.at(7_000, Event::Weather);
+        world.schedule(7_000, Event::InjectFaults);
         world
     }
 
     pub(crate) fn run(mut self) {
-        self.run_to(STORM);
-        self.calm_down();
-        let remembers = self.plan.blackouts || self.plan.crashes;
-        self.run_to(if remembers { HELD } else { HEALED });
-        self.become_equal();
-        self.run_to(SETTLED);
-        self.become_equal();
-        self.all_as_the_clients_said();
-        self.targets_are_as_they_are();
+        self.run_to(FAULT_PERIOD);
+        self.heal();
+        let has_last_known = self.plan.blackouts || self.plan.crashes;
+        self.run_to(if has_last_known { HOLD_ENDED_AT } else { HEALED_AT });
+        self.assert_converged();
+        self.run_to(SETTLED_AT);
+        self.assert_converged();
+        self.assert_no_write_lost();
+        self.assert_health_matches_targets();
     }
 
-    fn roll(&mut self) -> u64 {
+    fn next_random(&mut self) -> u64 {
         self.random ^= self.random >> 12;
         self.random ^= self.random << 25;
         self.random ^= self.random >> 27;
         self.random.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 11
     }
 
-    fn up_to(&mut self, most: u64) -> u64 {
-        self.roll() % (most + 1)
+    fn up_to(&mut self, max: u64) -> u64 {
+        self.next_random() % (max + 1)
     }
 
-    fn at(&mut self, delay: u64, event: Event) {
+    fn schedule(&mut self, delay: u64, event: Event) {
         self.next_event += 1;
         self.events.insert(self.next_event, event);
         self.queue.push(Reverse((self.now + delay, self.next_event)));
     }
 
-    fn stormy(&self) -> bool {
-        self.now < STORM
+    fn is_fault_period(&self) -> bool {
+        self.now < FAULT_PERIOD
     }
 
     fn run_to(&mut self, end: u64) {
         for step in 0.. {
-            hold(Promise::WorkEnds, step < 1_000_000, || format!("at {}: {}", self.now, self.report_work()));
+            assert_invariant(Invariant::WorkEnds, step < 1_000_000, || {
+                format!("at {}: {}", self.now, self.report_work())
+            });
             let next = self.queue.peek().map(|Reverse((at, _))| *at);
             let due = (0..self.nodes.len()).filter_map(|node| Some((self.deadline(node)?, node))).min();
             match (next, due) {
@@ -295,7 +297,7 @@ impl World {
                     let Reverse((at, id)) = self.queue.pop().unwrap();
                     self.now = at.max(self.now);
                     let event = self.events.remove(&id).unwrap();
-                    self.happen(event);
+                    self.handle(event);
                 }
                 (_, Some((due, node))) if due <= end => {
                     self.now = due.max(self.now);
@@ -320,27 +322,27 @@ impl World {
         lines.collect::<Vec<_>>().join("\n")
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle(&mut self, event: Event) {
         match event {
             Event::Packet { from, to, packet } => self.arrive(from, to, packet),
-            Event::Deadline { node, to, call, reason } => self.unanswered(node, to, call, reason),
+            Event::Deadline { node, to, call, reason } => self.report_timed_out(node, to, call, reason),
             Event::Http(client) => self.http(client),
             Event::Connection(client) => self.connection(client),
             Event::Beat(client) => {
-                self.the_stable_service_is_listed();
-                self.connections_are_listed_as_acknowledged();
+                self.assert_stable_service_listed();
+                self.assert_connections_listed();
                 self.beat(client);
             }
-            Event::Weather => self.weather(),
+            Event::InjectFaults => self.inject_faults(),
             Event::Restart(node) => self.start(node),
             Event::Load(node) => drop(self.step(node, |naming, now| naming.load(now))),
             Event::Store(port) => self.store(port),
             Event::Follow { node, from } => self.follow(node, from),
-            Event::Probed { node, life, id, outcome } if self.life(node) == life => {
+            Event::Probed { node, incarnation, id, outcome } if self.incarnation(node) == incarnation => {
                 self.probed(node, id, outcome);
             }
-            Event::Opinions { node, life, id, outcomes } if self.life(node) == life => {
-                self.step(node, |naming, _| naming.opinions(id, &outcomes));
+            Event::Opinions { node, incarnation, id, outcomes } if self.incarnation(node) == incarnation => {
+                self.step(node, |naming, _| naming.receive_opinions(id, &outcomes));
             }
             Event::Probed { .. } | Event::Opinions { .. } => {}
         }

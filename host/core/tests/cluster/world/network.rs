@@ -1,31 +1,31 @@
 //! The simulated network and its faults.
 
-use super::{Event, Packet, REPORT_DEADLINE, Sabotage, World, address};
-use muster_core::cluster::{Message, NodeId};
+use super::{Event, InjectedBug, Packet, REPORT_DEADLINE, World, address};
+use muster_core::cluster::{DistroMessage, NodeId};
 
 impl World {
-    pub(super) fn cut(&self, from: usize, to: usize) -> bool {
+    pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.side[from] != self.side[to] || [Some([from, to]), Some([to, from])].contains(&self.broken_link)
     }
 
     pub(super) fn transmit(&mut self, from: usize, to: usize, packet: Packet) {
-        if self.is_kept_back(from, &packet) {
+        if self.is_suppressed(from, &packet) {
             return;
         }
-        if self.stormy() && self.up_to(99) < self.plan.loss {
+        if self.is_fault_period() && self.up_to(99) < self.plan.loss {
             return;
         }
-        let twice = self.stormy() && self.plan.loss > 0 && self.up_to(99) < 10;
+        let twice = self.is_fault_period() && self.plan.loss > 0 && self.up_to(99) < 10;
         if twice && let Packet::Message(message) = &packet {
             let delay = self.delay();
-            self.at(delay, Event::Packet { from, to, packet: Packet::Message(message.clone()) });
+            self.schedule(delay, Event::Packet { from, to, packet: Packet::Message(message.clone()) });
         }
         let delay = self.delay();
-        self.at(delay, Event::Packet { from, to, packet });
+        self.schedule(delay, Event::Packet { from, to, packet });
     }
 
     fn delay(&mut self) -> u64 {
-        let late = self.stormy() && self.plan.loss > 0 && self.up_to(99) < 3;
+        let late = self.is_fault_period() && self.plan.loss > 0 && self.up_to(99) < 3;
         1 + if late { self.up_to(20_000) } else { self.up_to(30) }
     }
 
@@ -35,14 +35,14 @@ impl World {
         let Some(known) = &mut self.nodes[node] else { return };
         known.calls.insert(call);
         let starting = !known.ready;
-        let refused = self.nodes[to].is_none() && !self.cut(node, to);
+        let refused = self.nodes[to].is_none() && !self.is_cut(node, to);
         let (delay, reason) = if refused { (1, "Connection refused") } else { (REPORT_DEADLINE, "deadline") };
-        self.at(delay, Event::Deadline { node, to, call, reason });
+        self.schedule(delay, Event::Deadline { node, to, call, reason });
         self.transmit(node, to, Packet::Report { starting, call });
     }
 
     pub(super) fn arrive(&mut self, from: usize, to: usize, packet: Packet) {
-        if self.cut(from, to) {
+        if self.is_cut(from, to) {
             return;
         }
         let id = NodeId(from as u64 + 1);
@@ -52,22 +52,22 @@ impl World {
                 self.step(to, |naming, now| naming.receive(now, id, message));
             }
             Packet::Report { starting, call } => {
-                let answer = Packet::Answer { starting: !known.ready, call };
-                known.members.reached(&address(from), id, starting);
-                self.see_members(to);
-                self.transmit(to, from, answer);
+                let response = Packet::Response { starting: !known.ready, call };
+                known.members.record_success(&address(from), id, starting);
+                self.update_view(to);
+                self.transmit(to, from, response);
             }
-            Packet::Answer { starting, call } => {
+            Packet::Response { starting, call } => {
                 if known.calls.remove(&call) {
-                    known.members.reached(&address(from), id, starting);
-                    self.see_members(to);
+                    known.members.record_success(&address(from), id, starting);
+                    self.update_view(to);
                 }
             }
         }
     }
 
-    pub(super) fn weather(&mut self) {
-        if !self.stormy() {
+    pub(super) fn inject_faults(&mut self) {
+        if !self.is_fault_period() {
             return;
         }
         if self.plan.partitions {
@@ -98,35 +98,35 @@ impl World {
         if self.plan.blackouts && all_serve && self.http[0].services.contains(&0) {
             (0..self.plan.nodes).for_each(|node| self.crash(node, 2_000));
         }
-        self.turn_targets();
+        self.toggle_targets();
         self.catch_up();
         let next = 5_000 + self.up_to(20_000);
-        self.at(next, Event::Weather);
+        self.schedule(next, Event::InjectFaults);
     }
 
-    pub(super) fn calm_down(&mut self) {
+    pub(super) fn heal(&mut self) {
         self.side.fill(0);
         self.broken_link = None;
         self.http.iter_mut().for_each(|client| client.side = 0);
         self.catch_up();
     }
 
-    fn is_kept_back(&self, from: usize, packet: &Packet) -> bool {
+    fn is_suppressed(&self, from: usize, packet: &Packet) -> bool {
         let Packet::Message(message) = packet else { return false };
-        let keeps = self.sabotaged(Sabotage::KeepsToItself) && from == 0 && !self.stormy();
+        let keeps = self.has_bug(InjectedBug::StopsReplicating) && from == 0 && !self.is_fault_period();
         match message {
-            Message::Sync { .. } | Message::Versions { .. } | Message::Page { .. } => keeps,
-            Message::Renew { inquiry: Some(_), .. } => self.sabotaged(Sabotage::DropsInquiries),
+            DistroMessage::Sync { .. } | DistroMessage::Versions { .. } | DistroMessage::Page { .. } => keeps,
+            DistroMessage::Renew { inquiry: Some(_), .. } => self.has_bug(InjectedBug::DropsInquiries),
             _ => false,
         }
     }
 
-    pub(super) fn unanswered(&mut self, node: usize, to: usize, call: u64, reason: &'static str) {
+    pub(super) fn report_timed_out(&mut self, node: usize, to: usize, call: u64, reason: &'static str) {
         if let Some(known) = &mut self.nodes[node]
             && known.calls.remove(&call)
         {
-            known.members.failed(&address(to), reason);
-            self.see_members(node);
+            known.members.record_failure(&address(to), reason);
+            self.update_view(node);
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Simulated nodes, which execute the effects of the naming state.
 
-use super::promises::{Promise, hold};
-use super::{BASE, Event, Node, Packet, REPORT_DEADLINE, Sabotage, World, address};
-use muster_core::cluster::{Members, NodeId, View};
-use muster_core::health::{Layer, Rule, Rules, Scope};
-use muster_core::naming::{Effect, Naming, Options};
+use super::invariants::{Invariant, assert_invariant};
+use super::{EPOCH, Event, InjectedBug, Packet, REPORT_DEADLINE, SimNode, World, address};
+use muster_core::cluster::{MemberList, MemberView, NodeId};
+use muster_core::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
+use muster_core::naming::{Effect, Naming, NamingOptions};
 use muster_core::{Instance, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
-const GHOST: NodeId = NodeId(99);
+const UNKNOWN_MEMBER: NodeId = NodeId(99);
 
 impl World {
     /// Returns a node's clock, or the world's while the node is down.
@@ -16,28 +16,29 @@ impl World {
         self.millis(self.nodes[node].as_ref().map_or(0, |node| node.skew))
     }
 
-    fn rules(&self) -> Rules {
+    fn rules(&self) -> CheckRules {
         let second_opinions = self.plan.blind.then_some(2);
-        Rules::new(vec![Rule {
-            scope: Scope::default(),
-            layer: Layer { second_opinions, ..Layer::default() },
+        CheckRules::new(vec![CheckRule {
+            scope: ServiceScope::default(),
+            overrides: CheckOverrides { second_opinions, ..CheckOverrides::default() },
         }])
     }
 
     pub(super) fn start(&mut self, node: usize) {
         let skew = self.up_to(self.plan.skew);
-        let seed = self.roll();
+        let seed = self.next_random();
         let started = self.millis(skew);
-        let mut naming = Naming::new(Options { seed, started, rules: self.rules(), ..Options::default() });
+        let mut naming =
+            Naming::new(NamingOptions { seed, started, rules: self.rules(), ..NamingOptions::default() });
         naming.join(NodeId(node as u64 + 1));
-        let remembered = std::mem::take(&mut self.remembered[node]);
-        if !self.sabotaged(Sabotage::ForgetsLists) {
-            naming.remember(started, remembered);
+        let last_known = std::mem::take(&mut self.last_known[node]);
+        if !self.has_bug(InjectedBug::DropsLastKnown) {
+            naming.restore_last_known(started, last_known);
         }
-        let mut members = Members::new(NodeId(node as u64 + 1), &address(node));
+        let mut members = MemberList::new(NodeId(node as u64 + 1), &address(node));
         let all: Vec<String> = (0..self.plan.nodes).map(address).collect();
-        members.found(&all);
-        let fresh = Node {
+        members.set_addresses(&all);
+        let fresh = SimNode {
             naming,
             members,
             published: BTreeMap::new(),
@@ -47,12 +48,12 @@ impl World {
             calls: BTreeSet::new(),
         };
         self.nodes[node] = Some(fresh);
-        self.recall(node);
+        self.replay_log(node);
         // Like a real node: contact every member once, then load.
         for to in (0..self.plan.nodes).filter(|to| *to != node) {
             self.report(node, to);
         }
-        self.at(REPORT_DEADLINE + 100, Event::Load(node));
+        self.schedule(REPORT_DEADLINE + 100, Event::Load(node));
         self.catch_up();
     }
 
@@ -61,26 +62,26 @@ impl World {
             return;
         }
         for other in (0..self.plan.nodes).filter(|other| *other != node) {
-            self.step(other, |naming, now| naming.member_shuts_down(now, NodeId(node as u64 + 1)));
+            self.step(other, |naming, now| naming.handle_member_shutdown(now, NodeId(node as u64 + 1)));
         }
     }
 
-    pub(super) fn crash(&mut self, node: usize, most: u64) {
-        let Some(former) = self.nodes[node].take() else { return };
-        let lists = former.published.into_iter().map(|(key, snapshot)| {
+    pub(super) fn crash(&mut self, node: usize, max_downtime: u64) {
+        let Some(previous) = self.nodes[node].take() else { return };
+        let lists = previous.published.into_iter().map(|(key, snapshot)| {
             let ephemeral = snapshot.instances.iter().filter(|instance| instance.ephemeral);
             (key, ephemeral.map(|instance| Instance::clone(instance)).collect())
         });
-        self.remembered[node] = lists.filter(|(_, list): &(_, Vec<Instance>)| !list.is_empty()).collect();
+        self.last_known[node] = lists.filter(|(_, list): &(_, Vec<Instance>)| !list.is_empty()).collect();
         self.crashes.push(self.now);
-        let back = 500 + self.up_to(most);
-        self.at(back, Event::Restart(node));
+        let back = 500 + self.up_to(max_downtime);
+        self.schedule(back, Event::Restart(node));
         let lost: Vec<usize> =
             (0..self.connected.len()).filter(|at| self.connected[*at].node == node).collect();
         for client in lost {
             self.connected[client].node = usize::MAX;
             let again = 500 + self.up_to(3_000);
-            self.at(again, Event::Connection(client));
+            self.schedule(again, Event::Connection(client));
         }
         // The others get "connection refused" at once.
         for other in (0..self.plan.nodes).filter(|other| *other != node) {
@@ -91,52 +92,54 @@ impl World {
     pub(super) fn step<T>(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis) -> T) -> Option<T> {
         let now = self.time(node);
         let known = self.nodes[node].as_mut()?;
-        let answer = work(&mut known.naming, now);
-        let effects = known.naming.effects(now);
+        let result = work(&mut known.naming, now);
+        let effects = known.naming.take_effects(now);
         for effect in effects {
-            self.carry_out(node, effect);
+            self.execute(node, effect);
         }
-        Some(answer)
+        Some(result)
     }
 
-    fn carry_out(&mut self, node: usize, effect: Effect) {
-        self.about_targets(node, &effect);
+    fn execute(&mut self, node: usize, effect: Effect) {
+        self.execute_check_effect(node, &effect);
         let calm = !self.plan.partitions && self.plan.loss == 0;
-        let (now, twice) = (self.now, self.sabotaged(Sabotage::PublishesTwice));
+        let (now, twice) = (self.now, self.has_bug(InjectedBug::PublishesTwice));
         let Some(known) = &mut self.nodes[node] else { return };
         match effect {
             Effect::Publish(snapshot) => {
-                if let Some(former) = known.published.get(&snapshot.key) {
-                    let rises = former.revision < snapshot.revision && !twice;
-                    hold(Promise::RevisionsRise, rises, || {
-                        format!("{} {} came after {}", snapshot.key, snapshot.revision, former.revision)
+                if let Some(previous) = known.published.get(&snapshot.key) {
+                    let rises = previous.revision < snapshot.revision && !twice;
+                    assert_invariant(Invariant::RevisionsRise, rises, || {
+                        format!("{} {} came after {}", snapshot.key, snapshot.revision, previous.revision)
                     });
                 }
                 let gap = snapshot.key == self.stable && snapshot.instances.is_empty();
-                hold(Promise::NoEmptyPush, !(gap && calm && known.ready), || format!("shown at {now}"));
+                assert_invariant(Invariant::NoEmptyPush, !(gap && calm && known.ready), || {
+                    format!("shown at {now}")
+                });
                 known.published.insert(snapshot.key.clone(), snapshot.clone());
-                self.steady_ones_are_healthy(&snapshot.instances);
-                self.beating_instances_are_healthy(node, &snapshot);
+                self.assert_steady_targets_healthy(&snapshot.instances);
+                self.assert_beating_instances_healthy(node, &snapshot);
             }
             Effect::Unpublish(key) => drop(known.published.remove(&key)),
-            Effect::Send { to: GHOST, .. } => {}
+            Effect::Send { to: UNKNOWN_MEMBER, .. } => {}
             Effect::Send { to, message } => {
                 self.transmit(node, to.0 as usize - 1, Packet::Message(*message));
             }
             Effect::Loaded => {
                 known.ready = true;
                 let skew = known.skew;
-                known.members.ready(Millis(BASE + now + skew));
+                known.members.start_reports(Millis(EPOCH + now + skew));
                 for to in (0..self.plan.nodes).filter(|to| *to != node) {
                     self.report(node, to);
                 }
             }
             Effect::Push { snapshot, .. } => {
                 let empty = snapshot.instances.is_empty() && snapshot.key == self.stable;
-                hold(Promise::NoEmptyPush, !(empty && calm), || format!("pushed at {now}"));
+                assert_invariant(Invariant::NoEmptyPush, !(empty && calm), || format!("pushed at {now}"));
             }
             Effect::Probe(_)
-            | Effect::Ask { .. }
+            | Effect::RequestOpinions { .. }
             | Effect::Propose { .. }
             | Effect::Switches(_)
             | Effect::Plugin(..)
@@ -144,26 +147,26 @@ impl World {
         }
     }
 
-    pub(super) fn see_members(&mut self, node: usize) {
+    pub(super) fn update_view(&mut self, node: usize) {
         let Some(known) = &self.nodes[node] else { return };
         let mut view = known.members.view();
-        if self.sabotaged(Sabotage::BelievesToBeAlone) && node == 0 {
-            view = View::default();
+        if self.has_bug(InjectedBug::IgnoresMembers) && node == 0 {
+            view = MemberView::default();
         }
-        if self.sabotaged(Sabotage::CountsAGhost) {
-            view.others.insert(GHOST, true);
+        if self.has_bug(InjectedBug::CountsUnknownMember) {
+            view.others.insert(UNKNOWN_MEMBER, true);
         }
         self.step(node, |naming, now| naming.set_view(now, view));
     }
 
     /// Returns a node's next deadline, in the world's time.
     pub(super) fn deadline(&self, node: usize) -> Option<u64> {
-        if self.sabotaged(Sabotage::NeverDone) {
+        if self.has_bug(InjectedBug::BusyLoops) {
             return Some(self.now);
         }
         let known = self.nodes[node].as_ref()?;
         let due = known.naming.next_deadline().into_iter().chain(known.members.next_deadline()).min()?;
-        Some(due.0.saturating_sub(BASE + known.skew))
+        Some(due.0.saturating_sub(EPOCH + known.skew))
     }
 
     pub(super) fn tick(&mut self, node: usize) {

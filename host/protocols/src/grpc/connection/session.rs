@@ -1,12 +1,12 @@
 //! The login of a connection, which decides what may be pushed to it.
 //!
 //! SDKs send their token with requests only, so an idle subscriber never shows its renewed token. Usually the guard knows of the
-//! renewal ([`Guard::resume`]). If it does not, pushes are withheld and the client is asked to reconnect, which makes it subscribe
+//! renewal ([`Authenticator::resume`]). If it does not, pushes are withheld and the client is asked to reconnect, which makes it subscribe
 //! again with its current token. A client whose credential was revoked is not asked: it could not register its instances again.
 
-use crate::access::Guard;
+use crate::access::Authenticator;
 use arc_swap::ArcSwapOption;
-use muster_core::access::{Lockout, Login, LoginEnded, Place};
+use muster_core::access::{Lockout, Login, LoginEnded, ResourceRef};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 /// Authentication state of one connection.
 pub(in crate::grpc) struct Session {
     address: IpAddr,
-    guard: OnceLock<Arc<dyn Guard>>,
+    guard: OnceLock<Arc<dyn Authenticator>>,
     login: ArcSwapOption<Login>,
     /// Why the client would be refused if logins were required.
     lockout: ArcSwapOption<Lockout>,
@@ -41,7 +41,7 @@ impl Session {
     }
 
     /// Sets the guard that authenticates the connection's requests.
-    pub(in crate::grpc) fn attach(&self, guard: &Arc<dyn Guard>) {
+    pub(in crate::grpc) fn attach(&self, guard: &Arc<dyn Authenticator>) {
         self.guard.get_or_init(|| guard.clone());
     }
 
@@ -53,7 +53,7 @@ impl Session {
     }
 
     fn ended(&self) -> Option<LoginEnded> {
-        let guard = self.guard.get().filter(|guard| !guard.anybody(false).clients)?;
+        let guard = self.guard.get().filter(|guard| !guard.anonymous_access(false).clients)?;
         guard.resume(self.login.load().as_ref()?, self.address).err()
     }
 
@@ -66,7 +66,7 @@ impl Session {
         has_ended
     }
 
-    pub(super) fn may_receive(&self, place: &Place<'_>) -> bool {
+    pub(super) fn may_receive(&self, place: &ResourceRef<'_>) -> bool {
         let Some(guard) = self.guard.get() else { return true };
         let is_allowed = guard.may_receive(self.login.load().as_deref(), self.address, place);
         if !is_allowed {

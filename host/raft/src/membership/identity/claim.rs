@@ -1,6 +1,6 @@
 //! What a member states about itself when it connects, and why another member may reject it.
 
-use crate::membership::group::Group;
+use crate::membership::group::RaftGroupId;
 use serde::{Deserialize, Serialize};
 
 /// Identifies one start of a store.
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Life(pub(super) u64);
 
 impl Life {
-    pub(super) fn draw() -> Self {
+    pub(super) fn generate() -> Self {
         // Below 2^53, to stay exact in JSON.
         Self(rand::random_range(1..1 << 53))
     }
@@ -17,15 +17,17 @@ impl Life {
 
 /// The identity that a member presents at the start of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
+pub struct IdentityClaim {
     /// Node id.
     pub node: u64,
     /// Current incarnation.
-    pub life: Life,
+    #[serde(rename = "life")]
+    pub incarnation: Life,
     /// Previous incarnations, oldest first.
-    pub former: Vec<Life>,
+    #[serde(rename = "former")]
+    pub previous: Vec<Life>,
     /// The group that it belongs to.
-    pub group: Option<Group>,
+    pub group: Option<RaftGroupId>,
     /// Index of its last log entry.
     pub last_log: Option<u64>,
 }
@@ -33,7 +35,7 @@ pub struct Claim {
 /// Why a member's identity is rejected. Its data is neither used nor changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Refusal {
+pub enum IdentityRejection {
     /// Another running node has the same id.
     #[error(
         "another running node has the same member id, so one of the two data directories is a copy (or both were standalone \
@@ -68,10 +70,10 @@ fn successor(by: Option<u64>) -> String {
 
 /// Error verifying a peer's identity.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum Unrecognised {
+pub enum IdentityError {
     /// The peer is rejected and must be notified.
     #[error("{0}")]
-    Refused(Refusal),
+    Refused(IdentityRejection),
     /// The peer has this member's id. One is a copy; the other members know which.
     #[error("it has the id of this member")]
     Itself,

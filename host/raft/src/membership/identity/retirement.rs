@@ -8,11 +8,11 @@ use redb::{ReadTransaction, WriteTransaction};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const RETIRED_MOST: usize = 1_000;
+const MAX_RETIRED_MEMBERS: usize = 1_000;
 
 /// A member's replication progress, known only on the leader.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Replicated {
+pub(crate) struct ReplicationProgress {
     /// The last entry that the member has acknowledged.
     pub(crate) matched: Option<u64>,
     /// The last matched entry known to be committed, which no later leader can truncate.
@@ -53,7 +53,7 @@ pub(crate) fn retire(
     let gone = before.addresses().iter().filter(|(id, _)| !stays(id));
     all.extend(gone.map(|(id, address)| (*id, RetiredRecord { address: address.clone(), index })));
     all.retain(|id, _| !stays(id));
-    while all.len() > RETIRED_MOST {
+    while all.len() > MAX_RETIRED_MEMBERS {
         let oldest = all.iter().min_by_key(|(_, record)| record.index).map(|(id, _)| *id);
         oldest.and_then(|id| all.remove(&id));
     }

@@ -1,10 +1,10 @@
 //! Reads through and flushes the write-back cache.
 
 use super::{Db, DbError, TxnError, put_meta};
-use crate::schema::tables::{ROWS, meta, numbered};
+use crate::schema::tables::{ROWS, meta, sequential_tag};
 use crate::storage::checksum;
 use crate::storage::rows::{self, FileRows, LatestRows};
-use crate::storage::write_back::{Applying, Layer, Turn};
+use crate::storage::write_back::{AppliedRows, ApplyGuard, RowLayer};
 use redb::{CursorError, Durability, ReadableDatabase, WriteTransaction};
 use std::ops::Bound;
 
@@ -14,82 +14,82 @@ impl Db {
         &self,
         work: impl FnOnce(&LatestRows<'_>) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
-        let waiting = self.late.waiting();
-        self.read_file(|txn| work(&LatestRows::new(&waiting, txn)?))
+        let dirty = self.write_back.dirty();
+        self.read_file(|txn| work(&LatestRows::new(&dirty, txn)?))
     }
 
     /// The row under `key`, verified and still encoded.
     pub(crate) fn row(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DbError> {
         self.ensure_intact()?;
-        let waiting = self.late.waiting();
-        if let Some(found) = waiting.rows.get(key) {
+        let dirty = self.write_back.dirty();
+        if let Some(found) = dirty.rows.get(key) {
             return Ok(found.clone());
         }
         // Clean rows are in this transaction. Release the cache so that writers need not wait for the disk.
-        let txn = self.with(|database| Ok(database.begin_read()?))?;
-        drop(waiting);
+        let txn = self.with_database(|database| Ok(database.begin_read()?))?;
+        drop(dirty);
         let read = || {
             let stored = txn.open_table(ROWS)?.get(key)?;
             stored.map(|stored| rows::payload(key, stored.value()).map(<[u8]>::to_vec)).transpose()
         };
-        read().map_err(|error| self.name(error))
+        read().map_err(|error| self.annotate(error))
     }
 
-    pub(crate) fn turn(&self) -> Turn<'_> {
-        self.late.turn()
+    pub(crate) fn lock_apply(&self) -> ApplyGuard<'_> {
+        self.write_back.apply_lock()
     }
 
     /// Adds applied rows to the cache, or flushes if they do not fit.
-    pub(crate) fn apply(&self, turn: &Turn<'_>, new: Applying) -> Result<(), DbError> {
-        match self.late.add(turn, new) {
-            Some(much) => self.write_late(turn, Some(much), |_| Ok(())),
+    pub(crate) fn apply(&self, guard: &ApplyGuard<'_>, new: AppliedRows) -> Result<(), DbError> {
+        match self.write_back.add(guard, new) {
+            Some(overflow) => self.flush_with(guard, Some(overflow), |_| Ok(())),
             None => Ok(()),
         }
     }
 
     /// Writes the dirty rows and `new`, and runs `also`, in one transaction. On failure `new` is discarded.
-    pub(crate) fn write_late(
+    pub(crate) fn flush_with(
         &self,
-        turn: &Turn<'_>,
-        new: Option<Applying>,
+        guard: &ApplyGuard<'_>,
+        new: Option<AppliedRows>,
         also: impl FnOnce(&WriteTransaction) -> Result<(), TxnError>,
     ) -> Result<(), DbError> {
-        let waiting = self.late.waiting();
+        let dirty = self.write_back.dirty();
         self.write_file(Durability::None, |txn| {
-            put(txn, [&waiting.rows].into_iter().chain(new.as_ref().map(|new| &new.rows)))?;
-            let applied = new.as_ref().map(|new| &new.applied).or(waiting.applied.as_ref());
+            put(txn, [&dirty.rows].into_iter().chain(new.as_ref().map(|new| &new.rows)))?;
+            let applied = new.as_ref().map(|new| &new.applied).or(dirty.applied.as_ref());
             applied.map_or(Ok(()), |applied| put_meta(txn, meta::APPLIED, applied))?;
             also(txn)
         })?;
-        drop(waiting);
-        self.late.forget(turn);
+        drop(dirty);
+        self.write_back.clear(guard);
         Ok(())
     }
 
     /// Disables caching while disk space is low, since a later flush may not fit. Returns whether a flush is
     /// needed now.
-    pub(crate) fn hurry(&self, is_short: bool) -> bool {
-        self.late.hurry(is_short)
+    pub(crate) fn set_write_through(&self, is_low: bool) -> bool {
+        self.write_back.set_write_through(is_low)
     }
 
     /// Writes dirty rows to the file.
-    pub(crate) fn settle(&self) -> Result<(), DbError> {
-        let waits = || self.late.waiting().applied.is_some();
-        if !waits() {
+    pub(crate) fn flush(&self) -> Result<(), DbError> {
+        let is_dirty = || self.write_back.dirty().applied.is_some();
+        if !is_dirty() {
             return Ok(());
         }
-        let turn = self.turn();
+        let guard = self.lock_apply();
         // Another thread may have flushed meanwhile.
-        if waits() { self.write_late(&turn, None, |_| Ok(())) } else { Ok(()) }
+        if is_dirty() { self.flush_with(&guard, None, |_| Ok(())) } else { Ok(()) }
     }
 }
 
 /// Writes layers, later ones winning, in one pass: a second pass would revisit evicted pages.
-fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a Layer>) -> Result<(), TxnError> {
+fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a RowLayer>) -> Result<(), TxnError> {
     let mut all: Vec<_> = layers.flatten().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
     all.sort_by_key(|(key, _)| *key);
     let mut file = txn.open_table(ROWS)?;
-    let kind = |(key, value): &LateRow<'_>| value.and(numbered(key));
+    let kind = |(key, value): &DirtyRow<'_>| value.and(sequential_tag(key));
     for run in all.chunk_by(|one, next| kind(one).is_some() && kind(one) == kind(next)) {
         let done = append(&mut file, run)?;
         run[done..].iter().try_for_each(|(key, value)| rows::put(&mut file, key, *value))?;
@@ -97,11 +97,11 @@ fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a Layer>) -> R
     Ok(())
 }
 
-type LateRow<'a> = (&'a [u8], Option<&'a [u8]>);
+type DirtyRow<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// Bulk-inserts leading rows that are new and adjacent, and returns how many. Single inserts leave pages half
 /// empty.
-fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnError> {
+fn append(file: &mut FileRows<'_>, run: &[DirtyRow<'_>]) -> Result<usize, TxnError> {
     let [(first, _), _, ..] = run else { return Ok(0) };
     let (mut gap, mut done) = (file.lower_bound_mut(Bound::Included(first))?, 0);
     while let Some((key, Some(value))) = run.get(done) {
@@ -126,17 +126,17 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn late_rows_are_seen_and_come_to_the_file_with_what_they_contain() {
-        let folder = tempfile::tempdir().unwrap();
-        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1)).unwrap();
+    fn dirty_rows_are_readable_and_flushed_with_applied_id() {
+        let directory = tempfile::tempdir().unwrap();
+        let (db, _) = Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap();
         let db = Arc::new(db);
         let in_file = |txn: &redb::ReadTransaction| {
             let row = txn.open_table(ROWS)?.get(b"key".as_slice())?.map(|value| value.value().to_vec());
             Ok((row, txn.meta(meta::APPLIED)?.is_some()))
         };
         let change = |value: Option<&[u8]>| {
-            let rows = Layer::from([(b"key".to_vec(), value.map(<[u8]>::to_vec))]);
-            db.apply(&db.turn(), Applying { rows, ..Applying::default() }).unwrap();
+            let rows = RowLayer::from([(b"key".to_vec(), value.map(<[u8]>::to_vec))]);
+            db.apply(&db.lock_apply(), AppliedRows { rows, ..AppliedRows::default() }).unwrap();
         };
         change(Some(b"1"));
         assert_eq!(db.row(b"key").unwrap().unwrap(), b"1");
@@ -150,14 +150,15 @@ mod tests {
     }
 
     #[test]
-    fn the_file_has_what_the_last_layer_says_whether_rows_are_new_neighbours_or_not() {
-        let folder = tempfile::tempdir().unwrap();
-        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1)).unwrap();
-        let kinds =
-            [RowKey::PastText, RowKey::PastPlace, |number: u64| RowKey::Namespace(number.to_string())];
-        let (mut random, mut wanted) = (StdRng::seed_from_u64(1), Layer::new());
+    fn last_layer_wins_for_appended_and_scattered_rows() {
+        let directory = tempfile::tempdir().unwrap();
+        let (db, _) = Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap();
+        let kinds = [RowKey::HistoryContent, RowKey::HistoryLocator, |number: u64| {
+            RowKey::Namespace(number.to_string())
+        }];
+        let (mut random, mut wanted) = (StdRng::seed_from_u64(1), RowLayer::new());
         for round in 0..60 {
-            let mut layers = [Layer::new(), Layer::new()];
+            let mut layers = [RowLayer::new(), RowLayer::new()];
             for run in 0..6 {
                 let first = random.random_range(0..200) + round * 20;
                 let (kind, stays) = (kinds[random.random_range(0..3)], random.random_bool(0.8));

@@ -1,13 +1,13 @@
 //! Opens the data file: verifies it, and checks its format and owner.
 
-use super::{CACHE, Db, FileId, get_meta, put_meta};
-use crate::error::{OpenError, guarded};
+use super::{CACHE_BYTES, Db, FileId, get_meta, put_meta};
+use crate::error::{OpenError, catch_corruption};
 use crate::schema::tables::{self, FORMAT, META, meta};
-use crate::space::free_space::Room;
+use crate::space::free_space::DiskSpace;
 use crate::storage::corruption_marker::{self, CorruptionFlag};
-use crate::storage::file::{CommitCounter, DataFile, empty_unfinished, sync_parent};
-use crate::storage::snapshot_files::Copies;
-use crate::storage::write_back::Late;
+use crate::storage::file::{CommitCounter, DataFile, sync_parent, truncate_unfinished};
+use crate::storage::snapshot_files::SnapshotFiles;
+use crate::storage::write_back::WriteBackCache;
 use redb::{Database, Durability, StorageBackend, TableHandle};
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
@@ -17,7 +17,7 @@ use std::sync::{Mutex, PoisonError, RwLock};
 const LOG_PROGRESS_ABOVE: u64 = 16 << 20;
 
 /// Exclusive bound that keeps generated ids exact in JSON.
-const NODE_IDS: u64 = 1 << 53;
+const MAX_GENERATED_NODE_ID: u64 = 1 << 53;
 
 impl Db {
     /// Opens the file at `path`, or creates it. All page checksums are verified before anything is read or written.
@@ -26,18 +26,18 @@ impl Db {
     pub(crate) fn open(path: &Path, node: Option<u64>) -> Result<(Self, u64), OpenError> {
         let failed = |source| OpenError::Io { path: path.to_owned(), source };
         if file_size(path) == 0 {
-            corruption_marker::forget(path).map_err(failed)?;
+            corruption_marker::remove_marker(path).map_err(failed)?;
         } else if let Some(reason) = corruption_marker::recorded(path).map_err(failed)? {
             return Err(OpenError::Corrupt { path: path.to_owned(), reason });
         }
-        empty_unfinished(path).map_err(failed)?;
+        truncate_unfinished(path).map_err(failed)?;
         let corruption = CorruptionFlag::persistent(path);
         let database = open_database(path, &corruption)?;
         // Also for an old file: its creator may have been killed just before this.
         sync_parent(path).map_err(failed)?;
         let db = Self {
-            file: Mutex::new(FileId::of(path).ok()),
-            late: Late::within(Room::of(path).map_or(0, Room::reserve)),
+            file: Mutex::new(FileId::from_path(path).ok()),
+            write_back: WriteBackCache::new(DiskSpace::measure(path).map_or(0, DiskSpace::reserve)),
             ..Self::new(path, database, corruption)
         };
         db.check_last_commit()?;
@@ -45,7 +45,7 @@ impl Db {
             Ok(counter) => *db.commit_counter() = Some(counter),
             Err(error) => tracing::warn!(%error, "failed to create the commit counter"),
         }
-        db.copies.discard_incoming();
+        db.snapshot_files.discard_incoming();
         let node = db.check_format(node)?;
         Ok((db, node))
     }
@@ -54,11 +54,11 @@ impl Db {
     pub(crate) fn reopen(&self) -> Result<(), OpenError> {
         self.ensure_intact()?;
         if !self.is_in_place() {
-            return Err(OpenError::Gone { path: self.path.clone() });
+            return Err(OpenError::FileDeleted { path: self.path.clone() });
         }
-        let turn = self.turn();
+        let guard = self.lock_apply();
         // The file may have lost the rows that the cached ones build on.
-        self.late.forget(&turn);
+        self.write_back.clear(&guard);
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
         // Drop first: it holds the file lock.
         drop(database.take());
@@ -69,15 +69,15 @@ impl Db {
                 self.corruption.raise(reason);
             }
         })?;
-        *self.file.lock().unwrap_or_else(PoisonError::into_inner) = FileId::of(&self.path).ok();
-        self.copies.discard_incoming();
+        *self.file.lock().unwrap_or_else(PoisonError::into_inner) = FileId::from_path(&self.path).ok();
+        self.snapshot_files.discard_incoming();
         Ok(())
     }
 
     /// Opens and verifies the Muster file that `backend` holds, and writes nothing beside it. Returns the id of its owner.
-    pub(crate) fn over(path: &Path, backend: impl StorageBackend) -> Result<(Self, u64), OpenError> {
+    pub(crate) fn open_backend(path: &Path, backend: impl StorageBackend) -> Result<(Self, u64), OpenError> {
         let database = Database::builder()
-            .set_cache_size(CACHE)
+            .set_cache_size(CACHE_BYTES)
             .set_check_integrity_on_open(true)
             .create_with_backend(backend)
             .map_err(|error| OpenError::from_redb(path, error))?;
@@ -94,13 +94,13 @@ impl Db {
     fn new(path: &Path, database: Database, corruption: CorruptionFlag) -> Self {
         Self {
             path: path.to_owned(),
-            copies: Copies::beside(path),
+            snapshot_files: SnapshotFiles::beside(path),
             file: Mutex::new(None),
             database: RwLock::new(Some(database)),
             corruption,
             commit_counter: Mutex::new(None),
             quarantined: AtomicU64::new(0),
-            late: Late::within(0),
+            write_back: WriteBackCache::new(0),
         }
     }
 
@@ -126,7 +126,7 @@ impl Db {
     /// Initializes a new file or upgrades its format, and returns its owner. Rejects newer formats and other
     /// nodes' files.
     fn check_format(&self, wanted: Option<u64>) -> Result<u64, OpenError> {
-        let new = wanted.unwrap_or_else(|| rand::random_range(1..NODE_IDS));
+        let new = wanted.unwrap_or_else(|| rand::random_range(1..MAX_GENERATED_NODE_ID));
         let (format, node): (u32, u64) = self.write(Durability::Immediate, |txn| {
             txn.open_table(tables::LOG)?;
             txn.open_table(tables::ROWS)?;
@@ -158,18 +158,24 @@ impl Db {
 
 /// Opens the file and verifies the checksums of all its pages.
 fn open_database(path: &Path, corruption: &CorruptionFlag) -> Result<Database, OpenError> {
-    let refused = |error| OpenError::from_redb(path, error);
+    let rejected = |error| OpenError::from_redb(path, error);
     let flag = corruption.clone();
-    let file = DataFile::open(path, Box::new(move |reason| flag.raise(reason))).map_err(refused)?;
+    let file = DataFile::open(path, Box::new(move |reason| flag.raise(reason))).map_err(rejected)?;
     let bytes = file_size(path);
     let is_large = bytes > LOG_PROGRESS_ABOVE;
     let mut builder = Database::builder();
-    builder.set_cache_size(CACHE).set_check_integrity_on_open(true).set_repair_callback(move |session| {
-        if is_large {
-            tracing::info!(bytes, percent = (session.progress() * 100.0).round(), "verifying the data file");
-        }
-    });
-    let database = guarded(path, || builder.create_with_backend(file).map_err(refused))?;
+    builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true).set_repair_callback(
+        move |session| {
+            if is_large {
+                tracing::info!(
+                    bytes,
+                    percent = (session.progress() * 100.0).round(),
+                    "verifying the data file"
+                );
+            }
+        },
+    );
+    let database = catch_corruption(path, || builder.create_with_backend(file).map_err(rejected))?;
     if is_large {
         tracing::info!(bytes, "verified the data file");
     }

@@ -40,7 +40,7 @@ impl fmt::Debug for DataFile {
     }
 }
 
-type Taken = Result<bool, BackendError>;
+type LockResult = Result<bool, BackendError>;
 
 impl StorageBackend for DataFile {
     fn len(&self) -> io::Result<u64> {
@@ -80,11 +80,11 @@ impl StorageBackend for DataFile {
         self.file.close()
     }
 
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Taken {
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult {
         self.file.try_lock_range(start, end)
     }
 
-    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Taken {
+    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult {
         self.file.try_lock_shared_range(start, end)
     }
 
@@ -100,7 +100,7 @@ impl StorageBackend for DataFile {
         self.file.unlock_range(start, end)
     }
 
-    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Taken {
+    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult {
         self.file.query_lock_range(start, end)
     }
 }

@@ -15,16 +15,16 @@ const MAGIC: usize = 9;
 const HEADER: usize = 320;
 
 /// More than redb gives a new file.
-const NEW: u64 = 16 << 20;
+const MAX_NEW_FILE_BYTES: u64 = 16 << 20;
 
 /// Truncates the file if its creation never finished, unless it is locked or holds data.
-pub(crate) fn empty_unfinished(path: &Path) -> io::Result<()> {
+pub(crate) fn truncate_unfinished(path: &Path) -> io::Result<()> {
     let file = match File::options().read(true).write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         file => file?,
     };
     let len = file.metadata()?.len();
-    if !(1..=NEW).contains(&len) || !has_no_magic(&file, len)? {
+    if !(1..=MAX_NEW_FILE_BYTES).contains(&len) || !has_no_magic(&file, len)? {
         return Ok(());
     }
     match file.try_lock() {
@@ -41,8 +41,8 @@ pub(crate) fn empty_unfinished(path: &Path) -> io::Result<()> {
 
 fn has_no_magic(file: &File, len: u64) -> io::Result<bool> {
     let mut magic = [0; MAGIC];
-    let there = usize::try_from(len).unwrap_or(MAGIC).min(MAGIC);
-    file.read_exact_at(&mut magic[..there], 0)?;
+    let available = usize::try_from(len).unwrap_or(MAGIC).min(MAGIC);
+    file.read_exact_at(&mut magic[..available], 0)?;
     Ok(magic == [0; MAGIC])
 }
 
@@ -51,12 +51,12 @@ fn is_blank(file: &File, len: u64) -> io::Result<bool> {
     let mut bytes = vec![0; 1 << 16];
     let mut at = HEADER as u64;
     while at < len {
-        let there = usize::try_from(len - at).unwrap_or(bytes.len()).min(bytes.len());
-        file.read_exact_at(&mut bytes[..there], at)?;
-        if bytes[..there].iter().any(|byte| *byte != 0) {
+        let available = usize::try_from(len - at).unwrap_or(bytes.len()).min(bytes.len());
+        file.read_exact_at(&mut bytes[..available], at)?;
+        if bytes[..available].iter().any(|byte| *byte != 0) {
             return Ok(false);
         }
-        at += there as u64;
+        at += available as u64;
     }
     Ok(true)
 }
@@ -74,19 +74,19 @@ mod tests {
 
     /// A file that fails after a number of writes, as if its process was killed.
     #[derive(Debug)]
-    struct Killed {
+    struct CrashingFile {
         file: FileBackend,
         left: AtomicU32,
     }
 
-    impl Killed {
+    impl CrashingFile {
         fn change(&self) -> io::Result<()> {
             let left = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
             left.map(drop).map_err(|_| io::Error::other("killed"))
         }
     }
 
-    impl StorageBackend for Killed {
+    impl StorageBackend for CrashingFile {
         fn len(&self) -> io::Result<u64> {
             self.file.len()
         }
@@ -110,33 +110,33 @@ mod tests {
     }
 
     /// Creates a database, crashing after `changes` writes. Returns whether it completed.
-    fn made(path: &Path, changes: u32) -> bool {
+    fn create_until_crash(path: &Path, changes: u32) -> bool {
         let file = File::options().read(true).write(true).create_new(true).open(path).unwrap();
-        let file = Killed { file: FileBackend::new(file).unwrap(), left: AtomicU32::new(changes) };
+        let file = CrashingFile { file: FileBackend::new(file).unwrap(), left: AtomicU32::new(changes) };
         Database::builder().create_with_backend(file).is_ok()
     }
 
     #[test]
-    fn a_file_whose_making_was_broken_off_anywhere_is_made_again() {
+    fn interrupted_creation_is_restarted() {
         let directory = tempfile::tempdir().unwrap();
-        let mut refused = 0;
+        let mut rejected = 0;
         for changes in 0.. {
             let path = directory.path().join(format!("{changes}.redb"));
-            let is_whole = made(&path, changes);
-            refused += u32::from(Database::open(&path).is_err());
+            let is_whole = create_until_crash(&path, changes);
+            rejected += u32::from(Database::open(&path).is_err());
             Db::open(&path, Some(1)).unwrap();
             if is_whole {
                 break;
             }
         }
-        assert!(refused >= 2, "redb takes them by itself: {refused}");
+        assert!(rejected >= 2, "redb takes them by itself: {rejected}");
     }
 
     #[test]
-    fn a_file_that_holds_anything_stays_as_it_is() {
+    fn file_with_data_is_not_truncated() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("muster.redb");
-        assert!(made(&path, u32::MAX));
+        assert!(create_until_crash(&path, u32::MAX));
         let mut bytes = fs::read(&path).unwrap();
         bytes[..super::MAGIC].fill(0);
         *bytes.last_mut().unwrap() = 1;

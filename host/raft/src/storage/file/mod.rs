@@ -9,10 +9,10 @@ mod page_checksums;
 pub(crate) use commit_counter::CommitCounter;
 pub(crate) use data_file::DataFile;
 pub use data_file::fsyncs;
-pub(crate) use incomplete::empty_unfinished;
-pub(crate) use overlay::Overlay;
+pub(crate) use incomplete::truncate_unfinished;
+pub(crate) use overlay::OverlayFile;
 
-use crate::space::free_space::folder;
+use crate::space::free_space::parent_dir;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,14 +26,14 @@ pub(crate) fn sibling(path: &Path, suffix: &str) -> PathBuf {
 
 /// Syncs the directory that contains `path`, which makes its creation or renaming durable.
 pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(folder(path))?.sync_all()
+    File::open(parent_dir(path))?.sync_all()
 }
 
 /// Unit of copy-on-write and checksums, in bytes. A power of two, at most redb's page size.
 const PAGE: usize = 4_096;
 
 /// Splits a range at page boundaries. Yields page number, offset in the page, offset in the range and length.
-fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usize, usize)> {
+fn page_spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usize, usize)> {
     let mut done = 0;
     std::iter::from_fn(move || {
         let at = offset + done as u64;

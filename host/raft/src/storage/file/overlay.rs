@@ -1,6 +1,6 @@
 //! A read-only file with in-memory copy-on-write pages.
 
-use super::{PAGE, pieces};
+use super::{PAGE, page_spans};
 use crate::error::OpenError;
 use redb::StorageBackend;
 use std::collections::BTreeMap;
@@ -11,11 +11,11 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// 1 GiB. Repair and log replay change far fewer pages.
-const MOST: usize = (1 << 30) / PAGE;
+const MAX_CHANGED_PAGES: usize = (1 << 30) / PAGE;
 
 /// Holds a shared lock, so that no node can open the file.
 #[derive(Debug)]
-pub(crate) struct Overlay {
+pub(crate) struct OverlayFile {
     file: File,
     state: Mutex<State>,
 }
@@ -24,12 +24,12 @@ pub(crate) struct Overlay {
 struct State {
     len: u64,
     /// Visible length of the underlying file. Truncated data never reappears.
-    seen: u64,
+    base_len: u64,
     /// By number.
     changed: BTreeMap<u64, Box<[u8]>>,
 }
 
-impl Overlay {
+impl OverlayFile {
     /// Returns `None` if the file is empty.
     pub(crate) fn open(path: &Path) -> Result<Option<Self>, OpenError> {
         let failed = |source| OpenError::Io { path: path.to_owned(), source };
@@ -40,7 +40,7 @@ impl Overlay {
             Err(TryLockError::Error(source)) => return Err(failed(source)),
         }
         let len = file.metadata().map_err(failed)?.len();
-        let state = Mutex::new(State { len, seen: len, changed: BTreeMap::new() });
+        let state = Mutex::new(State { len, base_len: len, changed: BTreeMap::new() });
         Ok((len > 0).then_some(Self { file, state }))
     }
 
@@ -49,16 +49,16 @@ impl Overlay {
     }
 
     /// Reads the underlying file, with zeros past its end.
-    fn of_file(&self, seen: u64, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let there = usize::try_from(seen.saturating_sub(offset)).unwrap_or(usize::MAX).min(out.len());
-        let (there, beyond) = out.split_at_mut(there);
-        self.file.read_exact_at(there, offset)?;
+    fn read_base(&self, base_len: u64, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let available = usize::try_from(base_len.saturating_sub(offset)).unwrap_or(usize::MAX).min(out.len());
+        let (available, beyond) = out.split_at_mut(available);
+        self.file.read_exact_at(available, offset)?;
         beyond.fill(0);
         Ok(())
     }
 }
 
-impl StorageBackend for Overlay {
+impl StorageBackend for OverlayFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.state().len)
     }
@@ -68,8 +68,8 @@ impl StorageBackend for Overlay {
         if offset.checked_add(out.len() as u64).is_none_or(|end| end > state.len) {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        self.of_file(state.seen, offset, out)?;
-        for (page, within, at, length) in pieces(offset, out.len()) {
+        self.read_base(state.base_len, offset, out)?;
+        for (page, within, at, length) in page_spans(offset, out.len()) {
             if let Some(changed) = state.changed.get(&page) {
                 out[at..at + length].copy_from_slice(&changed[within..within + length]);
             }
@@ -79,7 +79,7 @@ impl StorageBackend for Overlay {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut state = self.state();
-        state.seen = state.seen.min(len);
+        state.base_len = state.base_len.min(len);
         state.changed.split_off(&len.div_ceil(PAGE as u64));
         if let Some(last) = state.changed.get_mut(&(len / PAGE as u64)) {
             let kept = usize::try_from(len % PAGE as u64).unwrap_or(0);
@@ -95,13 +95,16 @@ impl StorageBackend for Overlay {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut state = self.state();
-        for (page, within, at, length) in pieces(offset, data.len()) {
+        for (page, within, at, length) in page_spans(offset, data.len()) {
             if !state.changed.contains_key(&page) {
-                if state.changed.len() >= MOST {
-                    return Err(io::Error::new(ErrorKind::OutOfMemory, "too many changed pages to hold in memory"));
+                if state.changed.len() >= MAX_CHANGED_PAGES {
+                    return Err(io::Error::new(
+                        ErrorKind::OutOfMemory,
+                        "too many changed pages to hold in memory",
+                    ));
                 }
                 let mut bytes = vec![0; PAGE].into_boxed_slice();
-                self.of_file(state.seen, page * PAGE as u64, &mut bytes)?;
+                self.read_base(state.base_len, page * PAGE as u64, &mut bytes)?;
                 state.changed.insert(page, bytes);
             }
             if let Some(changed) = state.changed.get_mut(&page) {
@@ -137,14 +140,14 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn it_is_read_as_it_was_written_and_the_file_stays(
+        fn overlay_matches_model_and_leaves_file_unchanged(
             before in proptest::collection::vec(any::<u8>(), 1..20_000),
             steps in proptest::collection::vec(step(), 0..20),
         ) {
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("file");
             std::fs::write(&path, &before).unwrap();
-            let overlay = Overlay::open(&path).unwrap().unwrap();
+            let overlay = OverlayFile::open(&path).unwrap().unwrap();
             let mut model = before.clone();
             for step in steps {
                 match step {

@@ -5,7 +5,7 @@
 //! of each page is kept from when it is written, or first read by redb's integrity check, and every later read is compared with
 //! it. This takes 1 MiB of memory per GiB of data file.
 
-use super::{PAGE, pieces};
+use super::{PAGE, page_spans};
 use std::num::NonZeroU32;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -77,7 +77,7 @@ fn index(page: u64) -> usize {
 
 /// Yields each page that `data` touches, with its checksum if `data` covers all of it. redb accesses only its header in part.
 fn checksums(offset: u64, data: &[u8]) -> impl Iterator<Item = (u64, Option<NonZeroU32>)> {
-    pieces(offset, data.len()).map(move |(page, _, at, length)| {
+    page_spans(offset, data.len()).map(move |(page, _, at, length)| {
         let sum = || NonZeroU32::new(crc32fast::hash(&data[at..at + length])).unwrap_or(NonZeroU32::MIN);
         (page, (length == PAGE).then(sum))
     })

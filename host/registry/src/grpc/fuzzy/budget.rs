@@ -1,15 +1,15 @@
 //! Shares the fuzzy watch patterns of a node among its users.
 
 use arcstr::ArcStr;
-use muster_core::access::Thing;
-use muster_core::fuzzy::Pattern;
+use muster_core::access::ResourceKind;
+use muster_core::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use std::collections::BTreeMap;
 
 /// A pattern, charged to the first who watched it. Further watchers cost nothing.
 #[derive(Debug)]
 pub(super) struct OwnedPattern {
-    pub(super) pattern: Pattern,
+    pub(super) pattern: FuzzyPattern,
     /// None without a login.
     pub(super) user: Option<ArcStr>,
 }
@@ -25,7 +25,7 @@ pub(super) enum Admission {
 
 impl OwnedPattern {
     fn namespace(&self) -> &str {
-        self.pattern.place(Thing::Services).namespace
+        self.pattern.resource(ResourceKind::Services).namespace
     }
 
     /// Returns who competes for the node's patterns: a user, or a namespace without a login.
@@ -54,8 +54,9 @@ pub(super) fn admit(
     }
     // With a lead of only one, the two would displace each other for ever.
     let wanted = by_tenant.get(&new.tenant()).map_or(0, Vec::len) + 1;
-    let heaviest = by_tenant.values().max_by_key(|texts| texts.len()).filter(|texts| texts.len() > wanted);
+    let heaviest =
+        by_tenant.values().max_by_key(|strings| strings.len()).filter(|strings| strings.len() > wanted);
     heaviest
-        .and_then(|texts| texts.last())
+        .and_then(|strings| strings.last())
         .map_or(Admission::Refuse, |text| Admission::Replace((*text).clone()))
 }

@@ -8,7 +8,7 @@ pub(in crate::grpc) fn service_key(service: &ServiceKey) -> String {
 }
 
 /// Parses such a key.
-pub(in crate::grpc) fn service_of(key: &str) -> Option<ServiceKey> {
+pub(in crate::grpc) fn parse_service_key(key: &str) -> Option<ServiceKey> {
     let mut parts = key.splitn(3, "@@");
     let (namespace, group, name) = (parts.next()?, parts.next()?, parts.next()?);
     Some(ServiceKey::new(namespace, group, name))

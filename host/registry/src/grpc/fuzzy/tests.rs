@@ -10,24 +10,24 @@ fn id() -> ArcStr {
 }
 
 fn watch(
-    watches: &mut Watches,
+    watches: &mut FuzzyWatches,
     pattern: &str,
     received: &[&str],
     init: bool,
     services: &[ServiceKey],
-) -> Option<Watched> {
+) -> Option<WatchStatus> {
     let received = received.iter().map(|key| (*key).to_owned()).collect();
-    let pattern = Pattern::parse(pattern).unwrap();
+    let pattern = FuzzyPattern::parse(pattern).unwrap();
     watches.watch(&id(), None, pattern.clone(), init, &Quotas::default())?;
     Some(watches.compare(Millis(0), &id(), &pattern, &received, services.iter()))
 }
 
 /// Returns the due messages, assuming that all services exist or none.
-fn due(watches: &mut Watches, now: u64, there: bool) -> Vec<Addressed> {
-    watches.due(Millis(now), |_| there)
+fn due(watches: &mut FuzzyWatches, now: u64, exists: bool) -> Vec<OutgoingMessage> {
+    watches.due(Millis(now), |_| exists)
 }
 
-fn types(due: &[Addressed]) -> Vec<(String, usize, usize, usize)> {
+fn types(due: &[OutgoingMessage]) -> Vec<(String, usize, usize, usize)> {
     let each = due.iter().map(|(_, message)| match &**message {
         WatchMessage::Sync { sync_type, contexts, total_batch, current_batch, .. } => {
             ((*sync_type).to_owned(), contexts.len(), *total_batch, *current_batch)
@@ -39,7 +39,8 @@ fn types(due: &[Addressed]) -> Vec<(String, usize, usize, usize)> {
 
 #[test]
 fn n278_patterns_match_ends_and_the_namespace_exactly() {
-    let matches = |pattern: &str, name: &str| fits(&Pattern::parse(pattern).unwrap(), &key(name));
+    let matches =
+        |pattern: &str, name: &str| pattern_matches(&FuzzyPattern::parse(pattern).unwrap(), &key(name));
     for (pattern, yes, no) in [
         ("public>>*>>*", "orders", ""),
         ("public>>DEFAULT_GROUP>>ord*", "orders", "xord"),
@@ -51,14 +52,14 @@ fn n278_patterns_match_ends_and_the_namespace_exactly() {
         assert!(no.is_empty() || !matches(pattern, no), "{pattern}");
     }
     assert!(!matches("pub*>>*>>*", "orders") && !matches("public>>G>>*", "orders"));
-    assert!(Pattern::parse("public>>a").is_none() && Pattern::parse("a>>b>>c>>d").is_none());
+    assert!(FuzzyPattern::parse("public>>a").is_none() && FuzzyPattern::parse("a>>b>>c>>d").is_none());
 }
 
 #[test]
 fn n270_n271_n272_matches_come_in_tens_and_the_finish_after_the_last_acknowledgement() {
-    let mut watches = Watches::default();
+    let mut watches = FuzzyWatches::default();
     let services: Vec<ServiceKey> = (0..23).map(|n| key(&format!("s{n}"))).collect();
-    assert_eq!(watch(&mut watches, "public>>*>>*", &[], true, &services), Some(Watched::Yes));
+    assert_eq!(watch(&mut watches, "public>>*>>*", &[], true, &services), Some(WatchStatus::Active));
     assert!(due(&mut watches, 999, true).is_empty());
     let sent = due(&mut watches, 1_000, true);
     let init = |n, current| (INIT.to_owned(), n, 3, current);
@@ -71,7 +72,7 @@ fn n270_n271_n272_matches_come_in_tens_and_the_finish_after_the_last_acknowledge
 
 #[test]
 fn n273_n274_n275_only_the_difference_is_sent() {
-    let mut watches = Watches::default();
+    let mut watches = FuzzyWatches::default();
     watch(&mut watches, "public>>*>>none*", &[], true, &[key("a")]);
     assert_eq!(types(&due(&mut watches, 1_000, true)), [(FINISH.to_owned(), 0, 1, 1)]);
     let known = "public@@DEFAULT_GROUP@@a";
@@ -88,7 +89,7 @@ fn n273_n274_n275_only_the_difference_is_sent() {
 
 #[test]
 fn n276_n277_n279_changes_reach_watchers_until_they_cancel() {
-    let mut watches = Watches::default();
+    let mut watches = FuzzyWatches::default();
     watch(&mut watches, "public>>*>>a*", &[], true, &[]);
     assert_eq!(types(&watches.changed(&key("abc"), true))[0].0, ADD);
     assert_eq!(types(&watches.changed(&key("abc"), false))[0].0, DELETE);
@@ -100,22 +101,25 @@ fn n276_n277_n279_changes_reach_watchers_until_they_cancel() {
 
 #[test]
 fn n280_a_21st_pattern_is_refused_until_one_is_dropped() {
-    let mut watches = Watches::default();
+    let mut watches = FuzzyWatches::default();
     for n in 0..20 {
-        assert_eq!(watch(&mut watches, &format!("public>>*>>p{n}*"), &[], true, &[]), Some(Watched::Yes));
+        assert_eq!(
+            watch(&mut watches, &format!("public>>*>>p{n}*"), &[], true, &[]),
+            Some(WatchStatus::Active)
+        );
     }
     assert_eq!(watch(&mut watches, "public>>*>>more", &[], true, &[]), None);
-    assert_eq!(watch(&mut watches, "public>>*>>p1*", &[], true, &[]), Some(Watched::Yes));
-    watches.forget(&id());
-    assert_eq!(watch(&mut watches, "public>>*>>more", &[], true, &[]), Some(Watched::Yes));
+    assert_eq!(watch(&mut watches, "public>>*>>p1*", &[], true, &[]), Some(WatchStatus::Active));
+    watches.remove_connection(&id());
+    assert_eq!(watch(&mut watches, "public>>*>>more", &[], true, &[]), Some(WatchStatus::Active));
 }
 
 #[test]
 fn patterns_are_limited_per_user_and_namespace_and_a_full_node_takes_from_the_heaviest_user() {
     let quotas = Quotas { fuzzy_patterns: 2, fuzzy_patterns_per_node: 4, ..Quotas::default() };
-    let mut watches = Watches::default();
+    let mut watches = FuzzyWatches::default();
     let mut watch = |user: &str, pattern| {
-        watches.watch(&user.into(), Some(user), Pattern::parse(pattern).unwrap(), false, &quotas)
+        watches.watch(&user.into(), Some(user), FuzzyPattern::parse(pattern).unwrap(), false, &quotas)
     };
     for pattern in ["a>>*>>1", "a>>*>>2", "b>>*>>1"] {
         assert_eq!(watch("ann", pattern), Some(vec![]));
@@ -129,55 +133,58 @@ fn patterns_are_limited_per_user_and_namespace_and_a_full_node_takes_from_the_he
 
 #[test]
 fn n281_a_full_pattern_is_watched_with_500_and_deletes_nothing() {
-    let mut watches = Watches::default();
+    let mut watches = FuzzyWatches::default();
     let services: Vec<ServiceKey> = (0..600).map(|n| key(&format!("s{n}"))).collect();
     let gone = "public@@DEFAULT_GROUP@@gone";
-    assert_eq!(watch(&mut watches, "public>>*>>*", &[gone], false, &services), Some(Watched::Full));
+    assert_eq!(
+        watch(&mut watches, "public>>*>>*", &[gone], false, &services),
+        Some(WatchStatus::AtMatchLimit)
+    );
     let sent = due(&mut watches, 1_000, true);
     assert_eq!(sent.len(), 50);
 }
 
 #[test]
-fn a_message_that_was_not_taken_is_sent_again_while_it_is_wanted() {
-    let mut watches = Watches::default();
+fn failed_message_is_retried_while_the_watch_exists() {
+    let mut watches = FuzzyWatches::default();
     watch(&mut watches, "public>>*>>*", &[], true, &[key("a")]);
     let sent = due(&mut watches, 1_000, true);
     watches.failed(Millis(6_000), &id(), sent[0].1.clone());
     assert_eq!(due(&mut watches, 7_000, true).len(), 1);
-    watches.forget(&id());
+    watches.remove_connection(&id());
     watches.failed(Millis(8_000), &id(), sent[0].1.clone());
     assert_eq!(watches.next_deadline(), None);
 }
 
 #[test]
-fn deletions_are_held_after_a_start_and_told_if_the_service_is_not_back() {
+fn deletions_are_held_until_the_restart_hold_ends() {
     let known = ["public@@DEFAULT_GROUP@@back", "public@@DEFAULT_GROUP@@lost"];
-    let there = |key: &str| key.ends_with("back");
-    let mut watches = Watches::holding(Millis(60_000));
+    let exists = |key: &str| key.ends_with("back");
+    let mut watches = FuzzyWatches::with_hold(Millis(60_000));
     watch(&mut watches, "public>>*>>*", &known, false, &[key("new")]);
     assert_eq!(types(&due(&mut watches, 1_000, true)), [(DIFF.to_owned(), 1, 1, 1)]);
     assert_eq!(watches.next_deadline(), Some(Millis(61_000)));
     assert!(due(&mut watches, 60_999, false).is_empty());
-    let told = watches.due(Millis(61_000), there);
-    assert_eq!(types(&told), [(DIFF.to_owned(), 1, 1, 1), (DELETE.to_owned(), 0, 0, 0)]);
+    let notified = watches.due(Millis(61_000), exists);
+    assert_eq!(types(&notified), [(DIFF.to_owned(), 1, 1, 1), (DELETE.to_owned(), 0, 0, 0)]);
     assert_eq!(watches.next_deadline(), None);
     // Nothing is held after the hold, or for a closed connection.
-    let pattern = Pattern::parse("public>>*>>*").unwrap();
+    let pattern = FuzzyPattern::parse("public>>*>>*").unwrap();
     watches.compare(Millis(62_000), &id(), &pattern, &known.map(str::to_owned).into(), [].iter());
     assert_eq!(watches.next_deadline(), Some(Millis(63_000)));
-    let mut watches = Watches::holding(Millis(60_000));
+    let mut watches = FuzzyWatches::with_hold(Millis(60_000));
     watch(&mut watches, "public>>*>>*", &known, false, &[]);
-    watches.forget(&id());
+    watches.remove_connection(&id());
     assert_eq!(watches.next_deadline(), None);
 }
 
 #[test]
-fn what_changed_before_a_difference_is_told_is_left_out_of_it() {
-    let mut watches = Watches::default();
+fn outdated_entries_are_dropped_from_a_sync() {
+    let mut watches = FuzzyWatches::default();
     watch(&mut watches, "public>>*>>*", &["public@@DEFAULT_GROUP@@b"], true, &[key("a")]);
     // `a` was removed and `b` added; both were notified at the time.
-    let told = watches.due(Millis(1_000), |key| key.ends_with('b'));
-    assert_eq!(types(&told), [(FINISH.to_owned(), 0, 1, 1)]);
+    let notified = watches.due(Millis(1_000), |key| key.ends_with('b'));
+    assert_eq!(types(&notified), [(FINISH.to_owned(), 0, 1, 1)]);
     watch(&mut watches, "public>>*>>*", &[], false, &[]);
     let (who, message) = watches.changed(&key("a"), true).remove(0);
     watches.failed(Millis(2_000), &who, message);

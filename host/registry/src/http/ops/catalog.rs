@@ -1,18 +1,18 @@
 //! Catalog views of services and instances.
 
-use super::service::{self, Detail};
+use super::service::{self, ServiceDetail};
 use crate::catalog::{MAX_INLINE_ITEMS, NamePattern, Search, ServicePage};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::{codes, forms, long_reply};
-use crate::naming::Published;
+use crate::naming::PublishedServices;
 use crate::wire::Hosts;
 use http::StatusCode;
-use muster_core::access::Who;
+use muster_core::access::Principal;
 use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
 use muster_core::instance::{Instance, Metadata};
 use muster_core::naming::ServiceSnapshot;
-use muster_protocols::http::Page;
+use muster_protocols::http::PageRequest;
 use muster_wasm::PluginHost;
 use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
@@ -26,7 +26,7 @@ const CHEAP_PER_ITEM: usize = 10;
 /// One entry of the service list.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct ServiceLine<'a> {
+struct ServiceSummary<'a> {
     name: &'a str,
     group_name: &'a str,
     cluster_count: usize,
@@ -35,7 +35,7 @@ struct ServiceLine<'a> {
     trigger_flag: &'static str,
 }
 
-impl<'a> From<&'a ServiceSnapshot> for ServiceLine<'a> {
+impl<'a> From<&'a ServiceSnapshot> for ServiceSummary<'a> {
     fn from(snapshot: &'a ServiceSnapshot) -> Self {
         Self {
             name: snapshot.key.name(),
@@ -43,13 +43,13 @@ impl<'a> From<&'a ServiceSnapshot> for ServiceLine<'a> {
             cluster_count: snapshot.clusters().len(),
             ip_count: snapshot.instances.len(),
             healthy_instance_count: snapshot.healthy_count(),
-            trigger_flag: if triggered(snapshot) { "true" } else { "false" },
+            trigger_flag: if is_protection_triggered(snapshot) { "true" } else { "false" },
         }
     }
 }
 
 /// Whether healthy / total is at or below the threshold, stored or not; never for an empty service (N144).
-fn triggered(snapshot: &ServiceSnapshot) -> bool {
+fn is_protection_triggered(snapshot: &ServiceSnapshot) -> bool {
     let threshold = snapshot.metadata.as_ref().map_or(0.0, |metadata| metadata.protect_threshold);
     #[allow(clippy::cast_precision_loss, reason = "counts of instances are far below 2^24")]
     let share = snapshot.healthy_count() as f32 / snapshot.instances.len() as f32;
@@ -62,7 +62,7 @@ fn triggered(snapshot: &ServiceSnapshot) -> bool {
 /// A name parameter that is not an acceptable regular expression, or a node that is too busy to search.
 pub(crate) async fn services(
     call: &Call<'_>,
-    page: Page,
+    page: PageRequest,
     skip_empty: bool,
     with_hosts: bool,
 ) -> Result<(usize, ServiceList), ApiError> {
@@ -75,14 +75,14 @@ pub(crate) async fn services(
     };
     let ServicePage { total, keys } = find(call, search, page).await?;
     let (published, plugins) = (call.app.naming.published().clone(), call.app.plugins.clone());
-    Ok((total, ServiceList { keys, with_hosts, published, plugins, who: call.who.clone() }))
+    Ok((total, ServiceList { keys, with_hosts, published, plugins, who: call.principal.clone() }))
 }
 
 /// Returns the number of services in the requested group, and a page of their bare names.
 ///
 /// # Errors
 /// A node that is too busy to search.
-pub(crate) async fn names_of_group(call: &Call<'_>, page: Page) -> Result<(usize, Names), ApiError> {
+pub(crate) async fn names_of_group(call: &Call<'_>, page: PageRequest) -> Result<(usize, Names), ApiError> {
     let search = Search {
         namespace: Some(forms::namespace(call).to_owned()),
         group: Some(call.params.or("groupName", DEFAULT_GROUP).to_owned()),
@@ -96,7 +96,11 @@ pub(crate) async fn names_of_group(call: &Call<'_>, page: Page) -> Result<(usize
 ///
 /// # Errors
 /// As [`services`].
-pub(crate) async fn find(call: &Call<'_>, search: Search, page: Page) -> Result<ServicePage, ApiError> {
+pub(crate) async fn find(
+    call: &Call<'_>,
+    search: Search,
+    page: PageRequest,
+) -> Result<ServicePage, ApiError> {
     Ok(call.app.lists.catalog().find(&long_reply::caller(call), search, page).await?)
 }
 
@@ -119,11 +123,11 @@ impl Serialize for Names {
 /// Services as a JSON array. Each is read when it is encoded, so a slow reader retains no snapshots.
 pub(crate) struct ServiceList {
     keys: Vec<ServiceKey>,
-    /// [`ServiceWithHosts`] instead of [`ServiceLine`]
+    /// [`ServiceWithHosts`] instead of [`ServiceSummary`]
     with_hosts: bool,
-    published: Arc<Published>,
+    published: Arc<PublishedServices>,
     plugins: PluginHost,
-    who: Who,
+    who: Principal,
 }
 
 impl ServiceList {
@@ -149,7 +153,7 @@ impl Serialize for ServiceList {
                 instances.sort_by(|a, b| a.cluster.cmp(&b.cluster));
                 array.serialize_element(&ServiceWithHosts::new(&detail, &instances))?;
             } else {
-                array.serialize_element(&ServiceLine::from(&*snapshot))?;
+                array.serialize_element(&ServiceSummary::from(&*snapshot))?;
             }
         }
         array.end()
@@ -182,7 +186,7 @@ struct ClusterWithHosts<'a> {
 
 impl<'a> ServiceWithHosts<'a> {
     /// `instances` are those of the service, sorted by cluster as `detail.clusters` is.
-    fn new(detail: &'a Detail, instances: &'a [Arc<Instance>]) -> Self {
+    fn new(detail: &'a ServiceDetail, instances: &'a [Arc<Instance>]) -> Self {
         let key = &detail.snapshot.key;
         let clusters = detail.clusters.iter().zip(instances.chunk_by(|a, b| a.cluster == b.cluster));
         let cluster_map = clusters.map(|(cluster, instances)| {
@@ -218,8 +222,8 @@ pub(crate) fn instances_of_cluster(
     let published = call.app.published().get(service);
     let published =
         published.ok_or_else(|| missing(format!("service {} is not found!", service.grouped())))?;
-    let here = |instance: &&Arc<Instance>| *instance.cluster == *cluster;
-    let found: Vec<_> = published.snapshot.instances.iter().filter(here).cloned().collect();
+    let is_in_cluster = |instance: &&Arc<Instance>| *instance.cluster == *cluster;
+    let found: Vec<_> = published.snapshot.instances.iter().filter(is_in_cluster).cloned().collect();
     if found.is_empty() {
         return Err(missing(format!("cluster {cluster} is not found!")));
     }
@@ -251,7 +255,7 @@ mod tests {
     #[test]
     fn n144_the_flag_is_set_at_the_threshold_and_never_for_an_empty_service() {
         let flag = |threshold, healthy: &[bool]| {
-            serde_json::to_value(ServiceLine::from(&snapshot(threshold, healthy))).unwrap()["triggerFlag"]
+            serde_json::to_value(ServiceSummary::from(&snapshot(threshold, healthy))).unwrap()["triggerFlag"]
                 .clone()
         };
         assert_eq!(flag(0.5, &[true, false]), "true");

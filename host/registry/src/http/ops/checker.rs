@@ -3,28 +3,28 @@
 //! Nacos stores an unknown type as `NONE` (N029), which silently disables checks. Muster rejects it and lists
 //! the known types. Secrets are returned as [`REDACTED`]; writing that back keeps the stored value.
 
-use crate::http::Services;
+use crate::http::NamingApi;
 use crate::http::error::ApiError;
-use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingProblem, Settings};
+use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, NO_CHECKER};
 use muster_wasm::PluginHost;
 use serde_json::{Map, Value, json};
 
 /// What is shown in place of a secret.
-pub(crate) const HIDDEN: &str = "******";
+pub(crate) const REDACTED: &str = "******";
 /// The password of the MYSQL checker, in Nacos's own field.
-const PASSWORD: &str = "pwd";
+const MYSQL_PASSWORD_KEY: &str = "pwd";
 /// The request headers of the HTTP checker, in Nacos's own field.
 const HEADERS: &str = "headers";
 /// Maximum size of a checker's JSON, which is passed to every probe.
-const LONGEST: usize = 16 << 10;
+const MAX_CHECKER_BYTES: usize = 16 << 10;
 
 /// Parses a checker and has its plugin validate the settings. `stored` is the current checker.
 ///
 /// # Errors
 /// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted.
 pub(crate) async fn parse(
-    app: &Services,
+    app: &NamingApi,
     text: &str,
     stored: Option<&CheckerSettings>,
 ) -> Result<CheckerSettings, ApiError> {
@@ -33,7 +33,7 @@ pub(crate) async fn parse(
         checker.settings.clear();
         return Ok(checker);
     }
-    keep_hidden(&mut checker, stored);
+    restore_redacted(&mut checker, stored);
     let Some(plugin) = app.plugins.health_check(&checker.kind) else {
         return Err(ApiError::illegal(format!(
             "unknown health checker type '{}', known types: {}",
@@ -43,25 +43,26 @@ pub(crate) async fn parse(
     };
     let problems = plugin.validate(&checker.settings).await.map_err(|error| ApiError::internal(&error))?;
     if !problems.is_empty() {
-        return Err(refused(&checker.kind, &problems));
+        return Err(invalid_settings(&checker.kind, &problems));
     }
     // Fail now rather than in every probe.
-    let told = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
-    told.map_err(|error| ApiError::illegal(format!("health checker {}: {error}", checker.kind)))?;
+    let resolved = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
+    resolved.map_err(|error| ApiError::illegal(format!("health checker {}: {error}", checker.kind)))?;
     Ok(checker)
 }
 
-fn refused(kind: &str, problems: &[SettingProblem]) -> ApiError {
+fn invalid_settings(kind: &str, problems: &[SettingError]) -> ApiError {
     let list: Vec<String> = problems.iter().map(ToString::to_string).collect();
     ApiError::illegal(format!("health checker {kind}: {}", list.join("; ")))
 }
 
 /// Flattens the object to strings: other values become compact JSON, and nulls are skipped.
 fn read(text: &str) -> Result<CheckerSettings, ApiError> {
-    let bad =
-        |why: &str| ApiError::illegal(format!("healthChecker must be a JSON object with a type: {why}"));
-    if text.len() > LONGEST {
-        return Err(bad(&format!("it is larger than {LONGEST} bytes")));
+    let bad = |reason: &str| {
+        ApiError::illegal(format!("healthChecker must be a JSON object with a type: {reason}"))
+    };
+    if text.len() > MAX_CHECKER_BYTES {
+        return Err(bad(&format!("it is larger than {MAX_CHECKER_BYTES} bytes")));
     }
     let fields: Map<String, Value> = serde_json::from_str(text).map_err(|error| bad(&error.to_string()))?;
     let mut kind = None;
@@ -82,10 +83,10 @@ fn read(text: &str) -> Result<CheckerSettings, ApiError> {
 }
 
 /// Replaces [`REDACTED`] values with the stored ones.
-fn keep_hidden(checker: &mut CheckerSettings, stored: Option<&CheckerSettings>) {
+fn restore_redacted(checker: &mut CheckerSettings, stored: Option<&CheckerSettings>) {
     let stored = stored.filter(|stored| stored.kind == checker.kind);
     for (key, value) in &mut checker.settings {
-        if value == HIDDEN
+        if value == REDACTED
             && let Some(kept) = stored.and_then(|stored| stored.settings.get(key))
         {
             value.clone_from(kept);
@@ -94,7 +95,7 @@ fn keep_hidden(checker: &mut CheckerSettings, stored: Option<&CheckerSettings>) 
 }
 
 /// Returns all checker types, including `NONE`.
-pub(crate) fn kinds(app: &Services) -> Vec<String> {
+pub(crate) fn kinds(app: &NamingApi) -> Vec<String> {
     let mut kinds = app.plugins.names(PluginKind::HealthCheck);
     kinds.push(NO_CHECKER.into());
     kinds.sort_unstable();
@@ -102,36 +103,36 @@ pub(crate) fn kinds(app: &Services) -> Vec<String> {
 }
 
 /// Returns every type with its default settings (`health/checkers`).
-pub(crate) fn all(app: &Services) -> Value {
-    let shown = |kind: String| {
+pub(crate) fn all(app: &NamingApi) -> Value {
+    let redacted_view = |kind: String| {
         let checker = CheckerSettings { kind: kind.clone(), settings: Settings::new() };
-        (kind, self::shown(&app.plugins, &checker))
+        (kind, self::redacted_view(&app.plugins, &checker))
     };
-    Value::Object(kinds(app).into_iter().map(shown).collect())
+    Value::Object(kinds(app).into_iter().map(redacted_view).collect())
 }
 
 /// Renders a checker with its secrets redacted.
-pub(crate) fn shown(plugins: &PluginHost, checker: &CheckerSettings) -> Value {
+pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> Value {
     let descriptor = plugins.health_check(&checker.kind).map(|plugin| plugin.descriptor());
-    show(checker, descriptor.as_deref())
+    render(checker, descriptor.as_deref())
 }
 
 /// Hides the request headers of a shown checker, which often hold credentials, from a caller who may only read.
-pub(crate) fn hide_headers(shown: &mut Value) {
-    if let Some(headers) = shown.get_mut(HEADERS).filter(|headers| **headers != "") {
-        *headers = HIDDEN.into();
+pub(crate) fn hide_headers(redacted_view: &mut Value) {
+    if let Some(headers) = redacted_view.get_mut(HEADERS).filter(|headers| **headers != "") {
+        *headers = REDACTED.into();
     }
 }
 
 /// Renders Nacos's own fields with their defaults, overridden by the stored settings.
-fn show(checker: &CheckerSettings, descriptor: Option<&Descriptor>) -> Value {
+fn render(checker: &CheckerSettings, descriptor: Option<&Descriptor>) -> Value {
     let mut fields = match nacos_fields(&checker.kind) {
         Value::Object(fields) => fields,
         _ => Map::new(),
     };
     fields.insert("type".into(), checker.kind.as_str().into());
     for (key, value) in &checker.settings {
-        fields.insert(key.clone(), show_setting(&checker.kind, key, value, descriptor));
+        fields.insert(key.clone(), render_setting(&checker.kind, key, value, descriptor));
     }
     Value::Object(fields)
 }
@@ -146,13 +147,13 @@ fn nacos_fields(kind: &str) -> Value {
 
 /// Renders numbers and booleans with their type. Redacts secrets, and any setting of a plugin that is not
 /// loaded, since it may be one.
-fn show_setting(kind: &str, key: &str, value: &str, descriptor: Option<&Descriptor>) -> Value {
+fn render_setting(kind: &str, key: &str, value: &str, descriptor: Option<&Descriptor>) -> Value {
     let spec = descriptor.and_then(|descriptor| descriptor.settings.iter().find(|spec| spec.key == key));
     let is_known = descriptor.is_some() || nacos_fields(kind).get(key).is_some();
     let typed = || serde_json::from_str(value).unwrap_or_else(|_| value.into());
     match spec.map(|spec| &spec.kind) {
-        Some(SettingKind::Secret) => HIDDEN.into(),
-        _ if !is_known || kind == "MYSQL" && key == PASSWORD => HIDDEN.into(),
+        Some(SettingKind::Secret) => REDACTED.into(),
+        _ if !is_known || kind == "MYSQL" && key == MYSQL_PASSWORD_KEY => REDACTED.into(),
         Some(SettingKind::Integer(..) | SettingKind::Boolean) => typed(),
         None if kind == "HTTP" && key == "expectedResponseCode" => typed(),
         Some(SettingKind::Text | SettingKind::Choice(_)) | None => value.into(),
@@ -171,14 +172,14 @@ mod tests {
     #[test]
     fn a_checker_is_flattened_to_text() {
         let read = checker(r#"{"type":"X","a":"t","n":5,"b":true,"o":{"k":[1]},"z":null}"#);
-        let wanted = [("a", "t"), ("b", "true"), ("n", "5"), ("o", r#"{"k":[1]}"#)];
+        let expected = [("a", "t"), ("b", "true"), ("n", "5"), ("o", r#"{"k":[1]}"#)];
         assert_eq!(read.kind, "X");
-        assert_eq!(read.settings, wanted.map(|(k, v)| (k.to_owned(), v.to_owned())).into());
+        assert_eq!(read.settings, expected.map(|(k, v)| (k.to_owned(), v.to_owned())).into());
     }
 
     #[test]
     fn a_checker_without_a_type_is_refused_instead_of_switched_off() {
-        let long = format!(r#"{{"type":"HTTP","headers":"{}"}}"#, "a:b|".repeat(LONGEST / 4));
+        let long = format!(r#"{{"type":"HTTP","headers":"{}"}}"#, "a:b|".repeat(MAX_CHECKER_BYTES / 4));
         for bad in ["{}", r#"{"type":""}"#, r#"{"type":1}"#, "[]", "TCP", &long] {
             assert!(read(bad).unwrap_err().text().starts_with("healthChecker must be"), "{bad}");
         }
@@ -186,22 +187,22 @@ mod tests {
 
     #[test]
     fn nacos_fields_are_echoed_with_their_defaults() {
-        let http = show(&checker(r#"{"type":"HTTP","path":"/up","expectedResponseCode":204}"#), None);
+        let http = render(&checker(r#"{"type":"HTTP","path":"/up","expectedResponseCode":204}"#), None);
         assert_eq!(http, json!({"type": "HTTP", "path": "/up", "headers": "", "expectedResponseCode": 204}));
-        assert_eq!(show(&checker(r#"{"type":"TCP"}"#), None), json!({"type": "TCP"}));
+        assert_eq!(render(&checker(r#"{"type":"TCP"}"#), None), json!({"type": "TCP"}));
     }
 
     #[test]
     fn passwords_are_hidden_and_survive_being_written_back() {
         let stored = checker(r#"{"type":"MYSQL","user":"u","pwd":"sesame","cmd":"select 1"}"#);
-        let shown = show(&stored, None);
-        assert_eq!((&shown["pwd"], &shown["user"]), (&json!(HIDDEN), &json!("u")));
-        let mut written = checker(&shown.to_string());
-        keep_hidden(&mut written, Some(&stored));
+        let redacted_view = render(&stored, None);
+        assert_eq!((&redacted_view["pwd"], &redacted_view["user"]), (&json!(REDACTED), &json!("u")));
+        let mut written = checker(&redacted_view.to_string());
+        restore_redacted(&mut written, Some(&stored));
         assert_eq!(written, stored);
         let mut other = checker(r#"{"type":"X","pwd":"******"}"#);
-        keep_hidden(&mut other, Some(&stored));
-        assert_eq!(other.settings["pwd"], HIDDEN, "a secret does not travel to another checker");
+        restore_redacted(&mut other, Some(&stored));
+        assert_eq!(other.settings["pwd"], REDACTED, "a secret does not travel to another checker");
     }
 
     #[test]
@@ -224,12 +225,13 @@ mod tests {
                 spec("t", SettingKind::Text),
             ],
         };
-        let shown = show(&checker(r#"{"type":"X","n":5,"b":true,"token":"s","t":"7"}"#), Some(&descriptor));
-        assert_eq!(shown, json!({"type": "X", "n": 5, "b": true, "token": HIDDEN, "t": "7"}));
-        let gone = show(&checker(r#"{"type":"X","n":5,"token":"s"}"#), None);
+        let redacted_view =
+            render(&checker(r#"{"type":"X","n":5,"b":true,"token":"s","t":"7"}"#), Some(&descriptor));
+        assert_eq!(redacted_view, json!({"type": "X", "n": 5, "b": true, "token": REDACTED, "t": "7"}));
+        let without_plugin = render(&checker(r#"{"type":"X","n":5,"token":"s"}"#), None);
         assert_eq!(
-            gone,
-            json!({"type": "X", "n": HIDDEN, "token": HIDDEN}),
+            without_plugin,
+            json!({"type": "X", "n": REDACTED, "token": REDACTED}),
             "nobody can tell which is a secret"
         );
     }

@@ -2,14 +2,14 @@
 
 use super::subscribers::{self, SubscriberQuery};
 use crate::catalog::MAX_INLINE_ITEMS;
-use crate::http::Services;
+use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::{forms, long_reply};
 use arcstr::ArcStr;
-use muster_cluster::{Aggregated, Subject};
-use muster_core::access::{Action, Place, Thing, Who};
+use muster_cluster::{Aggregated, RequestKind};
+use muster_core::access::{Action, Principal, ResourceKind, ResourceRef};
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::naming::{Naming, PublisherView, Subscription};
 use muster_core::time::Millis;
@@ -18,14 +18,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Requests the details of a connection from the member that holds it.
-pub(crate) const CONNECTION: Subject = Subject { name: "connection", is_old: false };
+pub(crate) const CONNECTION: RequestKind = RequestKind { name: "connection", supported_by_all: false };
 
 /// Returns the ids of the clients that the caller may see, sorted.
 ///
 /// # Errors
 /// A node that cannot answer.
 pub(crate) async fn ids(call: &Call<'_>) -> Result<Vec<String>, ApiError> {
-    let who = call.who.clone();
+    let who = call.principal.clone();
     let visible = move |naming: &mut Naming, _| {
         if may_read_all(&who) { naming.clients() } else { naming.clients_of(|key| may_read(&who, key)) }
     };
@@ -41,12 +41,12 @@ pub(crate) async fn ids(call: &Call<'_>) -> Result<Vec<String>, ApiError> {
     Ok(call.app.lists.catalog().offload(&long_reply::caller(call), sorted).await?)
 }
 
-fn may_read(who: &Who, service: &ServiceKey) -> bool {
-    who.may(Action::Read, &service.into())
+fn may_read(who: &Principal, service: &ServiceKey) -> bool {
+    who.allows(Action::Read, &service.into())
 }
 
-fn may_read_all(who: &Who) -> bool {
-    who.may(Action::Read, &Place::all_in(Thing::Services, "*"))
+fn may_read_all(who: &Principal) -> bool {
+    who.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, "*"))
 }
 
 /// Reads something about the client that `clientId` names.
@@ -57,7 +57,7 @@ async fn read_client<T: Send + 'static>(
     read: fn(&Naming, &ClientId) -> Option<T>,
 ) -> Result<(ClientId, T), ApiError> {
     let Ok(id) = call.params.required("clientId")?.parse::<ClientId>();
-    let (who, key) = (call.who.clone(), id.clone());
+    let (who, key) = (call.principal.clone(), id.clone());
     let found = call.app.naming.step(move |naming, _| {
         let is_visible = may_read_all(&who) || naming.is_client_of(&key, |service| may_read(&who, service));
         is_visible.then(|| read(naming, &key)).flatten()
@@ -71,9 +71,9 @@ fn unknown(id: &ClientId) -> ApiError {
 }
 
 /// Returns a client and the time of its last activity, or 404 (N159).
-pub(crate) async fn seen(call: &Call<'_>) -> Result<(ClientId, Millis), ApiError> {
-    let (id, seen) = read_client(call, Naming::last_seen).await?;
-    Ok((id, call.app.clock.date_of(seen)))
+pub(crate) async fn last_seen(call: &Call<'_>) -> Result<(ClientId, Millis), ApiError> {
+    let (id, last_seen) = read_client(call, Naming::last_seen).await?;
+    Ok((id, call.app.clock.date_of(last_seen)))
 }
 
 /// What an SDK reported when it connected.
@@ -84,29 +84,29 @@ pub(crate) struct ConnectionDetails {
 }
 
 /// Returns the details of a client that is a connection, from whichever member holds it.
-pub(crate) async fn connection(app: &Services, id: &ClientId) -> Aggregated<Option<ConnectionDetails>> {
+pub(crate) async fn connection(app: &NamingApi, id: &ClientId) -> Aggregated<Option<ConnectionDetails>> {
     let ClientId::Connection(id) = id else { return Aggregated::complete(None) };
     if let Some(details) = local_connection(app, id) {
         return Aggregated::complete(Some(details));
     }
-    let responses = app.peers.ask_all::<Option<ConnectionDetails>>(CONNECTION, id).await;
+    let responses = app.peers.request_all::<Option<ConnectionDetails>>(CONNECTION, id).await;
     let found = responses.map(|responses| responses.into_iter().find_map(|response| response.value));
     if found.value.is_some() { Aggregated::complete(found.value) } else { found }
 }
 
 /// Handles [`CONNECTION`].
-pub(crate) async fn respond(app: Arc<Services>, id: String) -> Option<Option<ConnectionDetails>> {
+pub(crate) async fn respond(app: Arc<NamingApi>, id: String) -> Option<Option<ConnectionDetails>> {
     Some(local_connection(&app, &id))
 }
 
-fn local_connection(app: &Services, id: &str) -> Option<ConnectionDetails> {
+fn local_connection(app: &NamingApi, id: &str) -> Option<ConnectionDetails> {
     app.grpc.describe(id).map(|(version, app)| ConnectionDetails { version, app })
 }
 
 /// Returns a client's instances, or 404.
 pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, ApiError> {
     let (_, mut found) = read_client(call, Naming::published_by).await?;
-    found.retain(|one| call.sees(&one.service));
+    found.retain(|one| call.may_read(&one.service));
     found.sort_by(|a, b| (&a.service, &a.instance.ip).cmp(&(&b.service, &b.instance.ip)));
     Ok(found)
 }
@@ -114,39 +114,39 @@ pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, Api
 /// Returns a client's subscriptions, or 404.
 pub(crate) async fn subscribed(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
     let (_, mut found) = read_client(call, Naming::subscribed_by).await?;
-    found.retain(|one| call.sees(&one.service));
+    found.retain(|one| call.may_read(&one.service));
     Ok(found)
 }
 
 /// Returns a service's publishers, filtered by `ip` and `port` if given.
 pub(crate) async fn publishers(call: &Call<'_>) -> Result<Vec<PublisherView>, ApiError> {
     let service = forms::service(call)?;
-    let at = At::read(call)?;
+    let filter = AddressFilter::read(call)?;
     let key: ServiceKey = service;
     let found = call.app.naming.step(move |naming, _| naming.publishers(&key)).await?;
-    Ok(found.into_iter().filter(|view| at.fits(&view.instance.ip, view.instance.port)).collect())
+    Ok(found.into_iter().filter(|view| filter.fits(&view.instance.ip, view.instance.port)).collect())
 }
 
 /// Returns a service's subscribers on this node, filtered by `ip` and `port` if given.
 pub(crate) async fn subscribers(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
-    let at = At::read(call)?;
+    let filter = AddressFilter::read(call)?;
     let query = SubscriberQuery { service: forms::service(call)?, ip: None };
     let found = subscribers::local(call.app, &query).await?;
-    Ok(found.into_iter().filter(|one| at.fits(&one.ip, one.port)).collect())
+    Ok(found.into_iter().filter(|one| filter.fits(&one.ip, one.port)).collect())
 }
 
 /// An optional address and port to filter by.
-struct At<'a> {
+struct AddressFilter<'a> {
     ip: Option<&'a str>,
     port: Option<u16>,
 }
 
-impl<'a> At<'a> {
+impl<'a> AddressFilter<'a> {
     fn read(call: &'a Call<'_>) -> Result<Self, ApiError> {
         Ok(Self { ip: call.params.get("ip"), port: call.params.number("port")? })
     }
 
     fn fits(&self, ip: &str, port: u16) -> bool {
-        self.ip.is_none_or(|wanted| wanted == ip) && self.port.is_none_or(|wanted| wanted == port)
+        self.ip.is_none_or(|expected| expected == ip) && self.port.is_none_or(|expected| expected == port)
     }
 }

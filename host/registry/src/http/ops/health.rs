@@ -20,7 +20,7 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
     if !settings.is_some_and(|settings| settings.checker.is_none()) {
         let grouped = service.grouped();
         let text = format!("health check is still working, service: {grouped}, cluster: {cluster}");
-        return Err(ApiError::refused(codes::SERVER_ERROR, text));
+        return Err(ApiError::bad_request(codes::SERVER_ERROR, text));
     }
     call.app.naming.set_health(service, ip, port, healthy).await?;
     Ok(())
@@ -28,7 +28,7 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
 
 /// Returns `healthy`, or its 1.x synonym `valid`.
 fn healthy(call: &Call<'_>) -> Result<bool, ApiError> {
-    let spelling = call.spelling();
+    let spelling = call.bool_syntax();
     let given = match call.params.flag("healthy", spelling)? {
         Some(healthy) => Some(healthy),
         None => call.params.flag("valid", spelling)?,

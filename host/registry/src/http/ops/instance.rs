@@ -1,21 +1,21 @@
 //! Operations on instances: register, deregister, update, look up, list and heartbeat.
 
-use crate::filters::Who;
-use crate::http::agent::hears_udp;
+use crate::filters::SubscriberInfo;
+use crate::http::agent::supports_udp_push;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
+use crate::http::errors::{invalid_instance, over_quota};
 use crate::http::forms;
 use crate::http::params::is_true;
-use crate::http::problems::{over_quota, unfit};
-use crate::http::reply::Body;
+use crate::http::reply::ResponseBody;
 use crate::wire;
 use arcstr::ArcStr;
 use bytes::Bytes;
 use muster_core::Millis;
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::instance::{Instance, Overlay};
-use muster_core::naming::{Beat, BeatReply, ServiceSnapshot, Subscription};
+use muster_core::naming::{Heartbeat, HeartbeatReply, ServiceSnapshot, Subscription};
 use muster_core::persist::MetadataEdit;
 use muster_core::validate;
 use serde::Serialize;
@@ -25,13 +25,13 @@ use std::sync::Arc;
 /// Registers the instance that the parameters describe.
 pub(crate) async fn register(call: &Call<'_>) -> Result<(), ApiError> {
     let (service, instance) = forms::instance(call)?;
-    validate::instance(&instance.cluster, &instance.metadata).map_err(unfit)?;
+    validate::instance(&instance.cluster, &instance.metadata).map_err(invalid_instance)?;
     call.app.naming.register(call.client(), service, instance).await?;
     Ok(())
 }
 
 /// Fast path of [`register`]. Returns `None` if the registration would have to wait.
-pub(crate) fn register_at_once(call: &Call<'_>) -> Option<Result<(), ApiError>> {
+pub(crate) fn try_register(call: &Call<'_>) -> Option<Result<(), ApiError>> {
     // Check this first, so that a persistent instance is not parsed twice.
     if forms::ephemeral(call) == Ok(false) {
         return None;
@@ -39,12 +39,12 @@ pub(crate) fn register_at_once(call: &Call<'_>) -> Option<Result<(), ApiError>> 
     let (service, instance) = match forms::instance(call) {
         Ok((service, instance)) if instance.ephemeral => (service, instance),
         Ok(_) => return None,
-        Err(refused) => return Some(Err(refused)),
+        Err(rejected) => return Some(Err(rejected)),
     };
-    if let Err(unfit_for_it) = validate::instance(&instance.cluster, &instance.metadata) {
-        return Some(Err(unfit(unfit_for_it)));
+    if let Err(problem) = validate::instance(&instance.cluster, &instance.metadata) {
+        return Some(Err(invalid_instance(problem)));
     }
-    Some(call.app.naming.register_at_once(&call.client(), &service, instance)?.map_err(ApiError::from))
+    Some(call.app.naming.try_register(&call.client(), &service, instance)?.map_err(ApiError::from))
 }
 
 /// Removes an instance; succeeds if there is none (N063).
@@ -63,7 +63,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
     let Some(published) = call.app.published().get(&service) else {
         let text =
             format!("service not found, namespace: {}, service: {}", service.namespace(), service.grouped());
-        return Err(ApiError::refused(codes::INSTANCE_ERROR, text));
+        return Err(ApiError::bad_request(codes::INSTANCE_ERROR, text));
     };
     let Instance { ip, port, cluster, .. } = &instance;
     let is_absent = published.snapshot.find(ip, *port, cluster).is_none();
@@ -98,7 +98,7 @@ pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Instance
     let (ip, port) = forms::address(call)?;
     let cluster = forms::cluster(call);
     let published = call.app.published().get(service);
-    call.app.lists.is_known(service)?;
+    call.app.lists.ensure_current(service)?;
     let Some(published) = published.filter(|published| !published.snapshot.instances.is_empty()) else {
         let text = format!("no ips found for cluster {cluster} in service {}", service.grouped());
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
@@ -118,7 +118,7 @@ pub(crate) struct ListParams {
 }
 
 /// The result of a list query.
-pub(crate) struct List<'a> {
+pub(crate) struct ListResponse<'a> {
     service: ServiceKey,
     clusters: &'a str,
     cache_millis: u64,
@@ -132,9 +132,9 @@ pub(crate) struct List<'a> {
 ///
 /// # Errors
 /// Fails without a quorum, or for a local read that depends on durable data which is not up to date.
-pub(crate) async fn consistent(call: &Call<'_>, service: &ServiceKey) -> Result<(), ApiError> {
+pub(crate) async fn ensure_consistency(call: &Call<'_>, service: &ServiceKey) -> Result<(), ApiError> {
     match call.params.or("consistency", "local") {
-        "local" => Ok(call.app.lists.is_known(service)?),
+        "local" => Ok(call.app.lists.ensure_current(service)?),
         "strong" => Ok(call.app.naming.read_barrier().await?),
         other => Err(ApiError::illegal(format!(
             "Param 'consistency' is illegal, the value should be local or strong, not {other}"
@@ -143,7 +143,7 @@ pub(crate) async fn consistent(call: &Call<'_>, service: &ServiceKey) -> Result<
 }
 
 /// The parameters of a list query other than the service.
-struct Asked<'a> {
+struct ListQueryParams<'a> {
     clusters: &'a str,
     healthy_only: bool,
     ip: Option<&'a str>,
@@ -153,45 +153,52 @@ struct Asked<'a> {
 }
 
 #[inline(always)] // see `Params::raw`
-fn asked<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<Asked<'a>, ApiError> {
+fn parse_list_params<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<ListQueryParams<'a>, ApiError> {
     let port = call.params.number(names.port)?.filter(|port| *port > 0);
     let switches = call.app.naming.switches();
-    Ok(Asked {
+    Ok(ListQueryParams {
         clusters: call.params.or(names.clusters, ""),
         healthy_only: call.params.get("healthyOnly").is_some_and(is_true),
         ip: call.params.get(names.ip),
-        port: port.filter(|_| hears_udp(call.agent(), &switches)),
+        port: port.filter(|_| supports_udp_push(call.agent(), &switches)),
         cache_millis: switches.default_push_cache_millis,
     })
 }
 
 /// Fast path of [`list`]. Returns `None` if the query would have to wait.
 #[inline(always)] // see `Params::raw`
-pub(crate) fn list_at_once<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<Option<List<'a>>, ApiError> {
+pub(crate) fn try_list<'a>(
+    call: &'a Call<'_>,
+    names: &ListParams,
+) -> Result<Option<ListResponse<'a>>, ApiError> {
     if call.params.get("consistency").is_some() {
         return Ok(None);
     }
     let service = forms::service(call)?;
-    call.app.lists.is_known(&service)?;
-    let Asked { clusters, healthy_only, ip, port, cache_millis } = asked(call, names)?;
+    call.app.lists.ensure_current(&service)?;
+    let ListQueryParams { clusters, healthy_only, ip, port, cache_millis } = parse_list_params(call, names)?;
     if let Some(port) = port
-        && !call
-            .app
-            .naming
-            .subscribe_at_once(&call.client(), subscription(call, &service, ip, port, clusters))
+        && !call.app.naming.try_subscribe(&call.client(), subscription(call, &service, ip, port, clusters))
     {
         return Ok(None);
     }
     let hosts = call.app.lists.unfiltered(&service, clusters, healthy_only);
-    let date = call.app.clock.date_at(call.began);
-    Ok(hosts.map(|(hosts, protected)| List { service, clusters, cache_millis, hosts, protected, date }))
+    let date = call.app.clock.date_at(call.started);
+    Ok(hosts.map(|(hosts, protected)| ListResponse {
+        service,
+        clusters,
+        cache_millis,
+        hosts,
+        protected,
+        date,
+    }))
 }
 
 /// Returns the list for this caller, and subscribes it if it supports UDP pushes.
-pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<List<'a>, ApiError> {
+pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<ListResponse<'a>, ApiError> {
     let service = forms::service(call)?;
-    consistent(call, &service).await?;
-    let Asked { clusters, healthy_only, ip, port, cache_millis } = asked(call, names)?;
+    ensure_consistency(call, &service).await?;
+    let ListQueryParams { clusters, healthy_only, ip, port, cache_millis } = parse_list_params(call, names)?;
     if let Some(port) = port
         && let Err(error) =
             call.app.naming.subscribe(call.client(), subscription(call, &service, ip, port, clusters)).await
@@ -201,12 +208,12 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
     }
     let peer = call.peer.ip().to_string();
     let (hosts, protected) =
-        call.app.lists.hosts(&service, clusters, healthy_only, &who(call, ip, &peer)).await;
-    Ok(List { service, clusters, cache_millis, hosts, protected, date: call.app.clock.date() })
+        call.app.lists.hosts(&service, clusters, healthy_only, &subscriber_identity(call, ip, &peer)).await;
+    Ok(ListResponse { service, clusters, cache_millis, hosts, protected, date: call.app.clock.date() })
 }
 
-fn who<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> Who<'a> {
-    Who { ip: ip.unwrap_or(peer), app: app(call), agent: validate::truncate_label(call.agent()) }
+fn subscriber_identity<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> SubscriberInfo<'a> {
+    SubscriberInfo { ip: ip.unwrap_or(peer), app: app(call), agent: validate::truncate_label(call.agent()) }
 }
 
 fn app<'a>(call: &'a Call<'_>) -> &'a str {
@@ -216,16 +223,16 @@ fn app<'a>(call: &'a Call<'_>) -> &'a str {
 /// Returns the encoded instances of some service clusters for this caller, including unhealthy ones.
 pub(crate) async fn hosts(call: &Call<'_>, service: &ServiceKey, clusters: &str) -> Bytes {
     let peer = call.peer.ip().to_string();
-    call.app.lists.hosts(service, clusters, false, &who(call, None, &peer)).await.0
+    call.app.lists.hosts(service, clusters, false, &subscriber_identity(call, None, &peer)).await.0
 }
 
 /// Fast path of [`hosts`]. Returns `None` if the query would have to wait.
-pub(crate) fn hosts_at_once(call: &Call<'_>, clusters: &str) -> Result<Option<Bytes>, ApiError> {
+pub(crate) fn try_hosts(call: &Call<'_>, clusters: &str) -> Result<Option<Bytes>, ApiError> {
     if call.params.get("consistency").is_some() {
         return Ok(None);
     }
     let service = forms::service(call)?;
-    call.app.lists.is_known(&service)?;
+    call.app.lists.ensure_current(&service)?;
     Ok(call.app.lists.unfiltered(&service, clusters, false).map(|(hosts, _)| hosts))
 }
 
@@ -240,7 +247,7 @@ fn subscription(
     let ip: ArcStr = ip.map_or_else(|| call.peer.ip().to_string().into(), Into::into);
     Subscription {
         client: ClientId::address(&ip, port, true),
-        login: call.who.login.clone(),
+        login: call.principal.login.clone(),
         service: service.clone(),
         ip,
         port,
@@ -250,12 +257,12 @@ fn subscription(
     }
 }
 
-impl List<'_> {
+impl ListResponse<'_> {
     /// Encodes the list as a ServiceInfo between `before` and `after`.
-    pub(crate) fn body(self, before: &[u8], after: &'static [u8]) -> Body {
+    pub(crate) fn body(self, before: &[u8], after: &'static [u8]) -> ResponseBody {
         let mut text = Vec::with_capacity(512);
         text.extend_from_slice(before);
-        let head = wire::Head {
+        let head = wire::ServiceInfoHead {
             service: &self.service,
             clusters: self.clusters,
             cache_millis: self.cache_millis,
@@ -263,40 +270,40 @@ impl List<'_> {
             protected: self.protected,
         };
         head.write(true, &mut text);
-        Body::parts(text, self.hosts, after)
+        ResponseBody::parts(text, self.hosts, after)
     }
 }
 
 /// Handles a heartbeat.
-pub(crate) async fn beat(call: &Call<'_>, service: ServiceKey) -> Result<BeatReply, ApiError> {
+pub(crate) async fn beat(call: &Call<'_>, service: ServiceKey) -> Result<HeartbeatReply, ApiError> {
     let beat = forms::beat(call)?;
-    let address = beat.full.is_some().then(|| call.client());
+    let address = beat.instance.is_some().then(|| call.client());
     Ok(call.app.naming.beat(address, service, beat).await?)
 }
 
 /// Fast path of [`beat`]. Returns `None` if the heartbeat would have to wait.
-pub(crate) fn beat_at_once(
+pub(crate) fn try_beat(
     call: &Call<'_>,
     service: Result<ServiceKey, ApiError>,
-) -> Option<Result<BeatReply, ApiError>> {
+) -> Option<Result<HeartbeatReply, ApiError>> {
     let (service, beat) = match service.and_then(|service| Ok((service, forms::beat(call)?))) {
-        Ok(understood) => understood,
-        Err(refused) => return Some(Err(refused)),
+        Ok(parsed) => parsed,
+        Err(rejected) => return Some(Err(rejected)),
     };
-    let address = beat.full.is_some().then(|| call.client());
-    Some(call.app.naming.beat_at_once(address.as_deref(), &service, beat)?.map_err(ApiError::from))
+    let address = beat.instance.is_some().then(|| call.client());
+    Some(call.app.naming.try_beat(address.as_deref(), &service, beat)?.map_err(ApiError::from))
 }
 
 /// Handles a heartbeat that has only an address (v3 `heartBeat=true`).
-pub(crate) async fn light_beat(call: &Call<'_>, service: ServiceKey) -> Result<BeatReply, ApiError> {
+pub(crate) async fn light_beat(call: &Call<'_>, service: ServiceKey) -> Result<HeartbeatReply, ApiError> {
     let (ip, port) = forms::address(call)?;
-    let beat = Beat { ip: ip.to_owned(), port, full: None };
+    let beat = Heartbeat { ip: ip.to_owned(), port, instance: None };
     Ok(call.app.naming.beat(None, service, beat).await?)
 }
 
 /// The instances that a batch changed.
 #[derive(Debug, Serialize)]
-pub(crate) struct Updated {
+pub(crate) struct BatchResult {
     /// `ip:port:unknown:cluster:ephemeral` each
     pub(crate) updated: Vec<String>,
 }
@@ -309,12 +316,13 @@ pub(crate) enum BatchEdit {
 }
 
 /// Adds or removes overlay keys of many instances (N082–N084).
-pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<Updated, ApiError> {
+pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<BatchResult, ApiError> {
     let service = forms::service(call)?;
     let metadata = forms::metadata(Some(call.params.required("metadata")?))?;
     let published = call.app.published().get(&service);
     let named = forms::batch_entries(call)?;
-    let instances = published.map(|published| chosen(call, &published.snapshot, &named)).unwrap_or_default();
+    let instances =
+        published.map(|published| select_instances(call, &published.snapshot, &named)).unwrap_or_default();
     let edit = match edit {
         BatchEdit::Put => MetadataEdit::Put(metadata),
         BatchEdit::Remove => MetadataEdit::Remove(metadata.iter().map(|(key, _)| key.to_owned()).collect()),
@@ -325,11 +333,11 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<U
         let limit = if limits.check { limits.metadata_length } else { usize::MAX };
         call.app.naming.batch_metadata(service, ids, edit, limit).await?;
     }
-    Ok(Updated { updated: instances.iter().map(|instance| described(instance)).collect() })
+    Ok(BatchResult { updated: instances.iter().map(|instance| describe(instance)).collect() })
 }
 
 /// Returns the existing instances that a batch names, or all if it names none.
-fn chosen(
+fn select_instances(
     call: &Call<'_>,
     snapshot: &ServiceSnapshot,
     named: &HashSet<(String, u16, String)>,
@@ -339,31 +347,31 @@ fn chosen(
         "persist" => Some(false),
         _ => None,
     };
-    let wanted = |one: &Instance| {
+    let is_named = |one: &Instance| {
         named.is_empty() || named.contains(&(one.ip.to_string(), one.port, one.cluster.to_string()))
     };
     let of_kind = |instance: &Instance| kind.is_none_or(|ephemeral| instance.ephemeral == ephemeral);
-    snapshot.instances.iter().filter(|i| of_kind(i) && wanted(i)).cloned().collect()
+    snapshot.instances.iter().filter(|i| of_kind(i) && is_named(i)).cloned().collect()
 }
 
-fn described(instance: &Instance) -> String {
+fn describe(instance: &Instance) -> String {
     let kind = if instance.ephemeral { "ephemeral" } else { "persist" };
     format!("{}:{}:unknown:{}:{kind}", instance.ip, instance.port, instance.cluster)
 }
 
 /// The health of every instance of a service, in the format that 1.x servers exchange.
 #[derive(Debug, Serialize)]
-pub(crate) struct Statuses {
+pub(crate) struct InstanceStatuses {
     ips: Vec<String>,
 }
 
 /// Returns the statuses of the service `[namespace##]group@@name` (N085).
-pub(crate) fn statuses(call: &Call<'_>, key: &str) -> Result<Statuses, ApiError> {
+pub(crate) fn statuses(call: &Call<'_>, key: &str) -> Result<InstanceStatuses, ApiError> {
     let (namespace, grouped) = key.split_once("##").unwrap_or((muster_core::ids::PUBLIC, key));
     let service = ServiceKey::from_grouped(namespace, grouped);
-    call.allow(&service)?;
+    call.authorize(&service)?;
     let published = call.app.published().get(&service);
     let line = |i: &Arc<Instance>| format!("{}:{}_{}", i.ip, i.port, i.healthy);
     let ips = published.map(|published| published.snapshot.instances.iter().map(line).collect());
-    Ok(Statuses { ips: ips.unwrap_or_default() })
+    Ok(InstanceStatuses { ips: ips.unwrap_or_default() })
 }

@@ -5,11 +5,11 @@ use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms;
 use crate::http::params::is_true;
-use crate::http::router::Version;
+use crate::http::router::ApiVersion;
 use crate::naming::WriteError;
 use http::StatusCode;
-use muster_core::access::{Action, Right, Thing};
-use muster_core::naming::Counters;
+use muster_core::access::{AccessRequirement, Action, ResourceKind};
+use muster_core::naming::NamingCounters;
 use muster_core::switches::Switches;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) fn switches_v3(call: &Call<'_>) -> Result<Value, ApiError> {
         ("pushCVersion", "pushVersionOfC"),
         ("pushCSharpVersion", "pushVersionOfCsharp"),
     ];
-    let mut json = serde_json::to_value(&*switches(call)).map_err(|error| ApiError::fault(&error))?;
+    let mut json = serde_json::to_value(&*switches(call)).map_err(|error| ApiError::server_error(&error))?;
     if let Value::Object(fields) = &mut json {
         for (old, new) in renamed {
             if let Some(value) = fields.remove(old) {
@@ -43,11 +43,11 @@ pub(crate) fn switches_v3(call: &Call<'_>) -> Result<Value, ApiError> {
 pub(crate) async fn set_switch(call: &Call<'_>) -> Result<(), ApiError> {
     let required = |name| call.params.get(name).ok_or_else(|| ApiError::missing_in_framework(name));
     let (entry, value) = (required("entry")?, required("value")?);
-    let here_only = call.params.get("debug").is_some_and(is_true);
-    let set = call.app.naming.set_switch(entry.to_owned(), value.to_owned(), here_only).await;
+    let is_local = call.params.get("debug").is_some_and(is_true);
+    let set = call.app.naming.set_switch(entry.to_owned(), value.to_owned(), is_local).await;
     set.map_err(|error| match (error, call.version) {
         // Nacos reports this input error as a server error on v2 and v3 (N171).
-        (WriteError::Switch(error), Version::V2 | Version::V3) => {
+        (WriteError::Switch(error), ApiVersion::V2 | ApiVersion::V3) => {
             ApiError::coded(StatusCode::INTERNAL_SERVER_ERROR, codes::SERVER_ERROR, error.to_string())
         }
         (error, _) => error.into(),
@@ -56,21 +56,21 @@ pub(crate) async fn set_switch(call: &Call<'_>) -> Result<(), ApiError> {
 
 /// Returns the node's status, and its statistics if `onlyStatus` is false (N172, N173).
 pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
-    let status = call.app.status.effective(&call.app.naming.switches()).word();
+    let status = call.app.status.effective(&call.app.naming.switches()).as_str();
     if is_true(call.params.or("onlyStatus", "true")) {
         return Ok(json!({ "status": status }));
     }
     // SDKs ask for the status by themselves (`getServerStatus`); only the numbers need a permission.
-    call.require(Right::To(Action::Read, Thing::Node)).await?;
+    call.require(AccessRequirement::Permission(Action::Read, ResourceKind::Node)).await?;
     let (counters, (own_clients, own_instances)) =
         call.app.naming.step(|naming, _| (naming.counters(), naming.responsible_counts())).await?;
-    let mut fields = numbers(&counters);
+    let mut fields = counter_fields(&counters);
     fields.insert("responsibleClientCount".into(), own_clients.into());
     fields.insert("status".into(), status.into());
-    if call.version == Version::V1 {
+    if call.version == ApiVersion::V1 {
         fields.insert("responsibleInstanceCount".into(), own_instances.into());
     }
-    if call.version != Version::V3 {
+    if call.version != ApiVersion::V3 {
         let load = call.app.machine.load(call.app.clock.now());
         fields.insert("cpu".into(), load.cpu.into());
         fields.insert("load".into(), load.load.into());
@@ -79,7 +79,7 @@ pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
     Ok(Value::Object(fields))
 }
 
-fn numbers(counters: &Counters) -> Map<String, Value> {
+fn counter_fields(counters: &NamingCounters) -> Map<String, Value> {
     let named = [
         ("serviceCount", counters.services),
         ("instanceCount", counters.instances),

@@ -6,7 +6,7 @@ use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms::{self, ServiceForm};
 use crate::http::views::SelectorView;
-use muster_core::access::{Action, Who};
+use muster_core::access::{Action, Principal};
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
@@ -44,17 +44,17 @@ pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> Result<(), A
 }
 
 /// Returns a service, or the 400 error of `GET service` (N135).
-pub(crate) fn known(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
+pub(crate) fn existing(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
     let missing = || {
         let (namespace, grouped) = (service.namespace(), service.grouped());
         let text = format!("service not found, namespace: {namespace}, serviceName: {grouped}");
-        ApiError::refused(codes::SERVICE_NOT_EXIST, text)
+        ApiError::bad_request(codes::SERVICE_NOT_EXIST, text)
     };
     call.app.published().get(service).map(|published| published.snapshot.clone()).ok_or_else(missing)
 }
 
 /// A service's stored settings, with defaults.
-pub(crate) struct Detail {
+pub(crate) struct ServiceDetail {
     pub(crate) snapshot: Arc<ServiceSnapshot>,
     pub(crate) metadata: Metadata,
     /// Share of healthy instances at which protection begins.
@@ -73,23 +73,27 @@ pub(crate) struct ClusterDetail {
     pub(crate) checker: Value,
 }
 
-pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> Detail {
-    detail_for(&call.who, &call.app.plugins, snapshot)
+pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> ServiceDetail {
+    detail_for(&call.principal, &call.app.plugins, snapshot)
 }
 
 /// Returns the details of a service as `who` may see them.
-pub(crate) fn detail_for(who: &Who, plugins: &PluginHost, snapshot: Arc<ServiceSnapshot>) -> Detail {
-    let may_write = who.may(Action::Write, &(&snapshot.key).into());
+pub(crate) fn detail_for(
+    who: &Principal,
+    plugins: &PluginHost,
+    snapshot: Arc<ServiceSnapshot>,
+) -> ServiceDetail {
+    let may_write = who.allows(Action::Write, &(&snapshot.key).into());
     let stored = snapshot.metadata.clone().unwrap_or_default();
     let clusters = snapshot.clusters().into_keys().map(|name| {
         let settings = stored.clusters.get(name).cloned().unwrap_or_default();
-        let mut checker = checker::shown(plugins, &settings.checker);
+        let mut checker = checker::redacted_view(plugins, &settings.checker);
         if !may_write {
             checker::hide_headers(&mut checker);
         }
         ClusterDetail { name: name.to_owned(), settings, checker }
     });
-    Detail {
+    ServiceDetail {
         clusters: clusters.collect(),
         metadata: stored.metadata.clone(),
         protect_threshold: decimal(stored.protect_threshold),
@@ -109,13 +113,13 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     let cluster = call.params.required("clusterName")?;
     let check_port: u16 = call.params.required_number("checkPort")?;
     call.params.required("useInstancePort4Check")?;
-    let use_instance_port = call.params.flag("useInstancePort4Check", call.spelling())?.unwrap_or(true);
+    let use_instance_port = call.params.flag("useInstancePort4Check", call.bool_syntax())?.unwrap_or(true);
     let checker = call.params.required("healthChecker")?;
     let metadata = forms::metadata(call.params.get("metadata"))?;
     let Some(published) = call.app.published().get(&service) else {
         let (group, name) = (service.group(), service.name());
         let text = format!("service not found groupName: {group},serviceName: {name}");
-        return Err(ApiError::refused(codes::SERVER_ERROR, text));
+        return Err(ApiError::bad_request(codes::SERVER_ERROR, text));
     };
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
     let checker = checker::parse(call.app, checker, stored.map(|stored| &stored.checker)).await?;

@@ -1,11 +1,11 @@
 //! The subscribers of a service on all members. A subscription is known only to the member that serves it.
 
-use crate::http::Services;
+use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::forms;
 use arcstr::ArcStr;
-use muster_cluster::{Aggregated, BoundedList, MissingMember, Subject};
+use muster_cluster::{Aggregated, BoundedList, MissingMember, RequestKind};
 use muster_core::cluster::NodeId;
 use muster_core::naming::Subscription;
 use muster_core::{ClientId, ServiceKey};
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Requests the subscribers that a member serves.
-pub(crate) const SUBSCRIBERS: Subject = Subject { name: "subscribers", is_old: false };
+pub(crate) const SUBSCRIBERS: RequestKind = RequestKind { name: "subscribers", supported_by_all: false };
 
 const TRUNCATED: &str = "it has more subscribers than fit into one response; ask it with aggregation=false";
 
@@ -74,7 +74,7 @@ pub(crate) async fn find(
         return Ok(Aggregated::complete(found));
     }
     let Aggregated { value: responses, mut missing } =
-        peers.ask_all::<BoundedList<SubscriberRecord>>(SUBSCRIBERS, query).await;
+        peers.request_all::<BoundedList<SubscriberRecord>>(SUBSCRIBERS, query).await;
     for response in responses {
         if response.value.truncated {
             missing.push(MissingMember::new(&response.member, TRUNCATED));
@@ -92,7 +92,7 @@ pub(crate) async fn find(
 
 /// Handles [`SUBSCRIBERS`].
 pub(crate) async fn respond(
-    app: Arc<Services>,
+    app: Arc<NamingApi>,
     query: SubscriberQuery,
 ) -> Option<BoundedList<SubscriberRecord>> {
     let found = local(&app, &query).await.ok()?;
@@ -101,7 +101,7 @@ pub(crate) async fn respond(
 
 /// Returns the matching subscribers that this node serves.
 pub(crate) async fn local(
-    app: &Services,
+    app: &NamingApi,
     query: &SubscriberQuery,
 ) -> Result<Vec<Arc<Subscription>>, ApiError> {
     let service = query.service.clone();

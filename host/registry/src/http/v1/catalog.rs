@@ -6,7 +6,7 @@ use crate::http::error::ApiError;
 use crate::http::ops::{catalog as ops, service};
 use crate::http::params::is_true;
 use crate::http::reply;
-use crate::http::router::{ANY, GET, Outcome, Run, Table};
+use crate::http::router::{ANY, GET, HttpResult, RouteHandler, Table};
 use crate::http::views::ClusterView;
 use crate::http::{forms, long_reply};
 use crate::wire::Hosts;
@@ -15,14 +15,14 @@ use serde::Serialize;
 use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.read(ADMIN, GET, "/v1/ns/catalog/service", Run::Now(detail));
-    table.read(ADMIN, ANY, "/v1/ns/catalog/instances", Run::Now(instances));
+    table.read(ADMIN, GET, "/v1/ns/catalog/service", RouteHandler::Immediate(detail));
+    table.read(ADMIN, ANY, "/v1/ns/catalog/instances", RouteHandler::Immediate(instances));
     table.read(ADMIN, ANY, "/v1/ns/catalog/services", later!(services));
 }
 
-fn detail(call: &Call<'_>) -> Outcome {
+fn detail(call: &Call<'_>) -> HttpResult {
     let key = forms::service_in_framework(call)?;
-    let detail = service::detail(call, service::known(call, &key)?);
+    let detail = service::detail(call, service::existing(call, &key)?);
     let view = |cluster: service::ClusterDetail| {
         ClusterView::new(&key, &cluster.name, &cluster.settings, cluster.checker)
     };
@@ -38,13 +38,13 @@ fn detail(call: &Call<'_>) -> Outcome {
     }))
 }
 
-fn instances(call: &Call<'_>) -> Outcome {
+fn instances(call: &Call<'_>) -> HttpResult {
     let key = forms::service_in_framework(call)?;
     let missing = || ApiError::missing_in_framework("clusterName");
     let cluster = call.params.get("clusterName").ok_or_else(missing)?;
     let page = forms::required_page(call)?;
     let found = ops::instances_of_cluster(call, &key, cluster)?;
-    let hosts = Hosts { service: &key, instances: page.of(&found), all_healthy: false };
+    let hosts = Hosts { service: &key, instances: page.slice(&found), all_healthy: false };
     reply::json(&json!({ "list": hosts, "count": found.len() }))
 }
 
@@ -55,7 +55,7 @@ struct ServicesView {
     service_list: ops::ServiceList,
 }
 
-async fn services(call: &Call<'_>) -> Outcome {
+async fn services(call: &Call<'_>) -> HttpResult {
     let flag = |name| call.params.get(name).is_some_and(is_true);
     let (page, with_hosts) = (forms::page(call, 1, 20)?, flag("withInstances"));
     let (count, service_list) = ops::services(call, page, flag("hasIpCount"), with_hosts).await?;

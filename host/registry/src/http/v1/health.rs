@@ -4,24 +4,29 @@ use super::ADMIN;
 use crate::http::call::Call;
 use crate::http::ops::{checker, health as ops};
 use crate::http::reply;
-use crate::http::router::{ANY, GET, Outcome, PUT, Run, Table};
+use crate::http::router::{ANY, GET, HttpResult, PUT, RouteHandler, Table};
 use muster_protocols::later;
 use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.read(ADMIN, ANY, "/v1/ns/health/server", Run::Now(server));
+    table.read(ADMIN, ANY, "/v1/ns/health/server", RouteHandler::Immediate(server));
     table.write(ADMIN, PUT, "/v1/ns/health", later!(set));
     table.write(ADMIN, PUT, "/v1/ns/health/instance", later!(set));
-    table.read(ADMIN, GET, "/v1/ns/health/checkers", Run::Now(|call| reply::json(&checker::all(call.app))));
+    table.read(
+        ADMIN,
+        GET,
+        "/v1/ns/health/checkers",
+        RouteHandler::Immediate(|call| reply::json(&checker::all(call.app))),
+    );
 }
 
-fn server(call: &Call<'_>) -> Outcome {
+fn server(call: &Call<'_>) -> HttpResult {
     let (services, port) = (call.app.published().len(), call.app.port);
     let msg = format!("Hello! I am Nacos-Naming and healthy! total services: {services}, local port:{port}");
     reply::json(&json!({ "msg": msg }))
 }
 
-async fn set(call: &Call<'_>) -> Outcome {
+async fn set(call: &Call<'_>) -> HttpResult {
     ops::set(call).await?;
     Ok(reply::ok())
 }

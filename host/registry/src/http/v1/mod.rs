@@ -8,13 +8,14 @@ mod service;
 
 pub(super) use instance::beat_reply;
 
-use super::error::Dialect;
-use super::router::{Family, Gate, Table, Version};
+use super::error::ErrorFormat;
+use super::router::{ApiVersion, CompatSwitch, RouteFamily, Table};
 
 /// Routes for SDKs.
-const CLIENT: Family = Family::new(Version::V1, Dialect::Text).behind(Gate::Client, "/v3/client/ns/instance");
+const CLIENT: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text)
+    .with_switch(CompatSwitch::Client, "/v3/client/ns/instance");
 /// Routes for operators.
-const ADMIN: Family = CLIENT.behind(Gate::Admin, "/v3/admin/ns");
+const ADMIN: RouteFamily = CLIENT.with_switch(CompatSwitch::Admin, "/v3/admin/ns");
 
 /// Adds all routes of `/v1/ns`.
 pub(crate) fn routes(table: &mut Table<'_>) {

@@ -4,38 +4,43 @@ use super::{ADMIN, CLIENT};
 use crate::http::call::Call;
 use crate::http::ops::operator as ops;
 use crate::http::reply;
-use crate::http::router::{GET, Outcome, PUT, Run, Table};
+use crate::http::router::{GET, HttpResult, PUT, RouteHandler, Table};
 use muster_base::member::MemberState;
-use muster_core::access::Thing;
+use muster_core::access::ResourceKind;
 use muster_protocols::later;
 use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    let mut table = table.on(Thing::Node);
+    let mut table = table.for_resource(ResourceKind::Node);
     for base in ["/v1/ns/operator", "/v1/ns/ops"] {
         let path = |end: &str| format!("{base}/{end}");
-        table.read(ADMIN, GET, path("switches"), Run::Now(|call| reply::json(&*ops::switches(call))));
+        table.read(
+            ADMIN,
+            GET,
+            path("switches"),
+            RouteHandler::Immediate(|call| reply::json(&*ops::switches(call))),
+        );
         table.write(ADMIN, PUT, path("switches"), later!(set_switch));
-        table.open(CLIENT, GET, path("metrics"), later!(metrics));
+        table.public(CLIENT, GET, path("metrics"), later!(metrics));
         table.read(ADMIN, GET, path("distro/client"), later!(responsible));
         table.read(ADMIN, GET, path("distro/server"), later!(responsible));
-        table.read(ADMIN, GET, path("servers"), Run::Now(servers));
-        table.read(ADMIN, GET, path("push/state"), Run::Now(push_state));
-        table.read(ADMIN, GET, path("server/status"), Run::Now(|_| Ok(reply::ok())));
+        table.read(ADMIN, GET, path("servers"), RouteHandler::Immediate(servers));
+        table.read(ADMIN, GET, path("push/state"), RouteHandler::Immediate(push_state));
+        table.read(ADMIN, GET, path("server/status"), RouteHandler::Immediate(|_| Ok(reply::ok())));
     }
 }
 
-async fn set_switch(call: &Call<'_>) -> Outcome {
+async fn set_switch(call: &Call<'_>) -> HttpResult {
     ops::set_switch(call).await?;
     Ok(reply::ok())
 }
 
-async fn metrics(call: &Call<'_>) -> Outcome {
+async fn metrics(call: &Call<'_>) -> HttpResult {
     reply::json(&ops::metrics(call).await?)
 }
 
 /// `distro/server` takes a service or an address. A standalone node is responsible for everything and needs neither.
-async fn responsible(call: &Call<'_>) -> Outcome {
+async fn responsible(call: &Call<'_>) -> HttpResult {
     if call.app.peers.is_standalone() {
         return reply::json(&json!({ "responsibleServer": call.app.members.address() }));
     }
@@ -48,14 +53,14 @@ async fn responsible(call: &Call<'_>) -> Outcome {
     reply::json(&found?)
 }
 
-fn servers(call: &Call<'_>) -> Outcome {
-    let healthy = call.params.flag("healthy", call.spelling())?.unwrap_or(false);
+fn servers(call: &Call<'_>) -> HttpResult {
+    let healthy = call.params.flag("healthy", call.bool_syntax())?.unwrap_or(false);
     let members = call.app.members.members(|member| !healthy || member.state == MemberState::Up);
     reply::json(&json!({ "servers": members }))
 }
 
 /// Returns UDP push statistics. Source: Nacos 1.x `OperatorController.pushState`.
-fn push_state(call: &Call<'_>) -> Outcome {
+fn push_state(call: &Call<'_>) -> HttpResult {
     let pushes = call.app.pushes.counters();
     #[allow(clippy::cast_precision_loss, reason = "the ratio is only displayed")]
     let ratio = pushes.succeeded as f64 / pushes.total.max(1) as f64;

@@ -6,13 +6,13 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::{catalog, service as ops, subscribers};
 use crate::http::reply;
-use crate::http::router::{DELETE, GET, Outcome, POST, PUT, Run, Table};
+use crate::http::router::{DELETE, GET, HttpResult, POST, PUT, RouteHandler, Table};
 use crate::http::views::{SelectorView, SubscriberView};
 use crate::http::{forms, long_reply};
 use muster_cluster::Aggregated;
 use muster_core::ServiceKey;
 use muster_core::instance::Metadata;
-use muster_protocols::http::Page;
+use muster_protocols::http::PageRequest;
 use muster_protocols::later;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
@@ -24,34 +24,39 @@ pub(super) fn routes(table: &mut Table<'_>) {
     table.write(ADMIN, POST, path, later!(create));
     table.write(ADMIN, DELETE, path, later!(delete));
     table.write(ADMIN, PUT, path, later!(update));
-    table.read(ADMIN, GET, path, Run::Now(detail));
+    table.read(ADMIN, GET, path, RouteHandler::Immediate(detail));
     table.read(ADMIN, GET, "/v1/ns/service/list", later!(list));
     table.read(ADMIN, GET, "/v1/ns/service/names", later!(names));
     table.read(ADMIN, GET, "/v1/ns/service/subscribers", later!(subscribers));
-    table.read(ADMIN, GET, "/v1/ns/service/selector/types", Run::Now(|_| reply::rest(&["none", "label"])));
+    table.read(
+        ADMIN,
+        GET,
+        "/v1/ns/service/selector/types",
+        RouteHandler::Immediate(|_| reply::rest(&["none", "label"])),
+    );
     table.write(ADMIN, PUT, "/v1/ns/cluster", later!(update_cluster));
 }
 
-async fn create(call: &Call<'_>) -> Outcome {
+async fn create(call: &Call<'_>) -> HttpResult {
     ops::create(call, forms::service_form(call, forms::service_in_framework(call)?)?).await?;
     Ok(reply::ok())
 }
 
-async fn update(call: &Call<'_>) -> Outcome {
+async fn update(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     call.params.required("protectThreshold")?;
     ops::update(call, forms::service_form(call, service)?).await?;
     Ok(reply::ok())
 }
 
-async fn delete(call: &Call<'_>) -> Outcome {
+async fn delete(call: &Call<'_>) -> HttpResult {
     ops::delete(call, forms::service_in_framework(call)?).await?;
     Ok(reply::ok())
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Detail {
+struct ServiceDetailView {
     namespace_id: String,
     group_name: String,
     name: String,
@@ -61,9 +66,9 @@ struct Detail {
     clusters: Vec<Value>,
 }
 
-fn detail(call: &Call<'_>) -> Outcome {
+fn detail(call: &Call<'_>) -> HttpResult {
     let service = forms::service_in_framework(call)?;
-    let detail = ops::detail(call, ops::known(call, &service)?);
+    let detail = ops::detail(call, ops::existing(call, &service)?);
     let clusters = detail.clusters.into_iter().map(|cluster| {
         json!({
             "name": cluster.name,
@@ -71,7 +76,7 @@ fn detail(call: &Call<'_>) -> Outcome {
             "metadata": cluster.settings.metadata,
         })
     });
-    reply::json(&Detail {
+    reply::json(&ServiceDetailView {
         namespace_id: service.namespace().to_owned(),
         group_name: service.group().to_owned(),
         name: service.name().to_owned(),
@@ -88,7 +93,7 @@ struct NameList {
     doms: catalog::Names,
 }
 
-async fn list(call: &Call<'_>) -> Outcome {
+async fn list(call: &Call<'_>) -> HttpResult {
     let (count, doms) = catalog::names_of_group(call, forms::required_page(call)?).await?;
     long_reply::json(call, doms.items(), NameList { count, doms }).await
 }
@@ -111,30 +116,31 @@ impl Serialize for AllNames {
     }
 }
 
-async fn names(call: &Call<'_>) -> Outcome {
+async fn names(call: &Call<'_>) -> HttpResult {
     let search = Search {
         namespace: call.params.get("namespaceId").map(str::to_owned),
         name_pattern: NamePattern::new(call.params.get("expr"))?,
         ..Search::default()
     };
-    let found = catalog::find(call, search, Page { number: 1, size: usize::MAX }).await?;
+    let found = catalog::find(call, search, PageRequest { number: 1, size: usize::MAX }).await?;
     long_reply::json(call, found.total, AllNames(found.keys)).await
 }
 
 #[derive(Serialize)]
-struct Subscribers<'a> {
+struct SubscriberPage<'a> {
     subscribers: &'a [SubscriberView<'a>],
     count: usize,
 }
 
-async fn subscribers(call: &Call<'_>) -> Result<reply::Reply, ApiError> {
+async fn subscribers(call: &Call<'_>) -> Result<reply::HttpResponse, ApiError> {
     let page = forms::page(call, 1, 1000)?;
     let Aggregated { value: found, missing } = subscribers::list(call).await?;
-    let views: Vec<_> = page.of(&found).iter().map(|one| SubscriberView::from(&*one.subscription)).collect();
-    reply::json(&Aggregated { value: Subscribers { subscribers: &views, count: found.len() }, missing })
+    let views: Vec<_> =
+        page.slice(&found).iter().map(|one| SubscriberView::from(&*one.subscription)).collect();
+    reply::json(&Aggregated { value: SubscriberPage { subscribers: &views, count: found.len() }, missing })
 }
 
-async fn update_cluster(call: &Call<'_>) -> Outcome {
+async fn update_cluster(call: &Call<'_>) -> HttpResult {
     ops::update_cluster(call).await?;
     Ok(reply::ok())
 }

@@ -5,13 +5,13 @@ use crate::http::call::Call;
 use crate::http::ops::instance::BatchEdit;
 use crate::http::ops::{catalog, checker, client, instance, operator, service, subscribers};
 use crate::http::reply;
-use crate::http::router::{DELETE, GET, Outcome, POST, PUT, Run, Table};
-use crate::http::v2::{self, each};
+use crate::http::router::{DELETE, GET, HttpResult, POST, PUT, RouteHandler, Table};
+use crate::http::v2::{self, list_response};
 use crate::http::views::{PageView, SubscriberViewV3, address_of};
 use crate::http::{forms, long_reply};
 use crate::wire::Hosts;
 use muster_cluster::Aggregated;
-use muster_core::access::Thing;
+use muster_core::access::ResourceKind;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
 use muster_protocols::later;
@@ -24,11 +24,21 @@ pub(super) fn routes(table: &mut Table<'_>) {
     client_routes(table);
     let path = |end: &str| format!("/v3/admin/ns/{end}");
     table.write(V3, PUT, path("health/instance"), later!(v2::set_health));
-    table.read(V3, GET, path("health/checkers"), Run::Now(|call| reply::data(&checker::all(call.app))));
-    let mut node = table.on(Thing::Node);
-    node.read(V3, GET, path("ops/switches"), Run::Now(|call| reply::data(&operator::switches_v3(call)?)));
+    table.read(
+        V3,
+        GET,
+        path("health/checkers"),
+        RouteHandler::Immediate(|call| reply::data(&checker::all(call.app))),
+    );
+    let mut node = table.for_resource(ResourceKind::Node);
+    node.read(
+        V3,
+        GET,
+        path("ops/switches"),
+        RouteHandler::Immediate(|call| reply::data(&operator::switches_v3(call)?)),
+    );
     node.write(V3, PUT, path("ops/switches"), later!(v2::set_switch));
-    node.open(V3, GET, path("ops/metrics"), later!(v2::metrics));
+    node.public(V3, GET, path("ops/metrics"), later!(v2::metrics));
 }
 
 fn instance_routes(table: &mut Table<'_>) {
@@ -36,9 +46,9 @@ fn instance_routes(table: &mut Table<'_>) {
     table.write(V3, POST, path(""), later!(v2::register));
     table.write(V3, DELETE, path(""), later!(v2::deregister));
     table.write(V3, PUT, path(""), later!(v2::update));
-    table.read(V3, GET, path(""), Run::Now(detail));
+    table.read(V3, GET, path(""), RouteHandler::Immediate(detail));
     table.write(V3, PUT, path("/partial"), later!(patch));
-    table.read(V3, GET, path("/list"), Run::Now(list));
+    table.read(V3, GET, path("/list"), RouteHandler::Immediate(list));
     let batch = path("/metadata/batch");
     table.write(V3, PUT, batch.as_str(), later!(v2::batch_metadata, BatchEdit::Put));
     table.write(V3, DELETE, batch, later!(v2::batch_metadata, BatchEdit::Remove));
@@ -49,10 +59,15 @@ fn service_routes(table: &mut Table<'_>) {
     table.write(V3, POST, path(""), later!(v2::create_service));
     table.write(V3, PUT, path(""), later!(v2::update_service));
     table.write(V3, DELETE, path(""), later!(v2::delete_service));
-    table.read(V3, GET, path(""), Run::Now(v2::service_detail));
+    table.read(V3, GET, path(""), RouteHandler::Immediate(v2::service_detail));
     table.read(V3, GET, path("/list"), later!(service_list));
     table.read(V3, GET, path("/subscribers"), later!(subscribers));
-    table.read(V3, GET, path("/selector/types"), Run::Now(|_| reply::data(&["none", "label"])));
+    table.read(
+        V3,
+        GET,
+        path("/selector/types"),
+        RouteHandler::Immediate(|_| reply::data(&["none", "label"])),
+    );
     table.write(V3, PUT, "/v3/admin/ns/cluster", later!(update_cluster));
 }
 
@@ -63,38 +78,39 @@ fn client_routes(table: &mut Table<'_>) {
     table.read(V3, GET, path("/publish/list"), later!(client_published));
     table.read(V3, GET, path("/subscribe/list"), later!(client_subscribed));
     let publishers = path("/service/publisher/list");
-    table.read(V3, GET, publishers, later!(publishers_of));
+    table.read(V3, GET, publishers, later!(service_publishers));
     let subscribers = path("/service/subscriber/list");
-    table.read(V3, GET, subscribers, later!(subscribers_of));
+    table.read(V3, GET, subscribers, later!(service_subscribers));
     table.read(V3, GET, path("/distro"), later!(responsible));
 }
 
-fn detail(call: &Call<'_>) -> Outcome {
+fn detail(call: &Call<'_>) -> HttpResult {
     let key = forms::service(call)?;
     let found = instance::find(call, &key)?;
     let hosts = Hosts { service: &key, instances: &[found], all_healthy: false };
-    let hosts = serde_json::to_value(&hosts).map_err(|error| crate::http::error::ApiError::fault(&error))?;
+    let hosts =
+        serde_json::to_value(&hosts).map_err(|error| crate::http::error::ApiError::server_error(&error))?;
     reply::data(&hosts[0])
 }
 
 /// Omitted fields stay unchanged; Nacos resets them to their defaults.
-async fn patch(call: &Call<'_>) -> Outcome {
+async fn patch(call: &Call<'_>) -> HttpResult {
     instance::patch(call, forms::service(call)?).await?;
     Ok(reply::data_ok())
 }
 
 /// Returns actual health, and includes disabled instances (N117, N166).
-fn list(call: &Call<'_>) -> Outcome {
+fn list(call: &Call<'_>) -> HttpResult {
     let key = forms::service(call)?;
     let mut found = catalog::instances_of_cluster(call, &key, forms::cluster(call))?;
-    if call.params.flag("healthyOnly", call.spelling())?.unwrap_or(false) {
+    if call.params.flag("healthyOnly", call.bool_syntax())?.unwrap_or(false) {
         found.retain(|instance| instance.healthy);
     }
     reply::data(&Hosts { service: &key, instances: &found, all_healthy: false })
 }
 
-async fn service_list(call: &Call<'_>) -> Outcome {
-    let flag = |name| call.params.flag(name, call.spelling()).map(|given| given.unwrap_or(false));
+async fn service_list(call: &Call<'_>) -> HttpResult {
+    let flag = |name| call.params.flag(name, call.bool_syntax()).map(|given| given.unwrap_or(false));
     let page = forms::page(call, 1, 100)?;
     let (total_count, page_items) =
         catalog::services(call, page, flag("ignoreEmptyService")?, flag("withInstances")?).await?;
@@ -102,21 +118,21 @@ async fn service_list(call: &Call<'_>) -> Outcome {
     let view = PageView {
         total_count,
         page_number: page.number,
-        pages_available: page.pages(total_count),
+        pages_available: page.page_count(total_count),
         page_items,
     };
     long_reply::json(call, items, reply::enveloped(view)).await
 }
 
-async fn subscribers(call: &Call<'_>) -> Outcome {
+async fn subscribers(call: &Call<'_>) -> HttpResult {
     let page = forms::page(call, 1, 100)?;
     let Aggregated { value: found, missing } = subscribers::list(call).await?;
     let value = PageView {
         total_count: found.len(),
         page_number: page.number,
-        pages_available: page.pages(found.len()),
+        pages_available: page.page_count(found.len()),
         page_items: page
-            .of(&found)
+            .slice(&found)
             .iter()
             .map(|one| SubscriberViewV3::from(&*one.subscription))
             .collect::<Vec<_>>(),
@@ -124,13 +140,13 @@ async fn subscribers(call: &Call<'_>) -> Outcome {
     reply::data(&Aggregated { value, missing })
 }
 
-async fn update_cluster(call: &Call<'_>) -> Outcome {
+async fn update_cluster(call: &Call<'_>) -> HttpResult {
     service::update_cluster(call).await?;
     Ok(reply::data_ok())
 }
 
-async fn client_detail(call: &Call<'_>) -> Outcome {
-    let (id, seen) = client::seen(call).await?;
+async fn client_detail(call: &Call<'_>) -> HttpResult {
+    let (id, seen) = client::last_seen(call).await?;
     let (ip, port) = id.ip_and_port();
     let (kind, transport) = match &id {
         ClientId::Address { .. } => ("ipPort", None),
@@ -170,7 +186,7 @@ fn subscriber(one: &Subscription) -> Value {
     })
 }
 
-async fn client_published(call: &Call<'_>) -> Outcome {
+async fn client_published(call: &Call<'_>) -> HttpResult {
     let view = |one: &PublisherView| {
         json!({
             "namespaceId": one.service.namespace(),
@@ -179,10 +195,10 @@ async fn client_published(call: &Call<'_>) -> Outcome {
             "publisherInfo": publisher(one),
         })
     };
-    each(client::published(call).await?, view)
+    list_response(client::published(call).await?, view)
 }
 
-async fn client_subscribed(call: &Call<'_>) -> Outcome {
+async fn client_subscribed(call: &Call<'_>) -> HttpResult {
     let view = |one: &Arc<Subscription>| {
         json!({
             "namespaceId": one.service.namespace(),
@@ -191,17 +207,17 @@ async fn client_subscribed(call: &Call<'_>) -> Outcome {
             "subscriberInfo": subscriber(one),
         })
     };
-    each(client::subscribed(call).await?, view)
+    list_response(client::subscribed(call).await?, view)
 }
 
-async fn publishers_of(call: &Call<'_>) -> Outcome {
-    each(client::publishers(call).await?, publisher)
+async fn service_publishers(call: &Call<'_>) -> HttpResult {
+    list_response(client::publishers(call).await?, publisher)
 }
 
-async fn subscribers_of(call: &Call<'_>) -> Outcome {
-    each(client::subscribers(call).await?, |one| subscriber(one))
+async fn service_subscribers(call: &Call<'_>) -> HttpResult {
+    list_response(client::subscribers(call).await?, |one| subscriber(one))
 }
 
-async fn responsible(call: &Call<'_>) -> Outcome {
+async fn responsible(call: &Call<'_>) -> HttpResult {
     reply::data(&operator::responsible_for_client(call).await?)
 }

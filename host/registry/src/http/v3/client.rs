@@ -4,9 +4,9 @@ use super::V3;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::forms;
-use crate::http::ops::instance::{self as ops, consistent};
-use crate::http::reply::{self, Body, Reply};
-use crate::http::router::{DELETE, GET, Outcome, POST, Table};
+use crate::http::ops::instance::{self as ops, ensure_consistency};
+use crate::http::reply::{self, HttpResponse, ResponseBody};
+use crate::http::router::{DELETE, GET, HttpResult, POST, Table};
 use crate::http::v2;
 use bytes::Bytes;
 use http::StatusCode;
@@ -17,11 +17,11 @@ pub(super) fn routes(table: &mut Table<'_>) {
     let path = "/v3/client/ns/instance";
     table.write(V3, POST, path, later!(register_or_beat));
     table.write(V3, DELETE, path, later!(v2::deregister));
-    table.read(V3, GET, "/v3/client/ns/instance/list", soon!(list_at_once, list));
+    table.read(V3, GET, "/v3/client/ns/instance/list", soon!(try_list, list));
 }
 
-async fn register_or_beat(call: &Call<'_>) -> Outcome {
-    if !call.params.flag("heartBeat", call.spelling())?.unwrap_or(false) {
+async fn register_or_beat(call: &Call<'_>) -> HttpResult {
+    if !call.params.flag("heartBeat", call.bool_syntax())?.unwrap_or(false) {
         return v2::register(call).await;
     }
     if ops::light_beat(call, forms::service(call)?).await?.known {
@@ -33,17 +33,17 @@ async fn register_or_beat(call: &Call<'_>) -> Outcome {
 }
 
 /// Bare instances of one cluster, `DEFAULT` when none is named (N161). `healthyOnly` is accepted and ignored.
-async fn list(call: &Call<'_>) -> Outcome {
+async fn list(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
-    consistent(call, &service).await?;
-    Ok(listed(ops::hosts(call, &service, forms::cluster(call)).await))
+    ensure_consistency(call, &service).await?;
+    Ok(hosts_response(ops::hosts(call, &service, forms::cluster(call)).await))
 }
 
-fn list_at_once(call: &Call<'_>) -> Option<Outcome> {
-    let hosts = ops::hosts_at_once(call, forms::cluster(call)).transpose()?;
-    Some(hosts.map(listed))
+fn try_list(call: &Call<'_>) -> Option<HttpResult> {
+    let hosts = ops::try_hosts(call, forms::cluster(call)).transpose()?;
+    Some(hosts.map(hosts_response))
 }
 
-fn listed(hosts: Bytes) -> Reply {
-    reply::json_body(Body::parts(reply::DATA.to_vec(), hosts, b""))
+fn hosts_response(hosts: Bytes) -> HttpResponse {
+    reply::json_body(ResponseBody::parts(reply::DATA_PREFIX.to_vec(), hosts, b""))
 }

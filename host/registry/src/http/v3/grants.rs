@@ -1,75 +1,76 @@
 //! `/v3/admin/muster/plugins/grants`: lists and changes the hosts and secrets granted to health checks.
 
 use super::V3;
-use crate::grants::{GrantError, Grants};
-use crate::http::Plugins;
+use crate::grants::{GrantError, PluginGrants};
+use crate::http::PluginApi;
 use crate::http::error::ApiError;
 use crate::http::reply;
-use crate::http::router::{GET, Outcome, POST, Routes, Run};
+use crate::http::router::{GET, HttpResult, HttpRoutes, POST, RouteHandler};
 use crate::rollout::RolloutError;
-use muster_core::access::{Place, Thing};
+use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::persist::Command;
 use muster_core::plugin::{PluginKind, SettingKind};
-use muster_core::rollout::{Act, Granted};
-use muster_protocols::http::Call;
+use muster_core::rollout::{ClusterGrants, PluginOp};
+use muster_protocols::http::HttpCall;
 use muster_protocols::later;
-use muster_wasm::{Bounds, Limits, in_force};
+use muster_wasm::{ManifestLimits, PluginLimitCaps, effective_hosts};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 const CHECK: PluginKind = PluginKind::HealthCheck;
 
-pub(super) fn routes(table: &mut Routes<'_, Plugins>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     let path = |end: &str| format!("/v3/admin/muster/plugins/{end}");
-    table.read(V3, GET, path("grants"), Run::Now(grants));
+    table.read(V3, GET, path("grants"), RouteHandler::Immediate(grants));
     table.write(V3, POST, path("grant"), later!(grant));
     table.write(V3, POST, path("revoke"), later!(revoke));
 }
 
 /// Lists every health check and every name with a grant, or only `name`.
-fn grants(call: &Call<'_, Plugins>) -> Outcome {
+fn grants(call: &HttpCall<'_, PluginApi>) -> HttpResult {
     let mut names = call.app.grants.names();
     names.extend(call.app.plugins.names(CHECK));
-    if let Some(wanted) = call.params.get("name") {
-        is_known(call, wanted)?;
-        names.retain(|name| name == wanted);
-        names.insert(wanted.to_owned());
+    if let Some(requested_grant) = call.params.get("name") {
+        require_known(call, requested_grant)?;
+        names.retain(|name| name == requested_grant);
+        names.insert(requested_grant.to_owned());
     }
-    names.retain(|name| call.sees(Place::own(Thing::Plugins, name)));
-    reply::data(&names.iter().map(|name| shown(call, name)).collect::<Vec<_>>())
+    names.retain(|name| call.may_read(ResourceRef::global(ResourceKind::Plugins, name)));
+    reply::data(&names.iter().map(|name| grant_view(call, name)).collect::<Vec<_>>())
 }
 
 /// Renders a plugin's grants. It has access only to the names of secrets.
-fn shown(call: &Call<'_, Plugins>, name: &str) -> Value {
+fn grant_view(call: &HttpCall<'_, PluginApi>, name: &str) -> Value {
     let grants = &call.app.grants;
     let active = call.app.plugins.active(CHECK, name);
     let manifest = active.as_ref().map(muster_wasm::PluginVersion::manifest);
     let requested = manifest.as_ref().map(|manifest| manifest.grants.hosts.clone()).unwrap_or_default();
     let descriptor = active.as_ref().map(muster_wasm::PluginVersion::descriptor);
     let settings = descriptor.iter().flat_map(|descriptor| &descriptor.settings);
-    let of_secrets: Vec<&str> =
+    let secret_settings: Vec<&str> =
         settings.filter(|spec| spec.kind == SettingKind::Secret).map(|spec| spec.key.as_str()).collect();
-    let (by_file, by_cluster, here) = (grants.by_file(name), grants.by_cluster(name), grants.here(name));
-    let secrets = if of_secrets.is_empty() { BTreeSet::new() } else { here.secrets };
+    let (by_file, by_cluster, effective) =
+        (grants.local(name), grants.cluster_wide(name), grants.effective(name));
+    let secrets = if secret_settings.is_empty() { BTreeSet::new() } else { effective.secrets };
     json!({
         "name": name,
         "loaded": active.is_some(),
         "requested": {
             "hosts": requested,
-            "secretSettings": of_secrets,
+            "secretSettings": secret_settings,
             "sealedSecrets": manifest.as_ref().map(|manifest| &manifest.grants.sealed_secrets),
-            "limits": manifest.as_ref().map(|manifest| limits(asked(&manifest.limits))),
+            "limits": manifest.as_ref().map(|manifest| limits(requested_limits(&manifest.limits))),
         },
         "byFile": { "hosts": by_file.hosts, "secrets": by_file.secrets, "limits": limits(by_file.bounds) },
         "byCluster": {
-            "hosts": by_cluster.hosts, "secrets": by_cluster.secrets, "taken": grants.follows(),
+            "hosts": by_cluster.hosts, "secrets": by_cluster.secrets, "taken": grants.cluster_grants_enabled(),
         },
-        "inForce": { "hosts": in_force(&requested, &here.hosts), "secrets": secrets },
+        "inForce": { "hosts": effective_hosts(&requested, &effective.hosts), "secrets": secrets },
     })
 }
 
 /// Null means unset; for CPU time, the default of the plugin kind.
-fn limits(bounds: Bounds) -> Value {
+fn limits(bounds: PluginLimitCaps) -> Value {
     json!({
         "memoryBytes": bounds.memory,
         "cpuMillis": bounds.cpu.map(|time| time.as_secs_f64() * 1000.0),
@@ -78,8 +79,8 @@ fn limits(bounds: Bounds) -> Value {
     })
 }
 
-fn asked(limits: &Limits) -> Bounds {
-    Bounds {
+fn requested_limits(limits: &ManifestLimits) -> PluginLimitCaps {
+    PluginLimitCaps {
         memory: Some(limits.memory),
         cpu: limits.cpu,
         connections: Some(limits.connections),
@@ -87,66 +88,67 @@ fn asked(limits: &Limits) -> Bounds {
     }
 }
 
-async fn grant(call: &Call<'_, Plugins>) -> Outcome {
+async fn grant(call: &HttpCall<'_, PluginApi>) -> HttpResult {
     let name = call.params.required("name")?;
-    is_known(call, name)?;
-    let wanted = listed(call);
-    if wanted.is_empty() {
-        return Err(nothing());
+    require_known(call, name)?;
+    let requested_grant = parse_grant(call);
+    if requested_grant.is_empty() {
+        return Err(empty_grant_error());
     }
-    let granted = call.app.grants.admit(name, &wanted)?;
-    say(call, name, Act::Grant(granted)).await
+    let granted = call.app.grants.validate(name, &requested_grant)?;
+    commit(call, name, PluginOp::Grant(granted)).await
 }
 
-async fn revoke(call: &Call<'_, Plugins>) -> Outcome {
+async fn revoke(call: &HttpCall<'_, PluginApi>) -> HttpResult {
     let name = call.params.required("name")?;
-    is_known(call, name)?;
-    let wanted = listed(call);
-    let all = call.params.flag("all", call.spelling())?.unwrap_or(false);
-    let act = match (all, wanted.is_empty()) {
-        (true, true) => Act::RevokeAll,
-        (false, false) => Act::Revoke(Grants::spelled(&wanted)),
+    require_known(call, name)?;
+    let requested_grant = parse_grant(call);
+    let all = call.params.flag("all", call.bool_syntax())?.unwrap_or(false);
+    let action = match (all, requested_grant.is_empty()) {
+        (true, true) => PluginOp::RevokeAll,
+        (false, false) => PluginOp::Revoke(PluginGrants::normalize(&requested_grant)),
         (true, false) => {
             return Err(ApiError::illegal("all=true revokes everything; omit hosts and secrets"));
         }
-        (false, true) => return Err(nothing()),
+        (false, true) => return Err(empty_grant_error()),
     };
-    say(call, name, act).await
+    commit(call, name, action).await
 }
 
 /// Commits a change, and responds once it is effective on this node.
-async fn say(call: &Call<'_, Plugins>, name: &str, act: Act) -> Outcome {
-    tracing::info!(plugin = name, ?act, "changing a plugin's grants");
-    let command = Command::Plugin { kind: CHECK, name: name.to_owned(), act };
-    call.app.naming.carry_out::<()>(command).await.map_err(RolloutError::from)?;
+async fn commit(call: &HttpCall<'_, PluginApi>, name: &str, action: PluginOp) -> HttpResult {
+    tracing::info!(plugin = name, ?action, "changing a plugin's grants");
+    let command = Command::Plugin { kind: CHECK, name: name.to_owned(), act: action };
+    call.app.naming.propose_raw::<()>(command).await.map_err(RolloutError::from)?;
     // An empty step waits until the executor has applied the change. Failure means that the node is shutting
     // down.
     let _ = call.app.naming.step(|_, _| ()).await;
-    reply::data(&shown(call, name))
+    reply::data(&grant_view(call, name))
 }
 
 /// Requires a loaded or candidate health check, or a name with a grant. A grant for a mistyped name would
 /// otherwise go to a future plugin of that name.
-fn is_known(call: &Call<'_, Plugins>, name: &str) -> Result<(), ApiError> {
-    call.allow(Place::own(Thing::Plugins, name))?;
+fn require_known(call: &HttpCall<'_, PluginApi>, name: &str) -> Result<(), ApiError> {
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, name))?;
     let is_loaded = || call.app.plugins.active(CHECK, name).is_some();
-    let is_coming = || call.app.rollouts.views().iter().any(|view| view.kind == CHECK && view.name == name);
-    if is_loaded() || is_coming() || call.app.grants.names().contains(name) {
+    let is_candidate =
+        || call.app.rollouts.views().iter().any(|view| view.kind == CHECK && view.name == name);
+    if is_loaded() || is_candidate() || call.app.grants.names().contains(name) {
         return Ok(());
     }
     Err(RolloutError::Unknown { name: name.to_owned(), kind: Some(CHECK) }.into())
 }
 
 /// Parses the comma-separated `hosts` and `secrets`.
-fn listed(call: &Call<'_, Plugins>) -> Granted {
+fn parse_grant(call: &HttpCall<'_, PluginApi>) -> ClusterGrants {
     let list = |key: &str| -> BTreeSet<String> {
         let parts = call.params.get(key).unwrap_or_default().split(',').map(str::trim);
         parts.filter(|part| !part.is_empty()).map(str::to_owned).collect()
     };
-    Granted { hosts: list("hosts"), secrets: list("secrets") }
+    ClusterGrants { hosts: list("hosts"), secrets: list("secrets") }
 }
 
-fn nothing() -> ApiError {
+fn empty_grant_error() -> ApiError {
     ApiError::illegal("hosts or secrets: at least one of them is needed, such as hosts=auth.example:443")
 }
 
@@ -155,8 +157,8 @@ impl From<GrantError> for ApiError {
         match error {
             GrantError::Host(_)
             | GrantError::UnknownSecret { .. }
-            | GrantError::OwnSecret { .. }
-            | GrantError::OfTheFile { .. }
+            | GrantError::ReservedSecret { .. }
+            | GrantError::ClusterGrantsDisabled { .. }
             | GrantError::TooMany { .. } => Self::illegal(error.to_string()),
         }
     }

@@ -8,12 +8,12 @@ mod grants;
 mod labels;
 mod plugins;
 
-use super::Plugins;
-use super::error::Dialect;
-use super::router::{Family, Routes, Table, Version};
+use super::PluginApi;
+use super::error::ErrorFormat;
+use super::router::{ApiVersion, HttpRoutes, RouteFamily, Table};
 
 /// The v3 routes, which cannot be disabled.
-pub(super) const V3: Family = Family::new(Version::V3, Dialect::Envelope);
+pub(super) const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 /// Registers `/v3/client/ns`, `/v3/admin/ns` and the explain routes.
 pub(crate) fn routes(table: &mut Table<'_>) {
@@ -23,7 +23,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
 }
 
 /// Adds all routes of plugins.
-pub(crate) fn plugin_routes(table: &mut Routes<'_, Plugins>) {
+pub(crate) fn plugin_routes(table: &mut HttpRoutes<'_, PluginApi>) {
     plugins::routes(table);
     grants::routes(table);
     filters::routes(table);

@@ -1,11 +1,11 @@
 //! Definitions of all metrics. The metrics reference of the manual is generated from them.
 
-use super::text::{Kind, Metric};
+use super::text::{Metric, MetricKind};
 
 macro_rules! metrics {
     ($list:ident: $($id:ident = $kind:ident $name:literal [$($label:literal),*] $help:literal;)*) => {
         $(pub(super) const $id: Metric =
-            Metric { name: $name, kind: Kind::$kind, labels: &[$($label),*], help: $help };)*
+            Metric { name: $name, kind: MetricKind::$kind, labels: &[$($label),*], help: $help };)*
 
         #[cfg(test)]
         pub(super) const $list: &[&Metric] = &[$(&$id),*];

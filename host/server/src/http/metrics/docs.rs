@@ -1,7 +1,7 @@
 //! Checks the metrics reference and the example alerts against the metric definitions.
 
 use super::all::{CURRENT, FORMER};
-use super::text::{Kind, Metric};
+use super::text::{Metric, MetricKind};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -30,7 +30,7 @@ fn names(text: &str) -> BTreeSet<&str> {
 }
 
 #[test]
-fn the_docs_have_every_metric_as_it_is() {
+fn metrics_reference_is_up_to_date() {
     let page = read("host/server/METRICS.md");
     let found = page.split_once(BEGIN).and_then(|(_, rest)| rest.split_once(END)).map(|(table, _)| table);
     let table = table();
@@ -39,26 +39,29 @@ fn the_docs_have_every_metric_as_it_is() {
 }
 
 #[test]
-fn the_example_alerts_ask_for_metrics_that_there_are() {
+fn example_alerts_use_existing_metrics() {
     let rules = read("examples/prometheus/alerts.yml");
-    let asked = names(&rules);
-    assert!(asked.len() > 5, "{asked:?}");
-    for name in asked {
-        let is_it = |metric: &&&Metric| match metric.kind {
-            Kind::Histogram => name.strip_prefix(metric.name).is_some_and(|end| end == "_bucket"),
-            Kind::Counter | Kind::Gauge => name == metric.name,
+    let used = names(&rules);
+    assert!(used.len() > 5, "{used:?}");
+    for name in used {
+        let defines = |metric: &&&Metric| match metric.kind {
+            MetricKind::Histogram => name.strip_prefix(metric.name).is_some_and(|end| end == "_bucket"),
+            MetricKind::Counter | MetricKind::Gauge => name == metric.name,
         };
-        assert!(CURRENT.iter().any(|metric| is_it(&metric)), "{name} is no metric, or has another name now");
+        assert!(
+            CURRENT.iter().any(|metric| defines(&metric)),
+            "{name} is no metric, or has another name now"
+        );
     }
 }
 
 #[test]
-fn no_name_is_used_twice_and_each_says_its_unit_and_kind() {
+fn metric_names_are_unique_and_conventional() {
     let all: Vec<&Metric> = CURRENT.iter().chain(FORMER).copied().collect();
     let names: BTreeSet<&str> = all.iter().map(|metric| metric.name).collect();
     assert_eq!(names.len(), all.len());
     for metric in all {
-        assert_eq!(metric.name.ends_with("_total"), metric.kind == Kind::Counter, "{}", metric.name);
+        assert_eq!(metric.name.ends_with("_total"), metric.kind == MetricKind::Counter, "{}", metric.name);
         assert!(!metric.help.is_empty() && !metric.help.contains(['\n', '\\', '|']), "{}", metric.name);
     }
 }

@@ -6,7 +6,7 @@ use prometheus::proto::{self, MetricFamily, MetricType};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum MetricKind {
     Counter,
     Gauge,
     Histogram,
@@ -16,7 +16,7 @@ pub(super) enum Kind {
 #[derive(Debug)]
 pub(super) struct Metric {
     pub(super) name: &'static str,
-    pub(super) kind: Kind,
+    pub(super) kind: MetricKind,
     /// Label names, in the order in which values are passed.
     pub(super) labels: &'static [&'static str],
     /// One line, with the unit if the name has none.
@@ -24,13 +24,13 @@ pub(super) struct Metric {
 }
 
 /// A number that can be the value of a sample.
-pub(super) trait Number: Copy {
+pub(super) trait SampleValue: Copy {
     fn to_f64(self) -> f64;
 }
 
 macro_rules! numbers {
     ($($type:ty),*) => {
-        $(impl Number for $type {
+        $(impl SampleValue for $type {
             fn to_f64(self) -> f64 {
                 self as f64
             }
@@ -40,22 +40,22 @@ macro_rules! numbers {
 
 numbers!(u8, i32, u32, u64, usize, f64);
 
-impl<N: Number> Number for &N {
+impl<N: SampleValue> SampleValue for &N {
     fn to_f64(self) -> f64 {
         (*self).to_f64()
     }
 }
 
 /// The metrics of one scrape.
-pub(super) struct Text {
+pub(super) struct Scrape {
     families: Vec<MetricFamily>,
     /// Whether metrics under their former names are included.
     former: bool,
 }
 
-impl Text {
-    pub(super) fn new(former: bool) -> Self {
-        Self { families: Vec::new(), former }
+impl Scrape {
+    pub(super) fn new(previous: bool) -> Self {
+        Self { families: Vec::new(), former: previous }
     }
 
     /// Encodes every metric that has a sample.
@@ -65,14 +65,14 @@ impl Text {
     }
 
     /// Adds a metric without labels.
-    pub(super) fn one(&mut self, metric: &'static Metric, number: impl Number) {
+    pub(super) fn add_single(&mut self, metric: &'static Metric, number: impl SampleValue) {
         self.metric(metric).add(&[], number);
     }
 
     /// Adds a metric without labels, if its value is known.
-    pub(super) fn known(&mut self, metric: &'static Metric, number: Option<impl Number>) {
+    pub(super) fn add_if_known(&mut self, metric: &'static Metric, number: Option<impl SampleValue>) {
         if let Some(number) = number {
-            self.one(metric, number);
+            self.add_single(metric, number);
         }
     }
 
@@ -82,9 +82,9 @@ impl Text {
         family.set_name(metric.name.into());
         family.set_help(metric.help.into());
         family.set_field_type(match metric.kind {
-            Kind::Counter => MetricType::COUNTER,
-            Kind::Gauge => MetricType::GAUGE,
-            Kind::Histogram => MetricType::HISTOGRAM,
+            MetricKind::Counter => MetricType::COUNTER,
+            MetricKind::Gauge => MetricType::GAUGE,
+            MetricKind::Histogram => MetricType::HISTOGRAM,
         });
         self.families.push(family);
         Samples { family: self.families.last_mut(), metric }
@@ -104,9 +104,9 @@ pub(super) struct Samples<'a> {
 
 impl Samples<'_> {
     /// Adds a sample of a counter or gauge.
-    pub(super) fn add(&mut self, labels: &[&str], number: impl Number) {
+    pub(super) fn add(&mut self, labels: &[&str], number: impl SampleValue) {
         let mut sample = proto::Metric::default();
-        if self.metric.kind == Kind::Counter {
+        if self.metric.kind == MetricKind::Counter {
             let mut counter = proto::Counter::default();
             counter.set_value(number.to_f64());
             sample.set_counter(counter);
@@ -143,20 +143,20 @@ mod tests {
     use super::*;
 
     const CALLS: Metric =
-        Metric { name: "calls_total", kind: Kind::Counter, labels: &["plugin"], help: "Calls" };
+        Metric { name: "calls_total", kind: MetricKind::Counter, labels: &["plugin"], help: "Calls" };
 
     #[test]
-    fn samples_follow_what_is_said_of_them_and_labels_are_escaped() {
-        let mut text = Text::new(true);
+    fn samples_follow_their_header_and_labels_are_escaped() {
+        let mut text = Scrape::new(true);
         text.metric(&CALLS).add(&["a\"b\\c\nd é\t"], 3);
-        let wanted = "# HELP calls_total Calls\n# TYPE calls_total counter\n\
+        let expected = "# HELP calls_total Calls\n# TYPE calls_total counter\n\
                       calls_total{plugin=\"a\\\"b\\\\c\\nd é\t\"} 3\n";
-        assert_eq!(text.finish().unwrap(), wanted);
+        assert_eq!(text.finish().unwrap(), expected);
     }
 
     #[test]
-    fn former_names_are_left_out_where_nobody_wants_them() {
-        let mut text = Text::new(false);
+    fn former_names_can_be_omitted() {
+        let mut text = Scrape::new(false);
         text.former(&CALLS).add(&["x"], 3);
         assert_eq!(text.finish().unwrap(), "");
     }

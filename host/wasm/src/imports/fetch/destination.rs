@@ -1,34 +1,34 @@
 //! Where a request goes: the target of a check, or a URL from the settings.
 
 use crate::bindings::since_v0_1_4::fetch::FetchError;
-use crate::net::tls::{Plan, Wishes};
+use crate::net::tls::{GuestTlsOptions, TlsHandshake};
 use http::Uri;
 use std::net::SocketAddr;
 
 /// Maximum response body for a health check, in bytes.
-pub(super) const CHECK_BODY: usize = 64 << 10;
+pub(super) const MAX_CHECK_BODY: usize = 64 << 10;
 
 /// Maximum response body for a lookup, in bytes.
-pub(super) const LOOKUP_BODY: usize = 1 << 20;
+pub(super) const MAX_LOOKUP_BODY: usize = 1 << 20;
 
-pub(super) struct Destination {
-    pub(super) tls: Option<Plan>,
-    pub(super) host: Peer,
+pub(super) struct FetchDestination {
+    pub(super) tls: Option<TlsHandshake>,
+    pub(super) host: FetchPeer,
     pub(super) authority: String,
     pub(super) path: String,
-    pub(super) most: usize,
+    pub(super) max_body: usize,
     /// Whether the guest may set the `Host` header.
-    pub(super) own_host: bool,
+    pub(super) allows_host_header: bool,
 }
 
-impl Destination {
+impl FetchDestination {
     /// Enables TLS to the target. The authority follows the server name, as virtual hosts require.
-    pub(super) fn over(self, tls: Plan, how: &Wishes) -> Self {
+    pub(super) fn with_tls(self, tls: TlsHandshake, tls_options: &GuestTlsOptions) -> Self {
         let port = match &self.host {
-            Peer::Addresses(addresses) => addresses.first().map_or(0, SocketAddr::port),
-            Peer::Name(_, port) => *port,
+            FetchPeer::Addresses(addresses) => addresses.first().map_or(0, SocketAddr::port),
+            FetchPeer::Name(_, port) => *port,
         };
-        let authority = how.server_name.as_ref().map(|name| match (name.contains(':'), port) {
+        let authority = tls_options.server_name.as_ref().map(|name| match (name.contains(':'), port) {
             (true, _) => format!("[{name}]:{port}"),
             (false, 443) => name.clone(),
             (false, _) => format!("{name}:{port}"),
@@ -37,24 +37,24 @@ impl Destination {
     }
 }
 
-pub(super) enum Peer {
+pub(super) enum FetchPeer {
     Addresses(Vec<SocketAddr>),
     Name(String, u16),
 }
 
-pub(super) fn to_target(address: SocketAddr, path: &str) -> Destination {
-    Destination {
+pub(super) fn target_destination(address: SocketAddr, path: &str) -> FetchDestination {
+    FetchDestination {
         tls: None,
-        host: Peer::Addresses(vec![address]),
+        host: FetchPeer::Addresses(vec![address]),
         authority: address.to_string(),
         path: path.to_owned(),
-        most: CHECK_BODY,
-        own_host: true,
+        max_body: MAX_CHECK_BODY,
+        allows_host_header: true,
     }
 }
 
-pub(super) fn wrong_url(what: &str) -> FetchError {
-    FetchError::Other(format!("the endpoint's URL {what}"))
+pub(super) fn invalid_url(inner: &str) -> FetchError {
+    FetchError::Other(format!("the endpoint's URL {inner}"))
 }
 
 /// Parses an endpoint URL. A non-empty `path` replaces the URL's path, never its host. For HTTPS, also
@@ -62,33 +62,33 @@ pub(super) fn wrong_url(what: &str) -> FetchError {
 pub(super) fn endpoint_of(
     url: &str,
     path: &str,
-    most: usize,
-) -> Result<(Destination, Option<String>), FetchError> {
-    let wrong = wrong_url;
-    let uri: Uri = url.parse().map_err(|_| wrong("is invalid"))?;
+    max_body: usize,
+) -> Result<(FetchDestination, Option<String>), FetchError> {
+    let invalid = invalid_url;
+    let uri: Uri = url.parse().map_err(|_| invalid("is invalid"))?;
     let secure = match uri.scheme_str() {
         Some("http") => false,
         Some("https") => true,
-        _ => return Err(wrong("must begin with http:// or https://")),
+        _ => return Err(invalid("must begin with http:// or https://")),
     };
-    let authority = uri.authority().ok_or_else(|| wrong("has no host"))?;
+    let authority = uri.authority().ok_or_else(|| invalid("has no host"))?;
     if authority.as_str().contains('@') {
-        return Err(wrong("must not contain user information"));
+        return Err(invalid("must not contain user information"));
     }
     let name = authority.host().trim_matches(['[', ']']).to_owned();
     let port = authority.port_u16().unwrap_or(if secure { 443 } else { 80 });
     if port == 0 {
-        return Err(wrong("must not use port 0"));
+        return Err(invalid("must not use port 0"));
     }
-    let own = uri.path_and_query().map_or("/", |path| path.as_str());
-    let own_name = secure.then(|| name.clone());
-    let destination = Destination {
+    let url_path = uri.path_and_query().map_or("/", |path| path.as_str());
+    let tls_name = secure.then(|| name.clone());
+    let destination = FetchDestination {
         tls: None,
-        host: Peer::Name(name, port),
+        host: FetchPeer::Name(name, port),
         authority: authority.as_str().to_owned(),
-        path: if path.is_empty() { own } else { path }.to_owned(),
-        most,
-        own_host: false,
+        path: if path.is_empty() { url_path } else { path }.to_owned(),
+        max_body,
+        allows_host_header: false,
     };
-    Ok((destination, own_name))
+    Ok((destination, tls_name))
 }

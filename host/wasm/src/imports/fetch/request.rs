@@ -1,28 +1,31 @@
 //! Validates the path and headers of a plugin's request, and builds the HTTP request.
 
-use super::destination::Destination;
+use super::destination::FetchDestination;
 use crate::bindings::since_v0_1_4::fetch::{FetchError, Request};
 use crate::sanitize::one_line;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::Full;
 
 /// Maximum size of a header section.
-pub(super) const HEADER_BYTES: usize = 64 << 10;
+pub(super) const MAX_HEADER_BYTES: usize = 64 << 10;
 
-const HEADER_LINES: usize = 100;
+const MAX_REQUEST_HEADERS: usize = 100;
 
-const PATH_BYTES: usize = 8 << 10;
+const MAX_PATH_BYTES: usize = 8 << 10;
 
-pub(super) type Outgoing = http::Request<Full<bytes::Bytes>>;
+pub(super) type OutgoingRequest = http::Request<Full<bytes::Bytes>>;
 
-pub(super) fn prepare(destination: &Destination, request: Request) -> Result<Outgoing, FetchError> {
+pub(super) fn prepare(
+    destination: &FetchDestination,
+    request: Request,
+) -> Result<OutgoingRequest, FetchError> {
     let other = |text: &str| FetchError::Other(text.to_owned());
     let method = Method::from_bytes(request.method.as_bytes()).map_err(|_| other("invalid method"))?;
     if method == Method::CONNECT {
         return Err(FetchError::Denied);
     }
     let path = &destination.path;
-    if !path.starts_with('/') || path.len() > PATH_BYTES {
+    if !path.starts_with('/') || path.len() > MAX_PATH_BYTES {
         return Err(other("the path must begin with / and be at most 8 KiB"));
     }
     let uri: Uri = path.parse().map_err(|_| other("invalid path"))?;
@@ -34,18 +37,20 @@ pub(super) fn prepare(destination: &Destination, request: Request) -> Result<Out
 }
 
 /// Builds the request headers. Framing headers are reserved for the host.
-fn headers(destination: &Destination, given: &[(String, String)]) -> Result<HeaderMap, FetchError> {
+fn headers(destination: &FetchDestination, provided: &[(String, String)]) -> Result<HeaderMap, FetchError> {
     let other = |text: String| FetchError::Other(one_line(&text, 256));
-    if given.len() > HEADER_LINES
-        || given.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>() > HEADER_BYTES
+    if provided.len() > MAX_REQUEST_HEADERS
+        || provided.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>() > MAX_HEADER_BYTES
     {
         return Err(other("too many headers".into()));
     }
     let mut headers = HeaderMap::new();
-    for (name, value) in given {
-        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| other(format!("invalid header name {name:?}")))?;
+    for (name, value) in provided {
+        let name = HeaderName::from_bytes(name.as_bytes())
+            .map_err(|_| other(format!("invalid header name {name:?}")))?;
         // The value may be a password, so it is not included in the error.
-        let value = HeaderValue::from_str(value).map_err(|_| other(format!("invalid value for header {name}")))?;
+        let value =
+            HeaderValue::from_str(value).map_err(|_| other(format!("invalid value for header {name}")))?;
         let framing = [
             header::CONTENT_LENGTH,
             header::TRANSFER_ENCODING,
@@ -59,7 +64,7 @@ fn headers(destination: &Destination, given: &[(String, String)]) -> Result<Head
         }
         headers.append(name, value);
     }
-    if !destination.own_host || !headers.contains_key(header::HOST) {
+    if !destination.allows_host_header || !headers.contains_key(header::HOST) {
         let value = HeaderValue::from_str(&destination.authority).map_err(|e| other(e.to_string()))?;
         headers.insert(header::HOST, value);
     }

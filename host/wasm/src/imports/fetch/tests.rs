@@ -1,24 +1,27 @@
 use super::*;
 use http::header;
 
-fn place(url: &str, path: &str) -> Result<(String, String, bool), String> {
-    endpoint_of(url, path, LOOKUP_BODY)
-        .map(|(place, name)| (place.authority, place.path, name.is_some()))
+fn destination(url: &str, path: &str) -> Result<(String, String, bool), String> {
+    endpoint_of(url, path, MAX_LOOKUP_BODY)
+        .map(|(destination, name)| (destination.authority, destination.path, name.is_some()))
         .map_err(|error| error.to_string())
 }
 
 #[test]
-fn an_endpoint_keeps_its_host_whatever_the_path() {
+fn path_does_not_change_the_endpoint_host() {
     let ok = |authority: &str, path: &str, tls| Ok((authority.to_owned(), path.to_owned(), tls));
-    assert_eq!(place("http://h:8080/nacos/serverlist?a=b", ""), ok("h:8080", "/nacos/serverlist?a=b", false));
-    assert_eq!(place("https://h", "/other"), ok("h", "/other", true));
-    assert!(place("ftp://h/", "").is_err());
-    assert!(place("http://user:pw@h/", "").is_err());
-    assert!(place("/only/path", "").is_err());
-    assert!(place("http://h:0/", "").is_err());
+    assert_eq!(
+        destination("http://h:8080/nacos/serverlist?a=b", ""),
+        ok("h:8080", "/nacos/serverlist?a=b", false)
+    );
+    assert_eq!(destination("https://h", "/other"), ok("h", "/other", true));
+    assert!(destination("ftp://h/", "").is_err());
+    assert!(destination("http://user:pw@h/", "").is_err());
+    assert!(destination("/only/path", "").is_err());
+    assert!(destination("http://h:0/", "").is_err());
 }
 
-fn sent(path: &str, headers: &[(&str, &str)]) -> Result<Outgoing, FetchError> {
+fn prepare_get(path: &str, headers: &[(&str, &str)]) -> Result<OutgoingRequest, FetchError> {
     let request = Request {
         method: "GET".into(),
         path: path.into(),
@@ -26,30 +29,30 @@ fn sent(path: &str, headers: &[(&str, &str)]) -> Result<Outgoing, FetchError> {
         body: Vec::new(),
         timeout_ms: None,
     };
-    prepare(&to_target("127.0.0.1:80".parse().unwrap(), path), request)
+    prepare(&target_destination("127.0.0.1:80".parse().unwrap(), path), request)
 }
 
 #[test]
-fn a_guest_cannot_write_a_second_request() {
-    assert!(sent("/a b", &[]).is_err());
-    assert!(sent("/\r\nGET /b", &[]).is_err());
-    assert!(sent("http://elsewhere/", &[]).is_err());
-    assert!(sent("/", &[("x", "a\r\nHost: b")]).is_err());
-    assert!(matches!(sent("/", &[("Transfer-Encoding", "chunked")]), Err(FetchError::Denied)));
-    assert!(matches!(sent("/", &[("content-length", "5")]), Err(FetchError::Denied)));
+fn request_smuggling_is_rejected() {
+    assert!(prepare_get("/a b", &[]).is_err());
+    assert!(prepare_get("/\r\nGET /b", &[]).is_err());
+    assert!(prepare_get("http://elsewhere/", &[]).is_err());
+    assert!(prepare_get("/", &[("x", "a\r\nHost: b")]).is_err());
+    assert!(matches!(prepare_get("/", &[("Transfer-Encoding", "chunked")]), Err(FetchError::Denied)));
+    assert!(matches!(prepare_get("/", &[("content-length", "5")]), Err(FetchError::Denied)));
 }
 
 #[test]
-fn a_check_may_name_a_virtual_host() {
-    let plain = sent("/", &[]).unwrap();
+fn check_may_set_the_host_header() {
+    let plain = prepare_get("/", &[]).unwrap();
     assert_eq!(plain.headers()[header::HOST], "127.0.0.1:80");
-    let named = sent("/", &[("Host", "shop.example")]).unwrap();
+    let named = prepare_get("/", &[("Host", "shop.example")]).unwrap();
     assert_eq!(named.headers()[header::HOST], "shop.example");
 }
 
 /// Fetches from a server that responds with `bytes`.
 #[allow(clippy::disallowed_methods, reason = "the task ends with the test")]
-async fn answered(bytes: String) -> Answer {
+async fn fetch_raw_response(bytes: String) -> FetchResult {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -61,21 +64,22 @@ async fn answered(bytes: String) -> Answer {
         }
         stream.write_all(bytes.as_bytes()).await.unwrap();
     });
-    plain(vec![address], sent("/", &[]).unwrap(), Some(CHECK_BODY)).await
+    plain(vec![address], prepare_get("/", &[]).unwrap(), Some(MAX_CHECK_BODY)).await
 }
 
 #[tokio::test]
-async fn an_answer_that_other_clients_take_is_taken() {
+async fn malformed_response_headers_are_tolerated() {
     let headers = |lines: &str| format!("HTTP/1.1 200 OK\r\n{lines}Content-Length: 2\r\n\r\nok");
     let many: String = (0..400).map(|index| format!("X-{index}: a\r\n")).collect();
     for lines in ["X-Info: one\r\n two\r\n", "X-Info : one\r\n", "X Info: one\r\n", "nonsense\r\n", &many] {
-        let answer = answered(headers(lines)).await.unwrap_or_else(|error| panic!("{lines:?}: {error}"));
-        assert_eq!((answer.status, &answer.body[..]), (200, &b"ok"[..]), "{lines:?}");
+        let response =
+            fetch_raw_response(headers(lines)).await.unwrap_or_else(|error| panic!("{lines:?}: {error}"));
+        assert_eq!((response.status, &response.body[..]), (200, &b"ok"[..]), "{lines:?}");
     }
-    let folded = answered(headers("X-Info: one\r\n\t two\r\n")).await.unwrap();
+    let folded = fetch_raw_response(headers("X-Info: one\r\n\t two\r\n")).await.unwrap();
     assert!(folded.headers.contains(&("x-info".into(), "one two".into())), "{:?}", folded.headers);
     assert!(matches!(
-        answered("SSH-2.0-x\r\n\r\n".into()).await,
+        fetch_raw_response("SSH-2.0-x\r\n\r\n".into()).await,
         Err(SecureError::Failed(FetchError::BadResponse(_)))
     ));
 }

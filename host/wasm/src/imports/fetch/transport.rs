@@ -1,13 +1,13 @@
 //! Resolves, connects and performs one HTTP/1.1 exchange.
 
-use super::destination::{CHECK_BODY, Peer};
-use super::request::{HEADER_BYTES, Outgoing};
+use super::destination::{FetchPeer, MAX_CHECK_BODY};
+use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
 use crate::bindings::since_v0_1_4::fetch::{FetchError, Response};
 use crate::net::connection::connect_tcp;
 use crate::net::dns::{self, DnsError};
 use crate::net::resolver::{ResolveError, resolve};
-use crate::net::tls::{self, Plan};
-use crate::sandbox::probe_replay::Answer;
+use crate::net::tls::{self, TlsHandshake};
+use crate::sandbox::probe_replay::FetchResult;
 use crate::sanitize::one_line;
 use http::{HeaderName, HeaderValue, header};
 use http_body_util::{BodyExt as _, Full};
@@ -23,45 +23,51 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 /// Maximum number of response headers. The effective limit is [`MAX_HEADER_BYTES`].
-const ANSWER_LINES: usize = 500;
+const MAX_RESPONSE_HEADERS: usize = 500;
 
 /// Applies the guest's timeout, which may be shorter than the call's deadline.
-pub(super) async fn within<T>(ends: Option<Instant>, what: impl Future<Output = T>) -> Result<T, FetchError> {
-    match ends {
-        None => Ok(what.await),
-        Some(ends) => tokio::time::timeout_at(ends, what).await.map_err(|_| FetchError::TimedOut),
+pub(super) async fn with_deadline<T>(
+    deadline: Option<Instant>,
+    inner: impl Future<Output = T>,
+) -> Result<T, FetchError> {
+    match deadline {
+        None => Ok(inner.await),
+        Some(deadline) => tokio::time::timeout_at(deadline, inner).await.map_err(|_| FetchError::TimedOut),
     }
 }
 
 /// Resolves a host with the system resolver.
-async fn resolved(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> {
+async fn resolve_system(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> {
     let found = match name.parse() {
         Ok(address) => return Ok(vec![SocketAddr::new(address, port)]),
         Err(_) => resolve(name).await,
     };
     let found = found.map_err(|error| match error {
         ResolveError::Missing(_) => FetchError::Unreachable,
-        ResolveError::Unknown(why) => FetchError::Other(format!("{name}: {why}")),
+        ResolveError::Unknown(reason) => FetchError::Other(format!("{name}: {reason}")),
     })?;
     Ok(found.iter().map(|address| SocketAddr::new(*address, port)).collect())
 }
 
 /// Resolves a name with the stub resolver.
 pub(super) async fn addresses(server: Option<SocketAddr>, name: &str) -> Result<Vec<IpAddr>, FetchError> {
-    let said = |error| match error {
+    let to_fetch_error = |error| match error {
         DnsError::Missing => FetchError::Unreachable,
         DnsError::TimedOut => FetchError::TimedOut,
         DnsError::BadName => FetchError::Other("the endpoint's URL has an invalid host name".into()),
         DnsError::Other(text) => FetchError::Other(one_line(&text, 256)),
     };
-    let servers = dns::servers(server).await.map_err(said)?;
-    let found = dns::addresses(&servers, name, dns::FOR_ANY).await;
-    found.map(|found| found.known).map_err(said)
+    let servers = dns::servers(server).await.map_err(to_fetch_error)?;
+    let found = dns::addresses(&servers, name, dns::RESOLUTION_DELAY).await;
+    found.map(|found| found.addresses).map_err(to_fetch_error)
 }
 
 /// Connects for `request`. Over loopback it gets a `Via` header, so that other nodes on this machine do not take it for a local
 /// caller's.
-async fn connect_for(addresses: &[SocketAddr], request: &mut Outgoing) -> Result<TcpStream, FetchError> {
+async fn connect_for(
+    addresses: &[SocketAddr],
+    request: &mut OutgoingRequest,
+) -> Result<TcpStream, FetchError> {
     let stream = connect_tcp(addresses).await.map_err(connect_error)?;
     if stream.local_addr().map_err(connect_error)?.ip().to_canonical().is_loopback() {
         request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));
@@ -69,37 +75,47 @@ async fn connect_for(addresses: &[SocketAddr], request: &mut Outgoing) -> Result
     Ok(stream)
 }
 
-pub(super) async fn plain(addresses: Vec<SocketAddr>, mut request: Outgoing, most: Option<usize>) -> Answer {
-    talk(connect_for(&addresses, &mut request).await?, request, most, None).await
+pub(super) async fn plain(
+    addresses: Vec<SocketAddr>,
+    mut request: OutgoingRequest,
+    max: Option<usize>,
+) -> FetchResult {
+    send_request(connect_for(&addresses, &mut request).await?, request, max, None).await
 }
 
 pub(super) async fn exchange(
-    tls: Option<Plan>,
-    host: Peer,
-    mut request: Outgoing,
-    most: Option<usize>,
-) -> Answer {
+    tls: Option<TlsHandshake>,
+    host: FetchPeer,
+    mut request: OutgoingRequest,
+    max: Option<usize>,
+) -> FetchResult {
     let addresses = match host {
-        Peer::Addresses(addresses) => addresses,
-        Peer::Name(name, port) => resolved(&name, port).await?,
+        FetchPeer::Addresses(addresses) => addresses,
+        FetchPeer::Name(name, port) => resolve_system(&name, port).await?,
     };
     let stream = connect_for(&addresses, &mut request).await?;
     match tls {
-        None => talk(stream, request, most, None).await,
-        Some(plan) => {
-            let stream = plan.connect(stream).await.map_err(|why| FetchError::Tls(one_line(&why, 256)))?;
-            talk(stream, request, most, Some(&plan)).await
+        None => send_request(stream, request, max, None).await,
+        Some(handshake) => {
+            let stream =
+                handshake.connect(stream).await.map_err(|reason| FetchError::Tls(one_line(&reason, 256)))?;
+            send_request(stream, request, max, Some(&handshake)).await
         }
     }
 }
 
 /// Sends the request on `stream`. `tls` is used to explain TLS errors.
-async fn talk<S>(stream: S, request: Outgoing, most: Option<usize>, tls: Option<&Plan>) -> Answer
+async fn send_request<S>(
+    stream: S,
+    request: OutgoingRequest,
+    max_body: Option<usize>,
+    tls: Option<&TlsHandshake>,
+) -> FetchResult
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let bad = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(of_tls(&error)?))) {
-        Some(why) => FetchError::Tls(one_line(&why, 256)),
+    let bad = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(tls_cause(&error)?))) {
+        Some(reason) => FetchError::Tls(one_line(&reason, 256)),
         None => {
             // If the connection closed before the request was sent, the cause is more informative.
             let cause = error.source().filter(|_| error.is_canceled()).map(ToString::to_string);
@@ -112,53 +128,53 @@ where
         .allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true)
         .ignore_invalid_headers_in_responses(true)
-        .max_headers(ANSWER_LINES)
-        .max_buf_size(HEADER_BYTES)
+        .max_headers(MAX_RESPONSE_HEADERS)
+        .max_buf_size(MAX_HEADER_BYTES)
         .handshake::<_, Full<bytes::Bytes>>(TokioIo::new(stream))
         .await
         .map_err(bad)?;
     let mut connection = std::pin::pin!(connection);
-    let mut answer = std::pin::pin!(async move {
+    let mut result = std::pin::pin!(async move {
         let response = sender.send_request(request).await.map_err(bad)?;
-        collect(response, most).await
+        collect(response, max_body).await
     });
     tokio::select! {
         biased;
-        answer = &mut answer => answer,
+        result = &mut result => result,
         // The rest of the response is already buffered, or the connection failed.
-        _ = &mut connection => answer.await,
+        _ = &mut connection => result.await,
     }
 }
 
 /// Returns the underlying TLS error. With TLS 1.3, a server rejects the client certificate only after the
 /// handshake.
-fn of_tls(error: &hyper::Error) -> Option<&io::Error> {
+fn tls_cause(error: &hyper::Error) -> Option<&io::Error> {
     let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
-    causes.find_map(|cause| cause.downcast_ref().filter(|error| tls::is_of_tls(error)))
+    causes.find_map(|cause| cause.downcast_ref().filter(|error| tls::is_tls_error(error)))
 }
 
 /// Reads the response with at most `max_body` bytes of body. `None` keeps only the status.
-async fn collect(response: http::Response<Incoming>, most: Option<usize>) -> Answer {
+async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) -> FetchResult {
     let (head, mut incoming) = response.into_parts();
     let pair = |(name, value): (&HeaderName, &HeaderValue)| {
         (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
     };
-    let headers = if most.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
+    let headers = if max_body.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
     let (mut body, mut cut) = (Vec::new(), false);
     // Drain an unwanted body too, up to a limit: a server may count an unread body as an error.
-    let mut room = most.unwrap_or(CHECK_BODY);
+    let mut remaining = max_body.unwrap_or(MAX_CHECK_BODY);
     while let Some(frame) = incoming.frame().await {
         let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
         let Ok(data) = frame.into_data() else { continue };
-        let taken = &data[..data.len().min(room)];
-        if most.is_some() {
+        let taken = &data[..data.len().min(remaining)];
+        if max_body.is_some() {
             body.extend_from_slice(taken);
         }
-        cut = data.len() > room;
+        cut = data.len() > remaining;
         if cut {
             break;
         }
-        room -= taken.len();
+        remaining -= taken.len();
     }
     Ok(Response { status: head.status.as_u16(), headers, body, cut })
 }

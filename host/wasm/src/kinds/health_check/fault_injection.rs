@@ -1,13 +1,13 @@
 //! Fault injection: tests a plugin version against failing targets before it checks real instances.
 
-use super::{HealthCheck, ask, taped};
+use super::{HealthCheck, call_with_tape, invoke};
 use crate::error::PluginError;
 use crate::input::requests::CheckCall;
-use crate::runtime::call::{Failure, Report};
-use crate::runtime::plugin::Plugin;
-use crate::sandbox::probe_replay::Opening;
+use crate::runtime::call::{CallFailure, CallReport};
+use crate::runtime::plugin::LoadedPlugin;
+use crate::sandbox::probe_replay::ProbeReplay;
 use crate::sandbox::world::CheckWorld;
-use crate::trace::{Illness, Step, Tape};
+use crate::trace::{TargetFault, TraceStep, TraceTape};
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{Outcome, Target, Verdict};
 use rand::rngs::StdRng;
@@ -19,24 +19,24 @@ use tokio::net::TcpSocket;
 use tokio::time::Instant;
 
 /// Maximum number of rounds per fault. A version may be wrong only every tenth time.
-const ROUNDS: u32 = 64;
+const MAX_ROUNDS: u32 = 64;
 /// Number of rounds that always run, and the time budget for further ones.
-const LEAST: u32 = 3;
-const PATIENCE: Duration = Duration::from_millis(700);
+const MIN_ROUNDS: u32 = 3;
+const TIME_BUDGET: Duration = Duration::from_millis(700);
 
 /// Reason why a version failed fault injection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fooled {
+pub enum FaultInjectionError {
     /// It reports a failing target as healthy.
-    #[error("it passes a target that {}", .0.does())]
-    Passes(Illness),
+    #[error("it passes a target that {}", .0.description())]
+    FalsePass(TargetFault),
     /// It traps or exceeds its time limits.
-    #[error("it crashes on a target that {}: {why}", .illness.does())]
-    Breaks {
+    #[error("it crashes on a target that {}: {reason}", .fault.description())]
+    Crashed {
         /// The injected fault.
-        illness: Illness,
+        fault: TargetFault,
         /// The resulting error.
-        why: String,
+        reason: String,
     },
 }
 
@@ -46,8 +46,8 @@ impl HealthCheck {
     ///
     /// # Errors
     /// Returns [`FaultInjectionError`] if the version passes a failing target or crashes.
-    pub fn meets_the_ill(&self, call: CheckCall) -> BoxFuture<'_, Result<(), Fooled>> {
-        Box::pin(self.shown(call, None))
+    pub fn test_synthetic_faults(&self, call: CheckCall) -> BoxFuture<'_, Result<(), FaultInjectionError>> {
+        Box::pin(self.inject_faults(call, None))
     }
 
     /// Records a probe of a real target, then replays it with injected faults. Returns `false` if the target
@@ -55,80 +55,84 @@ impl HealthCheck {
     ///
     /// # Errors
     /// Returns [`FaultInjectionError`] if the version passes a failing target or crashes.
-    pub fn meets_the_spoilt(&self, call: CheckCall) -> BoxFuture<'_, Result<bool, Fooled>> {
+    pub fn test_injected_faults(&self, call: CheckCall) -> BoxFuture<'_, Result<bool, FaultInjectionError>> {
         Box::pin(async move {
-            let plugin = self.of.current();
+            let plugin = self.version.current();
             if plugin.manifest.grants.wasi_sockets {
                 return Ok(true);
             }
-            let (tape, name) = (Tape::record([], 0), plugin.name.clone());
-            let (its, asked) = (tape.clone(), call.clone());
-            let live = async move { taped(&plugin, asked, its, false).await.result };
+            let (tape, name) = (TraceTape::record([], 0), plugin.name.clone());
+            let (recorder, live_call) = (tape.clone(), call.clone());
+            let live = async move { call_with_tape(&plugin, live_call, recorder, false).await.result };
             let ended = self.host.run(&name, live).await;
             if !matches!(ended, Ok(Ok(Verdict { outcome: Outcome::Passed, .. }))) {
                 return Ok(false);
             }
-            self.shown(call, Some(tape.finish(false).0)).await.map(|()| true)
+            self.inject_faults(call, Some(tape.finish(false).0)).await.map(|()| true)
         })
     }
 
-    async fn shown(&self, call: CheckCall, well: Option<Vec<Step>>) -> Result<(), Fooled> {
-        let plugin = self.of.current();
+    async fn inject_faults(
+        &self,
+        call: CheckCall,
+        healthy: Option<Vec<TraceStep>>,
+    ) -> Result<(), FaultInjectionError> {
+        let plugin = self.version.current();
         let name = plugin.name.clone();
-        let shown = self.host.run(&name, async move {
+        let result = self.host.run(&name, async move {
             if plugin.manifest.grants.wasi_sockets {
                 // Traffic on WASI sockets bypasses the host.
-                refused(&plugin, call).await
+                test_refused_port(&plugin, call).await
             } else {
-                all_shown(&plugin, call, well.as_deref()).await
+                inject_all_faults(&plugin, call, healthy.as_deref()).await
             }
         });
         // A host that is shutting down activates nothing.
-        shown.await.unwrap_or(Ok(()))
+        result.await.unwrap_or(Ok(()))
     }
 }
 
-async fn all_shown(
-    plugin: &Plugin<CheckWorld>,
+async fn inject_all_faults(
+    plugin: &LoadedPlugin<CheckWorld>,
     call: CheckCall,
-    well: Option<&[Step]>,
-) -> Result<(), Fooled> {
-    let (began, mut chance) = (Instant::now(), StdRng::seed_from_u64(1));
-    for round in 0..ROUNDS {
-        if round >= LEAST && began.elapsed() > PATIENCE {
+    healthy: Option<&[TraceStep]>,
+) -> Result<(), FaultInjectionError> {
+    let (started, mut rng) = (Instant::now(), StdRng::seed_from_u64(1));
+    for round in 0..MAX_ROUNDS {
+        if round >= MIN_ROUNDS && started.elapsed() > TIME_BUDGET {
             break;
         }
-        for illness in Illness::ALL {
+        for fault in TargetFault::ALL {
             // Nothing here blocks, so yield to other tasks on these threads.
             tokio::task::yield_now().await;
-            let steps = match well {
-                None => illness.born(|bytes| chance.fill_bytes(bytes)),
-                Some(steps) if !illness.touches(steps) => continue,
+            let steps = match healthy {
+                None => fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)),
+                Some(steps) if !fault.affects(steps) => continue,
                 Some(steps) => {
                     // The verdict on the next target must not depend on this one.
-                    let _ = look(plugin, &call, steps.to_vec(), round).await;
+                    let _ = probe_with_steps(plugin, &call, steps.to_vec(), round).await;
                     let mut steps = steps.to_vec();
-                    illness.spoil(&mut steps, |bytes| chance.fill_bytes(bytes));
+                    fault.inject(&mut steps, |bytes| rng.fill_bytes(bytes));
                     steps
                 }
             };
-            let (mut result, read) = look(plugin, &call, steps.clone(), round).await;
-            if is_broken(&result).is_some() {
+            let (mut result, read) = probe_with_steps(plugin, &call, steps.clone(), round).await;
+            if crash_reason(&result).is_some() {
                 // Retry in case the machine was busy.
-                (result, _) = look(plugin, &call, steps, round).await;
+                (result, _) = probe_with_steps(plugin, &call, steps, round).await;
             }
-            if let Some(why) = is_broken(&result) {
-                return Err(Fooled::Breaks { illness, why });
+            if let Some(reason) = crash_reason(&result) {
+                return Err(FaultInjectionError::Crashed { fault, reason });
             }
             let passes = match result {
                 // A check that never reads cannot detect a bad response.
-                Ok(Verdict { outcome: Outcome::Passed, .. }) => read || !illness.is_in_answers(),
+                Ok(Verdict { outcome: Outcome::Passed, .. }) => read || !fault.requires_read(),
                 // Settings may map a bad response to a warning.
-                Ok(Verdict { outcome: Outcome::Warning, .. }) => !illness.is_in_answers(),
+                Ok(Verdict { outcome: Outcome::Warning, .. }) => !fault.requires_read(),
                 _ => false,
             };
             if passes {
-                return Err(Fooled::Passes(illness));
+                return Err(FaultInjectionError::FalsePass(fault));
             }
         }
     }
@@ -136,55 +140,58 @@ async fn all_shown(
 }
 
 /// Probes a local port that refuses connections. Skipped if no port can be bound.
-async fn refused(plugin: &Plugin<CheckWorld>, call: CheckCall) -> Result<(), Fooled> {
+async fn test_refused_port(
+    plugin: &LoadedPlugin<CheckWorld>,
+    call: CheckCall,
+) -> Result<(), FaultInjectionError> {
     // Bind without listening, so that no other process can accept on the port.
     let port = TcpSocket::new_v4().and_then(|port| {
         port.bind((Ipv4Addr::LOCALHOST, 0).into())?;
         Ok((port.local_addr()?, port))
     });
-    let Ok((reach, _port)) = port else { return Ok(()) };
+    let Ok((address, _port)) = port else { return Ok(()) };
     let target =
-        Target { address: reach.ip().to_string(), port: reach.port(), ..Target::clone(&call.target) };
-    let call = CheckCall { target: Arc::new(target), reach, ..call };
-    let (began, illness) = (Instant::now(), Illness::Refuses);
-    for round in 0..ROUNDS {
-        if round > 0 && began.elapsed() > PATIENCE {
+        Target { address: address.ip().to_string(), port: address.port(), ..Target::clone(&call.target) };
+    let call = CheckCall { target: Arc::new(target), address, ..call };
+    let (started, fault) = (Instant::now(), TargetFault::Refuses);
+    for round in 0..MAX_ROUNDS {
+        if round > 0 && started.elapsed() > TIME_BUDGET {
             break;
         }
         tokio::task::yield_now().await;
-        let dials = || ask(plugin, &call, Opening::None, None, None, false);
-        let mut result = dials().await.result;
-        if is_broken(&result).is_some() {
+        let probe = || invoke(plugin, &call, ProbeReplay::Disabled, None, None, false);
+        let mut result = probe().await.result;
+        if crash_reason(&result).is_some() {
             // Retry in case the machine was busy.
-            result = dials().await.result;
+            result = probe().await.result;
         }
-        if let Some(why) = is_broken(&result) {
-            return Err(Fooled::Breaks { illness, why });
+        if let Some(reason) = crash_reason(&result) {
+            return Err(FaultInjectionError::Crashed { fault, reason });
         }
         if matches!(result, Ok(Verdict { outcome: Outcome::Passed | Outcome::Warning, .. })) {
-            return Err(Fooled::Passes(illness));
+            return Err(FaultInjectionError::FalsePass(fault));
         }
     }
     Ok(())
 }
 
 /// Runs one probe against `steps` in a reused instance. Also returns whether the guest read a response.
-async fn look(
-    plugin: &Plugin<CheckWorld>,
+async fn probe_with_steps(
+    plugin: &LoadedPlugin<CheckWorld>,
     call: &CheckCall,
-    steps: Vec<Step>,
+    steps: Vec<TraceStep>,
     round: u32,
-) -> (Result<Verdict, Failure>, bool) {
-    let tape = Tape::improvise(steps, false, round.into());
-    let Report { result, .. } = taped(plugin, call.clone(), tape.clone(), true).await;
-    (result, tape.has_listened())
+) -> (Result<Verdict, CallFailure>, bool) {
+    let tape = TraceTape::lenient(steps, false, round.into());
+    let CallReport { result, .. } = call_with_tape(plugin, call.clone(), tape.clone(), true).await;
+    (result, tape.has_read())
 }
 
 /// Returns the error if the guest trapped or exceeded its time limits. A fault that it reports itself is not
 /// a crash.
-fn is_broken(result: &Result<Verdict, Failure>) -> Option<String> {
-    let Err(Failure::Plugin(error)) = result else { return None };
-    let broke =
+fn crash_reason(result: &Result<Verdict, CallFailure>) -> Option<String> {
+    let Err(CallFailure::Plugin(error)) = result else { return None };
+    let crashed =
         matches!(error, PluginError::Trap { .. } | PluginError::Deadline { .. } | PluginError::Cpu { .. });
-    broke.then(|| error.to_string())
+    crashed.then(|| error.to_string())
 }

@@ -1,6 +1,6 @@
 use super::*;
 use ipnet::IpNet;
-use muster_core::network::{SPECIAL, special};
+use muster_core::network::{RESTRICTED_NETWORKS, restricted_network};
 use proptest::prelude::*;
 use serde::Deserialize;
 use std::net::Ipv4Addr;
@@ -10,8 +10,8 @@ fn rules(texts: &[&str]) -> Vec<HostRule> {
 }
 
 /// Returns a policy with the same rules in the manifest and the settings.
-fn both(texts: &[&str]) -> Beyond {
-    Beyond { requested: rules(texts), granted: rules(texts).into() }
+fn policy(texts: &[&str]) -> EgressPolicy {
+    EgressPolicy { requested: rules(texts), granted: rules(texts).into() }
 }
 
 fn ip(text: &str) -> IpAddr {
@@ -19,28 +19,36 @@ fn ip(text: &str) -> IpAddr {
 }
 
 fn reaches(rule: &str, address: &str) -> bool {
-    both(&[rule]).allows(None, ip(address), 443).is_ok()
+    policy(&[rule]).allows(None, ip(address), 443).is_ok()
 }
 
 #[test]
-fn both_sides_have_to_allow_it_and_nothing_is_nothing() {
-    let beyond = |requested: &[&str], granted: &[&str]| {
-        let beyond = Beyond { requested: rules(requested), granted: rules(granted).into() };
-        beyond.allows(Some("auth.example"), ip("10.1.2.3"), 443)
+fn manifest_and_operator_must_both_allow_a_host() {
+    let egress = |requested: &[&str], granted: &[&str]| {
+        let egress = EgressPolicy { requested: rules(requested), granted: rules(granted).into() };
+        egress.allows(Some("auth.example"), ip("10.1.2.3"), 443)
     };
-    assert_eq!(beyond(&[], &[]), Err(Lacking::Request));
-    assert_eq!(beyond(&[], &["10.0.0.0/8:443"]), Err(Lacking::Request));
-    assert_eq!(beyond(&["10.0.0.0/8:443"], &[]), Err(Lacking::Grant));
-    assert_eq!(beyond(&["10.0.0.0/8:443"], &["10.2.0.0/16:443"]), Err(Lacking::Grant));
-    assert_eq!(beyond(&["10.0.0.0/8:443"], &["10.1.0.0/16:*"]), Ok(()));
-    assert_eq!(beyond(&["auth.example:443"], &["10.0.0.0/8:443"]), Ok(()), "by name on one side and by address on the other");
-    assert_eq!(beyond(&["auth.example:80"], &["auth.example:443"]), Err(Lacking::Request), "another port");
-    assert_eq!(beyond(&["other.example:443"], &["auth.example:443"]), Err(Lacking::Request));
-    assert_eq!(beyond(&["AUTH.example.:443"], &["auth.example:1-1000"]), Ok(()));
+    assert_eq!(egress(&[], &[]), Err(MissingRule::Manifest));
+    assert_eq!(egress(&[], &["10.0.0.0/8:443"]), Err(MissingRule::Manifest));
+    assert_eq!(egress(&["10.0.0.0/8:443"], &[]), Err(MissingRule::Operator));
+    assert_eq!(egress(&["10.0.0.0/8:443"], &["10.2.0.0/16:443"]), Err(MissingRule::Operator));
+    assert_eq!(egress(&["10.0.0.0/8:443"], &["10.1.0.0/16:*"]), Ok(()));
+    assert_eq!(
+        egress(&["auth.example:443"], &["10.0.0.0/8:443"]),
+        Ok(()),
+        "by name on one side and by address on the other"
+    );
+    assert_eq!(
+        egress(&["auth.example:80"], &["auth.example:443"]),
+        Err(MissingRule::Manifest),
+        "another port"
+    );
+    assert_eq!(egress(&["other.example:443"], &["auth.example:443"]), Err(MissingRule::Manifest));
+    assert_eq!(egress(&["AUTH.example.:443"], &["auth.example:1-1000"]), Ok(()));
 }
 
 #[test]
-fn special_places_have_to_be_named_exactly() {
+fn special_addresses_require_an_exact_rule() {
     for (special, exact, wider) in [
         ("127.0.0.1", "127.0.0.1:443", "126.0.0.0/7:443"),
         ("127.9.9.9", "127.0.0.0/8:443", "0.0.0.0/0:443"),
@@ -56,14 +64,14 @@ fn special_places_have_to_be_named_exactly() {
         assert!(reaches(exact, special), "{exact} names {special}");
         assert!(!reaches(wider, special), "{wider} is too wide for {special}");
         let named =
-            Beyond { requested: rules(&["x.example:443"]), granted: rules(&["x.example:443"]).into() };
+            EgressPolicy { requested: rules(&["x.example:443"]), granted: rules(&["x.example:443"]).into() };
         assert!(named.allows(Some("x.example"), ip(special), 443).is_err(), "a name that leads to {special}");
     }
 }
 
 #[test]
-fn a_special_place_in_other_clothes_is_the_same_place() {
-    for (clothes, exact) in [
+fn special_addresses_embedded_in_ipv6_require_an_exact_rule() {
+    for (encoded, exact) in [
         ("::ffff:127.0.0.1", "127.0.0.1:443"),
         ("::ffff:169.254.169.254", "169.254.169.254:443"),
         ("64:ff9b::7f00:1", "[64:ff9b::7f00:1]:443"),
@@ -72,17 +80,17 @@ fn a_special_place_in_other_clothes_is_the_same_place() {
         ("::7f00:1", "[::7f00:1]:443"),
     ] {
         for wider in ["[::/0]:443", "0.0.0.0/0:443", "[64:ff9b::/96]:443", "[2002::/16]:443", "[::/96]:443"] {
-            assert!(!reaches(wider, clothes), "{wider} is too wide for {clothes}");
+            assert!(!reaches(wider, encoded), "{wider} is too wide for {encoded}");
         }
-        assert!(reaches(exact, clothes), "{exact} names {clothes}");
+        assert!(reaches(exact, encoded), "{exact} names {encoded}");
     }
     assert!(reaches("[64:ff9b::/96]:443", "64:ff9b::a00:1"), "10.0.0.1 is not a special address");
 }
 
 #[test]
-fn the_line_names_what_is_missing_and_keeps_what_is_there() {
-    let beyond = both(&["10.1.2.3:80"]);
-    let line = |name, address| beyond.line(Lacking::Request, name, ip(address), 443);
+fn hint_adds_the_missing_rule_to_existing_ones() {
+    let egress = policy(&["10.1.2.3:80"]);
+    let line = |name, address| egress.hint_line(MissingRule::Manifest, name, ip(address), 443);
     assert_eq!(line(None, "10.2.0.1"), r#"hosts = ["10.1.2.3:80", "10.2.0.1:443"]"#);
     assert_eq!(line(Some("Auth.example."), "10.2.0.1"), r#"hosts = ["10.1.2.3:80", "auth.example:443"]"#);
     assert_eq!(line(Some("localhost"), "127.0.0.1"), r#"hosts = ["10.1.2.3:80", "127.0.0.1:443"]"#);
@@ -90,7 +98,7 @@ fn the_line_names_what_is_missing_and_keeps_what_is_there() {
 }
 
 fn address() -> impl Strategy<Value = IpAddr> {
-    let special = prop::sample::select(SPECIAL.to_vec()).prop_map(|net| net.addr());
+    let special = prop::sample::select(RESTRICTED_NETWORKS.to_vec()).prop_map(|net| net.addr());
     let v4 = any::<u32>().prop_map(|bits| IpAddr::V4(bits.into()));
     let mapped = any::<u32>().prop_map(|bits| IpAddr::V6(Ipv4Addr::from(bits).to_ipv6_mapped()));
     prop_oneof![special, v4, mapped, any::<u128>().prop_map(|bits| IpAddr::V6(bits.into()))]
@@ -98,8 +106,8 @@ fn address() -> impl Strategy<Value = IpAddr> {
 
 fn network_around(address: IpAddr, length: u8) -> (IpNet, HostRule) {
     let address = address.to_canonical();
-    let most = if address.is_ipv4() { 32 } else { 128 };
-    let net = IpNet::new(address, length.min(most)).unwrap().trunc();
+    let max = if address.is_ipv4() { 32 } else { 128 };
+    let net = IpNet::new(address, length.min(max)).unwrap().trunc();
     let text = if address.is_ipv4() { format!("{net}:*") } else { format!("[{net}]:*") };
     (net, text.parse().unwrap())
 }
@@ -108,23 +116,23 @@ proptest! {
     #[test]
     fn hint_allows_the_denied_address(at in address(), port in 1_u16.., name: bool) {
         let name = name.then_some("x.example");
-        let mut beyond = Beyond::default();
-        while let Err(lacking) = beyond.allows(name, at, port) {
-            let line = beyond.line(lacking, name, at, port);
-            let list: Line = toml::from_str(&line).unwrap();
-            match lacking {
-                Lacking::Request => beyond.requested = list.hosts,
-                Lacking::Grant => beyond.granted = list.hosts.into(),
+        let mut egress = EgressPolicy::default();
+        while let Err(missing) = egress.allows(name, at, port) {
+            let line = egress.hint_line(missing, name, at, port);
+            let list: HostsLine = toml::from_str(&line).unwrap();
+            match missing {
+                MissingRule::Manifest => egress.requested = list.hosts,
+                MissingRule::Operator => egress.granted = list.hosts.into(),
             }
         }
-        prop_assert_eq!((beyond.requested.len(), beyond.granted.now().len()), (1, 1));
+        prop_assert_eq!((egress.requested.len(), egress.granted.current().len()), (1, 1));
     }
 
     #[test]
     fn rule_wider_than_a_special_range_never_allows_it(at in address(), length in 0_u8..=128) {
         let (net, rule) = network_around(at, length);
-        let allowed = Beyond { requested: vec![rule.clone()], granted: vec![rule.clone()].into() }.allows(None, at, 1).is_ok();
-        let expected = special(at.to_canonical()).is_none_or(|special| special.contains(&net));
+        let allowed = EgressPolicy { requested: vec![rule.clone()], granted: vec![rule.clone()].into() }.allows(None, at, 1).is_ok();
+        let expected = restricted_network(at.to_canonical()).is_none_or(|special| special.contains(&net));
         prop_assert_eq!(allowed, expected);
         prop_assert_eq!(rule.to_string().parse::<HostRule>().unwrap(), rule);
     }
@@ -132,9 +140,9 @@ proptest! {
     #[test]
     fn rule_on_only_one_side_allows_nothing(at in address(), port in 1_u16.., length in 0_u8..=128) {
         let one = vec![network_around(at, length).1];
-        let denied = Beyond { requested: one.clone(), granted: Vec::new().into() }.allows(None, at, port);
+        let denied = EgressPolicy { requested: one.clone(), granted: Vec::new().into() }.allows(None, at, port);
         prop_assert!(denied.is_err());
-        let denied = Beyond { requested: Vec::new(), granted: one.into() }.allows(None, at, port);
+        let denied = EgressPolicy { requested: Vec::new(), granted: one.into() }.allows(None, at, port);
         prop_assert!(denied.is_err());
     }
 
@@ -147,6 +155,6 @@ proptest! {
 }
 
 #[derive(Deserialize)]
-struct Line {
+struct HostsLine {
     hosts: Vec<HostRule>,
 }

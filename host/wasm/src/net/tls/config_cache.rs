@@ -1,8 +1,8 @@
 //! Cache of TLS client configurations, keyed by certificate and key content. Frequent probes avoid parsing
 //! them again, and a changed secret takes effect on the next probe.
 
-use super::{Wishes, held, pem, verifier};
-use muster_core::plugin::{SettingProblem, Settings};
+use super::{GuestTlsOptions, pem, setting_value, verifier};
+use muster_core::plugin::{SettingError, Settings};
 use rustls::{ClientConfig, Error, crypto::ring};
 use std::{
     borrow::Cow,
@@ -13,29 +13,29 @@ use std::{
 use tokio::time::Instant;
 
 /// Maximum number of cached configurations. The oldest is evicted first.
-const MOST: usize = 256;
+const MAX_CONFIGS: usize = 256;
 /// Lifetime of a configuration. It stores sessions, and a resumed session presents no certificate, so this
 /// limits how long an expired or replaced certificate goes unnoticed.
-const OLD: Duration = Duration::from_secs(60);
+const CONFIG_TTL: Duration = Duration::from_secs(60);
 /// Maximum number of ALPN protocols, and maximum length of a name in bytes.
-const PROTOCOLS: usize = 16;
-const PROTOCOL: usize = 255;
+const MAX_PROTOCOLS: usize = 16;
+const MAX_PROTOCOL_LEN: usize = 255;
 
 /// The process-wide cache.
-pub(super) static CONFIGS: Configs = Configs(Mutex::new(VecDeque::new()));
+pub(super) static CONFIGS: TlsConfigCache = TlsConfigCache(Mutex::new(VecDeque::new()));
 
 /// Entries ordered from oldest to newest.
-pub(super) struct Configs(Mutex<VecDeque<Made>>);
+pub(super) struct TlsConfigCache(Mutex<VecDeque<CachedTlsConfig>>);
 
-struct Made {
-    recipe: Recipe<'static>,
+struct CachedTlsConfig {
+    key: TlsConfigKey<'static>,
     config: Arc<ClientConfig>,
-    at: Instant,
+    created: Instant,
 }
 
 /// All inputs that affect a configuration.
 #[derive(Clone, PartialEq, Eq)]
-struct Recipe<'a> {
+struct TlsConfigKey<'a> {
     any_name: bool,
     any_certificate: bool,
     authorities: Cow<'a, str>,
@@ -44,22 +44,22 @@ struct Recipe<'a> {
     protocols: Cow<'a, [String]>,
 }
 
-impl<'a> Recipe<'a> {
-    fn new(wishes: &'a Wishes, settings: &'a Settings) -> Self {
-        let text = |key: Option<&String>| Cow::Borrowed(key.map_or("", |key| held(settings, key)));
-        let identity = wishes.identity.as_ref();
+impl<'a> TlsConfigKey<'a> {
+    fn new(options: &'a GuestTlsOptions, settings: &'a Settings) -> Self {
+        let text = |key: Option<&String>| Cow::Borrowed(key.map_or("", |key| setting_value(settings, key)));
+        let identity = options.identity.as_ref();
         Self {
-            any_name: wishes.any_name,
-            any_certificate: wishes.any_certificate,
-            authorities: text(wishes.authorities.as_ref()),
+            any_name: options.any_name,
+            any_certificate: options.any_certificate,
+            authorities: text(options.authorities.as_ref()),
             certificate: text(identity.map(|(certificate, _)| certificate)),
             key: text(identity.map(|(_, key)| key)),
-            protocols: Cow::Borrowed(&wishes.protocols),
+            protocols: Cow::Borrowed(&options.protocols),
         }
     }
 
-    fn owned(self) -> Recipe<'static> {
-        Recipe {
+    fn into_owned(self) -> TlsConfigKey<'static> {
+        TlsConfigKey {
             authorities: self.authorities.into_owned().into(),
             certificate: self.certificate.into_owned().into(),
             key: self.key.into_owned().into(),
@@ -70,85 +70,86 @@ impl<'a> Recipe<'a> {
     }
 }
 
-impl Configs {
+impl TlsConfigCache {
     /// Returns the cached configuration, building it if needed.
     ///
     /// # Errors
     /// Returns the setting whose value is invalid.
     pub(super) fn get(
         &self,
-        wishes: &Wishes,
+        options: &GuestTlsOptions,
         settings: &Settings,
-    ) -> Result<Arc<ClientConfig>, SettingProblem> {
-        self.get_at(Instant::now(), wishes, settings)
+    ) -> Result<Arc<ClientConfig>, SettingError> {
+        self.get_at(Instant::now(), options, settings)
     }
 
     fn get_at(
         &self,
         now: Instant,
-        wishes: &Wishes,
+        options: &GuestTlsOptions,
         settings: &Settings,
-    ) -> Result<Arc<ClientConfig>, SettingProblem> {
-        let recipe = Recipe::new(wishes, settings);
-        let is_old = |made: &Made| now.saturating_duration_since(made.at) >= OLD;
-        if let Some(made) = self.all().iter().rfind(|made| made.recipe == recipe)
-            && !is_old(made)
+    ) -> Result<Arc<ClientConfig>, SettingError> {
+        let cache_key = TlsConfigKey::new(options, settings);
+        let is_expired = |entry: &CachedTlsConfig| now.saturating_duration_since(entry.created) >= CONFIG_TTL;
+        if let Some(entry) = self.entries().iter().rfind(|entry| entry.key == cache_key)
+            && !is_expired(entry)
         {
-            return Ok(Arc::clone(&made.config));
+            return Ok(Arc::clone(&entry.config));
         }
-        let config = Arc::new(config(&recipe, wishes)?);
-        let made = Made { recipe: recipe.owned(), config: Arc::clone(&config), at: now };
-        let mut all = self.all();
-        all.retain(|made| !is_old(made));
-        if all.len() >= MOST {
+        let config = Arc::new(config(&cache_key, options)?);
+        let entry =
+            CachedTlsConfig { key: cache_key.into_owned(), config: Arc::clone(&config), created: now };
+        let mut all = self.entries();
+        all.retain(|entry| !is_expired(entry));
+        if all.len() >= MAX_CONFIGS {
             all.pop_front();
         }
-        all.push_back(made);
+        all.push_back(entry);
         Ok(config)
     }
 
-    fn all(&self) -> MutexGuard<'_, VecDeque<Made>> {
+    fn entries(&self) -> MutexGuard<'_, VecDeque<CachedTlsConfig>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn config(recipe: &Recipe<'_>, wishes: &Wishes) -> Result<ClientConfig, SettingProblem> {
-    let problem = |key: &str, message: String| SettingProblem { key: key.to_owned(), message };
-    let of_trust = |message| problem(wishes.authorities.as_deref().unwrap_or_default(), message);
-    let verifier = if recipe.any_certificate {
+fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<ClientConfig, SettingError> {
+    let problem = |key: &str, message: String| SettingError { key: key.to_owned(), message };
+    let ca_problem = |message| problem(options.authorities.as_deref().unwrap_or_default(), message);
+    let verifier = if cache_key.any_certificate {
         verifier::any()
-    } else if recipe.authorities.is_empty() {
-        verifier::public(recipe.any_name).map_err(of_trust)?
+    } else if cache_key.authorities.is_empty() {
+        verifier::public(cache_key.any_name).map_err(ca_problem)?
     } else {
-        let named = pem::certificates(&recipe.authorities).map_err(of_trust)?;
-        verifier::private(named, recipe.any_name).map_err(of_trust)?
+        let trusted = pem::certificates(&cache_key.authorities).map_err(ca_problem)?;
+        verifier::private(trusted, cache_key.any_name).map_err(ca_problem)?
     };
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .map_err(|error| of_trust(error.to_string()))?
+        .map_err(|error| ca_problem(error.to_string()))?
         .dangerous()
         .with_custom_certificate_verifier(verifier);
-    let mut config = match &wishes.identity {
-        Some((certificate, key)) if !recipe.certificate.is_empty() => {
-            let chain = pem::certificates(&recipe.certificate).map_err(|why| problem(certificate, why))?;
+    let mut config = match &options.identity {
+        Some((certificate, key)) if !cache_key.certificate.is_empty() => {
+            let chain =
+                pem::certificates(&cache_key.certificate).map_err(|reason| problem(certificate, reason))?;
             // The certificate and key may be in the same file.
-            let text = if recipe.key.is_empty() { &recipe.certificate } else { &recipe.key };
-            let private = pem::key(text).map_err(|why| problem(key, why))?;
+            let text = if cache_key.key.is_empty() { &cache_key.certificate } else { &cache_key.key };
+            let private = pem::key(text).map_err(|reason| problem(key, reason))?;
             builder.with_client_auth_cert(chain, private).map_err(|error| match error {
                 Error::InconsistentKeys(_) => {
                     problem(key, format!("does not match the certificate in the setting {certificate:?}"))
                 }
-                Error::InvalidCertificate(_) => problem(certificate, "contains a certificate that cannot be parsed".into()),
-                _ => problem(
-                    key,
-                    "has an unsupported key type; use RSA, P-256, P-384 or Ed25519".into(),
-                ),
+                Error::InvalidCertificate(_) => {
+                    problem(certificate, "contains a certificate that cannot be parsed".into())
+                }
+                _ => problem(key, "has an unsupported key type; use RSA, P-256, P-384 or Ed25519".into()),
             })?
         }
         _ => builder.with_no_client_auth(),
     };
-    let sendable = |name: &&String| (1..=PROTOCOL).contains(&name.len());
-    let protocols = recipe.protocols.iter().filter(sendable).take(PROTOCOLS);
+    let sendable = |name: &&String| (1..=MAX_PROTOCOL_LEN).contains(&name.len());
+    let protocols = cache_key.protocols.iter().filter(sendable).take(MAX_PROTOCOLS);
     config.alpn_protocols = protocols.map(|name| name.as_bytes().to_vec()).collect();
     Ok(config)
 }
@@ -158,35 +159,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_the_same_is_made_once_and_no_more_than_so_many_are_kept() {
-        let configs = Configs(Mutex::default());
-        let of = |name: &str| {
-            let wishes = Wishes { protocols: vec![name.to_owned()], ..Wishes::default() };
-            configs.get(&wishes, &Settings::new()).unwrap()
+    fn configs_are_cached_up_to_a_limit() {
+        let configs = TlsConfigCache(Mutex::default());
+        let config_for = |name: &str| {
+            let options = GuestTlsOptions { protocols: vec![name.to_owned()], ..GuestTlsOptions::default() };
+            configs.get(&options, &Settings::new()).unwrap()
         };
-        let first = of("h2");
-        assert!(Arc::ptr_eq(&first, &of("h2")) && !Arc::ptr_eq(&first, &of("http/1.1")));
-        for n in 0..MOST {
-            of(&n.to_string());
+        let first = config_for("h2");
+        assert!(Arc::ptr_eq(&first, &config_for("h2")) && !Arc::ptr_eq(&first, &config_for("http/1.1")));
+        for n in 0..MAX_CONFIGS {
+            config_for(&n.to_string());
         }
-        assert!(!Arc::ptr_eq(&first, &of("h2")));
-        assert_eq!(configs.all().len(), MOST);
+        assert!(!Arc::ptr_eq(&first, &config_for("h2")));
+        assert_eq!(configs.entries().len(), MAX_CONFIGS);
     }
 
     #[test]
-    fn sessions_are_forgotten_after_a_while() {
-        let (configs, began) = (Configs(Mutex::default()), Instant::now());
-        let get = |after| configs.get_at(began + after, &Wishes::default(), &Settings::new()).unwrap();
+    fn configs_expire_after_their_ttl() {
+        let (configs, started) = (TlsConfigCache(Mutex::default()), Instant::now());
+        let get =
+            |after| configs.get_at(started + after, &GuestTlsOptions::default(), &Settings::new()).unwrap();
         let first = get(Duration::ZERO);
-        assert!(Arc::ptr_eq(&first, &get(OLD / 2)));
-        assert!(!Arc::ptr_eq(&first, &get(OLD)));
-        assert_eq!(configs.all().len(), 1);
+        assert!(Arc::ptr_eq(&first, &get(CONFIG_TTL / 2)));
+        assert!(!Arc::ptr_eq(&first, &get(CONFIG_TTL)));
+        assert_eq!(configs.entries().len(), 1);
     }
 
     #[test]
-    fn names_that_cannot_be_sent_are_left_out() {
+    fn invalid_alpn_names_are_skipped() {
         let protocols = [String::new(), "x".repeat(256), "h2".to_owned()].to_vec();
-        let wishes = Wishes { protocols, ..Wishes::default() };
-        assert_eq!(CONFIGS.get(&wishes, &Settings::new()).unwrap().alpn_protocols, [b"h2"]);
+        let options = GuestTlsOptions { protocols, ..GuestTlsOptions::default() };
+        assert_eq!(CONFIGS.get(&options, &Settings::new()).unwrap().alpn_protocols, [b"h2"]);
     }
 }

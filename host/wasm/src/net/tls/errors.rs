@@ -1,26 +1,28 @@
 //! Explains TLS failures in terms that an operator can act on.
 
-use super::Plan;
+use super::TlsHandshake;
 use rustls::{AlertDescription as Alert, CertificateError, Error};
 use std::{fmt::Write as _, io};
 
 /// Maximum number of certificate names listed in a message.
-const NAMES: usize = 3;
+const MAX_LISTED_NAMES: usize = 3;
 
 /// Returns the rustls error, or `None` if the transport failed.
 pub(super) fn cause(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
-impl Plan {
+impl TlsHandshake {
     /// Explains an error during or after the handshake.
     pub(crate) fn explain(&self, error: &io::Error) -> String {
         match cause(error) {
-            Some(Error::InvalidCertificate(why)) => self.of_certificate(why),
-            Some(Error::AlertReceived(alert)) => self.of_alert(*alert),
-            Some(Error::NoApplicationProtocol) => self.no_protocol(),
+            Some(Error::InvalidCertificate(reason)) => self.explain_certificate(reason),
+            Some(Error::AlertReceived(alert)) => self.explain_alert(*alert),
+            Some(Error::NoApplicationProtocol) => self.explain_alpn_mismatch(),
             Some(Error::InvalidMessage(_)) => "the server does not use TLS on this port".to_owned(),
-            Some(Error::PeerIncompatible(why)) => format!("the server has no TLS parameters in common with this node: {why:?}"),
+            Some(Error::PeerIncompatible(reason)) => {
+                format!("the server has no TLS parameters in common with this node: {reason:?}")
+            }
             Some(other) => other.to_string(),
             None if error.kind() == io::ErrorKind::UnexpectedEof => {
                 "the server closed the connection during the handshake".to_owned()
@@ -34,13 +36,13 @@ impl Plan {
     pub(crate) fn explain_read(&mut self, read: &io::Result<usize>) -> Option<String> {
         match read {
             Ok(1..) => {
-                self.has_heard = true;
+                self.has_received = true;
                 None
             }
             Err(error) if cause(error).is_some() => Some(self.explain(error)),
-            Ok(0) | Err(_) if self.has_heard || self.shows => None,
+            Ok(0) | Err(_) if self.has_received || self.has_client_cert => None,
             Ok(0) | Err(_) => {
-                let (setting, _) = self.wishes.identity.as_ref()?;
+                let (setting, _) = self.options.identity.as_ref()?;
                 Some(format!(
                     "the server closed the connection after the handshake; it may require a client \
                      certificate, and the setting {setting:?} has none"
@@ -49,35 +51,36 @@ impl Plan {
         }
     }
 
-    fn of_certificate(&self, why: &CertificateError) -> String {
-        match why {
-            CertificateError::UnknownIssuer => self.of_issuer(""),
+    fn explain_certificate(&self, reason: &CertificateError) -> String {
+        match reason {
+            CertificateError::UnknownIssuer => self.explain_issuer(""),
             CertificateError::BadSignature => {
-                self.of_issuer("; a CA has the issuer's name but a different key")
+                self.explain_issuer("; a CA has the issuer's name but a different key")
             }
             CertificateError::ExpiredContext { time, not_after } => {
                 format!(
                     "the certificate expired {} ago",
-                    long(time.as_secs().saturating_sub(not_after.as_secs()))
+                    format_duration(time.as_secs().saturating_sub(not_after.as_secs()))
                 )
             }
             CertificateError::NotValidYetContext { time, not_before } => format!(
                 "the certificate is not valid for another {}; check this node's clock",
-                long(not_before.as_secs().saturating_sub(time.as_secs()))
+                format_duration(not_before.as_secs().saturating_sub(time.as_secs()))
             ),
             CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
                 "the certificate has no names (subjectAltName)".to_owned()
             }
             CertificateError::NotValidForNameContext { presented, .. } => {
                 // `DnsName("a.example")`, `IpAddress(10.0.0.1)`
-                let bare = |name: &String| {
+                let plain_name = |name: &String| {
                     let inside = name.split_once('(').map_or(name.as_str(), |(_, inside)| inside);
                     inside.trim_matches([')', '"']).to_owned()
                 };
-                let mut names = presented.iter().take(NAMES).map(bare).collect::<Vec<_>>().join(", ");
-                if presented.len() > NAMES {
+                let mut names =
+                    presented.iter().take(MAX_LISTED_NAMES).map(plain_name).collect::<Vec<_>>().join(", ");
+                if presented.len() > MAX_LISTED_NAMES {
                     // Writing to a `String` cannot fail.
-                    let _ = write!(names, " and {} more", presented.len() - NAMES);
+                    let _ = write!(names, " and {} more", presented.len() - MAX_LISTED_NAMES);
                 }
                 format!("the certificate is not for {:?}, but for {names}", self.name)
             }
@@ -89,33 +92,35 @@ impl Plan {
         }
     }
 
-    fn of_issuer(&self, more: &str) -> String {
-        match &self.wishes.authorities {
-            Some(setting) if self.trusts => {
-                format!("the certificate was not issued by a CA in the setting {setting:?}{more}")
+    fn explain_issuer(&self, suffix: &str) -> String {
+        match &self.options.authorities {
+            Some(setting) if self.has_custom_ca => {
+                format!("the certificate was not issued by a CA in the setting {setting:?}{suffix}")
             }
             Some(setting) => format!(
-                "the certificate was not issued by a public CA{more}; add a private CA to the setting {setting:?}"
+                "the certificate was not issued by a public CA{suffix}; add a private CA to the setting {setting:?}"
             ),
-            None => format!("the certificate was not issued by a public CA{more}"),
+            None => format!("the certificate was not issued by a public CA{suffix}"),
         }
     }
 
-    fn of_alert(&self, alert: Alert) -> String {
-        let identity = self.wishes.identity.as_ref().map(|(certificate, _)| certificate);
+    fn explain_alert(&self, alert: Alert) -> String {
+        let identity = self.options.identity.as_ref().map(|(certificate, _)| certificate);
         match alert {
-            Alert::NoApplicationProtocol => self.no_protocol(),
+            Alert::NoApplicationProtocol => self.explain_alpn_mismatch(),
             Alert::UnrecognisedName => format!("the server does not recognise the name {:?}", self.name),
             Alert::ProtocolVersion => "the server supports neither TLS 1.2 nor 1.3".to_owned(),
-            Alert::CertificateRequired | Alert::HandshakeFailure | Alert::BadCertificate if !self.shows => {
-                let says = if alert == Alert::CertificateRequired { "requires" } else { "may require" };
+            Alert::CertificateRequired | Alert::HandshakeFailure | Alert::BadCertificate
+                if !self.has_client_cert =>
+            {
+                let verb = if alert == Alert::CertificateRequired { "requires" } else { "may require" };
                 match identity {
                     Some(setting) => {
                         format!(
-                            "the server {says} a client certificate, and the setting {setting:?} has none"
+                            "the server {verb} a client certificate, and the setting {setting:?} has none"
                         )
                     }
-                    None => format!("the server {says} a client certificate"),
+                    None => format!("the server {verb} a client certificate"),
                 }
             }
             Alert::BadCertificate
@@ -126,7 +131,7 @@ impl Plan {
             | Alert::UnknownCA
             | Alert::AccessDenied
             | Alert::DecryptError
-                if self.shows =>
+                if self.has_client_cert =>
             {
                 let setting = identity.map(String::as_str).unwrap_or_default();
                 format!("the server rejected the client certificate in the setting {setting:?}: {alert:?}")
@@ -135,13 +140,13 @@ impl Plan {
         }
     }
 
-    fn no_protocol(&self) -> String {
-        format!("the server supports none of these protocols: {}", self.wishes.protocols.join(", "))
+    fn explain_alpn_mismatch(&self) -> String {
+        format!("the server supports none of these protocols: {}", self.options.protocols.join(", "))
     }
 }
 
 /// Formats a duration for display.
-fn long(secs: u64) -> String {
+fn format_duration(secs: u64) -> String {
     match secs {
         0..7_200 => format!("{} min", secs / 60),
         7_200..172_800 => format!("{} h", secs / 3_600),

@@ -4,14 +4,14 @@
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
 /// Maximum input size. The bundle of all public CAs is smaller.
-const MOST: usize = 512 << 10;
+const MAX_PEM_BYTES: usize = 512 << 10;
 
 /// Parses all certificates in `text`; there must be at least one.
 ///
 /// # Errors
 /// Returns a message to print after the setting's name.
 pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let text = tidy(text)?;
+    let text = normalize(text)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     match found {
         Ok(found) if found.is_empty() => {
@@ -27,7 +27,7 @@ pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, S
 /// # Errors
 /// See [`certificates`].
 pub(super) fn key(text: &str) -> Result<PrivateKeyDer<'static>, String> {
-    let text = tidy(text)?;
+    let text = normalize(text)?;
     if text.contains("ENCRYPTED") {
         return Err("contains a key with a passphrase: decrypt it with `openssl pkey -in FILE`".to_owned());
     }
@@ -37,9 +37,9 @@ pub(super) fn key(text: &str) -> Result<PrivateKeyDer<'static>, String> {
         .map_err(|_| "contains a truncated or corrupt key".to_owned())
 }
 
-fn tidy(text: &str) -> Result<String, String> {
-    if text.len() > MOST {
-        return Err(format!("exceeds {} KiB", MOST >> 10));
+fn normalize(text: &str) -> Result<String, String> {
+    if text.len() > MAX_PEM_BYTES {
+        return Err(format!("exceeds {} KiB", MAX_PEM_BYTES >> 10));
     }
     Ok(text.replace("\\n", "\n").lines().flat_map(|line| [line.trim(), "\n"]).collect())
 }
@@ -53,11 +53,11 @@ mod tests {
     const RSA_KEY: &str = include_str!("../../../tests/plugins/tls/rsa-pkcs1.key");
 
     #[test]
-    fn whatever_stands_around_them_they_are_found() {
-        let in_a_variable = RSA.replace('\n', "\\n");
-        let of_windows = RSA.replace('\n', "\r\n");
+    fn pem_is_parsed_in_common_layouts() {
+        let escaped = RSA.replace('\n', "\\n");
+        let crlf = RSA.replace('\n', "\r\n");
         let indented = RSA.replace('\n', "\n  ");
-        for text in [RSA, &in_a_variable, &of_windows, &indented] {
+        for text in [RSA, &escaped, &crlf, &indented] {
             assert_eq!(certificates(text).unwrap(), certificates(RSA).unwrap());
         }
         assert_eq!(certificates(&[RSA, BOTH, RSA_KEY].concat()).unwrap().len(), 2);
@@ -70,16 +70,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_without_showing_it() {
-        let cut = &RSA_KEY[..RSA_KEY.len() / 2];
+    fn errors_do_not_reveal_the_input() {
+        let truncated = &RSA_KEY[..RSA_KEY.len() / 2];
         let broken = RSA_KEY.replace("-----BEGIN RSA", "-----BEGIN RSA PRIVATE KEY Marked-Secret-");
-        for text in [cut, &broken, RSA, "", "Marked-Secret"] {
-            let why = key(text).unwrap_err();
-            assert!(!why.contains("Marked") && why.starts_with("contains "), "{why}");
+        for text in [truncated, &broken, RSA, "", "Marked-Secret"] {
+            let reason = key(text).unwrap_err();
+            assert!(!reason.contains("Marked") && reason.starts_with("contains "), "{reason}");
         }
         assert!(
             key(include_str!("../../../tests/plugins/tls/encrypted.key")).unwrap_err().contains("passphrase")
         );
-        assert!(certificates(&"x".repeat(MOST + 1)).unwrap_err().contains("512 KiB"));
+        assert!(certificates(&"x".repeat(MAX_PEM_BYTES + 1)).unwrap_err().contains("512 KiB"));
     }
 }

@@ -18,17 +18,17 @@ type Verifier = Arc<dyn ServerCertVerifier>;
 /// Trusts certificates issued by a public CA.
 pub(super) fn public(any_name: bool) -> Result<Verifier, String> {
     let roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
-    Known::verifier(roots, Vec::new(), any_name)
+    TrustedCertVerifier::verifier(roots, Vec::new(), any_name)
 }
 
 /// Trusts the certificates in `trusted` and those issued by them.
-pub(super) fn private(named: Vec<CertificateDer<'static>>, any_name: bool) -> Result<Verifier, String> {
+pub(super) fn private(trusted: Vec<CertificateDer<'static>>, any_name: bool) -> Result<Verifier, String> {
     let mut roots = RootCertStore::empty();
     // Bundles often contain unparsable certificates; ignore those.
-    if let (0, _) = roots.add_parsable_certificates(named.iter().cloned()) {
+    if let (0, _) = roots.add_parsable_certificates(trusted.iter().cloned()) {
         return Err("contains no certificate that can be parsed".to_owned());
     }
-    Known::verifier(roots, named, any_name)
+    TrustedCertVerifier::verifier(roots, trusted, any_name)
 }
 
 /// Trusts any certificate.
@@ -38,29 +38,29 @@ pub(super) fn any() -> Verifier {
 
 /// The webpki verifier, with two exceptions: directly trusted certificates, and optionally any name.
 #[derive(Debug)]
-struct Known {
+struct TrustedCertVerifier {
     webpki: Arc<WebPkiServerVerifier>,
     /// Also accepted as end-entity certificates. webpki rejects one marked as a CA, which is what
     /// `openssl req -x509` generates for a self-signed server.
-    named: Vec<CertificateDer<'static>>,
+    trusted: Vec<CertificateDer<'static>>,
     any_name: bool,
 }
 
-impl Known {
+impl TrustedCertVerifier {
     fn verifier(
         roots: RootCertStore,
-        named: Vec<CertificateDer<'static>>,
+        trusted: Vec<CertificateDer<'static>>,
         any_name: bool,
     ) -> Result<Verifier, String> {
         let provider = Arc::new(ring::default_provider());
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
         let webpki = webpki.build().map_err(|error| error.to_string())?;
-        Ok(Arc::new(Self { webpki, named, any_name }))
+        Ok(Arc::new(Self { webpki, trusted, any_name }))
     }
 }
 
 /// Returns whether only the issuer is at fault. webpki has already checked the validity period.
-fn is_of_issuer(error: &Error) -> bool {
+fn is_issuer_error(error: &Error) -> bool {
     match error {
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => true,
         Error::InvalidCertificate(CertificateError::Other(other)) => other.to_string() == "CaUsedAsEndEntity",
@@ -68,7 +68,7 @@ fn is_of_issuer(error: &Error) -> bool {
     }
 }
 
-impl ServerCertVerifier for Known {
+impl ServerCertVerifier for TrustedCertVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -77,21 +77,21 @@ impl ServerCertVerifier for Known {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let judged =
+        let result =
             self.webpki.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
-        let judged = match judged {
-            Err(error) if is_of_issuer(&error) && self.named.contains(end_entity) => {
+        let result = match result {
+            Err(error) if is_issuer_error(&error) && self.trusted.contains(end_entity) => {
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)
                     .map(|()| ServerCertVerified::assertion())
             }
-            judged => judged,
+            result => result,
         };
-        match judged {
+        match result {
             // The name is verified last.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if self.any_name => Ok(ServerCertVerified::assertion()),
-            judged => judged,
+            result => result,
         }
     }
 

@@ -1,51 +1,58 @@
 //! Converts the ways in which a call can fail into plugin errors.
 
-use super::report::Failure;
-use super::request::Trouble;
+use super::report::CallFailure;
+use super::request::GuestError;
 use crate::bindings::since_v0_1_4::types;
 use crate::error::FaultKind;
-use crate::policy::denial::Refusal;
-use crate::runtime::plugin::{OutOfCpu, Plugin};
-use crate::sandbox::world::World;
+use crate::policy::denial::AccessDenial;
+use crate::runtime::plugin::{LoadedPlugin, OutOfCpu};
+use crate::sandbox::world::PluginWorld;
 use crate::{PluginError, sanitize};
 use wasmtime::PoolConcurrencyLimitError;
 
-pub(super) fn overloaded<W: World>(plugin: &Plugin<W>, text: &str) -> PluginError {
+pub(super) fn overloaded<W: PluginWorld>(plugin: &LoadedPlugin<W>, text: &str) -> PluginError {
     PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned() }
 }
 
 /// Attributes a fault that follows a denied access to the missing grant. The operator must fix it; it does
 /// not count against the plugin.
-pub(super) fn for_want_of(refusal: &Refusal, failure: Failure) -> Failure {
+pub(super) fn attribute_to_denial(denial: &AccessDenial, failure: CallFailure) -> CallFailure {
     match failure {
-        Failure::Plugin(PluginError::Fault {
+        CallFailure::Plugin(PluginError::Fault {
             plugin,
             kind: FaultKind::Internal | FaultKind::Unsupported,
             message,
-        }) => Failure::Plugin(PluginError::Refused { plugin, message, grant: refusal.to_string() }),
+        }) => CallFailure::Plugin(PluginError::NotGranted { plugin, message, grant: denial.to_string() }),
         other => other,
     }
 }
 
 /// Returns the error for a target that responded too late for the guest to evaluate the response.
-pub(super) fn too_late<W: World>(plugin: &Plugin<W>) -> PluginError {
+pub(super) fn late_response_error<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> PluginError {
     overloaded(plugin, "too little time was left after the target responded")
 }
 
 /// Classifies a failure to instantiate the guest.
-pub(super) fn cannot_begin<W: World>(plugin: &Plugin<W>, error: wasmtime::Error) -> PluginError {
+pub(super) fn instantiation_error<W: PluginWorld>(
+    plugin: &LoadedPlugin<W>,
+    error: wasmtime::Error,
+) -> PluginError {
     if error.is::<PoolConcurrencyLimitError>() {
         return overloaded(plugin, "the instance pool is exhausted");
     }
     if error.is::<wasmtime::Trap>() || error.is::<OutOfCpu>() {
-        return broke(plugin, error, String::new());
+        return trap_error(plugin, error, String::new());
     }
     // A host-side problem, such as a failed memory mapping.
     overloaded(plugin, &sanitize::one_line(&format!("{error:#}"), 256))
 }
 
 /// Classifies a call aborted by the guest or by a host function.
-pub(super) fn broke<W: World>(plugin: &Plugin<W>, error: wasmtime::Error, said: String) -> PluginError {
+pub(super) fn trap_error<W: PluginWorld>(
+    plugin: &LoadedPlugin<W>,
+    error: wasmtime::Error,
+    stderr: String,
+) -> PluginError {
     let name = plugin.name.to_string();
     if error.is::<OutOfCpu>() {
         return PluginError::Cpu { plugin: name, limit: plugin.manifest.cpu() };
@@ -54,24 +61,24 @@ pub(super) fn broke<W: World>(plugin: &Plugin<W>, error: wasmtime::Error, said: 
     if cause.contains("fuel allocated for hostcalls") {
         return PluginError::OutputTooLarge { plugin: name, text: "more than 1 MiB in one host call".into() };
     }
-    let text = if said.is_empty() { cause } else { format!("{cause}; {said}") };
+    let text = if stderr.is_empty() { cause } else { format!("{cause}; {stderr}") };
     PluginError::Trap { plugin: name, text: sanitize::one_line(&text, 512) }
 }
 
-pub(super) fn troubled<W: World>(plugin: &Plugin<W>, trouble: Trouble) -> PluginError {
+pub(super) fn guest_error<W: PluginWorld>(plugin: &LoadedPlugin<W>, error: GuestError) -> PluginError {
     let plugin = plugin.name.to_string();
     let fault = |kind, message: String| PluginError::Fault {
         plugin: plugin.clone(),
         kind,
         message: sanitize::one_line(&message, 256),
     };
-    match trouble {
-        Trouble::Fault(types::Fault::BadSettings(problem)) => {
+    match error {
+        GuestError::Fault(types::Fault::BadSettings(problem)) => {
             fault(FaultKind::BadSettings, format!("setting '{}': {}", problem.key, problem.message))
         }
-        Trouble::Fault(types::Fault::Unsupported(text)) => fault(FaultKind::Unsupported, text),
-        Trouble::Fault(types::Fault::Internal(text)) => fault(FaultKind::Internal, text),
-        Trouble::TooLarge(text) => PluginError::OutputTooLarge { plugin, text },
-        Trouble::Wrong(text) => PluginError::WrongAnswer { plugin, text },
+        GuestError::Fault(types::Fault::Unsupported(text)) => fault(FaultKind::Unsupported, text),
+        GuestError::Fault(types::Fault::Internal(text)) => fault(FaultKind::Internal, text),
+        GuestError::TooLarge(text) => PluginError::OutputTooLarge { plugin, text },
+        GuestError::Invalid(text) => PluginError::InvalidOutput { plugin, text },
     }
 }

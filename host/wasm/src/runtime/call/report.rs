@@ -1,13 +1,13 @@
 //! The result of a call and the resources that it used.
 
-use crate::policy::call_scope::Reach;
-use crate::sandbox::connection_pool::Kept;
-use crate::sandbox::probe_replay::Learnt;
+use crate::policy::call_scope::CallScope;
+use crate::sandbox::connection_pool::PooledConnection;
+use crate::sandbox::probe_replay::ReplayCacheUpdate;
 use crate::{HostCall, PluginError};
 use std::time::Duration;
 
 /// Reason why a call produced no result.
-pub(crate) enum Failure {
+pub(crate) enum CallFailure {
     /// The deadline expired while the guest waited for I/O.
     OutsideTooSlow,
     /// The deadline expired while the guest waited for an endpoint other than the check's target.
@@ -18,9 +18,9 @@ pub(crate) enum Failure {
 
 /// Resources used by a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Cost {
+pub struct CallCost {
     /// Time spent executing the guest, including instantiation.
-    pub computing: Duration,
+    pub cpu_time: Duration,
     /// Linear memory of the instance at the end of the call, in bytes.
     pub memory: u64,
     /// Bytes sent to and received from the target.
@@ -30,41 +30,41 @@ pub struct Cost {
 }
 
 /// Result and side effects of a call.
-pub(crate) struct Report<A> {
-    pub(crate) result: Result<A, Failure>,
+pub(crate) struct CallReport<A> {
+    pub(crate) result: Result<A, CallFailure>,
     pub(crate) took: Duration,
     pub(crate) trace: Vec<HostCall>,
     /// The request's scope, with the accesses recorded during the call.
-    pub(crate) reach: Reach,
+    pub(crate) scope: CallScope,
     /// Measured only if there is a tape.
-    pub(crate) cost: Cost,
+    pub(crate) cost: CallCost,
     /// The line that would have allowed the first denied access.
-    pub(crate) refused: Option<String>,
+    pub(crate) denial_hint: Option<String>,
     /// Update for the probe replay cache.
-    pub(crate) learnt: Option<Learnt>,
+    pub(crate) cache_update: Option<ReplayCacheUpdate>,
     /// Connection to pool for the next call.
-    pub(crate) kept: Option<Kept>,
+    pub(crate) pooled: Option<PooledConnection>,
     /// The call deviated from the cached prefix and must be retried.
-    pub(crate) otherwise: bool,
+    pub(crate) replay_mismatch: bool,
 }
 
-impl<A> Report<A> {
+impl<A> CallReport<A> {
     /// Creates the report of a call that used no instance.
-    pub(super) fn without_guest(result: Result<A, Failure>, took: Duration) -> Self {
+    pub(super) fn without_guest(result: Result<A, CallFailure>, took: Duration) -> Self {
         Self {
             result,
             took,
             trace: Vec::new(),
-            reach: Reach::Nothing,
-            cost: Cost::default(),
-            refused: None,
-            learnt: None,
-            kept: None,
-            otherwise: false,
+            scope: CallScope::Nothing,
+            cost: CallCost::default(),
+            denial_hint: None,
+            cache_update: None,
+            pooled: None,
+            replay_mismatch: false,
         }
     }
 
-    pub(super) fn not_begun(error: PluginError) -> Self {
-        Self::without_guest(Err(Failure::Plugin(error)), Duration::ZERO)
+    pub(super) fn not_started(error: PluginError) -> Self {
+        Self::without_guest(Err(CallFailure::Plugin(error)), Duration::ZERO)
     }
 }

@@ -7,8 +7,8 @@
 mod views;
 
 use super::V3;
-use crate::filters::Who;
-use crate::http::Services;
+use crate::filters::SubscriberInfo;
+use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
@@ -16,20 +16,21 @@ use crate::http::forms;
 use crate::http::ops::subscribers::{self, SubscriberQuery};
 use crate::http::params::is_true;
 use crate::http::reply;
-use crate::http::router::{GET, Outcome, Table};
-use muster_cluster::{Aggregated, MissingMember, Peers, Subject, fits_in_response};
+use crate::http::router::{GET, HttpResult, Table};
+use muster_cluster::{Aggregated, MemberClient, MissingMember, RequestKind, fits_in_response};
 use muster_core::ServiceKey;
 use muster_core::cluster::NodeId;
-use muster_core::naming::Explanation;
+use muster_core::naming::HealthExplanation;
 use muster_protocols::later;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Requests the explanation of an instance from the member that is responsible for it.
-pub(crate) const INSTANCE: Subject = Subject { name: "explain-instance", is_old: false };
+pub(crate) const INSTANCE: RequestKind = RequestKind { name: "explain-instance", supported_by_all: false };
 /// Requests the explanation of a list from the member that serves the subscriber.
-pub(crate) const SUBSCRIBER: Subject = Subject { name: "explain-subscriber", is_old: false };
+pub(crate) const SUBSCRIBER: RequestKind =
+    RequestKind { name: "explain-subscriber", supported_by_all: false };
 
 /// A member's explanation, or the reason why it has none.
 type MemberResponse = Result<Value, String>;
@@ -60,72 +61,77 @@ pub(super) fn routes(table: &mut Table<'_>) {
 
 /// Explains an instance's health: check parameters and their origins, recent verdicts, damping and the
 /// protection threshold.
-async fn instance(call: &Call<'_>) -> Outcome {
+async fn instance(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
     let (query, peers) = (InstanceQuery { service, ip: ip.to_owned(), port }, &call.app.peers);
     let aggregation = forms::aggregation(call)?;
     let (found, local) = explain_instance(call.app, &query).await?;
-    let mut shown = Aggregated::complete(local);
-    let mut responsible = if found.judged_here { Some(peers.own_id()) } else { found.judged_by };
-    if aggregation && !found.judged_here {
-        match ask_responsible(peers, &query, responsible).await {
-            Ok((member, remote)) => (responsible, shown.value) = (Some(member), remote),
+    let mut view = Aggregated::complete(local);
+    let mut responsible = if found.is_responsible { Some(peers.own_id()) } else { found.responsible_member };
+    if aggregation && !found.is_responsible {
+        match fetch_from_responsible(peers, &query, responsible).await {
+            Ok((member, remote)) => (responsible, view.value) = (Some(member), remote),
             Err(missing) => {
                 // This node's own values would look like a check that never ran and a client without
                 // heartbeats.
-                shown.value["probe"] = Value::Null;
-                shown.value["silentMillis"] = Value::Null;
-                shown.missing = missing;
+                view.value["probe"] = Value::Null;
+                view.value["silentMillis"] = Value::Null;
+                view.missing = missing;
             }
         }
     }
-    shown.value["judgedHere"] = found.judged_here.into();
-    shown.value["judgedBy"] = member_address(peers, responsible).into();
-    reply::data(&shown)
+    view.value["judgedHere"] = found.is_responsible.into();
+    view.value["judgedBy"] = member_address(peers, responsible).into();
+    reply::data(&view)
 }
 
 /// Fetches the explanation from `responsible`, or from all members if the holder of a connection is unknown.
 ///
 /// # Errors
 /// Returns the candidates that did not respond; empty if the connection is gone.
-async fn ask_responsible(
-    peers: &Peers,
+async fn fetch_from_responsible(
+    peers: &MemberClient,
     query: &InstanceQuery,
     responsible: Option<NodeId>,
 ) -> Result<(NodeId, Value), Vec<MissingMember>> {
     if let Some(member) = responsible {
-        let explanation = ask(peers, member, INSTANCE, query).await.map_err(|missing| vec![missing])?;
+        let explanation =
+            fetch_from(peers, member, INSTANCE, query).await.map_err(|missing| vec![missing])?;
         return Ok((member, explanation));
     }
-    let Aggregated { value: responses, missing } = peers.ask_all::<MemberResponse>(INSTANCE, query).await;
-    let mut explanations = responses.into_iter().filter_map(|one| Some((one.id, checked(one.value).ok()?)));
+    let Aggregated { value: responses, missing } = peers.request_all::<MemberResponse>(INSTANCE, query).await;
+    let mut explanations =
+        responses.into_iter().filter_map(|one| Some((one.id, require_object(one.value).ok()?)));
     explanations.next().ok_or(missing)
 }
 
 /// Handles [`INSTANCE`].
-pub(crate) async fn respond_instance(app: Arc<Services>, query: InstanceQuery) -> Option<MemberResponse> {
+pub(crate) async fn respond_instance(app: Arc<NamingApi>, query: InstanceQuery) -> Option<MemberResponse> {
     Some(match explain_instance(&app, &query).await {
-        Ok((found, _)) if !found.judged_here => Err("it considers another member responsible".into()),
+        Ok((found, _)) if !found.is_responsible => Err("it considers another member responsible".into()),
         result => to_response(result.map(|(_, explanation)| explanation)),
     })
 }
 
 /// Explains an instance with what this node knows.
-async fn explain_instance(app: &Services, query: &InstanceQuery) -> Result<(Explanation, Value), ApiError> {
+async fn explain_instance(
+    app: &NamingApi,
+    query: &InstanceQuery,
+) -> Result<(HealthExplanation, Value), ApiError> {
     let InstanceQuery { service, ip, port } = query.clone();
     let found = app.naming.step(move |naming, now| naming.explain(now, &service, &ip, port)).await?;
     let found =
         found.ok_or_else(|| ApiError::not_found(codes::INSTANCE_NOT_FOUND, "no matched ip found!"))?;
-    let mut shown = views::explained(&found, &app.clock)?;
+    let mut view = views::instance_view(&found, &app.clock)?;
     if let Some(published) = app.published().get(&query.service) {
-        views::on_lists(&mut shown, &published.snapshot, &app.lists.query("", false), &found.instance);
+        views::add_list_state(&mut view, &published.snapshot, &app.lists.query("", false), &found.instance);
     }
-    Ok((found, shown))
+    Ok((found, view))
 }
 
 /// Explains a subscriber's list, step by step.
-async fn subscriber(call: &Call<'_>) -> Outcome {
+async fn subscriber(call: &Call<'_>) -> HttpResult {
     let (service, peers) = (forms::service(call)?, &call.app.peers);
     let ip = call.params.required("ip")?;
     let at_ip = SubscriberQuery { service: service.clone(), ip: Some(ip.to_owned()) };
@@ -141,34 +147,36 @@ async fn subscriber(call: &Call<'_>) -> Outcome {
         healthy_only: call.params.get("healthyOnly").is_some_and(is_true),
     };
     let remote = match member.filter(|member| *member != peers.own_id()) {
-        Some(member) => ask(peers, member, SUBSCRIBER, &query).await.map_err(|one| missing.push(one)).ok(),
+        Some(member) => {
+            fetch_from(peers, member, SUBSCRIBER, &query).await.map_err(|one| missing.push(one)).ok()
+        }
         None => None,
     };
-    let mut shown = match remote {
-        Some(shown) => shown,
+    let mut view = match remote {
+        Some(view) => view,
         None => explain_list(call.app, &query).await?,
     };
-    shown["namespaceId"] = query.service.namespace().into();
-    shown["groupName"] = query.service.group().into();
-    shown["serviceName"] = query.service.name().into();
-    shown["subscriber"] = json!({
+    view["namespaceId"] = query.service.namespace().into();
+    view["groupName"] = query.service.group().into();
+    view["serviceName"] = query.service.name().into();
+    view["subscriber"] = json!({
         "ip": ip,
         "app": query.app,
         "agent": query.agent,
         "subscriptions": known.len(),
         "member": member_address(peers, member),
     });
-    shown["query"] = json!({ "clusters": query.clusters, "healthyOnly": query.healthy_only });
-    reply::data(&Aggregated { value: shown, missing })
+    view["query"] = json!({ "clusters": query.clusters, "healthyOnly": query.healthy_only });
+    reply::data(&Aggregated { value: view, missing })
 }
 
 /// Handles [`SUBSCRIBER`].
-pub(crate) async fn respond_subscriber(app: Arc<Services>, query: ListQuery) -> Option<MemberResponse> {
+pub(crate) async fn respond_subscriber(app: Arc<NamingApi>, query: ListQuery) -> Option<MemberResponse> {
     Some(to_response(explain_list(&app, &query).await))
 }
 
 /// Explains a list with this node's instances and filters.
-async fn explain_list(app: &Services, list: &ListQuery) -> Result<Value, ApiError> {
+async fn explain_list(app: &NamingApi, list: &ListQuery) -> Result<Value, ApiError> {
     let missing = || {
         ApiError::not_found(
             codes::SERVICE_NOT_EXIST,
@@ -177,19 +185,19 @@ async fn explain_list(app: &Services, list: &ListQuery) -> Result<Value, ApiErro
     };
     let published = app.published().get(&list.service).ok_or_else(missing)?;
     let query = app.lists.query(&list.clusters, list.healthy_only);
-    let who = Who { ip: &list.ip, app: &list.app, agent: &list.agent };
+    let who = SubscriberInfo { ip: &list.ip, app: &list.app, agent: &list.agent };
     let explained = app.lists.explain(&published.snapshot, &query, &who).await;
-    Ok(views::as_seen(&published.snapshot, &query, &explained))
+    Ok(views::list_view(&published.snapshot, &query, &explained))
 }
 
-async fn ask(
-    peers: &Peers,
+async fn fetch_from(
+    peers: &MemberClient,
     member: NodeId,
-    subject: Subject,
+    subject: RequestKind,
     query: &impl Serialize,
 ) -> Result<Value, MissingMember> {
-    let response = peers.ask(member, subject, query).await?;
-    checked(response).map_err(|reason| MissingMember::new(&peers.address_of(member), reason))
+    let response = peers.request_one(member, subject, query).await?;
+    require_object(response).map_err(|reason| MissingMember::new(&peers.address_of(member), reason))
 }
 
 fn to_response(explanation: Result<Value, ApiError>) -> MemberResponse {
@@ -201,12 +209,12 @@ fn to_response(explanation: Result<Value, ApiError>) -> MemberResponse {
 }
 
 /// Rejects anything but an object, because setting a field of another value panics.
-fn checked(response: MemberResponse) -> MemberResponse {
+fn require_object(response: MemberResponse) -> MemberResponse {
     response
         .and_then(|value| if value.is_object() { Ok(value) } else { Err("its response is malformed".into()) })
 }
 
 /// Returns the address to show for `member`; a standalone node names none.
-fn member_address(peers: &Peers, member: Option<NodeId>) -> Option<String> {
+fn member_address(peers: &MemberClient, member: Option<NodeId>) -> Option<String> {
     member.filter(|_| !peers.is_standalone()).map(|member| peers.address_of(member))
 }

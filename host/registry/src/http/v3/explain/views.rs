@@ -1,27 +1,28 @@
 //! JSON views of explanations. They only describe decisions made by `ServiceSnapshot` and the push filters.
 
-use crate::filters::{FilterExplained, How};
+use crate::filters::{FilterExplanation, FilterOutcome};
 use crate::http::error::ApiError;
-use crate::lists::ListExplained;
+use crate::lists::ListExplanation;
 use muster_base::clock::Clock;
 use muster_core::Instance;
-use muster_core::health::Origin;
+use muster_core::health::ParamOrigin;
 use muster_core::naming::{
-    Explanation, ProbeState, Protection, Query, ServiceSnapshot, Step, Streak, Threshold,
+    ExclusionStep, HealthExplanation, InstanceQuery, ProbeState, Protection, ServiceSnapshot, ThresholdCheck,
+    VerdictStreak,
 };
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 /// Renders each check parameter with its origin; durations are in milliseconds.
-fn numbers(found: &Explanation) -> Result<Value, ApiError> {
-    let values = serde_json::to_value(found.profile).map_err(|error| ApiError::fault(&error))?;
-    let with_source = |origin: &Origin| {
+fn profile_view(found: &HealthExplanation) -> Result<Value, ApiError> {
+    let values = serde_json::to_value(found.profile).map_err(|error| ApiError::server_error(&error))?;
+    let with_source = |origin: &ParamOrigin| {
         (origin.field.to_owned(), json!({ "value": values[origin.field], "source": origin.source }))
     };
     Ok(Value::Object(found.origins.iter().map(with_source).collect()))
 }
 
-pub(super) fn explained(found: &Explanation, clock: &Clock) -> Result<Value, ApiError> {
+pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Result<Value, ApiError> {
     Ok(json!({
         "ip": found.instance.ip,
         "port": found.instance.port,
@@ -30,16 +31,16 @@ pub(super) fn explained(found: &Explanation, clock: &Clock) -> Result<Value, Api
         "enabled": found.instance.enabled,
         "ephemeral": found.instance.ephemeral,
         "time": clock.date_of(found.at),
-        "judgedHere": found.judged_here,
+        "judgedHere": found.is_responsible,
         "judgedBy": null,
         "checker": found.checker,
-        "profile": numbers(found)?,
+        "profile": profile_view(found)?,
         "silentMillis": found.silent,
         "probe": found.probe.as_ref().map(|state| probe(state, found, clock)),
     }))
 }
 
-fn probe(state: &ProbeState, found: &Explanation, clock: &Clock) -> Value {
+fn probe(state: &ProbeState, found: &HealthExplanation, clock: &Clock) -> Value {
     let damping = found.profile.damping();
     json!({
         "passes": state.counts.passes(),
@@ -48,12 +49,12 @@ fn probe(state: &ProbeState, found: &Explanation, clock: &Clock) -> Value {
         "runs": state.runs,
         "inconclusive": state.inconclusive,
         "latenessMillis": state.lateness,
-        "contested": state.contested,
+        "contested": state.unconfirmed_failures,
         "last": state.last.as_ref().map(|(at, verdict)| {
             let facts = verdict.facts.iter().map(|(key, value)| (key.clone(), value.as_str().into()));
             json!({
                 "time": clock.date_of(*at),
-                "outcome": verdict.outcome.word(),
+                "outcome": verdict.outcome.as_str(),
                 "code": verdict.code,
                 "message": verdict.message,
                 "facts": facts.collect::<Map<String, Value>>(),
@@ -61,16 +62,16 @@ fn probe(state: &ProbeState, found: &Explanation, clock: &Clock) -> Value {
         }),
         "history": state.history.newest_first().map(|one| streak(one, clock)).collect::<Vec<_>>(),
         "damping": {
-            "held": state.damping.held(),
+            "held": state.damping.suppressed(),
             "penalty": state.damping.penalty(found.at, &damping),
-            "heldForMillis": state.damping.held_for(found.at, &damping),
+            "heldForMillis": state.damping.suppressed_for(found.at, &damping),
         },
     })
 }
 
-fn streak(streak: &Streak, clock: &Clock) -> Value {
+fn streak(streak: &VerdictStreak, clock: &Clock) -> Value {
     json!({
-        "outcome": streak.outcome.word(),
+        "outcome": streak.outcome.as_str(),
         "code": streak.code,
         "count": streak.count,
         "since": clock.date_of(streak.since),
@@ -79,62 +80,66 @@ fn streak(streak: &Streak, clock: &Clock) -> Value {
 }
 
 /// Adds how the unfiltered list of the service shows the instance.
-pub(super) fn on_lists(
-    shown: &mut Value,
+pub(super) fn add_list_state(
+    view: &mut Value,
     snapshot: &ServiceSnapshot,
-    query: &Query<'_>,
+    query: &InstanceQuery<'_>,
     instance: &Instance,
 ) {
-    let judged = snapshot.judge(query);
+    let trace = snapshot.trace(query);
     let here = |other: &Arc<Instance>| {
         other.ip == instance.ip && other.port == instance.port && other.cluster == instance.cluster
     };
-    let mut each = snapshot.instances.iter().zip(judged.left_out);
+    let mut each = snapshot.instances.iter().zip(trace.exclusions);
     let Some((seen, left_out)) = each.find(|(other, _)| here(other)) else { return };
-    let protected = judged.threshold.is_some_and(|threshold| threshold.reached);
-    shown["protection"] = protection(query.protection, judged.threshold);
-    shown["effectiveHealthy"] = (seen.healthy || protected).into();
-    shown["list"] = json!({ "shown": left_out.is_none(), "leftOutBy": left_out.map(word) });
+    let protected = trace.threshold.is_some_and(|threshold| threshold.reached);
+    view["protection"] = protection(query.protection, trace.threshold);
+    view["effectiveHealthy"] = (seen.healthy || protected).into();
+    view["list"] = json!({ "shown": left_out.is_none(), "leftOutBy": left_out.map(step_name) });
 }
 
-pub(super) fn as_seen(snapshot: &ServiceSnapshot, query: &Query<'_>, explained: &ListExplained) -> Value {
-    let judged = &explained.judged;
-    let mut left = snapshot.instances.len();
+pub(super) fn list_view(
+    snapshot: &ServiceSnapshot,
+    query: &InstanceQuery<'_>,
+    instance_view: &ListExplanation,
+) -> Value {
+    let trace = &instance_view.trace;
+    let mut remaining = snapshot.instances.len();
     let mut steps = Vec::new();
-    for step in [Step::Clusters, Step::Disabled, Step::Unhealthy] {
-        let out = judged.left_out.iter().filter(|at| **at == Some(step)).count();
-        left -= out;
-        steps.push(json!({ "step": word(step), "leftOut": out, "left": left }));
+    for step in [ExclusionStep::ClusterFilter, ExclusionStep::Disabled, ExclusionStep::Unhealthy] {
+        let out = trace.exclusions.iter().filter(|at| **at == Some(step)).count();
+        remaining -= out;
+        steps.push(json!({ "step": step_name(step), "leftOut": out, "left": remaining }));
     }
-    let mut protection = protection(query.protection, judged.threshold);
+    let mut protection = protection(query.protection, trace.threshold);
     protection["step"] = "protection".into();
-    protection["left"] = left.into();
+    protection["left"] = remaining.into();
     steps.push(protection);
-    if let Some(explained_filter) = &explained.filter {
+    if let Some(explained_filter) = &instance_view.filter {
         let mut step = filter(explained_filter);
-        step["leftOut"] = (left - explained.shown.instances.len()).into();
-        step["left"] = explained.shown.instances.len().into();
+        step["leftOut"] = (remaining - instance_view.result.instances.len()).into();
+        step["left"] = instance_view.result.instances.len().into();
         steps.push(step);
     }
     json!({
         "known": snapshot.instances.len(),
-        "shown": explained.shown.instances.len(),
+        "shown": instance_view.result.instances.len(),
         "steps": steps,
-        "instances": instances(snapshot, explained),
+        "instances": instances(snapshot, instance_view),
     })
 }
 
 /// Renders each instance with the step that excluded it.
-fn instances(snapshot: &ServiceSnapshot, explained: &ListExplained) -> Vec<Value> {
-    let which = explained.filter.as_ref().and_then(|filter| filter.narrowed.which.as_deref());
-    let protected = explained.shown.protected;
-    let mut place = 0_u32; // Index among the query's results.
-    let one = |(instance, left_out): (&Arc<Instance>, &Option<Step>)| {
-        let mut left_out = left_out.map(word);
+fn instances(snapshot: &ServiceSnapshot, instance_view: &ListExplanation) -> Vec<Value> {
+    let which = instance_view.filter.as_ref().and_then(|filter| filter.result.indices.as_deref());
+    let protected = instance_view.result.protected;
+    let mut position = 0_u32; // Index among the query's results.
+    let one = |(instance, left_out): (&Arc<Instance>, &Option<ExclusionStep>)| {
+        let mut left_out = left_out.map(step_name);
         if left_out.is_none() {
-            let kept = which.is_none_or(|which| which.binary_search(&place).is_ok());
-            left_out = (!kept).then_some("filter");
-            place += 1;
+            let is_selected = which.is_none_or(|which| which.binary_search(&position).is_ok());
+            left_out = (!is_selected).then_some("filter");
+            position += 1;
         }
         json!({
             "ip": instance.ip,
@@ -147,66 +152,66 @@ fn instances(snapshot: &ServiceSnapshot, explained: &ListExplained) -> Vec<Value
             "leftOutBy": left_out,
         })
     };
-    snapshot.instances.iter().zip(&explained.judged.left_out).map(one).collect()
+    snapshot.instances.iter().zip(&instance_view.trace.exclusions).map(one).collect()
 }
 
-fn protection(mode: Protection, threshold: Option<Threshold>) -> Value {
+fn protection(mode: Protection, threshold: Option<ThresholdCheck>) -> Value {
     let mode = match mode {
         Protection::Nacos => "nacos",
         Protection::Strict => "strict",
         Protection::Off => "off",
     };
-    let mut shown = json!({ "mode": mode, "reached": false });
-    if let Some(Threshold { threshold, healthy, of, reached }) = threshold {
-        shown["threshold"] = threshold.into();
-        shown["healthy"] = healthy.into();
-        shown["of"] = of.into();
-        shown["reached"] = reached.into();
+    let mut view = json!({ "mode": mode, "reached": false });
+    if let Some(ThresholdCheck { threshold, healthy, total: of, reached }) = threshold {
+        view["threshold"] = threshold.into();
+        view["healthy"] = healthy.into();
+        view["of"] = of.into();
+        view["reached"] = reached.into();
     }
-    shown
+    view
 }
 
-fn filter(filter: &FilterExplained) -> Value {
+fn filter(filter: &FilterExplanation) -> Value {
     let mut step = json!({
         "step": "filter",
         "plugin": filter.plugin,
         "version": filter.version,
         "scope": filter.scope,
         "settings": filter.settings,
-        "onFault": filter.policy.word(),
+        "onFault": filter.policy.as_str(),
         "timeoutMillis": u64::try_from(filter.timeout.as_millis()).unwrap_or(u64::MAX),
         "network": filter.network.map(|network| network.to_string()),
         "labels": filter.labels,
-        "all": filter.narrowed.which.is_none(),
+        "all": filter.result.indices.is_none(),
     });
-    match &filter.narrowed.how {
-        How::Answered { asked } => {
+    match &filter.result.outcome {
+        FilterOutcome::Answered { inputs: requested } => {
             step["asked"] = json!({
-                "address": asked.address, "app": asked.app, "agent": asked.agent, "labels": asked.labels,
+                "address": requested.address, "app": requested.app, "agent": requested.agent, "labels": requested.labels,
             });
         }
-        How::Fault { code, policy, remembered } => {
-            step["fault"] = json!({ "code": code, "policy": policy.word(), "lastAnswerKnown": remembered });
+        FilterOutcome::Fault { code, policy, used_last_result: remembered } => {
+            step["fault"] = json!({ "code": code, "policy": policy.as_str(), "lastAnswerKnown": remembered });
         }
     }
     step
 }
 
 /// These names are part of the API.
-const fn word(step: Step) -> &'static str {
+const fn step_name(step: ExclusionStep) -> &'static str {
     match step {
-        Step::Clusters => "clusters",
-        Step::Disabled => "disabled",
-        Step::Unhealthy => "unhealthy",
+        ExclusionStep::ClusterFilter => "clusters",
+        ExclusionStep::Disabled => "disabled",
+        ExclusionStep::Unhealthy => "unhealthy",
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::filters::Narrowed;
-    use muster_core::health::Rules;
-    use muster_core::naming::Selected;
+    use crate::filters::FilterResult;
+    use muster_core::health::CheckRules;
+    use muster_core::naming::QueryResult;
     use muster_core::service::ServiceMetadata;
     use muster_core::switches::Switches;
     use muster_core::{Millis, ServiceKey};
@@ -216,25 +221,26 @@ mod tests {
     #[test]
     fn every_number_of_a_profile_is_shown_with_its_source() {
         let service = ServiceKey::new("", "", "db");
-        let (profile, origins) = Rules::default().explain(&Switches::default(), &service, "DEFAULT", "TCP");
-        let found = Explanation {
+        let (profile, origins) =
+            CheckRules::default().explain(&Switches::default(), &service, "DEFAULT", "TCP");
+        let found = HealthExplanation {
             instance: Arc::new(Instance::new("10.0.0.5", 3306)),
             checker: Some("TCP".into()),
             profile,
             origins,
             probe: None,
-            judged_here: true,
-            judged_by: None,
+            is_responsible: true,
+            responsible_member: None,
             silent: Millis(7),
             at: Millis(9),
         };
-        let shown = explained(&found, &Clock::starting_at(found.at)).unwrap();
-        assert_eq!(shown["profile"]["minInterval"], json!({"value": 1000, "source": "switches"}));
-        assert_eq!(shown["profile"]["timeout"], json!({"value": 500, "source": "Nacos default"}));
-        assert_eq!(shown["profile"]["flapHalfLife"], json!({"value": 0, "source": "Muster default"}));
-        let numbers = shown["profile"].as_object().unwrap();
-        assert_eq!(numbers.len(), 13);
-        assert!(numbers.values().all(|number| number["value"].is_number()), "{numbers:?}");
+        let view = instance_view(&found, &Clock::starting_at(found.at)).unwrap();
+        assert_eq!(view["profile"]["minInterval"], json!({"value": 1000, "source": "switches"}));
+        assert_eq!(view["profile"]["timeout"], json!({"value": 500, "source": "Nacos default"}));
+        assert_eq!(view["profile"]["flapHalfLife"], json!({"value": 0, "source": "Muster default"}));
+        let profile_view = view["profile"].as_object().unwrap();
+        assert_eq!(profile_view.len(), 13);
+        assert!(profile_view.values().all(|number| number["value"].is_number()), "{profile_view:?}");
     }
 
     fn snapshot() -> ServiceSnapshot {
@@ -263,15 +269,19 @@ mod tests {
         }
     }
 
-    const QUERY: Query<'static> =
-        Query { clusters: "A", healthy_only: false, enabled_only: true, protection: Protection::Nacos };
+    const QUERY: InstanceQuery<'static> = InstanceQuery {
+        clusters: "A",
+        healthy_only: false,
+        enabled_only: true,
+        protection: Protection::Nacos,
+    };
 
     #[test]
-    fn each_step_says_what_it_leaves_and_each_instance_where_it_went() {
+    fn steps_report_remaining_counts_and_exclusions() {
         let snapshot = snapshot();
         let selected = snapshot.select(&QUERY);
-        let shown = Selected { instances: vec![selected.instances[2].clone()], ..selected };
-        let filter = FilterExplained {
+        let view = QueryResult { instances: vec![selected.instances[2].clone()], ..selected };
+        let filter = FilterExplanation {
             plugin: "nearest".into(),
             version: "1".into(),
             scope: "settings: everywhere".into(),
@@ -280,13 +290,18 @@ mod tests {
             timeout: Duration::from_millis(200),
             network: "10.0.0.0/8".parse().ok(),
             labels: [("zone".to_owned(), "a".to_owned())].into(),
-            narrowed: Narrowed {
-                which: Some([2].into()),
-                how: How::Fault { code: "plugin.trap", policy: FilterPolicy::Last, remembered: true },
+            result: FilterResult {
+                indices: Some([2].into()),
+                outcome: FilterOutcome::Fault {
+                    code: "plugin.trap",
+                    policy: FilterPolicy::Last,
+                    used_last_result: true,
+                },
             },
         };
-        let explained = ListExplained { judged: snapshot.judge(&QUERY), shown, filter: Some(filter) };
-        let seen = as_seen(&snapshot, &QUERY, &explained);
+        let instance_view =
+            ListExplanation { trace: snapshot.trace(&QUERY), result: view, filter: Some(filter) };
+        let seen = list_view(&snapshot, &QUERY, &instance_view);
         let steps: Vec<_> = seen["steps"]
             .as_array()
             .unwrap()
@@ -306,14 +321,14 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_that_is_sick_may_be_shown_as_healthy() {
+    fn protection_reports_an_unhealthy_instance_as_healthy() {
         let snapshot = snapshot();
-        let mut shown = json!({});
-        on_lists(&mut shown, &snapshot, &QUERY, snapshot.instances.iter().nth(2).unwrap());
-        assert_eq!(shown["effectiveHealthy"], true);
-        assert_eq!(shown["list"], json!({ "shown": true, "leftOutBy": null }));
-        on_lists(&mut shown, &snapshot, &QUERY, snapshot.instances.iter().nth(3).unwrap());
-        assert_eq!(shown["list"], json!({ "shown": false, "leftOutBy": "disabled" }));
-        assert_eq!(shown["protection"]["of"], 3);
+        let mut view = json!({});
+        add_list_state(&mut view, &snapshot, &QUERY, snapshot.instances.iter().nth(2).unwrap());
+        assert_eq!(view["effectiveHealthy"], true);
+        assert_eq!(view["list"], json!({ "shown": true, "leftOutBy": null }));
+        add_list_state(&mut view, &snapshot, &QUERY, snapshot.instances.iter().nth(3).unwrap());
+        assert_eq!(view["list"], json!({ "shown": false, "leftOutBy": "disabled" }));
+        assert_eq!(view["protection"]["of"], 3);
     }
 }

@@ -1,0 +1,271 @@
+//! In-memory index of users, roles and API keys. One lookup yields an account with all its permissions.
+
+use arc_swap::ArcSwapOption;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use dashmap::DashMap;
+use muster_core::Millis;
+use muster_core::access::{
+    ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, Login, PermissionSet,
+    RedactedString, Role, User,
+};
+use muster_core::persist::{Row, RowChange, RowKey};
+use muster_raft::RowObserver;
+use ring::hmac;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use tokio::sync::Notify;
+
+/// A user and its effective permissions.
+#[derive(Debug)]
+pub(crate) struct UserEntry {
+    pub(crate) user: User,
+    pub(crate) account: Arc<Account>,
+}
+
+impl UserEntry {
+    /// Returns a login with the user's current password.
+    pub(crate) fn login(&self, expires: Option<Millis>) -> Arc<Login> {
+        let credential = Credential::Password { user: self.account.name.clone(), epoch: self.user.epoch };
+        Arc::new(Login { credential, expires })
+    }
+}
+
+/// An API key and its permissions.
+#[derive(Debug)]
+pub(crate) struct ApiKeyEntry {
+    pub(crate) name: Box<str>,
+    pub(crate) key: ApiKey,
+    pub(crate) account: Arc<Account>,
+}
+
+impl ApiKeyEntry {
+    pub(crate) fn is_expired(&self, date: Millis) -> bool {
+        self.key.expires_at.is_some_and(|until| until <= date)
+    }
+}
+
+/// Prefix that distinguishes the account names of API keys from user names.
+pub(crate) const KEY_ACCOUNT_PREFIX: &str = "key:";
+
+/// Values of `policy`.
+const UNKNOWN: u8 = 0;
+const OPEN: u8 = 1;
+const LOGIN: u8 = 2;
+
+/// Index of accounts, updated from the store. Create it before opening the store, so that it misses no
+/// change.
+#[derive(Default)]
+pub struct AccountIndex {
+    users: DashMap<Box<str>, Arc<UserEntry>>,
+    roles: RwLock<BTreeMap<String, Role>>,
+    /// Keyed by digest.
+    keys: DashMap<Box<str>, Arc<ApiKeyEntry>>,
+    token_key: ArcSwapOption<hmac::Key>,
+    policy: AtomicU8,
+    has_administrator: AtomicBool,
+    /// Change counter, which invalidates the token cache.
+    changes: AtomicU64,
+    /// Notified on every change.
+    pub(crate) updated: Notify,
+}
+
+impl std::fmt::Debug for AccountIndex {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AccountIndex").field("users", &self.users.len()).finish_non_exhaustive()
+    }
+}
+
+impl RowObserver for AccountIndex {
+    fn changed(&self, changes: Vec<RowChange>) {
+        for RowChange { key, row } in changes {
+            let RowKey::Access(key) = key else { continue };
+            let row = row.and_then(|row| if let Row::Access(row) = row { Some(*row) } else { None });
+            match (key, row) {
+                (AccessKey::User(name), Some(AccessRow::User(user))) => self.put_user(&name, user),
+                (AccessKey::User(name), _) => drop(self.users.remove(name.as_str())),
+                (AccessKey::Role(name), Some(AccessRow::Role(role))) => self.put_role(name, role),
+                (AccessKey::Role(name), _) => self.put_role(name, Role::default()),
+                (AccessKey::Key(name), row) => self.put_key(&name, row),
+                (AccessKey::TokenSecret, Some(AccessRow::TokenSecret(RedactedString(text)))) => {
+                    self.set_token_secret(&text)
+                }
+                (AccessKey::Policy, Some(AccessRow::Policy(AuthPolicy { login_required: login }))) => {
+                    self.policy.store(if login { LOGIN } else { OPEN }, Ordering::Release);
+                }
+                // Neither is ever removed.
+                (AccessKey::TokenSecret | AccessKey::Policy, _) => {}
+            }
+            self.updated.notify_one();
+        }
+        // Incremented last, so that concurrent lookups are invalidated.
+        self.changes.fetch_add(1, Ordering::Release);
+    }
+}
+
+impl AccountIndex {
+    /// Returns the number of changes to users, roles and keys so far.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Acquire)
+    }
+
+    fn set_token_secret(&self, text: &str) {
+        match STANDARD.decode(text) {
+            Ok(bytes) => self.token_key.store(Some(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))),
+            Err(error) => tracing::error!(%error, "failed to decode the token signing key"),
+        }
+    }
+
+    fn put_user(&self, name: &str, user: User) {
+        let roles = self.roles.read().unwrap_or_else(PoisonError::into_inner);
+        let mut permissions = PermissionSet::default();
+        for role in &user.roles {
+            permissions = permissions.with(role, roles.get(role).iter().flat_map(|role| &role.permissions));
+        }
+        drop(roles);
+        let account = Account { name: name.into(), is_admin: user.is_administrator(), permissions };
+        self.users.insert(name.into(), Arc::new(UserEntry { user, account: Arc::new(account) }));
+    }
+
+    fn put_role(&self, name: String, role: Role) {
+        if name == ADMINISTRATOR {
+            self.has_administrator.store(!role.users.is_empty(), Ordering::Release);
+        }
+        let mut affected = role.users.clone();
+        let mut roles = self.roles.write().unwrap_or_else(PoisonError::into_inner);
+        let before = if role.users.is_empty() { roles.remove(&name) } else { roles.insert(name, role) };
+        drop(roles);
+        affected.extend(before.into_iter().flat_map(|role| role.users));
+        for name in affected {
+            let user = self.users.get(name.as_str()).map(|entry| entry.user.clone());
+            if let Some(user) = user {
+                self.put_user(&name, user);
+            }
+        }
+    }
+
+    fn put_key(&self, name: &str, row: Option<AccessRow>) {
+        self.keys.retain(|_, entry| &*entry.name != name);
+        if let Some(AccessRow::Key(key)) = row {
+            let account_name = format!("{KEY_ACCOUNT_PREFIX}{name}");
+            let permissions = PermissionSet::default().with(&account_name, &key.permissions);
+            let account = Arc::new(Account { name: account_name.into(), is_admin: false, permissions });
+            let entry = ApiKeyEntry { name: name.into(), key, account };
+            self.keys.insert(entry.key.digest.as_str().into(), Arc::new(entry));
+        }
+    }
+
+    pub(crate) fn user(&self, name: &str) -> Option<Arc<UserEntry>> {
+        self.users.get(name).map(|entry| entry.clone())
+    }
+
+    pub(crate) fn key(&self, digest: &str) -> Option<Arc<ApiKeyEntry>> {
+        self.keys.get(digest).map(|entry| entry.clone())
+    }
+
+    /// Returns the account of a user, or of `key:NAME` unless that has expired at `date`.
+    pub(crate) fn account(&self, name: &str, date: Millis) -> Option<Arc<Account>> {
+        let Some(name) = name.strip_prefix(KEY_ACCOUNT_PREFIX) else {
+            return self.user(name).map(|entry| entry.account.clone());
+        };
+        let found = self.keys.iter().find(|entry| &*entry.name == name && !entry.is_expired(date))?;
+        Some(found.account.clone())
+    }
+
+    pub(crate) fn token_key(&self) -> Option<Arc<hmac::Key>> {
+        self.token_key.load_full()
+    }
+
+    /// Returns whether an administrator exists.
+    pub fn has_administrator(&self) -> bool {
+        self.has_administrator.load(Ordering::Acquire)
+    }
+
+    /// Returns the group's policy for remote administration, or `None` if it is not known yet.
+    pub(crate) fn policy(&self) -> Option<AuthPolicy> {
+        match self.policy.load(Ordering::Acquire) {
+            UNKNOWN => None,
+            policy => Some(AuthPolicy { login_required: policy == LOGIN }),
+        }
+    }
+
+    pub(crate) fn users(&self) -> BTreeMap<Box<str>, Arc<UserEntry>> {
+        self.users.iter().map(|entry| (entry.key().clone(), entry.value().clone())).collect()
+    }
+
+    pub(crate) fn roles(&self) -> BTreeMap<String, Role> {
+        self.roles.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn keys(&self) -> BTreeMap<Box<str>, Arc<ApiKeyEntry>> {
+        self.keys.iter().map(|entry| (entry.name.clone(), entry.value().clone())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use muster_core::ServiceKey;
+    use muster_core::access::{AccessCommand, Action, Permission};
+    use muster_core::persist::{Command, MemoryRows};
+
+    /// Returns the index after applying the commands in order.
+    fn index_after(commands: Vec<AccessCommand>) -> AccountIndex {
+        let (index, mut rows) = (AccountIndex::default(), MemoryRows::default());
+        for command in commands {
+            index.changed(rows.run(&Command::Access(Box::new(command))).1);
+        }
+        index
+    }
+
+    fn create(name: &str, roles: &[&str]) -> AccessCommand {
+        let roles = roles.iter().map(|role| (*role).to_owned()).collect();
+        let user = User { password: RedactedString::default(), epoch: 1, roles, created: Millis(1) };
+        AccessCommand::CreateUser { name: name.into(), user }
+    }
+
+    #[test]
+    fn a040_role_permission_changes_apply_immediately() {
+        let service = ServiceKey::new("dev", "", "orders");
+        let permission = Permission::new("dev:*:*", "r").unwrap();
+        let allow = AccessCommand::Grant { role: "r".into(), permission: permission.clone() };
+        let can_read = |entry: &AccountIndex| {
+            entry.user("dana").unwrap().account.permissions.allows(Action::Read, &(&service).into())
+        };
+        let assigned =
+            || vec![create("dana", &[]), AccessCommand::AssignRole { role: "r".into(), user: "dana".into() }];
+        assert!(!can_read(&index_after(assigned())));
+        let mut commands = assigned();
+        commands.push(allow);
+        assert!(can_read(&index_after(commands.clone())));
+        commands.push(AccessCommand::Revoke { role: "r".into(), permission });
+        assert!(!can_read(&index_after(commands)));
+    }
+
+    #[test]
+    fn a038_index_tracks_whether_an_administrator_exists() {
+        assert!(!index_after(vec![create("dana", &[])]).has_administrator());
+        let entry = index_after(vec![create("nacos", &[ADMINISTRATOR])]);
+        assert!(entry.has_administrator() && entry.user("nacos").unwrap().account.is_admin);
+    }
+
+    #[test]
+    fn a041_deleted_users_and_keys_are_not_found() {
+        let entry = index_after(vec![create("dana", &[]), AccessCommand::DeleteUser { name: "dana".into() }]);
+        assert!(entry.user("dana").is_none());
+        let key = ApiKey {
+            digest: "ab".into(),
+            permissions: [Permission::new("node/*", "r").unwrap()].into(),
+            expires_at: Some(Millis(10)),
+            created: Millis(1),
+        };
+        let create_key = AccessCommand::CreateKey { name: "ci".into(), key };
+        let entry = index_after(vec![create_key.clone()]);
+        let found = entry.key("ab").unwrap();
+        assert!(!found.is_expired(Millis(9)) && found.is_expired(Millis(10)));
+        assert!(
+            index_after(vec![create_key, AccessCommand::DeleteKey { name: "ci".into() }]).key("ab").is_none()
+        );
+    }
+}

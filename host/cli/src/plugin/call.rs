@@ -1,0 +1,324 @@
+//! Builds a plugin call from command-line arguments and formats its result.
+
+use super::{Failure, failed, load_with_grants, usage};
+use crate::arguments::{deadline, parse_plugin_settings, target};
+use crate::exit;
+use muster_core::ServiceKey;
+use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
+use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target};
+use muster_registry::plugins::PluginComponent;
+use muster_registry::secrets::SecretStore;
+use muster_settings::{self as settings, Settings};
+use muster_wasm::{
+    CheckCall, FilterCall, FilterSubscriber, LiveCall, LookupCall, LookupFiles, LookupNames, PluginError,
+    PluginHost, TestCallReport, ThisNode, TraceEnd, TraceStep,
+};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Arguments of a plugin call.
+#[derive(Debug, clap::Args)]
+pub(crate) struct PluginCallArgs {
+    /// Bundled plugin name, project directory or component file
+    pub(super) plugin: String,
+    /// Health check: target to probe
+    #[arg(long, value_name = "HOST:PORT")]
+    target: Option<String>,
+    /// Plugin settings
+    #[arg(long, value_name = "JSON", default_value = "{}")]
+    settings: String,
+    /// Timeout for the call
+    #[arg(long, default_value = "3s", value_parser = deadline)]
+    deadline: Duration,
+    /// Settings file that provides [secrets] (as secret:NAME), [plugins.grants] and lookup.name-server
+    ///
+    /// The member lookup that it selects also gets its [lookup.settings], unless you pass --settings.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Member lookup: directory of the files in its manifest [default: that of the settings file, or the
+    /// current one]
+    #[arg(long = "directory", alias = "folder", value_name = "DIR")]
+    folder: Option<PathBuf>,
+    /// Push filter: JSON file of instances, such as
+    /// `[{"address":"10.0.0.1","port":80,"cluster":"a","metadata":{"zone":"b"}}]`
+    #[arg(long, value_name = "FILE")]
+    instances: Option<PathBuf>,
+    /// Push filter: subscriber label; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
+    label: Vec<(String, String)>,
+}
+
+fn label(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+/// A plugin loaded into its own host.
+pub(super) struct LoadedPlugin {
+    pub(super) host: PluginHost,
+    pub(super) component: PluginComponent,
+    pub(super) descriptor: Arc<Descriptor>,
+    pub(super) kind: PluginKind,
+}
+
+impl LoadedPlugin {
+    pub(super) async fn new(plugin: &str) -> Result<Self, Failure> {
+        Self::with_grants(plugin, &Settings::default()).await
+    }
+
+    /// Loads a plugin with the grants in `settings`, limited to what its manifest requests.
+    async fn with_grants(plugin: &str, settings: &Settings) -> Result<Self, Failure> {
+        let (host, component, info) = load_with_grants(plugin, settings).await?;
+        Ok(Self { host, component, descriptor: info.descriptor, kind: info.kind })
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.component.manifest.plugin.name
+    }
+
+    /// Validates settings against the schema, then with the plugin itself.
+    pub(super) async fn validate_settings(
+        &self,
+        plugin_settings: &plugin::Settings,
+    ) -> Result<Vec<SettingError>, PluginError> {
+        let stopped = || PluginError::Stopped { plugin: self.name().to_owned() };
+        match self.kind {
+            PluginKind::HealthCheck => {
+                self.host.health_check(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
+            }
+            PluginKind::MemberLookup => {
+                self.host.member_lookup(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
+            }
+            PluginKind::PushFilter => {
+                self.host.push_filter(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
+            }
+        }
+    }
+}
+
+impl PluginCallArgs {
+    /// Loads the plugin, calls it and records a trace.
+    pub(super) async fn record(&self) -> Result<(LoadedPlugin, TestCallReport), Failure> {
+        let settings = self.config.as_ref().map(|file| Settings::load(file)).transpose().map_err(usage)?;
+        let secrets = match &settings {
+            None => SecretStore::default(),
+            Some(settings) => SecretStore::load(&settings.secrets).map_err(usage)?,
+        };
+        let settings = settings.unwrap_or_default();
+        let loaded = LoadedPlugin::with_grants(&self.plugin, &settings).await?;
+        let call = self.call(&loaded, &settings, &secrets).await?;
+        let trial = loaded.host.record(loaded.name(), call, false).await.map_err(failed)?;
+        Ok((loaded, trial))
+    }
+
+    async fn call(
+        &self,
+        loaded: &LoadedPlugin,
+        node: &Settings,
+        secrets: &SecretStore,
+    ) -> Result<LiveCall, Failure> {
+        let settings = Arc::new(self.settings(loaded, &node.lookup, secrets).await?);
+        let deadline = self.deadline;
+        Ok(match loaded.kind {
+            PluginKind::HealthCheck => {
+                let target =
+                    self.target.as_deref().ok_or_else(|| usage("a health check needs --target HOST:PORT"))?;
+                let (address, port) =
+                    self::target(target).ok_or_else(|| usage("--target must be HOST:PORT"))?;
+                let reach = muster_registry::probe::resolve_target(&address, port, deadline, None)
+                    .await
+                    .map_err(|verdict| failed(format!("{target}: {}", verdict.message)))?;
+                LiveCall::Check(CheckCall {
+                    target: synthetic_target(&address, port),
+                    address: reach,
+                    settings,
+                    deadline,
+                    trace: false,
+                })
+            }
+            PluginKind::MemberLookup => {
+                let grants = &loaded.component.manifest.grants;
+                LiveCall::Find(LookupCall {
+                    node: this_node(),
+                    // A manual run grants everything that the manifest requests.
+                    settings: Arc::new(loaded.descriptor.with_defaults(&settings)),
+                    cookie: None,
+                    files: LookupFiles { dir: self.lookup_directory(node), names: grants.files.clone() },
+                    endpoints: grants.fetch.clone(),
+                    names: LookupNames { keys: grants.names.clone(), server: node.lookup.name_server },
+                    denial_hint: None,
+                    deadline,
+                })
+            }
+            PluginKind::PushFilter => {
+                let file =
+                    self.instances.as_ref().ok_or_else(|| usage("a push filter needs --instances FILE"))?;
+                let text = std::fs::read_to_string(file)
+                    .map_err(|error| usage(format!("{}: {error}", file.display())))?;
+                let list = super::list::read(&text)
+                    .map_err(|error| usage(format!("{}: {error}", file.display())))?;
+                let labels = self.label.iter().cloned().collect();
+                LiveCall::Select(filter_call(list, labels, settings, deadline))
+            }
+        })
+    }
+
+    fn lookup_directory(&self, node: &Settings) -> PathBuf {
+        let from_settings =
+            || if self.config.is_some() { node.directory.clone() } else { PathBuf::from(".") };
+        self.folder.clone().unwrap_or_else(from_settings)
+    }
+
+    async fn settings(
+        &self,
+        loaded: &LoadedPlugin,
+        lookup: &settings::LookupSettings,
+        secrets: &SecretStore,
+    ) -> Result<plugin::Settings, Failure> {
+        let mut plugin_settings = parse_plugin_settings(&self.settings).map_err(usage)?;
+        let is_configured_lookup = loaded.kind == PluginKind::MemberLookup && loaded.name() == lookup.kind;
+        if plugin_settings.is_empty() && self.config.is_some() && is_configured_lookup {
+            plugin_settings.clone_from(&lookup.settings);
+        }
+        let problems = loaded.validate_settings(&plugin_settings).await.map_err(failed)?;
+        if !problems.is_empty() {
+            let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
+            return Err(usage(format!("--settings: {}", lines.join("; "))));
+        }
+        secrets.resolve(&loaded.descriptor, &plugin_settings).map_err(usage)
+    }
+}
+
+/// Returns a health check target in a placeholder service.
+pub(super) fn synthetic_target(address: &str, port: u16) -> Arc<Target> {
+    Arc::new(Target {
+        address: address.to_owned(),
+        port,
+        namespace: PUBLIC.into(),
+        group: DEFAULT_GROUP.into(),
+        service: "plugin-run".into(),
+        cluster: DEFAULT_CLUSTER.into(),
+        metadata: Vec::new(),
+    })
+}
+
+pub(super) fn this_node() -> ThisNode {
+    ThisNode { address: "127.0.0.1".into(), port: 8848, standalone: false }
+}
+
+pub(super) fn filter_call(
+    list: super::list::CandidateList,
+    labels: BTreeMap<String, String>,
+    settings: Arc<plugin::Settings>,
+    deadline: Duration,
+) -> FilterCall {
+    FilterCall {
+        service: ServiceKey::new(PUBLIC, DEFAULT_GROUP, "plugin-run"),
+        subscriber: FilterSubscriber { address: "127.0.0.1".into(), labels, ..FilterSubscriber::default() },
+        candidates: Arc::new(list),
+        settings,
+        deadline,
+    }
+}
+
+/// Returns the exit code for a call's result.
+pub(super) fn code(end: &TraceEnd) -> u8 {
+    match end {
+        TraceEnd::Answer(output) => match output["outcome"].as_str() {
+            Some("failed" | "failed-now") => exit::PROBE_FAILED,
+            Some("inconclusive") => exit::PROBE_INCONCLUSIVE,
+            _ => exit::OK,
+        },
+        TraceEnd::TimedOut => exit::PROBE_FAILED,
+        TraceEnd::Error { .. } => exit::FAILED,
+    }
+}
+
+/// Formats a call's result, cost and host calls.
+pub(super) fn as_text(trial: &TestCallReport) -> String {
+    let head = &trial.trace.header;
+    let mut lines = vec![format!("{:<9} {} {}", "plugin", head.plugin, head.version)];
+    lines.extend(end_lines(&trial.trace.end));
+    if trial.leaks_secret {
+        lines.push(format!("{:<9} the result or the log contains a secret; it is redacted here", "LEAK"));
+    }
+    if let Some(refused) = &trial.denial_hint {
+        lines.push(format!("{:<9} {refused}", "refused"));
+    }
+    let cost = &trial.cost;
+    lines.push(format!("{:<9} {}, of which {} CPU", "time", millis(trial.took), millis(cost.cpu_time)));
+    lines.push(format!(
+        "{:<9} {} KiB of memory, {} connections, {} bytes of traffic",
+        "cost",
+        cost.memory >> 10,
+        cost.connections,
+        cost.traffic
+    ));
+    let steps = &trial.trace.steps;
+    lines.push(format!("{:<9} {}", "calls", steps.len()));
+    lines.extend(steps.iter().map(step_line));
+    lines.join("\n")
+}
+
+fn end_lines(end: &TraceEnd) -> Vec<String> {
+    let titled = |title: &str, text: &str| format!("{title:<9} {text}");
+    match end {
+        TraceEnd::TimedOut => vec![titled("verdict", "failed"), titled("code", "timed-out")],
+        TraceEnd::Error { code, message } => vec![titled("error", code), titled("", message)],
+        TraceEnd::Answer(output) => match output["outcome"].as_str() {
+            None => vec![titled("answer", &output.to_string())],
+            Some(outcome) => {
+                let mut lines = vec![titled("verdict", outcome)];
+                for key in ["code", "message"] {
+                    lines.extend(
+                        output[key].as_str().filter(|text| !text.is_empty()).map(|text| titled(key, text)),
+                    );
+                }
+                for fact in output["facts"].as_array().into_iter().flatten() {
+                    let part = |at: usize| fact[at].as_str().unwrap_or_default();
+                    lines.push(titled("fact", &format!("{} = {}", part(0), part(1))));
+                }
+                lines
+            }
+        },
+    }
+}
+
+fn step_line(step: &TraceStep) -> String {
+    let input = if step.input.is_null() { String::new() } else { format!(" {}", step.input) };
+    let output = step.output.as_ref().map_or_else(|| "the call ended here".to_owned(), Value::to_string);
+    let took = millis(Duration::from_micros(step.us));
+    format!("{took:>13}  {}{} -> {}", step.call, truncate(&input), truncate(&output))
+}
+
+/// Truncates to 120 characters.
+fn truncate(text: &str) -> String {
+    if text.chars().count() <= 120 {
+        return text.to_owned();
+    }
+    text.chars().take(117).chain("...".chars()).collect()
+}
+
+pub(super) fn millis(took: Duration) -> String {
+    format!("{:.2} ms", took.as_secs_f64() * 1_000.0)
+}
+
+pub(super) fn as_json(trial: &TestCallReport) -> Value {
+    let cost = &trial.cost;
+    json!({
+        "plugin": trial.trace.header.plugin, "version": trial.trace.header.version,
+        "end": trial.trace.end, "ms": trial.took.as_secs_f64() * 1_000.0, "shows-secret": trial.leaks_secret,
+        "refused": trial.denial_hint,
+        "cost": {
+            "computing-ms": cost.cpu_time.as_secs_f64() * 1_000.0, "memory": cost.memory,
+            "connections": cost.connections, "traffic": cost.traffic,
+        },
+        "steps": trial.trace.steps,
+        "diverged": trial.diverged.as_ref().map(|divergence| json!({
+            "step": divergence.step, "expected": divergence.expected, "found": divergence.found,
+        })),
+    })
+}

@@ -1,0 +1,217 @@
+//! Request parsing and operations shared by all API versions.
+
+use super::Call;
+use crate::guards::{GuardError, WriteGuards};
+use crate::{Author, LoadedVersion, Publication, version_of};
+use ::http::{HeaderName, HeaderValue};
+use muster_core::config::{
+    BETA, ConfigKey, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace, parse_tags,
+};
+use muster_core::validate;
+use muster_protocols::http::codes;
+use muster_protocols::http::error::ApiError;
+use muster_protocols::http::header_text;
+use muster_protocols::http::params::{BoolSyntax, is_true};
+use muster_protocols::http::reply::HttpResponse;
+use muster_protocols::http::router::{ApiVersion, HttpResult};
+use std::collections::HashSet;
+
+/// Returns the client's tag from the request header.
+pub(super) fn tag<'c>(call: &'c Call<'_>) -> Option<&'c str> {
+    header_text(&call.head.headers, super::content::VIPSERVER_TAG)
+        .map(str::trim)
+        .filter(|tag| !tag.is_empty())
+}
+
+/// Collects the guards of a write from the query, the form and the headers.
+pub(super) fn guards<'c>(call: &'c Call<'_>) -> Result<WriteGuards<'c>, GuardError> {
+    let params = call.params.pairs().map(|(name, value)| (name, value.as_bytes()));
+    let headers = call.head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+    WriteGuards::read(params.chain(headers))
+}
+
+/// Returns the name of the group parameter in this API version.
+pub(super) fn group_param(version: ApiVersion) -> &'static str {
+    match version {
+        ApiVersion::V1 | ApiVersion::V2 => "group",
+        ApiVersion::V3 => "groupName",
+    }
+}
+
+/// Returns the namespace from `namespaceId` or `tenant`.
+pub(super) fn namespace<'c>(call: &'c Call<'_>) -> Result<&'c str, ApiError> {
+    let text = call.params.get_any(&["namespaceId", "tenant"]).unwrap_or_default();
+    validate::namespace(text)?;
+    Ok(canonical_namespace(text))
+}
+
+pub(super) fn missing(call: &Call<'_>, name: &'static str) -> ApiError {
+    match call.version {
+        ApiVersion::V1 => ApiError::missing_in_framework(name),
+        ApiVersion::V2 | ApiVersion::V3 => ApiError::missing(name),
+    }
+}
+
+/// Returns the key of the requested configuration.
+///
+/// # Errors
+/// Fails if the name is missing or invalid, or if the caller lacks the route's permission for it.
+pub(super) fn key(call: &Call<'_>) -> Result<ConfigKey, ApiError> {
+    let group = group_param(call.version);
+    let data_id = call.params.get("dataId").ok_or_else(|| missing(call, "dataId"))?;
+    let group = call.params.get(group).ok_or_else(|| missing(call, group))?;
+    validate::data_id(data_id)?;
+    validate::group(group)?;
+    let key = ConfigKey::new(namespace(call)?, group, data_id);
+    call.authorize(&key)?;
+    Ok(key)
+}
+
+/// Returns the author of a change: the authenticated user, or else the claimed name.
+pub(super) fn author(call: &Call<'_>) -> Author {
+    let user = call.principal.name().or_else(|| call.params.get_any(&["src_user", "srcUser", "username"]));
+    Author::new(user, &call.client())
+}
+
+/// Publishes the request's content, and reports any syntax error in a header of `response`.
+pub(super) async fn publish(call: &Call<'_>, mut response: HttpResponse) -> HttpResult {
+    if call.file.is_some() {
+        return Err(ApiError::illegal("send the content as the ordinary field 'content', not as a file"));
+    }
+    let key = key(call)?;
+    let text = call.params.raw("content").ok_or_else(|| missing(call, "content"))?;
+    let (gray, cas_md5) = guards(call)?.for_publish()?;
+    let boxed = |name: &str| call.params.raw(name).map(Into::into);
+    let tags = call.params.raw("config_tags").or_else(|| call.params.raw("configTags"));
+    let mut metadata = PublishMetadata {
+        kind: kind(call.params.get("type"), &key),
+        app: boxed("appName"),
+        tags: tags.map(parse_tags),
+        description: boxed("desc"),
+        usage: boxed("use"),
+        effect: boxed("effect"),
+        schema: boxed("schema"),
+        encrypted_key: boxed("encryptedDataKey").unwrap_or_default(),
+    };
+    if call.params.flag("keepNotes", BoolSyntax::Strict)? == Some(true) {
+        let version = gray.as_ref().map(GrayRule::name).unwrap_or_default();
+        let config = call.app.configs.index().get(&key);
+        if let Some(notes) =
+            config.as_deref().and_then(|config| version_of(config, &version)?.annotations.clone())
+        {
+            metadata.description = metadata.description.or(notes.description);
+            metadata.usage = metadata.usage.or(notes.usage);
+            metadata.effect = metadata.effect.or(notes.effect);
+            metadata.schema = metadata.schema.or(notes.schema);
+        }
+    }
+    let publication = Publication { key, content: text.to_owned(), metadata, gray, cas_md5 };
+    if let Some(syntax_error) = call.app.configs.publish(publication, author(call)).await? {
+        response
+            .headers_mut()
+            .extend(ascii_header(&syntax_error.to_string()).map(|text| (SYNTAX_HEADER, text)));
+    }
+    Ok(response)
+}
+
+/// Converts a message to a header value, replacing everything but visible ASCII with spaces.
+pub(super) fn ascii_header(message: &str) -> Option<HeaderValue> {
+    let text: String = message.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
+    HeaderValue::try_from(text).ok()
+}
+
+/// Response header that reports a syntax error in published content.
+const SYNTAX_HEADER: HeaderName = HeaderName::from_static("muster-syntax");
+
+/// Returns the given type, or infers it from the data id's extension. An unknown type means text (C-017).
+pub(crate) fn kind(name: Option<&str>, key: &ConfigKey) -> Option<ConfigType> {
+    match name {
+        Some(name) => Some(ConfigType::from_name(name).unwrap_or_default()),
+        None => ConfigType::from_extension(key.data_id()),
+    }
+}
+
+/// Deletes the gray version that the request selects, or else the formal version.
+///
+/// Deleting a version that does not exist succeeds, unless `mustExist=true`.
+pub(super) async fn remove(call: &Call<'_>) -> Result<(), ApiError> {
+    let (key, gray) = (key(call)?, guards(call)?.for_delete()?);
+    let configs = &call.app.configs;
+    if call.params.flag("mustExist", BoolSyntax::Strict)? == Some(true) {
+        configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+        let version = gray.as_deref().unwrap_or_default();
+        if configs.index().get(&key).is_none_or(|config| version_of(&config, version).is_none()) {
+            return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, super::content::MISSING));
+        }
+    }
+    Ok(configs.remove(key, gray, author(call)).await?)
+}
+
+/// Deletes the beta release.
+pub(super) async fn stop_beta(call: &Call<'_>) -> Result<(), ApiError> {
+    let key = key(call)?;
+    if let Some(other) = guards(call)?.for_delete()?.filter(|name| name != BETA) {
+        return Err(ApiError::illegal(format!("this route stops only the beta release, not {other:?}")));
+    }
+    Ok(call.app.configs.remove(key, Some(BETA.into()), author(call)).await?)
+}
+
+/// Parses the `ids` parameter.
+pub(super) fn ids(list: &str) -> Result<HashSet<u64>, ApiError> {
+    let ids: Result<_, _> =
+        list.split(',').map(str::trim).filter(|id| !id.is_empty()).map(str::parse).collect();
+    ids.map_err(|_| ApiError::illegal("ids must be a comma-separated list of numbers"))
+}
+
+/// Deletes the configurations with the listed ids. Unknown ids are skipped.
+pub(super) async fn remove_by_ids(call: &Call<'_>) -> Result<(), ApiError> {
+    guards(call)?.reject_remaining("a deletion by ids")?;
+    let ids = ids(call.params.get("ids").ok_or_else(|| missing(call, "ids"))?)?;
+    let keys = call.app.configs.index().by_ids(&ids);
+    keys.iter().try_for_each(|key| call.authorize(key))?;
+    for key in keys {
+        call.app.configs.remove(key, None, author(call)).await?;
+    }
+    Ok(())
+}
+
+/// Waits for a read barrier if `consistency=strong`. Other reads are local and may be slightly stale.
+pub(super) async fn apply_consistency(call: &Call<'_>) -> Result<(), ApiError> {
+    match call.params.get("consistency") {
+        None | Some("default") => Ok(()),
+        Some("strong") => {
+            call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))
+        }
+        Some(other) => {
+            Err(ApiError::illegal(format!("consistency must be 'strong' or 'default', not '{other}'")))
+        }
+    }
+}
+
+/// Returns the version visible to the client on a cache hit. On a miss, call [`read`].
+pub(super) fn read_cached(call: &Call<'_>) -> Result<Option<Option<LoadedVersion>>, ApiError> {
+    if call.params.get("consistency").is_some() {
+        return Ok(None);
+    }
+    // Only gray versions depend on the client's address, and few configurations have any.
+    Ok(call.app.configs.find_cached(&key(call)?, |config| {
+        let ip = if config.gray.is_empty() { String::new() } else { call.client() };
+        crate::visible(config, reader(call, &ip))
+    }))
+}
+
+/// Returns the version of the requested configuration that is visible to the client.
+pub(super) async fn read(call: &Call<'_>) -> Result<Option<LoadedVersion>, ApiError> {
+    apply_consistency(call).await?;
+    let (key, ip) = (key(call)?, call.client());
+    Ok(call.app.configs.read(&key, reader(call, &ip)).await?)
+}
+
+fn reader<'c>(call: &'c Call<'_>, ip: &'c str) -> ConfigReader<'c> {
+    ConfigReader { ip, tag: tag(call), required_tag: call.params.get("tag"), labels: None }
+}
+
+/// Returns whether the parameter `name` is `true`.
+pub(super) fn is_set(call: &Call<'_>, name: &str) -> bool {
+    call.params.get(name).is_some_and(is_true)
+}

@@ -1,0 +1,50 @@
+//! Syntax errors and their positions.
+
+use std::borrow::Cow;
+use std::fmt;
+
+/// A syntax error and its position in the content.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ContentSyntaxError {
+    /// The line, counted from 1.
+    pub line: usize,
+    /// The column in characters, counted from 1.
+    pub column: usize,
+    /// Description of the error.
+    pub message: String,
+}
+
+impl fmt::Display for ContentSyntaxError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}, column {}: {}", self.line, self.column, self.message)
+    }
+}
+
+/// A syntax error at a byte offset. The message never quotes the content, which may hold secrets.
+#[derive(Debug)]
+pub(super) struct OffsetError {
+    offset: usize,
+    message: Cow<'static, str>,
+}
+
+pub(super) type ParseResult<T = ()> = Result<T, OffsetError>;
+
+pub(super) fn fail<T>(offset: usize, message: impl Into<Cow<'static, str>>) -> ParseResult<T> {
+    Err(OffsetError { offset, message: message.into() })
+}
+
+impl OffsetError {
+    /// Converts the offset in `text` to a line and a column. Lines end with LF, CR LF or CR.
+    pub(super) fn locate(self, text: &str) -> ContentSyntaxError {
+        let (mut line, mut column, mut previous) = (1, 1, '\0');
+        for (_, c) in text.char_indices().take_while(|(offset, _)| *offset < self.offset) {
+            match c {
+                '\n' if previous == '\r' => {}
+                '\n' | '\r' => (line, column) = (line + 1, 1),
+                _ => column += 1,
+            }
+            previous = c;
+        }
+        ContentSyntaxError { line, column, message: self.message.into_owned() }
+    }
+}

@@ -1,0 +1,205 @@
+//! The principal of a request and its current permissions.
+
+use super::lockout::{Lockout, MissingPermission};
+use super::{AccessRequirement, Action, Login, Permission, PermissionSet, ResourceKind, ResourceRef};
+use std::sync::Arc;
+
+/// Access allowed without authentication.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AnonymousAccess {
+    /// Client operations: services, configurations, namespaces, and reading the node and its members.
+    pub clients: bool,
+    /// Everything but services and configurations.
+    pub administration: bool,
+}
+
+impl AnonymousAccess {
+    /// Returns whether `action` is allowed anonymously on all resources of this kind.
+    pub const fn allows(self, action: Action, kind: ResourceKind) -> bool {
+        match kind {
+            ResourceKind::Services | ResourceKind::Configs => self.clients,
+            ResourceKind::Namespaces => self.clients || self.administration,
+            ResourceKind::Members | ResourceKind::Node => {
+                self.administration || (self.clients && matches!(action, Action::Read))
+            }
+            ResourceKind::Plugins | ResourceKind::Users | ResourceKind::Backups | ResourceKind::Audit => {
+                self.administration
+            }
+        }
+    }
+
+    /// Returns what everybody may do once clients have to log in.
+    #[must_use]
+    pub const fn with_logins_required(self) -> Self {
+        Self { clients: false, ..self }
+    }
+
+    /// Returns whether anonymous callers meet the requirement.
+    pub const fn satisfies(self, requirement: AccessRequirement) -> bool {
+        match requirement {
+            AccessRequirement::Public => true,
+            AccessRequirement::Authenticated => self.administration,
+            AccessRequirement::Permission(action, kind) => self.allows(action, kind),
+        }
+    }
+}
+
+/// An authenticated user or API key.
+#[derive(Clone, Debug)]
+pub struct Account {
+    /// User name, or `key:NAME` for an API key.
+    pub name: Arc<str>,
+    /// Whether the account has all permissions.
+    pub is_admin: bool,
+    /// Permissions of a non-administrator.
+    pub permissions: PermissionSet,
+}
+
+/// The caller of a request, authenticated or anonymous.
+#[derive(Clone, Debug, Default)]
+pub struct Principal {
+    /// `None` if no credentials were given or checked.
+    pub account: Option<Arc<Account>>,
+    /// Access that requires no authentication.
+    pub anonymous: AnonymousAccess,
+    /// The login behind `account`. A request signed by the command line has none.
+    pub login: Option<Arc<Login>>,
+}
+
+/// Why an access is allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grant<'a> {
+    /// The caller is an administrator.
+    Administrator,
+    /// The named role or key has this permission.
+    Permission(&'a str, &'a Permission),
+    /// No login is required for it.
+    Everybody,
+}
+
+impl Principal {
+    /// Returns a caller that is not authenticated.
+    pub const fn anonymous(anonymous: AnonymousAccess) -> Self {
+        Self { account: None, anonymous, login: None }
+    }
+
+    /// Decides an access: the one decision behind requests, lists, pushes and `muster access check`.
+    pub fn decide(&self, action: Action, resource: &ResourceRef<'_>) -> Option<Grant<'_>> {
+        let personal = self.account.as_ref().and_then(|account| {
+            if account.is_admin {
+                return Some(Grant::Administrator);
+            }
+            account
+                .permissions
+                .find_match(action, resource)
+                .map(|(of, permission)| Grant::Permission(of, permission))
+        });
+        personal.or_else(|| self.anonymous.allows(action, resource.kind).then_some(Grant::Everybody))
+    }
+
+    /// Returns the permission that an authenticated caller would lack for this access if clients had to log in.
+    pub fn lockout(&self, action: Action, resource: &ResourceRef<'_>) -> Option<Lockout> {
+        let account = self.account.as_ref().filter(|_| self.anonymous.clients)?;
+        let is_lost = self.decide(action, resource) == Some(Grant::Everybody)
+            && !self.anonymous.with_logins_required().allows(action, resource.kind);
+        is_lost.then(|| {
+            Lockout::Forbidden(Box::new(MissingPermission::new(account.name.clone(), action, resource)))
+        })
+    }
+
+    /// Returns the account name, or `None` if anonymous.
+    pub fn name(&self) -> Option<&str> {
+        self.account.as_ref().map(|account| &*account.name)
+    }
+
+    /// Returns whether the principal has administrative access.
+    pub fn is_administrator(&self) -> bool {
+        self.anonymous.administration || self.account.as_ref().is_some_and(|account| account.is_admin)
+    }
+
+    /// Returns whether `action` is allowed on all resources of this kind, so that no per-resource check is
+    /// needed.
+    pub fn allows_all(&self, action: Action, kind: ResourceKind) -> bool {
+        self.anonymous.allows(action, kind) || self.account.as_ref().is_some_and(|account| account.is_admin)
+    }
+
+    /// Returns whether `action` is allowed on the resource.
+    pub fn allows(&self, action: Action, resource: &ResourceRef<'_>) -> bool {
+        self.decide(action, resource).is_some()
+    }
+
+    /// Returns whether the requirement is met for at least one resource. Any authenticated principal may list
+    /// namespaces; the list is filtered.
+    pub fn satisfies(&self, requirement: AccessRequirement) -> bool {
+        let Some(account) = &self.account else { return self.anonymous.satisfies(requirement) };
+        match requirement {
+            AccessRequirement::Public
+            | AccessRequirement::Authenticated
+            | AccessRequirement::Permission(Action::Read, ResourceKind::Namespaces) => true,
+            AccessRequirement::Permission(action, kind) => {
+                self.allows_all(action, kind) || account.permissions.allows_any(action, kind)
+            }
+        }
+    }
+
+    /// Returns whether the namespace is visible, which takes read or write access to something in it.
+    pub fn can_see_namespace(&self, id: &str) -> bool {
+        self.allows(Action::Read, &ResourceRef::global(ResourceKind::Namespaces, id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reader() -> Principal {
+        let permission = Permission::new("dev:*:*", "r").unwrap();
+        let permissions = PermissionSet::default().with("readers", [&permission]);
+        let account = Account { name: "dana".into(), is_admin: false, permissions };
+        Principal { account: Some(Arc::new(account)), ..Principal::default() }
+    }
+
+    #[test]
+    fn client_operations_are_open_unless_login_is_required() {
+        let open = Principal::anonymous(AnonymousAccess { clients: true, administration: false });
+        let closed = Principal::default();
+        for (action, kind, is_client_operation) in [
+            (Action::Write, ResourceKind::Services, true),
+            (Action::Write, ResourceKind::Configs, true),
+            (Action::Write, ResourceKind::Namespaces, true),
+            (Action::Read, ResourceKind::Members, true),
+            (Action::Read, ResourceKind::Node, true),
+            (Action::Write, ResourceKind::Members, false),
+            (Action::Write, ResourceKind::Node, false),
+            (Action::Read, ResourceKind::Plugins, false),
+            (Action::Read, ResourceKind::Users, false),
+            (Action::Read, ResourceKind::Backups, false),
+            (Action::Read, ResourceKind::Audit, false),
+        ] {
+            let requirement = AccessRequirement::Permission(action, kind);
+            assert_eq!(
+                (open.satisfies(requirement), closed.satisfies(requirement)),
+                (is_client_operation, false),
+                "{requirement}"
+            );
+        }
+        assert!(
+            closed.satisfies(AccessRequirement::Public) && !open.satisfies(AccessRequirement::Authenticated)
+        );
+    }
+
+    #[test]
+    fn reader_is_limited_to_the_granted_namespace() {
+        let principal = reader();
+        assert!(
+            principal.satisfies(AccessRequirement::Authenticated)
+                && principal.satisfies(AccessRequirement::Permission(Action::Read, ResourceKind::Configs))
+        );
+        assert!(!principal.satisfies(AccessRequirement::Permission(Action::Write, ResourceKind::Configs)));
+        assert!(principal.satisfies(AccessRequirement::Permission(Action::Read, ResourceKind::Namespaces)));
+        assert!(principal.can_see_namespace("dev") && !principal.can_see_namespace("prod"));
+        assert!(!principal.satisfies(AccessRequirement::Permission(Action::Read, ResourceKind::Users)));
+        assert!(principal.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, "dev")));
+        assert!(!principal.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, "prod")));
+    }
+}

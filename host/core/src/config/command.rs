@@ -1,0 +1,121 @@
+//! Operations on configurations and namespaces.
+
+use super::{ConfigKey, GrayRule, HistoryRetention, Md5, Namespace, PublishMetadata};
+use crate::time::Millis;
+use serde::{Deserialize, Serialize};
+
+/// An operation on a configuration, with its context.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfigEdit {
+    /// Target configuration.
+    pub key: ConfigKey,
+    /// The operation.
+    #[serde(rename = "act")]
+    pub op: ConfigOp,
+    /// Time since the Unix epoch.
+    pub at: Millis,
+    /// User name, if provided.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<Box<str>>,
+    /// Source address.
+    pub ip: Box<str>,
+    /// History retention limits.
+    #[serde(rename = "keep")]
+    pub retention: HistoryRetention,
+}
+
+/// An operation on a configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ConfigOp {
+    /// Publishes a formal or gray version.
+    Publish {
+        /// New content.
+        #[serde(rename = "text")]
+        content: String,
+        /// MD5 of the content.
+        md5: Md5,
+        /// Metadata of the content.
+        #[serde(rename = "given")]
+        metadata: Box<PublishMetadata>,
+        /// Gray rule, or `None` for the formal version.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        gray: Option<GrayRule>,
+        /// Compare-and-set: MD5 that the current version must have. Ignored if there is none (C-033, C-034).
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(rename = "only_if")]
+        expected_md5: Option<String>,
+    },
+    /// Publishes content that was staged in pieces.
+    #[serde(rename = "Gather")]
+    PublishPieces {
+        /// The staged content.
+        pieces: StagedPieces,
+        /// MD5 of the content.
+        md5: Md5,
+        /// Metadata of the content.
+        #[serde(rename = "given")]
+        metadata: Box<PublishMetadata>,
+        /// Gray rule, or `None` for the formal version.
+        gray: Option<GrayRule>,
+        /// MD5 for compare-and-set.
+        #[serde(rename = "only_if")]
+        expected_md5: Option<String>,
+    },
+    /// Publishes content that was uploaded in chunks.
+    #[serde(rename = "Commit")]
+    CommitUpload {
+        /// Id of the upload.
+        upload: u64,
+        /// MD5 of the content.
+        md5: Md5,
+        /// Metadata of the content.
+        #[serde(rename = "given")]
+        metadata: Box<PublishMetadata>,
+        /// Gray rule, or `None` for the formal version.
+        gray: Option<GrayRule>,
+        /// MD5 for compare-and-set.
+        #[serde(rename = "only_if")]
+        expected_md5: Option<String>,
+    },
+    /// [`ConfigOp::Remove`] for a full disk: it writes no history record, and removes those of the configuration. A long history takes
+    /// several commands; all but the last get [`Reply::NotEmpty`](crate::persist::Reply) and leave the version in place.
+    Purge {
+        /// The name of the gray version.
+        gray: Option<String>,
+    },
+    /// Changes the description and the tags of the formal version, without a history record.
+    Annotate {
+        /// The new description; `None` keeps it.
+        description: Option<Box<str>>,
+        /// The new tags; `None` keeps them.
+        tags: Option<Vec<Box<str>>>,
+    },
+    /// Removes the formal version or a gray version.
+    Remove {
+        /// The name of the gray version.
+        gray: Option<String>,
+    },
+}
+
+/// An operation on a namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NamespaceOp {
+    /// Creates it; rejected if the id exists.
+    Create(Namespace),
+    /// Updates it; does nothing if it is missing.
+    Update(Namespace),
+    /// Deletes it, but keeps its services and configurations.
+    Delete,
+}
+
+/// Reference to content that was staged in pieces before publishing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StagedPieces {
+    /// Staging slot. A later upload to the same slot overwrites it.
+    #[serde(rename = "place")]
+    pub slot: String,
+    /// Distinguishes this upload from earlier ones in the slot.
+    pub nonce: u64,
+    /// Number of pieces.
+    pub count: u32,
+}

@@ -1,0 +1,194 @@
+//! Client ownership, and its transfer when the members change.
+
+use crate::cluster::{MemberView, NodeId, PublicationKey, owner};
+use crate::ids::ClientId;
+use crate::naming::Naming;
+use crate::naming::registry::{ContactSource, LastContact, OptionalDeadline};
+use crate::time::Millis;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Time after which the connections of a member that is not serving expire (N339). Source: Nacos
+/// `nacos.naming.client.expired.time`.
+pub const CLIENT_EXPIRY: Millis = Millis::from_secs(180);
+/// Default time for the clients of a member that shut down or restarted to register again. Until then their
+/// previous connections stay listed, so that lists remain complete.
+pub const RECONNECT_GRACE: Millis = Millis::from_secs(30);
+/// Interval of the scan for expired connections. Source: Nacos `ConnectionBasedClientManager`.
+const SWEEP_INTERVAL: Millis = Millis::from_secs(5);
+
+/// Returns the key for rendezvous hashing.
+fn hash_key(client: &ClientId) -> &str {
+    match client {
+        ClientId::Address { address, .. } => address,
+        ClientId::Connection(id) => id,
+    }
+}
+
+impl Naming {
+    /// Returns the member that tracks the heartbeats of an HTTP client; `None` for connections and on a
+    /// standalone node.
+    pub(in crate::naming) fn owner_of(&self, client: &ClientId) -> Option<NodeId> {
+        let distro = self.distro.as_ref()?;
+        match client {
+            ClientId::Address { address, .. } => owner::owner(&distro.ring, address),
+            ClientId::Connection(_) => None,
+        }
+    }
+
+    /// Returns up to `count` other serving members, in order of their weight for `client`.
+    pub(in crate::naming) fn fallback_owners(&self, client: &ClientId, count: usize) -> Vec<NodeId> {
+        let Some(distro) = self.distro.as_ref() else { return Vec::new() };
+        let ranked = owner::ranked(&distro.ring, hash_key(client));
+        ranked.into_iter().filter(|node| *node != distro.id).take(count).collect()
+    }
+
+    /// Returns whether this node tracks the heartbeats of `client`.
+    pub(in crate::naming) fn owns(&self, client: &ClientId) -> bool {
+        let Some(distro) = &self.distro else { return true };
+        self.owner_of(client).is_none_or(|owner| owner == distro.id)
+    }
+
+    /// Returns the member that probes the instances of `client`; `None` on a standalone node. It is chosen by
+    /// hashing for connections too, although their liveness is tracked by the member that holds them.
+    pub(in crate::naming) fn checking_member(&self, client: &ClientId) -> Option<NodeId> {
+        owner::owner(&self.distro.as_ref()?.ring, hash_key(client))
+    }
+
+    /// Returns whether this node probes the instances of `client`.
+    pub(in crate::naming) fn is_checking_member(&self, client: &ClientId) -> bool {
+        let own = self.distro.as_ref().map(|distro| distro.id);
+        self.checking_member(client).is_none_or(|member| Some(member) == own)
+    }
+
+    /// Updates the membership. Newly owned clients get a full timeout, since their heartbeats went elsewhere.
+    /// Clients that are no longer owned are handed over with the age of their last heartbeat.
+    pub fn set_view(&mut self, now: Millis, view: MemberView) {
+        let Some(distro) = &mut self.distro else { return };
+        let ring = view.ring(distro.id);
+        let previous = std::mem::replace(&mut distro.ring, ring.clone());
+        distro.outboxes.retain(|peer, _| view.others.contains_key(peer));
+        for peer in view.others.keys() {
+            distro.outboxes.entry(*peer).or_default();
+        }
+        distro.view = view;
+        distro.verify_at.get_or_insert(now + super::VERIFY_INTERVAL);
+        distro.sweep_at.get_or_insert(now + SWEEP_INTERVAL);
+        self.update_absent(now);
+        if ring != previous {
+            self.reassign_clients(now, &previous, &ring);
+        }
+    }
+
+    fn reassign_clients(&mut self, now: Millis, previous: &BTreeSet<NodeId>, ring: &BTreeSet<NodeId>) {
+        let Some(self_id) = self.distro.as_ref().map(|distro| distro.id) else { return };
+        let (mut taken, mut released) = (Vec::new(), Vec::new());
+        for (id, client) in &self.registry.clients {
+            let ClientId::Address { address, ephemeral: true } = id else { continue };
+            let was_owner = owner::owner(previous, address) == Some(self_id);
+            let is_owner = owner::owner(ring, address) == Some(self_id);
+            let keys = client.services.iter().map(|service| PublicationKey::new(id, service));
+            match (was_owner, is_owner) {
+                (false, true) => taken.extend(keys),
+                (true, false) => released.extend(keys),
+                _ => {}
+            }
+        }
+        taken.iter().for_each(|key| self.take_over(now, key));
+        let entries = released.iter().filter_map(|key| self.hand_over(now, key)).collect();
+        self.send_renewals(entries);
+    }
+
+    fn take_over(&mut self, now: Millis, key: &PublicationKey) {
+        let Some(publication) = self.registry.publication(&key.client, &key.service) else { return };
+        let Some(instance) = publication.instances.first().cloned() else { return };
+        let (last, heard) = (publication.beat.at(), publication.beat.source());
+        let (unhealthy, _) = self.silence_limits(&key.service, &instance);
+        if heard != ContactSource::Direct || now.since(last) > unhealthy {
+            if let Some(publication) = self.registry.publication(&key.client, &key.service) {
+                publication.beat = LastContact::new(now, ContactSource::Assumed);
+            }
+            self.registry.client(now, &key.client);
+        }
+        self.expect_beat(now, &key.client, &key.service);
+    }
+
+    fn hand_over(&mut self, now: Millis, key: &PublicationKey) -> Option<(PublicationKey, Millis)> {
+        let publication = self.registry.publication(&key.client, &key.service)?;
+        publication.beat_due = OptionalDeadline::default();
+        Some((key.clone(), now.since(publication.beat.at())))
+    }
+
+    /// Applies heartbeats forwarded by other members.
+    pub(super) fn apply_renewals(&mut self, now: Millis, heard: Vec<(PublicationKey, Millis)>) {
+        for (key, age) in heard {
+            if matches!(key.client, ClientId::Connection(_)) {
+                self.confirm_connection(now, &key);
+                continue;
+            }
+            let (PublicationKey { client, service }, at) = (key, now - age);
+            let Some(publication) = self.registry.publication(&client, &service) else { continue };
+            if publication.beat.source() == ContactSource::Assumed || at > publication.beat.at() {
+                publication.beat = LastContact::new(at, ContactSource::Relayed);
+                if let Some(known) = self.registry.clients.get_mut(&client) {
+                    known.last_contact =
+                        LastContact::new(known.last_contact.at().max(at), known.last_contact.source());
+                }
+                self.expect_beat(now, &client, &service);
+            }
+        }
+    }
+
+    /// Records since when writers have not been serving.
+    fn update_absent(&mut self, now: Millis) {
+        let Some(distro) = &mut self.distro else { return };
+        let absent = |writer: &NodeId| *writer != distro.id && !distro.view.is_serving(*writer);
+        let absent: BTreeSet<NodeId> = distro.ledger.writers().filter(absent).collect();
+        let since = |writer: &NodeId| distro.absent.get(writer).copied().unwrap_or(now);
+        distro.absent = absent.iter().map(|writer| (*writer, since(writer))).collect::<BTreeMap<_, _>>();
+    }
+
+    pub(super) fn sweep_due(&mut self, now: Millis) {
+        let Some(distro) = &mut self.distro else { return };
+        if distro.sweep_at.is_none_or(|at| at > now) {
+            return;
+        }
+        distro.sweep_at = Some(now + SWEEP_INTERVAL);
+        self.update_absent(now);
+        self.suspect_connections(now);
+        self.expire_restarted_connections(now);
+        self.expire_closed(now);
+        self.suspect_duplicates(now);
+    }
+
+    /// Suspects the connections of members that have been absent too long. Each is handled by one serving
+    /// member.
+    fn suspect_connections(&mut self, now: Millis) {
+        let Some(distro) = &self.distro else { return };
+        let expired =
+            |(writer, since): (&NodeId, &Millis)| (now.since(*since) >= CLIENT_EXPIRY).then_some(*writer);
+        let expired: Vec<NodeId> = distro.absent.iter().filter_map(expired).collect();
+        let keys = expired.iter().flat_map(|writer| distro.ledger.written_by(*writer));
+        let is_owned = |key: &PublicationKey| match &key.client {
+            ClientId::Connection(id) => owner::owner(&distro.ring, id) == Some(distro.id),
+            ClientId::Address { .. } => false,
+        };
+        for key in keys.filter(is_owned).collect::<Vec<_>>() {
+            self.suspect(now, key);
+        }
+    }
+
+    /// Removes the connections from before this node's restart whose clients have not returned.
+    fn expire_restarted_connections(&mut self, now: Millis) {
+        let Some(distro) = &mut self.distro else { return };
+        if distro.restart_grace_until.is_none_or(|until| until > now) {
+            return;
+        }
+        distro.restart_grace_until = None;
+        let keys = distro.ledger.written_by(distro.id);
+        for key in keys {
+            if matches!(key.client, ClientId::Connection(_)) && !self.is_local(&key.client) {
+                self.write_removal(now, &key);
+            }
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Last-known instances from before a restart, served until their providers register again.
+//!
+//! They are listed for at most [`NamingOptions::restart_hold`]. No client owns them, they are neither checked nor
+//! replicated, and they do not count as registered. A registration replaces the matching instance and a
+//! deregistration removes it. The rest are removed when the hold ends, and subscribers are notified.
+//!
+//! In a cluster this matters only when all members restart together: a node that loads complete data from
+//! another member discards its last-known instances. A deregistration removes one only on the member that
+//! receives it.
+//!
+//! [`NamingOptions::restart_hold`]: super::Options::restart_hold
+
+use super::{Effect, Naming};
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::Instance;
+use crate::time::Millis;
+use arcstr::ArcStr;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+/// IP address, port and service cluster.
+type OwnedInstanceKey = (ArcStr, u16, ArcStr);
+
+/// Last-known instances by service. Empty after the restart hold.
+#[derive(Debug, Default)]
+pub(super) struct LastKnownInstances {
+    services: HashMap<ServiceKey, BTreeMap<OwnedInstanceKey, Arc<Instance>>>,
+}
+
+impl LastKnownInstances {
+    pub(super) fn is_empty(&self) -> bool {
+        self.services.is_empty()
+    }
+
+    pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
+        self.services.contains_key(service)
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.services.values().map(BTreeMap::len).sum()
+    }
+
+    pub(super) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+        self.services.get(service).into_iter().flat_map(BTreeMap::values)
+    }
+
+    fn add(&mut self, service: &ServiceKey, instance: Instance) {
+        let all = self.services.entry(service.clone()).or_default();
+        all.insert(instance_key(&instance), Arc::new(instance));
+    }
+
+    /// Removes and returns the instances that a registration replaces. An HTTP client has one instance per
+    /// address, so it matches any service cluster; a connection must match the cluster too.
+    pub(super) fn remove_registered(
+        &mut self,
+        client: &ClientId,
+        service: &ServiceKey,
+        instances: &[Arc<Instance>],
+    ) -> Vec<Arc<Instance>> {
+        let mut replaced = Vec::new();
+        for instance in instances {
+            let Some(all) = self.services.get_mut(service) else { break };
+            match client {
+                ClientId::Connection(_) => replaced.extend(all.remove(&instance_key(instance))),
+                ClientId::Address { .. } => replaced.extend(take_address(all, &instance.ip, instance.port)),
+            }
+            self.drop_if_empty(service);
+        }
+        replaced
+    }
+
+    /// Removes the instances at `ip:port`, and returns whether there were any.
+    fn take(&mut self, service: &ServiceKey, ip: &str, port: u16) -> bool {
+        let Some(all) = self.services.get_mut(service) else { return false };
+        let found = take_address(all, &ip.into(), port);
+        self.drop_if_empty(service);
+        !found.is_empty()
+    }
+
+    pub(super) fn drop_service(&mut self, service: &ServiceKey) {
+        self.services.remove(service);
+    }
+
+    fn drop_if_empty(&mut self, service: &ServiceKey) {
+        if self.services.get(service).is_some_and(BTreeMap::is_empty) {
+            self.services.remove(service);
+        }
+    }
+}
+
+fn instance_key(instance: &Instance) -> OwnedInstanceKey {
+    (instance.ip.clone(), instance.port, instance.cluster.clone())
+}
+
+/// Removes the instances at `ip:port` in all service clusters.
+fn take_address(
+    all: &mut BTreeMap<OwnedInstanceKey, Arc<Instance>>,
+    ip: &ArcStr,
+    port: u16,
+) -> Vec<Arc<Instance>> {
+    let from: OwnedInstanceKey = (ip.clone(), port, "".into());
+    let keys = all
+        .range(from..)
+        .map(|(instance_key, _)| instance_key)
+        .take_while(|instance_key| instance_key.0 == *ip && instance_key.1 == port);
+    let keys: Vec<OwnedInstanceKey> = keys.cloned().collect();
+    keys.iter().filter_map(|instance_key| all.remove(instance_key)).collect()
+}
+
+impl Naming {
+    /// Lists last-known instances until they register again or the restart hold ends. Call this before any
+    /// registration.
+    pub fn restore_last_known(
+        &mut self,
+        now: Millis,
+        lists: impl IntoIterator<Item = (ServiceKey, Vec<Instance>)>,
+    ) {
+        if now >= self.hold_until() {
+            return;
+        }
+        for (service, instances) in lists {
+            if self.is_ephemeral(&service) == Some(false) {
+                continue;
+            }
+            for instance in instances {
+                self.registry.last_known.add(&service, Instance { ephemeral: true, ..instance });
+            }
+            self.registry.invalidate_draft(&service);
+            self.mark_changed(now, &service);
+        }
+    }
+
+    /// Removes a last-known instance that was deregistered. If the list becomes empty, it is pushed without
+    /// being held.
+    pub(super) fn remove_last_known(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
+        if !self.registry.last_known.take(service, ip, port) {
+            return;
+        }
+        if self.is_ephemeral(service) != Some(false) {
+            self.registry.service(now, service, true).ever_published = true;
+            self.registry.invalidate_draft(service);
+            self.mark_changed(now, service);
+        }
+    }
+
+    /// Removes all last-known instances.
+    pub(super) fn clear_last_known(&mut self, now: Millis) {
+        if self.registry.last_known.is_empty() {
+            return;
+        }
+        let instances = self.registry.last_known.count();
+        let remaining = std::mem::take(&mut self.registry.last_known);
+        tracing::info!(
+            services = remaining.services.len(),
+            instances,
+            "removed last-known instances that did not register again"
+        );
+        for service in remaining.services.into_keys() {
+            if !self.registry.services.contains_key(&service) {
+                self.effects.push(Effect::Unpublish(service.clone()));
+            }
+            self.registry.invalidate_draft(&service);
+            self.mark_changed(now, &service);
+        }
+    }
+}

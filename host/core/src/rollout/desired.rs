@@ -1,0 +1,477 @@
+//! The replicated desired state of a plugin, and the operations that change it.
+//!
+//! An operation identifies its version by serial and is ignored if that version is gone, so duplicate, late
+//! and concurrent proposals are safe.
+
+use crate::health::ServiceScope;
+use crate::plugin::Settings;
+use crate::time::Millis;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Identifies a plugin version by the digests of its files.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PluginDigests {
+    /// sha256 of the component, lower-case hex
+    pub component: String,
+    /// SHA-256 of the manifest. Different grants make a different version.
+    pub manifest: String,
+    /// sha256 of the signatures, where there are any
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signature: Option<String>,
+}
+
+/// The desired state of one plugin on all members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DesiredPlugin {
+    /// Serial of the most recently installed version.
+    pub serial: u64,
+    /// The active version. If `None`, each member uses its bundled or local one.
+    pub active: Option<PluginDigests>,
+    /// Serial of the active version, or 0.
+    pub active_serial: u64,
+    /// The previous version; `None` as in [`DesiredPlugin::active`].
+    pub previous: Option<PluginDigests>,
+    /// Whether there is a version to roll back to.
+    pub has_previous: bool,
+    /// The version being rolled out.
+    pub candidate: Option<CandidateVersion>,
+    /// The most recently rolled back version.
+    #[serde(rename = "withdrawn")]
+    pub rolled_back: Option<RolledBackVersion>,
+    /// Whether an operator has disabled the plugin.
+    #[serde(rename = "calledOff")]
+    pub disabled: bool,
+    /// Cluster-wide grants.
+    #[serde(skip_serializing_if = "ClusterGrants::is_empty")]
+    #[serde(rename = "granted")]
+    pub grants: ClusterGrants,
+    /// Cluster-wide bindings of a push filter.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "bound")]
+    pub bindings: Vec<FilterBinding>,
+}
+
+/// Binds a push filter to services on all members, like `[[filter]]` in a node's settings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FilterBinding {
+    /// Services to filter; `cluster` is unused.
+    pub scope: ServiceScope,
+    /// Settings passed to the plugin.
+    pub settings: Settings,
+    /// Fallback if the plugin fails, as written in the settings. `None` uses the manifest's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_fault: Option<String>,
+    /// Timeout of one call.
+    pub timeout: Millis,
+}
+
+/// Maximum number of bindings per filter. Further ones are ignored.
+pub const MAX_BINDINGS: usize = 64;
+
+/// A version being rolled out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CandidateVersion {
+    /// Serial of the version.
+    pub serial: u64,
+    /// Digests of its files.
+    pub version: PluginDigests,
+    /// Digest of a version approved to request more than the active one.
+    pub approved: Option<String>,
+    /// Whether the member that received it already had a version of the plugin.
+    pub replaces: bool,
+    /// Members on which it is ready, with whether it was exercised there.
+    pub ready: BTreeMap<u64, bool>,
+    /// Stage to which an operator has promoted it.
+    #[serde(rename = "pushed")]
+    pub promotion: Promotion,
+}
+
+/// A version that was rolled back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RolledBackVersion {
+    /// Serial of the version.
+    pub serial: u64,
+    /// Digests of its files.
+    pub version: PluginDigests,
+    /// The member that detected the failure, or `None` for an operator.
+    pub by: Option<u64>,
+    /// Human-readable reason.
+    #[serde(rename = "why")]
+    pub reason: String,
+    /// Whether it was the active one.
+    pub was_active: bool,
+}
+
+/// Stage to which an operator has promoted a candidate.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Promotion {
+    /// Not promoted.
+    #[default]
+    None,
+    /// Past shadow.
+    Canary,
+    /// Active.
+    Active,
+}
+
+/// Cluster-wide grants of a plugin, in addition to those in each member's settings.
+///
+/// Stored as text that the granting member validated. A member ignores entries that it cannot parse.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClusterGrants {
+    /// Hosts other than its targets.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub hosts: BTreeSet<String>,
+    /// Names of secrets, never their values.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub secrets: BTreeSet<String>,
+}
+
+/// Maximum number of hosts, and of secrets, per plugin. A grant that would exceed it is ignored.
+pub const MAX_GRANTS: usize = 128;
+
+impl ClusterGrants {
+    /// Returns whether nothing is granted.
+    pub fn is_empty(&self) -> bool {
+        self.hosts.is_empty() && self.secrets.is_empty()
+    }
+
+    /// Returns the union, or `None` if it exceeds [`MAX_GRANTS`].
+    #[must_use]
+    pub fn with(&self, added: &Self) -> Option<Self> {
+        let all = Self { hosts: &self.hosts | &added.hosts, secrets: &self.secrets | &added.secrets };
+        (all.hosts.len() <= MAX_GRANTS && all.secrets.len() <= MAX_GRANTS).then_some(all)
+    }
+
+    /// Returns these grants without `removed`.
+    #[must_use]
+    pub fn without(&self, removed: &Self) -> Self {
+        Self { hosts: &self.hosts - &removed.hosts, secrets: &self.secrets - &removed.secrets }
+    }
+}
+
+/// An operation proposed by a member or an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PluginOp {
+    /// Installs a candidate, replacing the current one.
+    Install {
+        /// Digests of its files.
+        version: PluginDigests,
+        /// Digest of a version approved to request more than the active one.
+        approved: Option<String>,
+        /// Whether the member that received it already has a version of the plugin.
+        replaces: bool,
+    },
+    /// Marks the candidate as ready on one member.
+    Ready {
+        /// Serial of the candidate.
+        serial: u64,
+        /// The member.
+        node: u64,
+        /// Whether it was called for a target there.
+        #[serde(rename = "tried")]
+        exercised: bool,
+    },
+    /// Promotes the candidate at an operator's request.
+    #[serde(rename = "push")]
+    Promote {
+        /// Serial of the candidate.
+        serial: u64,
+        /// Target stage.
+        to: Promotion,
+    },
+    /// Activates the candidate. Proposed by the leader ([`may_activate`]).
+    Activate {
+        /// Serial of the candidate.
+        serial: u64,
+    },
+    /// Discards the candidate, or reverts the active version to the previous one.
+    #[serde(rename = "withdraw")]
+    RollBack {
+        /// Serial of the version.
+        serial: u64,
+        /// The member that detected the failure, or `None` for an operator.
+        by: Option<u64>,
+        /// Human-readable reason.
+        #[serde(rename = "why")]
+        reason: String,
+    },
+    /// Disables or enables the plugin.
+    #[serde(rename = "call-off")]
+    SetDisabled {
+        /// True to disable it.
+        #[serde(rename = "off")]
+        disabled: bool,
+    },
+    /// Adds grants.
+    Grant(ClusterGrants),
+    /// Revokes grants.
+    Revoke(ClusterGrants),
+    /// Revokes all grants.
+    RevokeAll,
+    /// Binds a push filter, replacing any binding with the same scope.
+    Bind(FilterBinding),
+    /// Removes the binding of a scope.
+    Unbind(ServiceScope),
+}
+
+/// Returns the row after applying `act`, or `None` if it is unchanged.
+pub fn act(row: Option<&DesiredPlugin>, act: &PluginOp) -> Option<DesiredPlugin> {
+    let mut new = row.cloned().unwrap_or_default();
+    new.apply(act);
+    (row != Some(&new)).then_some(new)
+}
+
+impl DesiredPlugin {
+    /// Returns the candidate if it has this serial.
+    fn candidate_mut(&mut self, serial: u64) -> Option<&mut CandidateVersion> {
+        self.candidate.as_mut().filter(|candidate| candidate.serial == serial)
+    }
+
+    fn apply(&mut self, act: &PluginOp) {
+        match act {
+            PluginOp::Install { version, approved, replaces } => {
+                self.serial += 1;
+                self.candidate = Some(CandidateVersion {
+                    serial: self.serial,
+                    version: version.clone(),
+                    approved: approved.clone(),
+                    replaces: *replaces,
+                    ready: BTreeMap::new(),
+                    promotion: Promotion::None,
+                });
+            }
+            PluginOp::Ready { serial, node, exercised } => {
+                if let Some(candidate) = self.candidate_mut(*serial) {
+                    candidate.ready.insert(*node, *exercised);
+                }
+            }
+            PluginOp::Promote { serial, to } => {
+                if let Some(candidate) = self.candidate_mut(*serial) {
+                    candidate.promotion = candidate.promotion.max(*to);
+                }
+            }
+            PluginOp::Activate { serial } => self.activate(*serial),
+            PluginOp::RollBack { serial, by, reason } => {
+                if let Some((version, was_active)) = self.roll_back(*serial) {
+                    let (serial, by, reason) = (*serial, *by, reason.clone());
+                    self.rolled_back = Some(RolledBackVersion { serial, version, by, reason, was_active });
+                }
+            }
+            PluginOp::SetDisabled { disabled } => self.disabled = *disabled,
+            PluginOp::Grant(added) => {
+                if let Some(all) = self.grants.with(added) {
+                    self.grants = all;
+                }
+            }
+            PluginOp::Revoke(removed) => self.grants = self.grants.without(removed),
+            PluginOp::RevokeAll => self.grants = ClusterGrants::default(),
+            PluginOp::Bind(binding) => {
+                match self.bindings.iter().position(|existing| existing.scope == binding.scope) {
+                    Some(at) => self.bindings[at] = binding.clone(),
+                    None if self.bindings.len() < MAX_BINDINGS => self.bindings.push(binding.clone()),
+                    None => {}
+                }
+            }
+            PluginOp::Unbind(scope) => self.bindings.retain(|existing| existing.scope != *scope),
+        }
+    }
+
+    fn activate(&mut self, serial: u64) {
+        let Some(candidate) = self.candidate.take_if(|candidate| candidate.serial == serial) else { return };
+        self.has_previous = self.active.is_some() || candidate.replaces;
+        self.previous = self.active.replace(candidate.version);
+        (self.active_serial, self.disabled) = (serial, false);
+    }
+
+    /// Returns the removed version and whether it was active.
+    fn roll_back(&mut self, serial: u64) -> Option<(PluginDigests, bool)> {
+        if let Some(candidate) = self.candidate.take_if(|candidate| candidate.serial == serial) {
+            return Some((candidate.version, false));
+        }
+        if self.active_serial != serial || !self.has_previous {
+            return None;
+        }
+        let version = std::mem::replace(&mut self.active, self.previous.take())?;
+        (self.active_serial, self.has_previous, self.disabled) = (0, false, false);
+        Some((version, true))
+    }
+}
+
+/// Returns whether the candidate is ready on all live members and was exercised on at least one member.
+/// Members that are down receive the version when they return.
+pub fn may_activate(candidate: &CandidateVersion, alive: &BTreeSet<u64>) -> bool {
+    let is_ready = |id: &u64| candidate.ready.contains_key(id);
+    !alive.is_empty() && alive.iter().all(is_ready) && candidate.ready.values().any(|exercised| *exercised)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn version(name: &str) -> PluginDigests {
+        PluginDigests { component: name.into(), manifest: "m".into(), signature: None }
+    }
+
+    fn install(name: &str) -> PluginOp {
+        PluginOp::Install { version: version(name), approved: None, replaces: true }
+    }
+
+    fn roll_back(serial: u64) -> PluginOp {
+        PluginOp::RollBack { serial, by: Some(1), reason: "it trapped".into() }
+    }
+
+    /// Returns the row after applying `acts`.
+    fn after(acts: &[PluginOp]) -> DesiredPlugin {
+        acts.iter().fold(DesiredPlugin::default(), |row, one| act(Some(&row), one).unwrap_or(row))
+    }
+
+    #[test]
+    fn rollback_restores_the_previous_version() {
+        let row = after(&[install("one"), PluginOp::Activate { serial: 1 }, install("two")]);
+        assert_eq!((row.active.clone(), row.active_serial), (Some(version("one")), 1));
+        let row = act(Some(&row), &PluginOp::Activate { serial: 2 }).unwrap();
+        assert_eq!((&row.active, &row.previous), (&Some(version("two")), &Some(version("one"))));
+        let row = act(Some(&row), &roll_back(2)).unwrap();
+        assert_eq!((row.active.clone(), row.previous.clone()), (Some(version("one")), None));
+        assert!(
+            row.rolled_back.as_ref().is_some_and(|gone| gone.was_active && gone.version == version("two"))
+        );
+        assert_eq!(act(Some(&row), &roll_back(2)), None, "said by a second member");
+    }
+
+    #[test]
+    fn rollback_of_the_first_version_restores_the_local_one() {
+        let row = after(&[install("one"), PluginOp::Activate { serial: 1 }, roll_back(1)]);
+        assert_eq!((row.active, row.has_previous), (None, false));
+        let alone = PluginOp::Install { version: version("new"), approved: None, replaces: false };
+        let row = after(&[alone, PluginOp::Activate { serial: 1 }]);
+        assert_eq!(act(Some(&row), &roll_back(1)), None, "there is nothing to go back to");
+    }
+
+    #[test]
+    fn operations_on_a_replaced_candidate_are_ignored() {
+        let row = after(&[install("one"), install("two")]);
+        let late = [
+            PluginOp::Ready { serial: 1, node: 3, exercised: true },
+            PluginOp::Promote { serial: 1, to: Promotion::Active },
+            PluginOp::Activate { serial: 1 },
+            roll_back(1),
+        ];
+        for late in late {
+            assert_eq!(act(Some(&row), &late), None, "{late:?}");
+        }
+        assert_eq!(row.candidate.map(|candidate| candidate.version), Some(version("two")));
+    }
+
+    #[test]
+    fn promotion_is_monotonic() {
+        let push = |to| PluginOp::Promote { serial: 1, to };
+        let row = after(&[install("one"), push(Promotion::Active), push(Promotion::Canary)]);
+        assert_eq!(row.candidate.map(|candidate| candidate.promotion), Some(Promotion::Active));
+    }
+
+    #[test]
+    fn activation_needs_all_live_members_ready_and_one_exercised() {
+        let ready = |nodes: &[(u64, bool)]| {
+            let acts = nodes.iter().map(|(node, exercised)| PluginOp::Ready {
+                serial: 1,
+                node: *node,
+                exercised: *exercised,
+            });
+            let acts: Vec<_> = std::iter::once(install("one")).chain(acts).collect();
+            after(&acts).candidate.unwrap()
+        };
+        let alive = BTreeSet::from([1, 2]);
+        assert!(!may_activate(&ready(&[(1, true)]), &alive));
+        assert!(may_activate(&ready(&[(1, true), (2, false)]), &alive));
+        assert!(!may_activate(&ready(&[(1, false), (2, false)]), &alive), "nobody has seen it work");
+        assert!(may_activate(&ready(&[(1, true)]), &BTreeSet::from([1])), "the other is not alive");
+        assert!(!may_activate(&ready(&[(1, true)]), &BTreeSet::new()));
+    }
+
+    #[test]
+    fn activation_enables_a_disabled_plugin() {
+        let row = after(&[
+            PluginOp::SetDisabled { disabled: true },
+            install("one"),
+            PluginOp::Activate { serial: 1 },
+        ]);
+        assert!(!row.disabled);
+    }
+
+    fn granted(hosts: &[&str], secrets: &[&str]) -> ClusterGrants {
+        let set = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
+        ClusterGrants { hosts: set(hosts), secrets: set(secrets) }
+    }
+
+    #[test]
+    fn grants_accumulate_and_can_be_revoked() {
+        let first = PluginOp::Grant(granted(&["a.example:443"], &["one"]));
+        let second = PluginOp::Grant(granted(&["b.example:443"], &["one", "two"]));
+        let row = after(&[first.clone(), second]);
+        assert_eq!(row.grants, granted(&["a.example:443", "b.example:443"], &["one", "two"]));
+        assert_eq!(act(Some(&row), &first), None, "said again");
+        let row = act(Some(&row), &PluginOp::Revoke(granted(&["a.example:443"], &["two", "three"]))).unwrap();
+        assert_eq!(row.grants, granted(&["b.example:443"], &["one"]));
+        let row = act(Some(&row), &PluginOp::RevokeAll).unwrap();
+        assert_eq!((row.grants, row.serial), (ClusterGrants::default(), 0));
+    }
+
+    #[test]
+    fn grants_are_bounded_and_stay_with_the_plugin_when_its_versions_change() {
+        let row = after(&[
+            PluginOp::Grant(granted(&[], &["one"])),
+            install("one"),
+            PluginOp::Activate { serial: 1 },
+        ]);
+        assert_eq!(row.grants, granted(&[], &["one"]));
+        let many = (0..MAX_GRANTS).map(|n| n.to_string()).collect();
+        let many = PluginOp::Grant(ClusterGrants { secrets: many, hosts: BTreeSet::new() });
+        assert_eq!(act(Some(&row), &many), None, "one too many");
+        assert_eq!(after(&[many]).grants.secrets.len(), MAX_GRANTS);
+    }
+
+    #[test]
+    fn bindings_are_unique_per_scope_and_limited() {
+        let scope = |service: &str| ServiceScope { service: Some(service.into()), ..ServiceScope::default() };
+        let bind = |service: &str, ms| {
+            let settings = Settings::new();
+            PluginOp::Bind(FilterBinding {
+                scope: scope(service),
+                settings,
+                on_fault: None,
+                timeout: Millis(ms),
+            })
+        };
+        let row = after(&[bind("a", 1), bind("b", 2), bind("a", 3)]);
+        assert_eq!(row.bindings.iter().map(|binding| binding.timeout.0).collect::<Vec<_>>(), [3, 2]);
+        assert_eq!(act(Some(&row), &bind("b", 2)), None, "said again");
+        let row = act(Some(&row), &PluginOp::Unbind(scope("a"))).unwrap();
+        assert_eq!((row.bindings.len(), act(Some(&row), &PluginOp::Unbind(scope("a")))), (1, None));
+        let many: Vec<PluginOp> = (0..=MAX_BINDINGS).map(|nth| bind(&nth.to_string(), 1)).collect();
+        assert_eq!(after(&many).bindings.len(), MAX_BINDINGS);
+    }
+
+    #[test]
+    fn rows_of_older_releases_can_be_read() {
+        let row: DesiredPlugin = serde_json::from_str(r#"{"serial": 3, "calledOff": true}"#).unwrap();
+        assert_eq!(row, DesiredPlugin { serial: 3, disabled: true, ..DesiredPlugin::default() });
+        let text = serde_json::to_string(&row).unwrap();
+        assert!(
+            !text.contains("granted") && !text.contains("bound"),
+            "without either it is what it was: {text}"
+        );
+        let row: DesiredPlugin =
+            serde_json::from_str(r#"{"granted": {"secrets": ["one"], "later": 1}}"#).unwrap();
+        assert_eq!(row.grants, granted(&[], &["one"]));
+    }
+}

@@ -1,0 +1,233 @@
+//! The invariants of the simulation, and where each is specified.
+
+use super::{InjectedBug, PROPAGATION_DELAY, World, db, service};
+use muster_core::cluster::owner;
+use muster_core::naming::ServiceSnapshot;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum wait for a target's next probe: the longest interval (5 s) and twice its jitter.
+const CHECKED_WITHIN: u64 = 15_000;
+/// Time for the inquiries about a stale copy (3 s) and for its removal to propagate.
+const STALE_COPY_REMOVED_WITHIN: u64 = 4_000 + PROPAGATION_DELAY;
+/// How long before a timeout the last inquiry is sent. A later registration may cross the timeout of the
+/// previous one.
+const LAST_INQUIRY: u64 = 1_500 + PROPAGATION_DELAY;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Invariant {
+    NoAcknowledgedWriteLost,
+    Convergence,
+    OneOwner,
+    RevisionsRise,
+    NoEmptyPush,
+    ResponsibilityComplete,
+    HeartbeatsPreventExpiry,
+    HealthMatchesTarget,
+    PluginFaultsKeepHealth,
+    OneFailingProberIsOverruled,
+    WorkEnds,
+    BeatingInstanceStaysHealthy,
+    NewestRegistrationIsListed,
+    DeregistrationTakesEffect,
+}
+
+impl Invariant {
+    const fn source(self) -> &'static str {
+        match self {
+            Self::NoAcknowledgedWriteLost => "README: an acknowledged write is never lost; N334, N345",
+            Self::Convergence => "README: all nodes are equal after a partition; N329, N330, N336, N344",
+            Self::OneOwner => "N300, N323",
+            Self::RevisionsRise => "naming::ServiceSnapshot::revision",
+            Self::NoEmptyPush => "README: a restart never pushes an empty list",
+            Self::ResponsibilityComplete => "N300: there is always one that is responsible",
+            Self::HeartbeatsPreventExpiry => "N096, N327: a beat may go to any node",
+            Self::HealthMatchesTarget => "N284, N285, N301",
+            Self::PluginFaultsKeepHealth => "README: a broken plugin never makes an instance unhealthy",
+            Self::OneFailingProberIsOverruled => "health.second-opinions",
+            Self::WorkEnds => "README: nothing grows without bound",
+            Self::BeatingInstanceStaysHealthy => "operations/clustering.md: one broken link",
+            Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {
+                "applications/service-discovery.md: failover"
+            }
+        }
+    }
+}
+
+/// Panics with the invariant's name and source unless it holds.
+#[track_caller]
+pub(super) fn assert_invariant(invariant: Invariant, holds: bool, detail: impl FnOnce() -> String) {
+    assert!(holds, "{invariant:?} is broken ({}): {}", invariant.source(), detail());
+}
+
+impl World {
+    fn listed(&self, node: usize) -> BTreeMap<String, Vec<(String, bool)>> {
+        let known = self.nodes[node].as_ref().expect("all nodes run at the end");
+        let lists = known.published.iter().map(|(key, snapshot)| {
+            let hosts = snapshot.instances.iter().map(|i| (i.address(), i.healthy)).collect();
+            (key.to_string(), hosts)
+        });
+        lists.filter(|(_, hosts): &(String, Vec<(String, bool)>)| !hosts.is_empty()).collect()
+    }
+
+    /// Asserts that all nodes list the same instances and hold the same number of publications.
+    pub(super) fn assert_converged(&mut self) {
+        let until = self.now + PROPAGATION_DELAY;
+        while self.now < until && (1..self.plan.nodes).any(|node| self.listed(node) != self.listed(0)) {
+            self.run_to(self.now + 5);
+        }
+        let first = self.listed(0);
+        for node in 1..self.plan.nodes {
+            let same = self.listed(node);
+            assert_invariant(Invariant::Convergence, same == first, || {
+                format!("at {} node 0 lists {first:?}, node {node} {same:?}", self.now)
+            });
+        }
+        let live = |node: usize| self.nodes[node].as_ref()?.naming.distro_counters().map(|found| found.live);
+        let counts: BTreeSet<Option<usize>> = (0..self.plan.nodes).map(live).collect();
+        assert_invariant(Invariant::Convergence, counts.len() == 1, || {
+            format!("publications at {}: {counts:?}", self.now)
+        });
+    }
+
+    /// Asserts that the first node lists exactly what the clients registered.
+    pub(super) fn assert_no_write_lost(&self) {
+        let mut expected: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        let http = self.http.iter().map(|client| {
+            let (ip, port) = client.id.ip_and_port();
+            (format!("{ip}:{port}"), &client.services)
+        });
+        let connected =
+            self.connected.iter().map(|client| (format!("10.0.1.1:{}", client.port), &client.services));
+        for (address, services) in http.chain(connected) {
+            for index in services {
+                expected.entry(service(*index).to_string()).or_default().insert(address.clone());
+            }
+        }
+        let stored = self.durable.acknowledged.iter().cloned();
+        expected.entry(db().to_string()).or_default().extend(stored);
+        expected.retain(|_, hosts| !hosts.is_empty());
+        let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (key, hosts) in self.listed(0) {
+            found.insert(key, hosts.into_iter().map(|(host, _)| host).collect());
+        }
+        assert_invariant(Invariant::NoAcknowledgedWriteLost, found == expected, || {
+            format!("listed {found:?}, acknowledged {expected:?}")
+        });
+    }
+
+    /// Asserts that every target is probed and listed with its actual health.
+    pub(super) fn assert_health_matches_targets(&self) {
+        let stored: BTreeMap<String, bool> =
+            self.listed(0).remove(&db().to_string()).unwrap_or_default().into_iter().collect();
+        for (address, target) in &self.targets {
+            let Some(healthy) = stored.get(address) else { continue };
+            let last = target.checked.iter().map(|(at, ..)| *at).max().unwrap_or_default();
+            let recent = self.now < last + CHECKED_WITHIN;
+            assert_invariant(Invariant::ResponsibilityComplete, recent, || {
+                format!("{address} was last checked at {last}, now it is {}", self.now)
+            });
+            assert_invariant(Invariant::HealthMatchesTarget, *healthy == target.up, || {
+                format!("{address} is listed as healthy={healthy}, it is up={}", target.up)
+            });
+        }
+    }
+
+    /// Asserts that no other node with the same membership view has probed the target under that view.
+    pub(super) fn assert_one_owner(&mut self, node: usize, address: &str) {
+        let Some(ring) = self.ring(node) else { return };
+        let Some(target) = self.targets.get(address) else { return };
+        let others = target.checked.iter().enumerate();
+        for (other, (_, theirs)) in others.filter(|(other, _)| *other != node) {
+            let now = self.ring(other);
+            let both = *theirs == ring && now.as_ref() == Some(&ring);
+            assert_invariant(Invariant::OneOwner, !both || self.nodes[other].is_none(), || {
+                let owner = owner::owner(&ring, address);
+                format!("at {} {address} of {owner:?} is checked by {node} and {other}", self.now)
+            });
+        }
+    }
+
+    /// Asserts that every ready node lists the service that always has a provider.
+    pub(super) fn assert_stable_service_listed(&self) {
+        let first = &self.http[0];
+        if self.is_network_faulty()
+            || !first.services.contains(&0)
+            || self.now < first.since + PROPAGATION_DELAY
+        {
+            return;
+        }
+        for (index, node) in self.nodes.iter().enumerate() {
+            let Some(node) = node.as_ref().filter(|node| node.ready) else { continue };
+            let listed = node.published.get(&self.stable).is_some_and(|list| !list.instances.is_empty());
+            assert_invariant(Invariant::NoEmptyPush, listed, || {
+                format!("node {index} lists nothing at {}", self.now)
+            });
+        }
+    }
+
+    /// Asserts that an instance with acknowledged heartbeats is healthy, while all nodes are at least
+    /// indirectly connected.
+    pub(super) fn assert_beating_instances_healthy(&self, node: usize, list: &ServiceSnapshot) {
+        if self.plan.partitions || self.plan.loss > 0 || self.plan.crashes || self.plan.blackouts {
+            return;
+        }
+        for client in self.http.iter().filter(|client| self.now > client.since + LAST_INQUIRY) {
+            let (ip, port) = client.id.ip_and_port();
+            let beats = client.services.iter().any(|index| service(*index) == list.key);
+            let listed = list.find(ip, port.parse().unwrap(), "DEFAULT").filter(|_| beats);
+            assert_invariant(
+                Invariant::BeatingInstanceStaysHealthy,
+                listed.is_none_or(|one| one.healthy),
+                || format!("node {node} lists {} of {} as unhealthy at {}", client.id, list.key, self.now),
+            );
+        }
+    }
+
+    /// Asserts that every ready node lists each client's latest registration, and nothing that it
+    /// deregistered.
+    pub(super) fn assert_connections_listed(&self) {
+        if !self.plan.failovers {
+            return;
+        }
+        let serving = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((index, node.as_ref()?)));
+        for (index, node) in serving.filter(|(_, node)| node.ready) {
+            // After a restart in a cluster that is younger than the restart hold, a node also lists what it had before.
+            let has_last_known = node.naming.counters().last_known > 0;
+            for client in self.connected.iter().filter(|client| client.node != usize::MAX) {
+                for (number, at) in &client.written {
+                    let list = node.published.get(&service(*number));
+                    let weight = list
+                        .and_then(|list| list.find("10.0.1.1", client.port, "DEFAULT"))
+                        .map(|one| one.weight as u64);
+                    let detail = || {
+                        format!(
+                            "node {index} lists weight {weight:?} for {} in s{number} at {}, written at {at}",
+                            client.id, self.now
+                        )
+                    };
+                    if client.services.contains(number) {
+                        let holds = self.now < at + PROPAGATION_DELAY || weight == Some(client.incarnation);
+                        assert_invariant(Invariant::NewestRegistrationIsListed, holds, detail);
+                    } else {
+                        // A node that crashes takes its inquiries with it; the copy then expires.
+                        let until = at + STALE_COPY_REMOVED_WITHIN;
+                        let is_interrupted = self.crashes.iter().any(|crash| (*at..until).contains(crash));
+                        assert_invariant(
+                            Invariant::DeregistrationTakesEffect,
+                            self.now < until || is_interrupted || has_last_known || weight.is_none(),
+                            detail,
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn is_network_faulty(&self) -> bool {
+        self.plan.partitions || self.plan.loss > 0 || self.plan.broken_links
+    }
+
+    pub(super) fn has_bug(&self, bug: InjectedBug) -> bool {
+        self.plan.injected_bug == Some(bug)
+    }
+}

@@ -1,0 +1,47 @@
+//! Errors of gRPC handlers.
+
+use super::messages::{GrpcFailure, codes};
+use crate::access::AccessDenied;
+use muster_core::validate;
+
+/// A handler's failure, and the response type that carries it.
+pub enum HandlerError {
+    /// Sent as the request's own response type.
+    Typed(GrpcFailure),
+    /// Sent as `ErrorResponse`.
+    Generic(GrpcFailure),
+}
+
+impl From<GrpcFailure> for HandlerError {
+    fn from(failure: GrpcFailure) -> Self {
+        Self::Generic(failure)
+    }
+}
+
+impl From<AccessDenied> for HandlerError {
+    /// SDKs log in again after [`codes::NO_RIGHT`].
+    fn from(denied: AccessDenied) -> Self {
+        let code = match denied {
+            AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => codes::OVER_THRESHOLD,
+            _ => codes::NO_RIGHT,
+        };
+        Self::Typed(GrpcFailure::fixed(code, denied.to_string()))
+    }
+}
+
+impl From<validate::InvalidParam> for HandlerError {
+    /// N050
+    fn from(problem: validate::InvalidParam) -> Self {
+        Self::Typed(GrpcFailure {
+            result_code: codes::FAIL,
+            error_code: codes::INVALID,
+            message: format!("Param check invalid:{problem}"),
+        })
+    }
+}
+
+impl From<serde_json::Error> for HandlerError {
+    fn from(error: serde_json::Error) -> Self {
+        Self::Generic(GrpcFailure::fixed(codes::BAD_GATEWAY, error.to_string()))
+    }
+}

@@ -1,0 +1,141 @@
+//! Connection liveness: probes idle clients and closes unresponsive or stalled connections.
+//!
+//! Source: Nacos `NacosRuntimeConnectionEjector`.
+
+use super::GrpcServer;
+use super::connection::{Connection, ServerRequest};
+use super::messages::EmptyBody;
+use super::payload::encode_server_request;
+use super::stream::ACK_TIMEOUT;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use muster_base::clock::Clock;
+use muster_base::tasks::TaskResult;
+use muster_core::Millis;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Idle time after which a client is sent a detection request. Source: Nacos
+/// `NacosRuntimeConnectionEjector.KEEP_ALIVE_TIME`.
+const DETECTION_DELAY: Millis = Millis::from_secs(20);
+/// Idle time after which a connection is closed even if the detection request could not be sent.
+const IDLE_TIMEOUT: Millis = Millis::from_secs(26);
+/// Maximum time from accept to setup. SDKs take well under a second.
+const SETUP_TIMEOUT: Millis = Millis::from_secs(60);
+/// Interval between sweeps. Nacos uses 3 s; a shorter one detects lost pushes sooner.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
+
+impl GrpcServer {
+    /// Periodically retries unacknowledged requests and closes dead connections.
+    pub(super) async fn sweep_connections(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
+        loop {
+            tokio::select! {
+                () = tokio::time::sleep(SWEEP_INTERVAL) => {}
+                () = stop.cancelled() => return Ok(()),
+            }
+            let (now, is_loaded) = (self.clock.now(), self.status.data_loaded.failure().is_none());
+            for connection in self.connections.all() {
+                for sent in connection.take_overdue(now, ACK_TIMEOUT) {
+                    sent.request.on_failure(&connection).await;
+                }
+                connection.report_lockout();
+                if connection.session.start_reconnect() {
+                    tracing::info!(
+                        connection = &*connection.id,
+                        "client missed a push after its login ended; asking it to reconnect"
+                    );
+                    self.reload_client(&connection.id, None);
+                }
+                // Its listeners would get no notifications here, and not every SDK reconnects after an error.
+                let is_unserved = !is_loaded && connection.is_config_client();
+                let unserved = is_unserved.then_some("the durable data of this node are not loaded");
+                if let Some(why) = unserved.or_else(|| close_reason(&connection, now)) {
+                    tracing::info!(connection = &*connection.id, why, "connection closed");
+                    connection.close.cancel();
+                } else if connection.setup().is_some() && connection.idle(now) >= DETECTION_DELAY {
+                    self.detect(&connection, now);
+                }
+            }
+        }
+    }
+}
+
+impl GrpcServer {
+    /// Sends a detection request unless one is pending.
+    fn detect(&self, connection: &Connection, now: Millis) {
+        if connection.start_detection() {
+            connection.send_request(now, Arc::new(DetectionRequest { clock: self.clock.clone() }));
+        }
+    }
+}
+
+/// `ClientDetectionRequest`, a liveness probe.
+struct DetectionRequest {
+    clock: Clock,
+}
+
+impl std::fmt::Debug for DetectionRequest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("DetectionRequest")
+    }
+}
+
+impl ServerRequest for DetectionRequest {
+    fn needs_login(&self) -> bool {
+        false
+    }
+
+    fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
+        (encode_server_request("ClientDetectionRequest", "internal", id, &EmptyBody {}), Bytes::new())
+    }
+
+    fn on_ack(&self, connection: &Arc<Connection>, _: Millis) {
+        connection.finish_detection();
+    }
+
+    fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
+        if connection.idle(self.clock.now()) < ACK_TIMEOUT {
+            // The client has been active since, although it ignored this request.
+            connection.finish_detection();
+        } else {
+            tracing::info!(
+                connection = &*connection.id,
+                "closing connection: the client did not respond to a detection request"
+            );
+            connection.close.cancel();
+        }
+        Box::pin(std::future::ready(()))
+    }
+}
+
+/// Returns why the connection must be closed, if it must.
+fn close_reason(connection: &Connection, now: Millis) -> Option<&'static str> {
+    let idle = connection.idle(now);
+    if connection.setup().is_none() {
+        return (idle >= SETUP_TIMEOUT).then_some("no setup request was received");
+    }
+    if idle >= IDLE_TIMEOUT {
+        return Some("the client is unresponsive");
+    }
+    connection.is_stalled(now).then_some("the client is not reading its messages")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::connection::{ClientInfo, ConnectionSource};
+    use super::*;
+
+    #[test]
+    fn idle_timeout_is_60_s_before_setup_and_26_s_after() {
+        let connection = Connection::new(Millis(0), "10.0.0.9:1".parse().unwrap(), ConnectionSource::Sdk);
+        assert_eq!(close_reason(&connection, Millis(59_999)), None);
+        assert!(close_reason(&connection, Millis(60_000)).is_some());
+        connection.register(ClientInfo::default());
+        connection.touch(Millis(60_000));
+        assert_eq!(close_reason(&connection, Millis(85_999)), None);
+        assert!(close_reason(&connection, Millis(86_000)).is_some());
+        connection.touch(Millis(86_000));
+        assert_eq!(close_reason(&connection, Millis(86_000)), None);
+    }
+}

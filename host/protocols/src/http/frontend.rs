@@ -1,0 +1,414 @@
+//! HTTP request pipeline: routing, checks, authorization and handler dispatch.
+
+use super::auditor::Auditor;
+use super::body::ContentType;
+use super::body_reader::BodyReader;
+use super::call::{HttpRequest, agent};
+use super::client_address::client_address;
+use super::credentials::{AuthorizationHeader, is_local};
+use super::error::{ApiError, ErrorFormat};
+use super::half_close::OwedResponse;
+use super::params::Params;
+use super::reply::{self, HttpResponse};
+use super::router::{
+    ApiVersion, HttpFuture, Invocation, LongPollFuture, Route, RouteFamily, RouteMatch, Router,
+};
+use super::settings::FrontendSettings;
+use crate::access::{self, AccessDenied};
+use crate::rate_limit;
+use bytes::Bytes;
+use http::header::{ALLOW, RETRY_AFTER};
+use http::request::Parts;
+use http::{Request, StatusCode};
+use muster_base::status::NodeStatus;
+use muster_core::access::{AccessRequirement, Lockout, Principal};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use tokio::time::{Instant, timeout};
+
+/// Parameters included in an audit log entry: only names, never content or passwords.
+const AUDITED_PARAMS: [&str; 15] = [
+    "namespaceId",
+    "groupName",
+    "serviceName",
+    "dataId",
+    "ip",
+    "port",
+    "clusterName",
+    "name",
+    "username",
+    "role",
+    "resource",
+    "action",
+    "permissions",
+    "entry",
+    "type",
+];
+const MAX_AUDITED_VALUE_CHARS: usize = 512;
+
+/// A filter that runs before the handlers.
+pub trait RequestFilter: Send + Sync {
+    /// Inspects the request head. Returning a response ends the request.
+    fn before(&self, _head: &Parts, _path: &str) -> Option<HttpResponse> {
+        None
+    }
+
+    /// Checks the parameters before the handler runs.
+    ///
+    /// # Errors
+    /// The error is sent to the client.
+    fn check(&self, _path: &str, _params: &Params<'_>) -> Result<(), ApiError> {
+        Ok(())
+    }
+}
+
+/// Handles unmatched requests. Receives the path's error format if only the method is wrong.
+pub type FallbackHandler = fn(&Parts, &str, Option<ErrorFormat>) -> HttpResponse;
+
+/// The HTTP front end, shared by all connections.
+pub struct HttpFrontend {
+    /// The front end's settings.
+    pub settings: FrontendSettings,
+    /// Reads request bodies.
+    pub body_reader: BodyReader,
+    /// The routes.
+    pub router: Router,
+    /// Reports whether the durable data, which most routes need, are loaded.
+    pub status: Arc<NodeStatus>,
+    /// Filters that run before the handlers.
+    pub filters: Vec<Arc<dyn RequestFilter>>,
+    /// Authenticates and audits requests.
+    pub authenticator: Arc<dyn Auditor>,
+    /// Handles unmatched requests.
+    pub fallback: FallbackHandler,
+}
+
+/// A request that must wait for its body or its handler.
+pub(super) struct PendingRequest<B> {
+    route: Arc<Route>,
+    peer: SocketAddr,
+    head: Parts,
+    body: B,
+    started: Instant,
+}
+
+enum HandlerOutput {
+    Ready(HttpResponse),
+    LongPoll(LongPollFuture),
+}
+
+/// A request head and its route.
+#[derive(Clone, Copy)]
+struct RoutedRequest<'a> {
+    route: &'a Route,
+    peer: SocketAddr,
+    head: &'a Parts,
+    /// Without the context path.
+    path: &'a str,
+    started: Instant,
+}
+
+impl HttpFrontend {
+    /// Handles a request synchronously if possible, and records its outcome. This fast path avoids moving a
+    /// future of several kilobytes for the majority of requests, which are served from memory.
+    pub(super) fn try_handle<B: http_body::Body>(
+        &self,
+        peer: SocketAddr,
+        request: Request<B>,
+    ) -> Result<HttpResponse, Box<PendingRequest<B>>> {
+        let started = Instant::now();
+        let (head, body) = request.into_parts();
+        let route_path = self.route_path(&head);
+        let found = route_path.map_or(RouteMatch::NotFound, |path| self.router.find(&head.method, path));
+        let rejection =
+            route_path.and_then(|path| self.filters.iter().find_map(|filter| filter.before(&head, path)));
+        let path = route_path.unwrap_or(head.uri.path());
+        let (stats, reply) = match found {
+            RouteMatch::Route(route) => {
+                let routed = RoutedRequest { route, peer, head: &head, path, started };
+                let reply = rejection.or_else(|| self.precheck(routed));
+                let reply = reply
+                    .or_else(|| if body.is_end_stream() { self.handle_immediately(routed) } else { None });
+                let Some(reply) = reply else {
+                    return Err(Box::new(PendingRequest { route: route.clone(), peer, head, body, started }));
+                };
+                (&route.stats, reply)
+            }
+            RouteMatch::WrongMethod(family) => {
+                let mut reply =
+                    rejection.unwrap_or_else(|| (self.fallback)(&head, path, Some(family.error_format)));
+                if reply.status() == StatusCode::METHOD_NOT_ALLOWED {
+                    reply.headers_mut().extend(self.router.allowed_methods(path).map(|list| (ALLOW, list)));
+                }
+                (&self.router.unmatched, reply)
+            }
+            RouteMatch::NotFound => {
+                let reply = rejection.unwrap_or_else(|| (self.fallback)(&head, path, None));
+                (&self.router.unmatched, reply)
+            }
+        };
+        stats.record(reply.status(), started.elapsed());
+        Ok(reply)
+    }
+
+    /// Handles a request that could not be handled synchronously.
+    pub(super) async fn finish<B>(&self, pending: Box<PendingRequest<B>>, owed: &OwedResponse) -> HttpResponse
+    where
+        B: http_body::Body<Data = Bytes> + Unpin,
+        B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        let (route, started) = (pending.route.clone(), pending.started);
+        let record = |reply: HttpResponse| {
+            route.stats.record(reply.status(), started.elapsed());
+            reply
+        };
+        // Boxed, so that a long poll does not retain this large future.
+        let handled = Box::pin(async move {
+            let PendingRequest { route, peer, head, body, .. } = *pending;
+            let path = self.route_path(&head).unwrap_or(head.uri.path());
+            let routed = RoutedRequest { route: &route, peer, head: &head, path, started };
+            let handled = match self.body_reader.read(&head, body).await {
+                Ok(body) => {
+                    owed.set(true);
+                    self.run(routed, &body).await
+                }
+                Err(error) => Err(error),
+            };
+            handled.unwrap_or_else(|error| HandlerOutput::Ready(error_response(&head, &route.family, &error)))
+        });
+        let long_poll = match handled.await {
+            HandlerOutput::Ready(reply) => return record(reply),
+            HandlerOutput::LongPoll(long_poll) => long_poll,
+        };
+        owed.set(false);
+        record(long_poll.await)
+    }
+
+    /// Strips the context path. Returns `None` for a path outside it.
+    fn route_path<'h>(&self, head: &'h Parts) -> Option<&'h str> {
+        let path = head.uri.path();
+        let route_path = path.strip_prefix(self.settings.context_path.as_str());
+        route_path.or_else(|| self.settings.root_paths.contains(&path).then_some(path))
+    }
+
+    /// Rejects a request if its API is disabled, the data are not loaded, or a rate limit is exceeded.
+    fn precheck(&self, routed: RoutedRequest<'_>) -> Option<HttpResponse> {
+        let RoutedRequest { route, head, .. } = routed;
+        let disabled = || self.settings.compatibility.disabled_response(&route.family);
+        let rate_limited = |denied: AccessDenied| error_response(head, &route.family, &denied.into());
+        let not_loaded = || {
+            let error = route.needs_data.then(|| self.not_loaded()).flatten()?;
+            Some(error_response(head, &route.family, &error))
+        };
+        disabled().or_else(not_loaded).or_else(|| {
+            rate_limit::acquire(&route.limiters, || self.client_ip(routed)).err().map(rate_limited)
+        })
+    }
+
+    fn not_loaded(&self) -> Option<ApiError> {
+        self.status.not_loaded_error().map(|reason| ApiError::unavailable(&reason))
+    }
+
+    /// Users and keys are durable data: until they are loaded, a caller who is not recognised may well exist.
+    fn denial(&self, denied: AccessDenied) -> ApiError {
+        self.not_loaded().unwrap_or_else(|| denied.into())
+    }
+
+    /// Handles a request without a body, unless the handler or password verification must wait.
+    fn handle_immediately(&self, routed: RoutedRequest<'_>) -> Option<HttpResponse> {
+        // Audit log entries need a durable write.
+        if routed.route.handler.is_async() || routed.route.audited {
+            return None;
+        }
+        let outcome = self.run_immediate(routed).transpose()?;
+        Some(outcome.unwrap_or_else(|error| error_response(routed.head, &routed.route.family, &error)))
+    }
+
+    fn run_immediate(&self, routed: RoutedRequest<'_>) -> Result<Option<HttpResponse>, ApiError> {
+        let params = check_encoding(Params::parse(routed.head.uri.query(), b"")?)?;
+        let Some(principal) = self.try_authorize(routed, (&params, b"")).transpose()? else {
+            return Ok(None);
+        };
+        self.filters.iter().try_for_each(|filter| filter.check(routed.path, &params))?;
+        routed
+            .route
+            .handler
+            .try_immediate(&self.build_request(routed, (params, b"", None), principal))
+            .transpose()
+    }
+
+    /// Authorizes the route unless a password must be verified. The handler authorizes individual resources.
+    fn try_authorize(
+        &self,
+        routed: RoutedRequest<'_>,
+        input: (&Params<'_>, &[u8]),
+    ) -> Option<Result<Principal, ApiError>> {
+        if routed.route.requirement == AccessRequirement::Public {
+            return Some(Ok(Principal::anonymous(self.authenticator.anonymous_access(false))));
+        }
+        let (authorization, from) =
+            (AuthorizationHeader::parse(&routed.head.headers), || self.client_ip(routed));
+        let credentials = authorization.credentials((routed.head, input.0, input.1), from);
+        let is_local_request = || is_local(routed.head, routed.peer);
+        let preview = |lockout| self.report(routed, lockout);
+        let result = access::try_authorize(
+            &*self.authenticator,
+            routed.route.requirement,
+            &credentials,
+            is_local_request,
+            preview,
+        )?;
+        Some(result.map_err(|denied| self.denial(denied)))
+    }
+
+    /// Authorizes the route, verifying a password if necessary.
+    async fn authorize(
+        &self,
+        routed: RoutedRequest<'_>,
+        input: (&Params<'_>, &[u8]),
+    ) -> Result<Principal, ApiError> {
+        let (authorization, from) =
+            (AuthorizationHeader::parse(&routed.head.headers), || self.client_ip(routed));
+        let credentials = authorization.credentials((routed.head, input.0, input.1), from);
+        let is_local_request = || is_local(routed.head, routed.peer);
+        let preview = |lockout| self.report(routed, lockout);
+        let result = access::admit(
+            &*self.authenticator,
+            routed.route.requirement,
+            credentials,
+            is_local_request,
+            preview,
+        )
+        .await;
+        result.map_err(|denied| self.denial(denied))
+    }
+
+    fn report(&self, routed: RoutedRequest<'_>, lockout: Option<Lockout>) {
+        if let Some(lockout) = lockout {
+            self.authenticator.report_lockout(self.client_ip(routed), agent(&routed.head.headers), &lockout);
+        }
+    }
+
+    fn client_ip(&self, RoutedRequest { peer, head, .. }: RoutedRequest<'_>) -> IpAddr {
+        client_address(&head.headers, peer.ip(), &self.settings.proxies).parse().unwrap_or(peer.ip())
+    }
+
+    fn build_request<'a>(
+        &'a self,
+        RoutedRequest { route, peer, head, path, started }: RoutedRequest<'a>,
+        (params, body, file): (Params<'a>, &'a [u8], Option<Bytes>),
+        principal: Principal,
+    ) -> HttpRequest<'a> {
+        let (proxies, router) = (&self.settings.proxies, &self.router);
+        let (version, right) = (route.family.version, route.requirement);
+        HttpRequest {
+            guard: &self.authenticator,
+            proxies,
+            router,
+            head,
+            path,
+            params,
+            body,
+            file,
+            peer,
+            principal,
+            requirement: right,
+            version,
+            started,
+        }
+    }
+
+    /// Wraps `future` in audit logging if the route is audited.
+    fn audited<'a>(
+        &'a self,
+        route: &Route,
+        request: &HttpRequest<'_>,
+        future: HttpFuture<'a>,
+    ) -> HttpFuture<'a> {
+        if !route.audited {
+            return future;
+        }
+        let mut description = format!("{} {}", request.head.method, request.path);
+        for name in AUDITED_PARAMS {
+            if let Some(value) = request.params.get(name) {
+                description.push_str(&format!(
+                    " {name}={}",
+                    value.chars().take(MAX_AUDITED_VALUE_CHARS).collect::<String>()
+                ));
+            }
+        }
+        self.authenticator.record(&request.principal, request.client(), description, future)
+    }
+
+    async fn run(&self, routed: RoutedRequest<'_>, body: &Bytes) -> Result<HandlerOutput, ApiError> {
+        let RoutedRequest { route, head, .. } = routed;
+        let kind = ContentType::from_headers(&head.headers);
+        let form = kind.form(body);
+        let input = kind.fields(body, route.family.accepts_file)?;
+        let params =
+            parameters(head, kind, &form, Params::from_iter(input.fields), route.family.checks_charset)?;
+        let principal = match self.try_authorize(routed, (&params, body)) {
+            Some(result) => result?,
+            None => Box::pin(self.authorize(routed, (&params, body))).await?,
+        };
+        self.filters.iter().try_for_each(|filter| filter.check(routed.path, &params))?;
+        let request = self.build_request(routed, (params, body, input.file), principal);
+        let outcome = match route.handler.run(&request) {
+            Invocation::Done(outcome) => outcome.map(HandlerOutput::Ready),
+            Invocation::Async(future) => {
+                let future = self.audited(route, &request, future);
+                let limits = &self.settings.limits;
+                let patience =
+                    if request.file.is_some() { limits.upload_timeout } else { limits.request_timeout };
+                let future = timeout(patience, future).await;
+                future
+                    .unwrap_or_else(|_| Err(ApiError::unavailable(&"request timed out, try again later")))
+                    .map(HandlerOutput::Ready)
+            }
+            Invocation::LongPoll(long_poll) => long_poll.map(HandlerOutput::LongPoll),
+        };
+        match kind.non_form_type() {
+            Some(kind) if !body.is_empty() => outcome.map_err(|error| error.with_body_hint(kind)),
+            _ => outcome,
+        }
+    }
+}
+
+/// Returns the query parameters, followed by those of the body.
+fn parameters<'a>(
+    head: &'a Parts,
+    kind: ContentType<'_>,
+    form: &'a [u8],
+    fields: Params<'static>,
+    reads_charset: bool,
+) -> Result<Params<'a>, ApiError> {
+    let input = Params::parse(None, form)?.chain(fields);
+    if reads_charset {
+        input.check_charset(kind.charset())?;
+    }
+    check_encoding(Params::parse(head.uri.query(), b"")?.chain(input))
+}
+
+/// Checks the parameters against `encoding`, the Nacos parameter that declares their charset.
+fn check_encoding(params: Params<'_>) -> Result<Params<'_>, ApiError> {
+    params.check_charset(params.get("encoding"))?;
+    Ok(params)
+}
+
+fn error_response(head: &Parts, family: &RouteFamily, error: &ApiError) -> HttpResponse {
+    if error.status() == StatusCode::INTERNAL_SERVER_ERROR && error.is_server_error() {
+        tracing::warn!(method = %head.method, path = head.uri.path(), error = %error.text(), "request failed");
+    } else {
+        tracing::debug!(method = %head.method, path = head.uri.path(), error = %error.text(), "refused");
+    }
+    let Some(denied) = error.denied() else { return error.render(family.error_format) };
+    let message = match family.version {
+        ApiVersion::V3 => denied.v3_message(),
+        ApiVersion::V1 | ApiVersion::V2 => denied.to_string(),
+    };
+    let mut reply = reply::spring_error(error.status(), &message, head.uri.path());
+    if let Some(wait) = denied.retry_after() {
+        reply.headers_mut().insert(RETRY_AFTER, wait.as_secs().max(1).into());
+    }
+    reply
+}

@@ -1,0 +1,189 @@
+//! Cluster-wide filter bindings, changed by commands at runtime.
+
+use super::binding::{ActiveBinding, bind, validate_settings};
+use super::retries::RETRY_POLL_INTERVAL;
+use super::{FilterError, PushFilters, covers, lock};
+use crate::agreed::DesiredPlugins;
+use crate::naming::NamingHandle;
+use crate::plugins::PluginIdentity;
+use crate::secrets::SecretStore;
+use muster_base::tasks::TaskResult;
+use muster_core::ServiceKey;
+use muster_core::health::ServiceScope;
+use muster_core::plugin::PluginKind;
+use muster_core::rollout::{FilterBinding, MAX_BINDINGS};
+use muster_settings::{self as settings, FILTER_TIMEOUT_RANGE, FilterPolicy};
+use muster_wasm::PluginHost;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+/// Error returned when a filter cannot be bound.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BindError {
+    /// The plugin does not exist or rejects the settings.
+    #[error(transparent)]
+    Filter(#[from] FilterError),
+    /// The policy is misspelled or comes from another release.
+    #[error("onFault: must be all, none or last, is {0:?}")]
+    Policy(String),
+    /// The timeout is out of range.
+    #[error("timeout: must be from 1 ms to 5 s")]
+    Timeout,
+    /// A setting is a secret. API callers must not decide where the node's secrets are sent.
+    #[error("settings: {key} is a secret; bind the filter with [[filter]] in the settings of every member")]
+    Secret {
+        /// The setting.
+        key: String,
+    },
+    /// Another filter is bound to the same scope.
+    #[error(
+        "{plugin} is already bound to this scope; run `muster plugin unbind {plugin}` with the same scope first"
+    )]
+    ScopeTaken {
+        /// That filter.
+        plugin: String,
+    },
+    /// The plugin has too many bindings.
+    #[error("{plugin} is already bound to {MAX_BINDINGS} scopes")]
+    TooMany { plugin: String },
+}
+
+/// Applies the cluster-wide filter bindings to this node. Cheap to clone.
+#[derive(Clone)]
+pub struct FilterBinder {
+    /// The active filters.
+    pub filters: PushFilters,
+    /// The plugin host.
+    pub plugins: PluginHost,
+    /// Secrets that filter settings may reference.
+    pub secrets: SecretStore,
+    /// The cluster's desired plugin state.
+    pub desired: DesiredPlugins,
+    /// Used to notify subscribers.
+    pub naming: NamingHandle,
+    /// Serialises updates, so that the newest rows are applied last.
+    pub sync_lock: Arc<Mutex<()>>,
+}
+
+impl std::fmt::Debug for FilterBinder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Binder").finish_non_exhaustive()
+    }
+}
+
+impl FilterBinder {
+    /// Applies the current rows and pushes the lists whose filter changed.
+    ///
+    /// A binding whose plugin is not loaded yet is skipped with a warning. If a plugin cannot be called, its
+    /// fault policy applies.
+    pub async fn sync_bindings(&self) {
+        let guard = self.sync_lock.lock().await;
+        let mut bindings = Vec::new();
+        for (plugin, bound) in self.desired.filter_bindings() {
+            let bound = to_filter_settings(&plugin, bound)
+                .and_then(|to_filter_settings| Ok(bind(&self.plugins, &self.secrets, &to_filter_settings)?));
+            match bound {
+                Ok(binding) => bindings.push(ActiveBinding { is_cluster_wide: true, ..binding }),
+                Err(error) => {
+                    tracing::warn!(plugin, %error, "failed to apply cluster-wide filter binding on this node");
+                }
+            }
+        }
+        let changed = self.filters.set_cluster_bindings(bindings);
+        let labels_changed = self.filters.set_cluster_labels(&self.desired.labels());
+        drop(guard);
+        if labels_changed || !changed.is_empty() {
+            let filters = self.filters.clone();
+            self.push(move |service| {
+                changed.iter().any(|scope| covers(scope, service))
+                    || (labels_changed && filters.applies_to(service))
+            })
+            .await;
+        }
+    }
+
+    /// Pushes the lists that this plugin filters, because its results may have changed.
+    pub(crate) async fn push_filtered_lists(&self, (kind, name): &PluginIdentity) {
+        if *kind != PluginKind::PushFilter {
+            return;
+        }
+        let (filters, name) = (self.filters.clone(), name.clone());
+        self.push(move |service| filters.binding(service).is_some_and(|binding| binding.plugin == name))
+            .await;
+    }
+
+    /// Periodically pushes again the lists that were sent after a failed filter call.
+    pub async fn retry_failed(self, stop: CancellationToken) -> TaskResult {
+        let mut ticks = tokio::time::interval(RETRY_POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {}
+                () = stop.cancelled() => return Ok(()),
+            }
+            let due = lock(&self.filters.0.retries).advance(RETRY_POLL_INTERVAL);
+            if !due.is_empty() {
+                self.push(move |service| due.contains(service)).await;
+            }
+        }
+    }
+
+    async fn push(&self, predicate: impl Fn(&ServiceKey) -> bool + Send + 'static) {
+        // Fails only during shutdown.
+        let _ = self.naming.step(move |naming, now| naming.repush(now, predicate)).await;
+    }
+
+    /// Validates a requested binding against this member's state.
+    ///
+    /// # Errors
+    /// See [`BindError`].
+    pub(crate) async fn validate_binding(
+        &self,
+        plugin: &str,
+        bound: &FilterBinding,
+    ) -> Result<(), BindError> {
+        let requested = to_filter_settings(plugin, bound.clone())?;
+        let descriptor = self.plugins.push_filter(plugin).map(|filter| filter.descriptor());
+        let mut secrets = descriptor.iter().flat_map(|descriptor| descriptor.secrets());
+        if let Some(key) = secrets.find(|key| bound.settings.contains_key(*key)) {
+            return Err(BindError::Secret { key: key.to_owned() });
+        }
+        validate_settings(&self.plugins, &requested).await?;
+        let all = self.desired.filter_bindings();
+        let (own, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|(name, _)| name == plugin);
+        if let Some((plugin, _)) = others.into_iter().find(|(_, existing)| existing.scope == bound.scope) {
+            return Err(BindError::ScopeTaken { plugin });
+        }
+        if own.iter().filter(|(_, existing)| existing.scope != bound.scope).count() >= MAX_BINDINGS {
+            return Err(BindError::TooMany { plugin: plugin.to_owned() });
+        }
+        Ok(())
+    }
+}
+
+/// Converts a replicated binding to its settings form.
+///
+/// # Errors
+/// [`BindError::Policy`], [`BindError::Timeout`].
+pub(crate) fn to_filter_settings(
+    plugin: &str,
+    bound: FilterBinding,
+) -> Result<settings::FilterSettings, BindError> {
+    let FilterBinding { scope, settings, on_fault, timeout } = bound;
+    let policy = |name: String| FilterPolicy::from_name(&name).ok_or(BindError::Policy(name));
+    let timeout = Duration::from_millis(timeout.0);
+    if !FILTER_TIMEOUT_RANGE.contains(&timeout) {
+        return Err(BindError::Timeout);
+    }
+    let scope = ServiceScope { cluster: None, ..scope };
+    Ok(settings::FilterSettings {
+        plugin: plugin.to_owned(),
+        scope,
+        on_fault: on_fault.map(policy).transpose()?,
+        timeout,
+        settings,
+    })
+}

@@ -1,0 +1,109 @@
+//! Maps registry errors to HTTP errors.
+
+use super::codes;
+use super::error::ApiError;
+use crate::catalog::{PatternError, SearchError};
+use crate::lists::NotCurrent;
+use crate::naming::{NamingError, WriteError};
+use muster_core::naming::{DeleteServiceError, QuotaExceeded, RegisterError};
+use muster_core::service::SelectorError;
+use muster_core::validate::InvalidInstance;
+
+pub(crate) fn invalid_instance(problem: InvalidInstance) -> ApiError {
+    let code = match problem {
+        InvalidInstance::Timing | InvalidInstance::ClusterName(_) => codes::INSTANCE_ERROR,
+        InvalidInstance::Weight => codes::WEIGHT_ERROR,
+    };
+    ApiError::bad_request(code, problem.to_string())
+}
+
+pub(crate) fn invalid_selector(error: SelectorError) -> ApiError {
+    match error {
+        SelectorError::UnknownType | SelectorError::Expression => {
+            ApiError::bad_request(codes::SELECTOR_ERROR, error.to_string())
+        }
+    }
+}
+
+fn registration_error(error: &RegisterError) -> ApiError {
+    match error {
+        RegisterError::ServiceIsPersistent(_) | RegisterError::ServiceIsEphemeral(_) => {
+            ApiError::bad_request(codes::SERVER_ERROR, format!("errCode: 400, errMsg: {error}"))
+        }
+        RegisterError::UnknownIdGenerator(_) => ApiError::illegal(error.to_string()),
+        RegisterError::TargetDenied(error) => ApiError::bad_request(codes::INSTANCE_ERROR, error.to_string()),
+        RegisterError::Quota(error) => over_quota(*error),
+    }
+}
+
+/// A request that would exceed a limit. It is no 429, because repeating it does not help.
+pub(crate) fn over_quota(error: QuotaExceeded) -> ApiError {
+    ApiError::illegal(error.to_string())
+}
+
+impl From<PatternError> for ApiError {
+    fn from(error: PatternError) -> Self {
+        Self::illegal(error.to_string())
+    }
+}
+
+impl From<SearchError> for ApiError {
+    fn from(error: SearchError) -> Self {
+        match error {
+            SearchError::Pattern(error) => error.into(),
+            SearchError::Busy(_) | SearchError::TimedOut => Self::unavailable(&error),
+            SearchError::Failed(error) => Self::internal(&error),
+        }
+    }
+}
+
+fn deletion_error(error: &DeleteServiceError) -> ApiError {
+    let code = match error {
+        DeleteServiceError::NotFound(_) => codes::SERVICE_NOT_EXIST,
+        DeleteServiceError::NotEmpty(_) => codes::SERVICE_DELETE_FAILURE,
+    };
+    ApiError::bad_request(code, error.to_string())
+}
+
+impl From<NamingError> for ApiError {
+    fn from(error: NamingError) -> Self {
+        match error {
+            NamingError::Overloaded | NamingError::Stopped => Self::unavailable(&error),
+        }
+    }
+}
+
+impl From<NotCurrent> for ApiError {
+    fn from(error: NotCurrent) -> Self {
+        Self::unavailable(&error)
+    }
+}
+
+impl From<WriteError> for ApiError {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Register(error) => registration_error(&error),
+            WriteError::Delete(error) => deletion_error(&error),
+            WriteError::Switch(error) => Self::illegal(error.to_string()),
+            WriteError::Exists(_) => Self::bad_request(codes::SERVICE_ALREADY_EXIST, error.to_string()),
+            WriteError::Propose(error) if error.is_internal() => Self::internal(&error),
+            WriteError::Propose(error) => Self::server_error(&error),
+            WriteError::Naming(error) => error.into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn n033_the_weight_error_has_its_code() {
+        let text = "instance format invalid: The weights range from 0.0 to 10000.0";
+        assert_eq!(
+            invalid_instance(InvalidInstance::Weight),
+            ApiError::bad_request(codes::WEIGHT_ERROR, text)
+        );
+        assert_eq!(codes::WEIGHT_ERROR.number, 21_001);
+    }
+}

@@ -1,0 +1,145 @@
+//! Stores the ephemeral instances in the data directory, so that a restarted node can serve them until their
+//! providers return.
+//!
+//! One task polls the published snapshots at most once a second and writes the changed lists. It writes once
+//! more at shutdown, before connections are closed. I/O errors are only logged: without the file, the node
+//! starts empty.
+
+mod file;
+#[cfg(test)]
+mod tests;
+
+use crate::naming::PublishedServices;
+use file::{ListFile, LoadedLists, ReadError};
+use muster_base::clock::Clock;
+use muster_base::tasks::{TaskResult, Tasks};
+use muster_core::{Instance, Millis, ServiceKey};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// Minimum interval between writes, and so what a `kill -9` can lose.
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause is at least this many times the duration of the last write.
+const DUTY_CYCLE_DIVISOR: u32 = 10;
+/// Older lists are not served, because their addresses may have been reassigned.
+const MAX_AGE: Millis = Millis::from_secs(3_600);
+/// How often the file is touched when nothing changes.
+const TOUCH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Loads the last-known instances, unless the file is missing, unreadable or too old.
+pub async fn load(path: PathBuf, now: Millis) -> Vec<(ServiceKey, Vec<Instance>)> {
+    let read = tokio::task::spawn_blocking(move || (file::read(&path), path)).await;
+    match read {
+        Ok((read, path)) => usable_lists(read, &path, now),
+        Err(error) => {
+            tracing::warn!(%error, "failed to load last-known instances");
+            Vec::new()
+        }
+    }
+}
+
+fn usable_lists(
+    read: Result<Option<LoadedLists>, ReadError>,
+    path: &Path,
+    now: Millis,
+) -> Vec<(ServiceKey, Vec<Instance>)> {
+    let file = path.display();
+    let read = match read {
+        Ok(Some(read)) => read,
+        Ok(None) => return Vec::new(),
+        Err(error) => {
+            tracing::warn!(%file, %error, "cannot read last-known instances; starting without them");
+            return Vec::new();
+        }
+    };
+    let age = now.since(read.written);
+    if age > MAX_AGE {
+        tracing::info!(%file, age_ms = age.0, "ignoring last-known instances that are too old");
+        return Vec::new();
+    }
+    if read.damaged > 0 {
+        tracing::warn!(%file, lines = read.damaged, "skipping damaged lines of the last-known instances");
+    }
+    tracing::info!(
+        services = read.lists.len(),
+        age_ms = age.0,
+        "serving last-known instances until their providers register again"
+    );
+    read.lists
+}
+
+/// Spawns the task that stores the published lists.
+pub fn start(tasks: &Tasks, path: PathBuf, published: Arc<PublishedServices>, clock: Clock) {
+    let writer = ListWriter {
+        file: ListFile::new(path),
+        published,
+        clock,
+        written_changes: None,
+        touched_at: None,
+        failing: false,
+    };
+    tasks.spawn("remember", |stop| run(writer, stop));
+}
+
+async fn run(mut writer: ListWriter, stop: CancellationToken) -> TaskResult {
+    let mut pause = WRITE_INTERVAL;
+    loop {
+        let last = tokio::select! {
+            () = tokio::time::sleep(pause) => false,
+            () = stop.cancelled() => true,
+        };
+        let began = Instant::now();
+        writer = match tokio::task::spawn_blocking(move || writer.write_once()).await {
+            Ok(writer) => writer,
+            Err(error) => {
+                tracing::error!(%error, "stopped storing last-known instances");
+                return Ok(());
+            }
+        };
+        if last {
+            return Ok(());
+        }
+        pause = WRITE_INTERVAL.max(began.elapsed() * DUTY_CYCLE_DIVISOR);
+    }
+}
+
+struct ListWriter {
+    file: ListFile,
+    published: Arc<PublishedServices>,
+    clock: Clock,
+    written_changes: Option<u64>,
+    touched_at: Option<Instant>,
+    failing: bool,
+}
+
+impl ListWriter {
+    fn write_once(mut self) -> Self {
+        let changes = self.published.change_count();
+        let changed = self.written_changes != Some(changes);
+        if !changed && self.touched_at.is_some_and(|at| at.elapsed() < TOUCH_INTERVAL) {
+            return self;
+        }
+        let done =
+            if changed { self.file.write(&self.published.all()) } else { self.file.touch(self.clock.date()) };
+        match done {
+            Ok(()) => {
+                if self.failing {
+                    tracing::info!("storing last-known instances again");
+                }
+                (self.failing, self.written_changes, self.touched_at) =
+                    (false, Some(changes), Some(Instant::now()));
+            }
+            Err(error) => {
+                if !self.failing {
+                    let file = self.file.path().display();
+                    tracing::warn!(%file, %error, "failed to store last-known instances; a restart now would serve outdated or empty lists");
+                }
+                (self.failing, self.written_changes) = (true, None);
+            }
+        }
+        self
+    }
+}

@@ -1,0 +1,155 @@
+//! Creates lookup sources when an operator switches the lookup at runtime.
+
+use super::plugin::{LookupGrants, PluginSource, unknown_lookup_error};
+use super::{LookupSchedule, MemberSource, SwitchError};
+use crate::plugins::{PluginComponent, PluginsError};
+use crate::rollout::{PluginPackage, PluginSelection, RolloutRequest, Rollouts};
+use crate::secrets::SecretStore;
+use muster_core::plugin::PluginKind;
+use muster_settings::{STANDALONE, Settings};
+use muster_trust::sha256;
+use muster_wasm::{PluginHost, PluginState, PluginVersion};
+use std::future::Future;
+use std::path::{Path, PathBuf};
+
+/// Creates lookup sources.
+pub trait SourceFactory: Send + 'static {
+    /// The type of source created.
+    type Source: MemberSource;
+
+    /// Creates a source of the requested kind. Always followed by [`SourceFactory::finish_switch`].
+    ///
+    /// # Errors
+    /// See [`SwitchError`].
+    fn create(
+        &mut self,
+        kind: &str,
+    ) -> impl Future<Output = Result<NewSource<Self::Source>, SwitchError>> + Send;
+
+    /// Commits the last created source if `used`, and otherwise restores the previous state.
+    fn finish_switch(&mut self, used: bool) -> impl Future<Output = ()> + Send;
+}
+
+/// A newly created source and its schedule.
+#[derive(Debug)]
+pub struct NewSource<S> {
+    /// The source.
+    pub source: S,
+    /// Its polling limits.
+    pub schedule: LookupSchedule,
+}
+
+/// Creates plugin sources from the current contents of the settings file.
+pub struct PluginSourceFactory {
+    host: PluginHost,
+    rollouts: Rollouts,
+    file: Option<PathBuf>,
+    address: String,
+    port: u16,
+    clustered: bool,
+    /// The version to restore if the switch in progress fails.
+    replaced: Option<PluginVersion>,
+    /// The file to record as active if the switch in progress succeeds.
+    new_file: Option<PluginPackage>,
+}
+
+impl PluginSourceFactory {
+    /// Creates the factory for the node at `address`.
+    pub fn new(
+        host: PluginHost,
+        rollouts: Rollouts,
+        settings: &Settings,
+        address: (&str, u16),
+        clustered: bool,
+    ) -> Self {
+        let file = settings.file.clone();
+        let (address, port) = (address.0.to_owned(), address.1);
+        Self { host, rollouts, file, address, port, clustered, replaced: None, new_file: None }
+    }
+
+    /// Makes `component` the active version, unless it already is with the same grants.
+    async fn activate(&mut self, component: PluginComponent) -> Result<(), PluginsError> {
+        let PluginComponent { origin, wasm, mut manifest } = component;
+        let mut is_quarantined = false;
+        if let Some(active) = self.host.active(PluginKind::MemberLookup, &manifest.plugin.name) {
+            let (info, previous) = (active.info(), active.manifest());
+            if previous == manifest && info.inspection.sha256 == sha256(&wasm) {
+                return Ok(());
+            }
+            is_quarantined = info.state == PluginState::Disabled;
+            // Until the switch finishes, the current source may use this plugin too.
+            add_missing(&mut manifest.grants.files, previous.grants.files);
+            add_missing(&mut manifest.grants.fetch, previous.grants.fetch);
+            add_missing(&mut manifest.grants.names, previous.grants.names);
+        }
+        let prepared = self.host.prepare(wasm, manifest).await;
+        let version = prepared.map_err(|source| PluginsError::Load { path: origin, source })?;
+        version.set_disabled(is_quarantined);
+        self.replaced = self.host.activate(&version);
+        Ok(())
+    }
+}
+
+impl SourceFactory for PluginSourceFactory {
+    type Source = PluginSource;
+
+    async fn create(&mut self, kind: &str) -> Result<NewSource<PluginSource>, SwitchError> {
+        let file = self.file.clone().ok_or(SwitchError::NoFile)?;
+        let read = tokio::task::spawn_blocking(move || read_settings(&file)).await;
+        let (settings, secrets, mut selection) = read.map_err(|_| SwitchError::Stopping)??;
+        let identity = (PluginKind::MemberLookup, kind.to_owned());
+        let Some(component) = selection.components.iter().find(|item| item.identity() == identity).cloned()
+        else {
+            if selection.has_file(&identity) {
+                return Err(SwitchError::NotConfigured {
+                    requested: identity.1,
+                    configured: settings.lookup.kind,
+                });
+            }
+            let all = selection.components.iter().map(PluginComponent::identity);
+            let known: Vec<String> = all.filter(|item| item.0 == identity.0).map(|item| item.1).collect();
+            return Err(unknown_lookup_error(kind, &known).into());
+        };
+        if settings.lookup.kind != kind {
+            return Err(SwitchError::NotConfigured {
+                requested: identity.1,
+                configured: settings.lookup.kind,
+            });
+        }
+        if self.clustered && kind == STANDALONE {
+            return Err(SwitchError::Standalone);
+        }
+        self.new_file = selection.take_new(&identity);
+        self.activate(component).await?;
+        let granted = LookupGrants::from_components(&selection.components, kind);
+        let source =
+            PluginSource::new(&self.host, &secrets, &settings, granted, &self.address, self.port).await?;
+        Ok(NewSource { source, schedule: LookupSchedule::from(&settings.lookup) })
+    }
+
+    async fn finish_switch(&mut self, used: bool) {
+        if let Some(previous) = self.replaced.take().filter(|_| !used) {
+            drop(self.host.activate(&previous));
+        }
+        if let Some(package) = self.new_file.take().filter(|_| used) {
+            let identity = package.component.identity();
+            if let Err(error) = self.rollouts.submit(identity, RolloutRequest::Adopt(Box::new(package))).await
+            {
+                tracing::error!(%error, "failed to record the new lookup; the next start reads its file again");
+            }
+        }
+    }
+}
+
+/// Reads the settings file and the files that it names, as a start would.
+fn read_settings(file: &Path) -> Result<(Settings, SecretStore, PluginSelection), SwitchError> {
+    let settings = Settings::load(file)?;
+    let (secrets, selection) =
+        (SecretStore::load(&settings.secrets)?, PluginSelection::from_settings(&settings)?);
+    Ok((settings, secrets, selection))
+}
+
+fn add_missing(grants: &mut Vec<String>, mut others: Vec<String>) {
+    others.retain(|other| !grants.contains(other));
+    grants.extend(others);
+}

@@ -1,0 +1,269 @@
+//! Serialises access to the naming state.
+//!
+//! A caller that finds the state free runs its step inline, which saves two task wakeups. Otherwise the step
+//! is queued for the loop, which runs steps in batches.
+
+use super::EffectExecutors;
+use muster_base::clock::Clock;
+use muster_base::tasks::TaskError;
+use muster_core::Millis;
+use muster_core::naming::Naming;
+use muster_raft::CommittedChanges;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
+use tokio::sync::{Notify, mpsc};
+
+/// Maximum number of queued steps. Further callers wait until their deadline.
+pub(super) const QUEUE_CAPACITY: usize = 4_096;
+/// Maximum number of steps in one iteration of the loop.
+const MAX_BATCH_STEPS: usize = 256;
+
+/// An operation on the naming state.
+pub(super) trait NamingWork: Send {
+    fn run(&mut self, naming: &mut Naming, now: Millis);
+}
+
+/// An operation queued for the loop.
+pub(super) trait QueuedStep: NamingWork {
+    /// Sends the result to the caller, after the effects were executed.
+    fn respond(self: Box<Self>);
+}
+
+/// Owns the naming state.
+#[derive(Default)]
+pub(super) struct NamingExecutor {
+    /// `None` before the loop starts and after it ends.
+    state: Mutex<Option<ExecutorState>>,
+    /// Wakes the loop when an inline step has created an earlier deadline.
+    reschedule: Notify,
+}
+
+pub(super) struct ExecutorState {
+    pub(super) naming: Naming,
+    pub(super) clock: Clock,
+    pub(super) executors: EffectExecutors,
+    pub(super) requests: mpsc::Receiver<Box<dyn QueuedStep>>,
+    pub(super) committed: mpsc::Receiver<CommittedChanges>,
+    /// The deadline that the loop is sleeping until.
+    pub(super) sleep_until: Option<Millis>,
+    /// When the wall-clock time was last updated; once per millisecond is enough.
+    pub(super) wall_time_set_at: Option<Millis>,
+}
+
+impl ExecutorState {
+    fn apply(&mut self, committed: CommittedChanges) {
+        let now = self.clock.now();
+        for change in committed.changes {
+            self.naming.apply_committed(now, change);
+        }
+    }
+
+    /// Runs `work` and the due timers, and executes their effects.
+    pub(super) fn run_iteration(&mut self, work: impl FnOnce(&mut Naming, Millis)) {
+        // A request must see every write that was acknowledged before it.
+        while let Ok(committed) = self.committed.try_recv() {
+            self.apply(committed);
+        }
+        let now = self.clock.now();
+        if self.wall_time_set_at.replace(now) != Some(now) {
+            self.naming.set_wall_time(now, self.clock.date());
+        }
+        work(&mut self.naming, now);
+        // Run timers even if the node is never idle.
+        if self.naming.next_deadline().is_some_and(|due| due <= now) {
+            self.naming.tick(now);
+        }
+        self.executors.execute(self.naming.take_effects(now));
+    }
+}
+
+impl NamingExecutor {
+    pub(super) fn open(&self, state: ExecutorState) -> Result<(), TaskError> {
+        *self.lock()? = Some(state);
+        Ok(())
+    }
+
+    /// A poisoned lock is fatal, because the panic may have left the state inconsistent.
+    fn lock(&self) -> Result<MutexGuard<'_, Option<ExecutorState>>, TaskError> {
+        self.state.lock().map_err(|_| "a step panicked in the naming state".into())
+    }
+
+    /// Runs `work` inline, unless the state is locked.
+    fn try_run(&self, work: &mut dyn NamingWork) -> bool {
+        let Ok(mut state) = self.state.try_lock() else { return false };
+        let Some(state) = &mut *state else { return false };
+        state.run_iteration(|naming, now| work.run(naming, now));
+        let due = state.naming.next_deadline();
+        if due.is_some_and(|due| state.sleep_until.is_none_or(|until| due < until)) {
+            state.sleep_until = due;
+            self.reschedule.notify_one();
+        }
+        true
+    }
+
+    /// Returns and records the deadline for the loop's next sleep.
+    pub(super) fn next_wakeup(&self) -> Result<Option<Millis>, TaskError> {
+        let mut state = self.lock()?;
+        let Some(state) = &mut *state else { return Ok(None) };
+        state.sleep_until = state.naming.next_deadline();
+        Ok(state.sleep_until)
+    }
+
+    /// Polls for steps and committed writes and runs one iteration. Returns `false` once the queue is closed.
+    pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<Result<bool, TaskError>> {
+        let mut state = self.lock()?;
+        let Some(state) = &mut *state else { return Poll::Ready(Ok(false)) };
+        let mut batch = Vec::new();
+        if let Poll::Ready(Some(committed)) = state.committed.poll_recv(cx) {
+            state.apply(committed);
+        } else if ready!(state.requests.poll_recv_many(cx, &mut batch, MAX_BATCH_STEPS)) == 0 {
+            return Poll::Ready(Ok(false));
+        }
+        state.run_iteration(|naming, now| batch.iter_mut().for_each(|step| step.run(naming, now)));
+        batch.into_iter().for_each(QueuedStep::respond);
+        Poll::Ready(Ok(true))
+    }
+
+    /// Runs the due timers.
+    pub(super) fn tick(&self) -> Result<(), TaskError> {
+        if let Some(state) = &mut *self.lock()? {
+            state.run_iteration(|_, _| ());
+        }
+        Ok(())
+    }
+
+    /// Waits until the loop must wake earlier than it planned.
+    pub(super) async fn reschedule(&self) {
+        self.reschedule.notified().await;
+    }
+
+    /// Closes the queue, and returns whether it is empty.
+    pub(super) fn close(&self) -> Result<bool, TaskError> {
+        let mut state = self.lock()?;
+        let Some(state) = &mut *state else { return Ok(true) };
+        state.requests.close();
+        Ok(state.requests.is_empty())
+    }
+
+    /// Drops the state, also after a panic, which fails all queued steps.
+    pub(super) fn finish(&self) {
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner).take();
+        drop(state);
+    }
+}
+
+/// Sends steps to the naming state; see [`NamingHandle::new`](super::NamingHandle::new).
+#[derive(Clone)]
+pub struct NamingSender {
+    pub(super) queue: mpsc::Sender<Box<dyn QueuedStep>>,
+    pub(super) executor: Arc<NamingExecutor>,
+}
+
+impl std::fmt::Debug for NamingSender {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Requests").finish_non_exhaustive()
+    }
+}
+
+impl NamingSender {
+    /// Runs `work` inline, unless the state is locked or other steps are queued.
+    pub(super) fn try_run(&self, work: &mut dyn NamingWork) -> bool {
+        self.queue.capacity() == QUEUE_CAPACITY && !self.queue.is_closed() && self.executor.try_run(work)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agreed::DesiredPlugins;
+    use crate::naming::{PublishedServices, queues, start};
+    use muster_base::tasks::Tasks;
+    use muster_core::persist::{Row, RowChange, RowKey};
+    use muster_core::service::ServiceMetadata;
+    use muster_core::{ClientId, Instance, ServiceKey};
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    struct TestStep<F>(F);
+
+    impl<F: FnMut(&mut Naming, Millis) + Send> NamingWork for TestStep<F> {
+        fn run(&mut self, naming: &mut Naming, now: Millis) {
+            (self.0)(naming, now);
+        }
+    }
+
+    impl<F: FnMut(&mut Naming, Millis) + Send> QueuedStep for TestStep<F> {
+        fn respond(self: Box<Self>) {}
+    }
+
+    fn executors(published: &Arc<PublishedServices>) -> EffectExecutors {
+        EffectExecutors {
+            published: published.clone(),
+            switches: Arc::default(),
+            desired: DesiredPlugins::default(),
+            grants: None,
+            pushers: Vec::new(),
+            probes: mpsc::channel(1).0,
+            links: None,
+            opinion_requests: mpsc::channel(1).0,
+            proposals: mpsc::channel(1).0,
+        }
+    }
+
+    #[tokio::test]
+    async fn step_runs_inline_when_the_state_is_free() {
+        let (requests, commit, inbox) = queues();
+        let (tasks, published) = (Tasks::new(), Arc::new(PublishedServices::default()));
+        assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "before the state is there");
+        let rows = Vec::new().into();
+        start(&tasks, Clock::system(), Naming::default(), rows, inbox, executors(&published)).await.unwrap();
+        while !requests.try_run(&mut TestStep(|_: &mut _, _| ())) {
+            tokio::task::yield_now().await;
+        }
+
+        let service = ServiceKey::new("public", "G", "orders");
+        let client = ClientId::address("127.0.0.1", 80, true);
+        let others = requests.clone();
+        let mut was_free = true;
+        let register = |naming: &mut Naming, now| {
+            was_free = others.try_run(&mut TestStep(|_: &mut _, _| ()));
+            naming.register(now, &client, &service, Instance::new("127.0.0.1", 80)).unwrap();
+        };
+        assert!(requests.try_run(&mut TestStep(register)));
+        assert!(!was_free, "the state was locked");
+        assert_eq!(published.get(&service).unwrap().snapshot.instances.len(), 1);
+
+        // An inline step sees earlier commits even if the loop has not run since.
+        let stored = ServiceKey::new("public", "G", "stored");
+        let row = Some(Row::Service(ServiceMetadata::default()));
+        let changes = vec![RowChange { key: RowKey::Service(stored.clone()), row }];
+        commit.try_send(CommittedChanges { index: 1, changes }).unwrap();
+        let mut is_seen = false;
+        assert!(
+            requests
+                .try_run(&mut TestStep(|naming: &mut Naming, _| is_seen = naming.service_exists(&stored)))
+        );
+        assert!(is_seen && published.get(&stored).is_some());
+
+        tasks.drain(tokio::time::Instant::now() + std::time::Duration::from_secs(5)).await.unwrap();
+        assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "after its end");
+    }
+
+    #[tokio::test]
+    async fn panic_in_a_step_stops_the_node_and_releases_waiters() {
+        let (requests, _commit, inbox) = queues();
+        let (tasks, published) = (Tasks::new(), Arc::new(PublishedServices::default()));
+        let rows = Vec::new().into();
+        start(&tasks, Clock::system(), Naming::default(), rows, inbox, executors(&published)).await.unwrap();
+        while !requests.try_run(&mut TestStep(|_: &mut _, _| ())) {
+            tokio::task::yield_now().await;
+        }
+        let service = ServiceKey::new("public", "G", "none");
+        let mut panics = TestStep(|naming: &mut Naming, _| assert!(naming.service_exists(&service)));
+        assert!(catch_unwind(AssertUnwindSafe(|| requests.try_run(&mut panics))).is_err());
+
+        assert!(requests.queue.try_send(Box::new(TestStep(|_: &mut Naming, _: Millis| ()))).is_ok());
+        let ended = async { tokio::join!(requests.queue.closed(), tasks.failed()) };
+        tokio::time::timeout(std::time::Duration::from_secs(5), ended).await.unwrap();
+        assert!(tasks.take_failure().unwrap().to_string().contains("a step panicked"));
+    }
+}

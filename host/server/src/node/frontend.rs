@@ -1,0 +1,111 @@
+//! Builds the HTTP front end from the node's components.
+
+use super::parts::{self, StartContext};
+use super::registry::RunningRegistry;
+use crate::http::{self, BackupApi, CoreApi, MetricsApi, RouteStates, StatusApi};
+use crate::overview::NodeOverview;
+use muster_access::AccessControl;
+use muster_config::ConfigService;
+use muster_config::http::ConfigHttpState;
+use muster_protocols::http::{BodyReader, HttpFrontend};
+use muster_registry::http::{NamingGate, PluginApi};
+use std::sync::Arc;
+
+pub(super) fn frontend(
+    node: &StartContext<'_>,
+    registry: &RunningRegistry,
+    configs: &ConfigService,
+    overview: NodeOverview,
+) -> HttpFrontend {
+    let states = route_states(node, registry, configs, overview);
+    let limits = parts::param_limits(node.settings);
+    let gate =
+        NamingGate { naming: registry.naming.clone(), status: node.status.clone(), check_limits: limits };
+    let settings = parts::http_settings(node.settings);
+    HttpFrontend {
+        body_reader: BodyReader::new(settings.limits),
+        settings,
+        router: http::router(&states, &node.rate_limits),
+        status: node.status.clone(),
+        filters: vec![Arc::new(gate)],
+        authenticator: Arc::new(node.access.clone()),
+        fallback: http::fallback,
+    }
+}
+
+fn route_states(
+    node: &StartContext<'_>,
+    registry: &RunningRegistry,
+    configs: &ConfigService,
+    overview: NodeOverview,
+) -> RouteStates {
+    let StartContext { clock, status, store, links, port, access, .. } = node;
+    let RunningRegistry {
+        naming,
+        push,
+        grpc,
+        plugins,
+        grants,
+        binder,
+        rollouts,
+        plugin_status: lives,
+        roster,
+        ..
+    } = registry;
+    let published = naming.published().clone();
+    let used_namespaces = move || published.namespaces();
+    RouteStates {
+        services: registry.services.clone(),
+        plugins: Arc::new(PluginApi {
+            plugins: plugins.clone(),
+            grants: grants.clone(),
+            binder: binder.clone(),
+            rollouts: rollouts.clone(),
+            plugin_status: lives.clone(),
+            naming: naming.clone(),
+            members: roster.clone(),
+            links: links.clone(),
+        }),
+        lookup: Arc::new(registry.lookup.clone()),
+        configs: ConfigHttpState::new(
+            configs.clone(),
+            status.clone(),
+            used_namespaces,
+            registry.services.peers.clone(),
+        ),
+        access: Arc::new(AccessControl::clone(access)),
+        core: Arc::new(CoreApi {
+            members: roster.clone(),
+            status: status.clone(),
+            port: *port,
+            access: access.clone(),
+            history_days: node.settings.config.history.as_secs() / (24 * 3600),
+        }),
+        loader: registry.loader.clone(),
+        store: Arc::new(store.clone()),
+        cluster: Arc::new(StatusApi {
+            overview: overview.clone(),
+            members: roster.clone(),
+            links: links.clone(),
+        }),
+        backup: Arc::new(BackupApi {
+            store: store.clone(),
+            files: registry.files.clone(),
+            clock: clock.clone(),
+        }),
+        metrics: Arc::new(MetricsApi {
+            status: status.clone(),
+            overview,
+            store: store.clone(),
+            naming: naming.clone(),
+            configs: configs.clone(),
+            members: roster.clone(),
+            lookup: registry.lookup.clone(),
+            links: links.clone(),
+            pushes: push.clone(),
+            grpc: grpc.clone(),
+            plugins: plugins.clone(),
+            rollouts: rollouts.clone(),
+        }),
+    }
+}

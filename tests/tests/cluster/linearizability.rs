@@ -1,0 +1,126 @@
+//! Checks that concurrent reads and writes of durable data are linearizable per key while nodes are killed
+//! and partitioned.
+
+use muster_tests::linearizability::{Operation, RegisterAction, linearizable};
+use muster_tests::observe::{wait_all_up, wait_for_leader};
+use muster_tests::{Cluster, Http, Request, Stopwatch, name};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+/// How long clients run after each fault or recovery.
+const PHASE_DURATION: Duration = Duration::from_secs(4);
+const KEYS: usize = 2;
+
+struct HistoryClients {
+    nodes: Vec<Http>,
+    services: Vec<String>,
+    clock: Stopwatch,
+    next: AtomicU64,
+    stopped: AtomicBool,
+    histories: Vec<Mutex<Vec<Operation>>>,
+}
+
+impl HistoryClients {
+    fn write(&self, key: usize, node: usize) {
+        let value = self.next.fetch_add(1, Ordering::Relaxed);
+        let service = &self.services[key];
+        let target = format!(
+            "/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.9&port=1&ephemeral=false&metadata=v%3D{value}"
+        );
+        let start = self.clock.elapsed();
+        let reply = self.nodes[node].try_send(&Request::new("POST", target));
+        let acknowledged = reply.is_ok_and(|reply| reply.status == 200);
+        let end = acknowledged.then(|| self.clock.elapsed());
+        self.record(key, Operation { start, end, action: RegisterAction::Write(value) });
+    }
+
+    fn read(&self, key: usize, node: usize) {
+        let service = &self.services[key];
+        let target = format!("/nacos/v1/ns/instance/list?serviceName={service}&consistency=strong");
+        let start = self.clock.elapsed();
+        let Ok(reply) = self.nodes[node].try_send(&Request::new("GET", target)) else { return };
+        if reply.status != 200 {
+            return;
+        }
+        let end = Some(self.clock.elapsed());
+        let hosts = &reply.value()["hosts"];
+        let value = hosts[0]["metadata"]["v"].as_str().and_then(|text| text.parse().ok());
+        self.record(key, Operation { start, end, action: RegisterAction::Read(value) });
+    }
+
+    fn record(&self, key: usize, operation: Operation) {
+        self.histories[key].lock().expect("no panic before").push(operation);
+    }
+
+    fn run(&self, number: usize) {
+        let mut iteration = number;
+        while !self.stopped.load(Ordering::Relaxed) {
+            iteration += 1;
+            let (key, node) = (number % KEYS, iteration % self.nodes.len());
+            if number < 2 * KEYS {
+                self.write(key, node)
+            } else {
+                self.read(key, node)
+            }
+            // Keeps the history small enough to search.
+            muster_tests::wait::pause(Duration::from_millis(60));
+        }
+    }
+}
+
+#[test]
+fn reads_and_writes_are_linearizable_under_crashes_and_partitions() {
+    let mut cluster = Cluster::start(3);
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let clients = HistoryClients {
+        nodes: cluster.all().map(|node| Http { addr: node.addr }).collect(),
+        services: (0..KEYS).map(|_| name("key")).collect(),
+        clock: Stopwatch::start(),
+        next: AtomicU64::new(1),
+        stopped: AtomicBool::new(false),
+        histories: (0..KEYS).map(|_| Mutex::default()).collect(),
+    };
+    std::thread::scope(|scope| {
+        for number in 0..4 * KEYS {
+            let clients = &clients;
+            scope.spawn(move || clients.run(number));
+        }
+        // Stops the clients even if a step panics.
+        let _over = StopGuard(&clients.stopped);
+        let run_phase = || muster_tests::wait::pause(PHASE_DURATION);
+        run_phase();
+        for round in 0..2 {
+            let leader_index = wait_for_leader(&cluster, 3);
+            cluster.isolate(leader_index);
+            run_phase();
+            cluster.heal(leader_index);
+            run_phase();
+            let victim = (wait_for_leader(&cluster, 3) + round) % 3;
+            cluster.kill(victim);
+            run_phase();
+            cluster.revive(victim);
+            run_phase();
+        }
+    });
+    for history in &clients.histories {
+        let history = history.lock().expect("no panic before");
+        let completed = history.iter().filter(|one| one.end.is_some()).count();
+        let reads = history.iter().filter(|one| matches!(one.action, RegisterAction::Read(_))).count();
+        println!("{} operations, {completed} of them answered, {reads} reads", history.len());
+        assert!(
+            completed > 200 && reads > 50,
+            "{completed} answered, {reads} reads: too few to mean anything"
+        );
+        linearizable(&history).expect("the history is linearizable");
+    }
+}
+
+struct StopGuard<'a>(&'a AtomicBool);
+
+impl Drop for StopGuard<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
