@@ -77,6 +77,14 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_rollout::together", &["muster_rollout::task::cluster"]),
     ("muster_rollout::plugin", &["muster_rollout::preparation"]),
     ("muster_rollout::story", &["muster_rollout::history"]),
+    ("muster_core::naming::remembered", &["muster_core::naming::last_known"]),
+    ("muster_protocols::grpc::life", &["muster_protocols::grpc::liveness"]),
+    ("muster_protocols::http::front", &["muster_protocols::http::frontend"]),
+    ("muster_registry::filters::bound", &["muster_registry::filters::binder"]),
+    ("muster_registry::lookup::maker", &["muster_registry::lookup::factory"]),
+    ("muster_base::logs", &["muster_base::log_dedup"]),
+    ("muster_access::known", &["muster_access::accounts"]),
+    ("muster_registry::remembered", &["muster_registry::last_known"]),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.
