@@ -1,7 +1,7 @@
 //! The permission that each API requires, read from the manual. A test compares the table with a running
 //! node.
 
-const TABLE: &str = include_str!("../RIGHTS.md");
+const TABLE: &str = include_str!("../../docs/reference/permissions.md");
 
 /// One API and its required permission.
 #[derive(Clone, Copy, Debug)]

@@ -20,7 +20,7 @@ fn table() -> String {
         format!("| `{}` | {kind} | {} | {} |\n", metric.name, labels.join(" "), metric.help)
     };
     let rows: String = CURRENT.iter().map(row).collect();
-    format!("| metric | type | labels | says |\n|---|---|---|---|\n{rows}")
+    format!("| metric | type | labels | description |\n|---|---|---|---|\n{rows}")
 }
 
 /// Returns the metric names that occur in `text`.
@@ -31,10 +31,10 @@ fn names(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn metrics_reference_is_up_to_date() {
-    let page = read("host/server/METRICS.md");
+    let page = read("host/docs/reference/metrics.md");
     let found = page.split_once(BEGIN).and_then(|(_, rest)| rest.split_once(END)).map(|(table, _)| table);
     let table = table();
-    assert_eq!(found, Some(&*table), "host/server/METRICS.md should have between its marks:\n{table}");
+    assert_eq!(found, Some(&*table), "host/docs/reference/metrics.md should have between its marks:\n{table}");
     assert!(FORMER.iter().all(|metric| page.contains(metric.name)), "former names are in it as well");
 }
 
