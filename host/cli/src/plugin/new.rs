@@ -179,7 +179,6 @@ fn substitute(text: &str, new: &NewProjectArgs, sdk: Option<&Path>) -> String {
         .replace("{{crate}}", &new.name.to_ascii_lowercase())
         .replace("{{type}}", &type_name(&new.name))
         .replace("{{kind}}", new.kind.kind().world())
-        .replace("{{version}}", env!("CARGO_PKG_VERSION"))
         // Escape the path for a TOML string.
         .replace("{{sdk}}", &sdk.replace('\\', "\\\\").replace('"', "\\\""))
 }
