@@ -86,7 +86,7 @@ impl ConfigService {
         match reply {
             PublishOutcome::Conflict => Err(PublishError::Conflict),
             PublishOutcome::TooMany => Err(PublishError::TooMany),
-            PublishOutcome::Torn => Err(PublishError::Torn),
+            PublishOutcome::IncompleteUpload => Err(PublishError::Torn),
             PublishOutcome::Done => Ok(syntax_error),
         }
     }

@@ -64,12 +64,12 @@ outcomes! {
         /// The configuration already has the maximum number of beta releases.
         TooMany,
         /// The uploaded content is incomplete.
-        Torn,
+        IncompleteUpload,
     }
     /// The result of one step of a chunked upload.
     UploadOutcome {
         /// The upload has ended or lacks a chunk.
-        Torn,
+        IncompleteUpload,
     }
     /// The result of setting or removing the labels of a network.
     LabelsOutcome {
