@@ -24,6 +24,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(25);
 pub enum RolloutRequest {
     /// Install a version.
     Install {
+        /// The files of the new version.
         package: Box<PluginPackage>,
         /// Digest of a version that is approved to request more than the active one.
         approved: Option<String>,

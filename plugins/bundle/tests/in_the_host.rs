@@ -121,7 +121,7 @@ fn serve_mysql(stream: &mut TcpStream, read_only: &str) -> Vec<u8> {
         read_once(stream)
     };
     let login = exchange(&greeting("8.4.0", "caching_sha2_password", CAPABILITIES));
-    assert_eq!(Login::parse(&login, 1).proof, SHA2_PROOF);
+    assert_eq!(LoginPacket::parse(&login, 1).proof, SHA2_PROOF);
     assert_eq!(exchange(&packet(2, &[1, 4])), packet(3, &[2]));
     let pem = include_bytes!("../../mysql-check/tests/server.pub");
     let encrypted = exchange(&packet(4, &[&[1], pem.as_slice()].concat()));

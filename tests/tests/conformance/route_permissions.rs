@@ -60,12 +60,18 @@ fn documented_permission_table_matches_the_node() {
         .permissions
         .iter()
         .map(|(path, method, permission)| format!("| `{method}` | `{path}` | {permission} |\n"));
-    let table =
-        format!("| method | path or request type | permission |\n|---|---|---|\n{}", rows.collect::<String>());
+    let table = format!(
+        "| method | path or request type | permission |\n|---|---|---|\n{}",
+        rows.collect::<String>()
+    );
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../host/docs/reference/permissions.md");
     let page = std::fs::read_to_string(page).unwrap();
     let found = page.split_once(BEGIN).and_then(|(_, rest)| rest.split_once(END)).map(|(table, _)| table);
-    assert_eq!(found, Some(&*table), "host/docs/reference/permissions.md should have between its marks:\n{table}");
+    assert_eq!(
+        found,
+        Some(&*table),
+        "host/docs/reference/permissions.md should have between its marks:\n{table}"
+    );
 }
 
 /// An operation denied at `/v1/ns/ops` must also be denied at `/v3/admin/ns/ops`.

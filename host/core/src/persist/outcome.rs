@@ -118,7 +118,8 @@ mod tests {
     #[test]
     fn replies_of_other_commands_are_not_outcomes_of_a_publication() {
         use PublishOutcome::*;
-        let expected = [Some(Done), None, None, Some(Conflict), Some(TooMany), Some(Torn), None, None];
+        let expected =
+            [Some(Done), None, None, Some(Conflict), Some(TooMany), Some(IncompleteUpload), None, None];
         assert_eq!(REPLIES.map(PublishOutcome::from_reply), expected);
     }
 

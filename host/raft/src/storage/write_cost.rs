@@ -15,10 +15,14 @@ const COMMIT: u64 = 16 * PAGE;
 /// Bytes that removing a chunk writes: its page is only dropped from a branch.
 const CHUNK_REMOVAL: u64 = 256;
 
-/// Returns an upper estimate of the bytes that `command`, of `encoded` bytes, adds to the data file. Pages that it frees do not
+/// Returns an upper estimate of the bytes that `command`, of `encoded_len` bytes, adds to the data file. Pages that it frees do not
 /// count, because they are in use until it has committed.
-pub(crate) fn estimate(rows: &LatestRows<'_>, command: &Command, encoded: usize) -> Result<u64, TxnError> {
-    let mut bytes = COMMIT + page_for(encoded);
+pub(crate) fn estimate(
+    rows: &LatestRows<'_>,
+    command: &Command,
+    encoded_len: usize,
+) -> Result<u64, TxnError> {
+    let mut bytes = COMMIT + page_for(encoded_len);
     if let Command::Upload(UploadOp::Begin { chunks, .. }) = command {
         // Each will be a log entry and a row.
         bytes += u64::from(*chunks) * 2 * CHUNK_PAGE as u64;

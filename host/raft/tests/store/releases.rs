@@ -1,7 +1,7 @@
 //! Files that older releases wrote are opened, and hold what they held.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use crate::support::{Node, RowsAlone, options, register};
+use crate::support::{NoFiles, Node, options, register};
 use muster_core::persist::Reply;
 use muster_raft::backup::BackupReader;
 use muster_raft::offline;
@@ -41,7 +41,7 @@ async fn is_restored_as_it_was(release: &Path, file: &str) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let mut backup = BackupReader::new(BufReader::new(File::open(release.join(file)).unwrap()));
-    offline::restore(&mut backup, &path, Some(1), &mut RowsAlone).unwrap();
+    offline::restore(&mut backup, &path, Some(1), &mut NoFiles).unwrap();
     // A restored cluster generates a new token key.
     let is_of_tokens = |row: &Value| row[0]["Access"] == "Tokens";
     assert_rows_preserved(release, file, &path, |row| !is_of_tokens(row)).await;

@@ -34,7 +34,11 @@ fn metrics_reference_is_up_to_date() {
     let page = read("host/docs/reference/metrics.md");
     let found = page.split_once(BEGIN).and_then(|(_, rest)| rest.split_once(END)).map(|(table, _)| table);
     let table = table();
-    assert_eq!(found, Some(&*table), "host/docs/reference/metrics.md should have between its marks:\n{table}");
+    assert_eq!(
+        found,
+        Some(&*table),
+        "host/docs/reference/metrics.md should have between its marks:\n{table}"
+    );
     assert!(FORMER.iter().all(|metric| page.contains(metric.name)), "former names are in it as well");
 }
 
