@@ -121,12 +121,20 @@ fn lists_in_parameters_take_bounded_memory() {
         let request = Request::new(method, target).form(form).long_poll();
         bounded(&node, error, || _ = node.send(&request).has(400, error));
     }
-    let client_exists = Grpc::connect(node.grpc()).set_up(SETUP);
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
     let contexts = format!("{{\"configListenContexts\":[{}{{}}]}}", repeated("{},"));
     bounded(&node, "listen", || {
-        assert_ne!(client_exists.call("ConfigBatchListenRequest", &contexts).json["resultCode"], 200)
+        assert_ne!(client.call("ConfigBatchListenRequest", &contexts).json["resultCode"], 200)
     });
+    let name = r#""dataId":"a","group":"G","content":"x""#;
+    let unknown = format!("{{{name},\"unknown\":[{}0]}}", repeated("0,").repeat(8));
+    bounded(&node, "unknown field", || {
+        assert_eq!(client.call("ConfigRemoveRequest", &unknown).json["resultCode"], 200);
+    });
+    let additions = format!("{{{name},\"additionMap\":{{{}\"z\":\"\"}}}}", numbered(|n| format!("\"key{n}\":\"\",")));
+    let refused = client.call("ConfigPublishRequest", &additions).json;
+    assert_eq!(refused["message"], "additionMap is larger than 1048576 bytes");
     let content = json!({"dataId": "a", "group": "G", "content": "€".repeat(7 * MIB / 2)});
-    let refused = client_exists.call("ConfigPublishRequest", &content.to_string()).json;
+    let refused = client.call("ConfigPublishRequest", &content.to_string()).json;
     assert_eq!(refused["message"], "invalid content, over 10485760");
 }

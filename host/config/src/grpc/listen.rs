@@ -2,7 +2,7 @@
 //!
 //! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
 
-use super::{ConfigGrpcService, ConfigName, MAX_NOTIFY_ATTEMPTS, invalid, reader};
+use super::{ConfigGrpcService, MAX_NOTIFY_ATTEMPTS, invalid, reader, validated_key};
 use crate::index::visible_md5;
 use crate::listener_limit::ListenerLease;
 use crate::{ConfigIndex, ConfigListener, ListenerInfo};
@@ -71,10 +71,14 @@ impl Default for BatchListenRequest {
 
 /// A configuration and the MD5 that the client has.
 #[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 struct ListenContext {
-    #[serde(flatten)]
-    name: ConfigName,
+    #[serde(deserialize_with = "lenient::text")]
+    data_id: String,
+    #[serde(deserialize_with = "lenient::text")]
+    group: String,
+    #[serde(deserialize_with = "lenient::text")]
+    tenant: String,
     #[serde(deserialize_with = "lenient::text")]
     md5: String,
 }
@@ -82,11 +86,11 @@ struct ListenContext {
 impl ListenContext {
     /// Returns the tenant unless it is blank.
     fn tenant(&self) -> Option<&str> {
-        Some(self.name.tenant.as_str()).filter(|tenant| !tenant.trim().is_empty())
+        Some(self.tenant.as_str()).filter(|tenant| !tenant.trim().is_empty())
     }
 
     fn key(&self) -> Result<ConfigKey, HandlerError> {
-        let key = self.name.validate()?;
+        let key = validated_key(&self.tenant, &self.group, &self.data_id)?;
         if self.tenant().is_some_and(|tenant| tenant.len() > MAX_TENANT_BYTES) {
             return Err(HandlerError::Typed(invalid("the tenant has too much surrounding whitespace")));
         }
@@ -147,7 +151,7 @@ pub(super) async fn listen(
             break;
         }
         if index.md5(&key, reader) != context.md5 {
-            let ConfigName { group, data_id, tenant, .. } = &context.name;
+            let ListenContext { group, data_id, tenant, .. } = context;
             changed.push(ChangedConfig { group, data_id, tenant });
         }
     }

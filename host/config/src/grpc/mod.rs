@@ -24,9 +24,13 @@ use muster_protocols::grpc::{
 };
 use muster_raft::ProposeError;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use watch::FuzzyWatches;
+
+/// Maximum size of the `additionMap` of a publish request, well above the limits of its fields together.
+const MAX_ADDITION_BYTES: usize = 1 << 20;
 
 /// Maximum attempts for an unacknowledged notification. The client then stays connected and catches up by
 /// polling.
@@ -86,38 +90,40 @@ struct ConfigName {
     tag: String,
 }
 
-impl ConfigName {
-    /// Returns the validated key if the caller is authorized for it.
-    fn authorized_key(&self, ctx: &GrpcContext<'_, ConfigGrpcService>) -> Result<ConfigKey, HandlerError> {
-        let key = self.validate()?;
-        ctx.authorize(&key)?;
-        Ok(key)
-    }
-
-    fn validate(&self) -> Result<ConfigKey, HandlerError> {
-        let required = |name, text: &str| match text.trim() {
-            "" => Err(HandlerError::Typed(invalid(format!("Required parameter '{name}' is not present")))),
-            _ => Ok(()),
-        };
-        required("dataId", &self.data_id)?;
-        required("group", &self.group)?;
-        validate::data_id(self.data_id.trim())?;
-        validate::group(self.group.trim())?;
-        validate::namespace(self.tenant.trim())?;
-        Ok(ConfigKey::new(&self.tenant, &self.group, &self.data_id))
-    }
+fn validated_key(tenant: &str, group: &str, data_id: &str) -> Result<ConfigKey, HandlerError> {
+    let required = |name, text: &str| match text.trim() {
+        "" => Err(HandlerError::Typed(invalid(format!("Required parameter '{name}' is not present")))),
+        _ => Ok(()),
+    };
+    required("dataId", data_id)?;
+    required("group", group)?;
+    validate::data_id(data_id.trim())?;
+    validate::group(group.trim())?;
+    validate::namespace(tenant.trim())?;
+    Ok(ConfigKey::new(tenant, group, data_id))
 }
 
 fn invalid(message: impl Into<String>) -> GrpcFailure {
     GrpcFailure { result_code: codes::FAIL, error_code: codes::INVALID, message: message.into() }
 }
 
-/// The fields that publish and remove requests share: the configuration, and guards at the top level of the body.
+/// `ConfigPublishRequest` and `ConfigRemoveRequest`. It repeats the fields of [`ConfigName`], because
+/// `#[serde(flatten)]` would copy all unknown fields into a tree of 16 times their size.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct WriteFields {
-    #[serde(flatten)]
-    name: ConfigName,
+struct WriteRequest {
+    #[serde(deserialize_with = "lenient::text")]
+    data_id: String,
+    #[serde(deserialize_with = "lenient::text")]
+    group: String,
+    #[serde(deserialize_with = "lenient::text")]
+    tenant: String,
+    #[serde(deserialize_with = "lenient::text")]
+    tag: String,
+    #[serde(deserialize_with = "lenient::text")]
+    content: String,
+    /// Parsed once its size is checked.
+    addition_map: Option<Box<RawValue>>,
     #[serde(deserialize_with = "lenient::text")]
     cas_md5: String,
     #[serde(deserialize_with = "lenient::text")]
@@ -132,14 +138,31 @@ struct WriteFields {
     dry_run: String,
 }
 
-/// Collects the guards of a write from its body, from `more`, and from the request headers.
+impl WriteRequest {
+    /// Returns the validated key if the caller is authorized for it.
+    fn authorized_key(&self, ctx: &GrpcContext<'_, ConfigGrpcService>) -> Result<ConfigKey, HandlerError> {
+        let key = validated_key(&self.tenant, &self.group, &self.data_id)?;
+        ctx.authorize(&key)?;
+        Ok(key)
+    }
+
+    fn additions(&self) -> Result<BTreeMap<String, Option<String>>, HandlerError> {
+        let json = self.addition_map.as_deref().map_or("{}", RawValue::get);
+        if json.len() > MAX_ADDITION_BYTES {
+            return Err(HandlerError::Typed(invalid(format!("additionMap is larger than {MAX_ADDITION_BYTES} bytes"))));
+        }
+        serde_json::from_str(json).map_err(|error| HandlerError::Typed(invalid(format!("additionMap is malformed: {error}"))))
+    }
+}
+
+/// Collects the guards of a write from its body, from `extra`, and from the request headers.
 fn guards<'r>(
     ctx: &'r GrpcContext<'_, ConfigGrpcService>,
-    write: &'r WriteFields,
+    write: &'r WriteRequest,
     extra: impl IntoIterator<Item = (&'r str, &'r str)>,
 ) -> Result<WriteGuards<'r>, GuardError> {
     let body = [
-        ("tag", write.name.tag.as_str()),
+        ("tag", write.tag.as_str()),
         ("casMd5", &write.cas_md5),
         ("betaIps", &write.beta_ips),
         ("grayLabels", &write.gray_labels),
@@ -152,17 +175,6 @@ fn guards<'r>(
     WriteGuards::read(
         body.into_iter().chain(extra).chain(headers).map(|(name, value)| (name, value.as_bytes())),
     )
-}
-
-/// `ConfigPublishRequest`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct PublishRequest {
-    #[serde(flatten)]
-    write: WriteFields,
-    #[serde(deserialize_with = "lenient::text")]
-    content: String,
-    addition_map: Option<BTreeMap<String, Option<String>>>,
 }
 
 /// Response to a query. Fields are never null, and `tag` is omitted because some SDKs cannot parse it
@@ -216,7 +228,8 @@ fn reader(connection: &Connection) -> ConfigReader<'_> {
 async fn query(ctx: &GrpcContext<'_, ConfigGrpcService>, name: ConfigName) -> GrpcResult {
     let (tag, wanted_tag) = tag(ctx.request, &name);
     let reader = ConfigReader { tag, required_tag: wanted_tag, ..reader(ctx.connection) };
-    let key = name.authorized_key(ctx)?;
+    let key = validated_key(&name.tenant, &name.group, &name.data_id)?;
+    ctx.authorize(&key)?;
     let found = ctx.app.configs.read(&key, reader).await?;
     let found = found.as_ref().and_then(|found| Some((found, found.version()?)));
     // A version requested by explicit tag is not the one that the client runs with.
@@ -251,10 +264,9 @@ async fn query(ctx: &GrpcContext<'_, ConfigGrpcService>, name: ConfigName) -> Gr
 }
 
 /// `ConfigPublishRequest`.
-async fn publish(ctx: &GrpcContext<'_, ConfigGrpcService>, request: PublishRequest) -> GrpcResult {
-    let PublishRequest { write, content, addition_map } = request;
-    let key = write.name.authorized_key(ctx)?;
-    let extra = addition_map.unwrap_or_default();
+async fn publish(ctx: &GrpcContext<'_, ConfigGrpcService>, write: WriteRequest) -> GrpcResult {
+    let key = write.authorized_key(ctx)?;
+    let extra = write.additions()?;
     let raw = |name: &str| extra.get(name)?.as_deref();
     let trimmed = |name: &str| raw(name).map(str::trim).filter(|text| !text.is_empty());
     let metadata = PublishMetadata {
@@ -270,13 +282,13 @@ async fn publish(ctx: &GrpcContext<'_, ConfigGrpcService>, request: PublishReque
     let fields = extra.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
     let (gray, cas_md5) = guards(ctx, &write, fields)?.for_publish()?;
     let publisher = author(ctx, trimmed("src_user"));
-    ctx.app.configs.publish(Publication { key, content, metadata, gray, cas_md5 }, publisher).await?;
+    ctx.app.configs.publish(Publication { key, content: write.content, metadata, gray, cas_md5 }, publisher).await?;
     Ok(ctx.reply(EmptyBody {}))
 }
 
 /// `ConfigRemoveRequest`.
-async fn remove(ctx: &GrpcContext<'_, ConfigGrpcService>, write: WriteFields) -> GrpcResult {
-    let (key, gray) = (write.name.authorized_key(ctx)?, guards(ctx, &write, [])?.for_delete()?);
+async fn remove(ctx: &GrpcContext<'_, ConfigGrpcService>, write: WriteRequest) -> GrpcResult {
+    let (key, gray) = (write.authorized_key(ctx)?, guards(ctx, &write, [])?.for_delete()?);
     ctx.app.configs.remove(key, gray, author(ctx, None)).await?;
     Ok(ctx.reply(EmptyBody {}))
 }
