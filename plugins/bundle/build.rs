@@ -134,8 +134,8 @@ fn ensure_target_installed() -> Result<(), BuildError> {
     .into())
 }
 
-/// Returns the target directory of the outer build: `OUT_DIR` is below `TARGET/PROFILE/build`. All profiles, and clippy, then
-/// share one build of the plugins.
+/// Returns the target directory of the outer build, so that all profiles and Clippy share one build of the
+/// plugins. `OUT_DIR` is below `TARGET/PROFILE/build`.
 fn outer_target_dir(out: &Path) -> PathBuf {
     let build = out.ancestors().find(|dir| dir.ends_with("build"));
     build.and_then(|build| build.ancestors().nth(2)).unwrap_or(out).to_owned()

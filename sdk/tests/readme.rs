@@ -1,4 +1,4 @@
-//! The probe of `README.md`, word for word.
+//! The health check from `README.md`, verbatim.
 
 use muster_sdk::health_check::*;
 

@@ -1,4 +1,4 @@
-//! `docs/rust-api.md` has everything that a plugin may use. Its examples are run with those of the crate's own documentation.
+//! Checks that `docs/rust-api.md` covers the whole public API. Its examples run as doctests of the crate.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -21,7 +21,7 @@ pub struct Cluster {
     ports: Vec<u16>,
     killed: Vec<bool>,
     configs: Vec<Config>,
-    /// `addresses[i][j]` is the address at which node `i` reaches node `j`
+    /// `addresses[i][j]` is the address at which node `i` reaches node `j`.
     addresses: Vec<Vec<String>>,
     proxies: Vec<(usize, usize, Proxy)>,
     member_lists: TempDir,
@@ -157,7 +157,7 @@ impl Cluster {
             let new = self.member_lists.path().join("new");
             let list: Vec<&str> = all.iter().map(|other| self.addresses[node][*other].as_str()).collect();
             std::fs::write(&new, list.join("\n")).expect("the list is written");
-            std::fs::rename(new, self.member_list_path(node)).expect("the list is put in place");
+            std::fs::rename(new, self.member_list_path(node)).expect("the list is renamed into place");
         }
     }
 
@@ -166,7 +166,7 @@ impl Cluster {
     }
 
     fn prepare(count: usize, use_proxies: bool) -> Self {
-        let member_lists = TempDir::with_prefix("muster-members-").expect("a temporary folder");
+        let member_lists = TempDir::with_prefix("muster-members-").expect("a temporary directory");
         let ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let mut cluster = Self {
             nodes: (0..count).map(|_| None).collect(),

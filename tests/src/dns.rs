@@ -18,7 +18,7 @@ type Zone = BTreeMap<(String, u16), Vec<Vec<u8>>>;
 /// A DNS server whose records a test can change.
 #[derive(Debug)]
 pub struct DnsServer {
-    /// listening address
+    /// Listening address.
     pub address: SocketAddr,
     zone: Arc<Mutex<Zone>>,
     failing: Arc<AtomicBool>,
@@ -165,11 +165,11 @@ mod tests {
         let query = |kind: u8| {
             [&[7, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0][..], &encode_name("a.b"), &[0, kind, 0, 1]].concat()
         };
-        let good = build_response(&query(1), &zone, false).expect("an answer");
+        let good = build_response(&query(1), &zone, false).expect("a response");
         assert!(good.starts_with(&[7, 7, 0x81, 0x80, 0, 1, 0, 1]) && good.ends_with(&[0, 4, 127, 0, 0, 1]));
-        let other = build_response(&query(28), &zone, false).expect("an answer");
+        let other = build_response(&query(28), &zone, false).expect("a response");
         assert_eq!(other[..8], [7, 7, 0x81, 0x80, 0, 1, 0, 0]);
-        assert_eq!(build_response(&query(1), &zone, true).expect("an answer")[3], 0x82);
-        assert_eq!(build_response(&query(1), &Zone::new(), false).expect("an answer")[3], 0x83);
+        assert_eq!(build_response(&query(1), &zone, true).expect("a response")[3], 0x82);
+        assert_eq!(build_response(&query(1), &Zone::new(), false).expect("a response")[3], 0x83);
     }
 }

@@ -45,7 +45,7 @@ pub fn runtime() -> &'static Runtime {
 #[track_caller]
 pub fn wait<T>(future: impl Future<Output = T>) -> T {
     let timed = async { tokio::time::timeout(CALL_TIMEOUT, future).await };
-    runtime().block_on(timed).expect("answered in time")
+    runtime().block_on(timed).expect("a response before the timeout")
 }
 
 #[derive(Debug, Default)]
@@ -89,7 +89,7 @@ pub struct Grpc {
     shared: Arc<ConnectionState>,
     task: tokio::task::JoinHandle<()>,
     pings: Mutex<Option<h2::PingPong>>,
-    /// local address of the connection
+    /// Local address of the connection.
     pub local: SocketAddr,
 }
 

@@ -27,12 +27,12 @@ pub struct Request {
     target: String,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
-    /// response timeout
+    /// Response timeout.
     timeout: Duration,
 }
 
 impl Request {
-    /// A request line: method and target (path with query).
+    /// Creates a request from a method and a target (path with query).
     pub fn new(method: &str, target: impl Into<String>) -> Self {
         Self {
             method: method.into(),
@@ -62,7 +62,7 @@ impl Request {
         self.header("User-Agent", value)
     }
 
-    /// A form body, already encoded.
+    /// Sets a form body, which must already be encoded.
     #[must_use]
     pub fn form(mut self, body: impl Into<String>) -> Self {
         self.body = body.into().into_bytes();
@@ -76,14 +76,14 @@ impl Request {
         self.header("Content-Type", kind)
     }
 
-    /// A JSON body.
+    /// Sets a JSON body.
     #[must_use]
     pub fn json(mut self, body: &Value) -> Self {
         self.body = body.to_string().into_bytes();
         self.header("Content-Type", "application/json")
     }
 
-    /// A component as body.
+    /// Sets a wasm component as the body.
     #[must_use]
     pub fn wasm(mut self, component: Vec<u8>) -> Self {
         self.body = component;
@@ -109,13 +109,13 @@ impl Request {
 /// One response.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    /// HTTP status
+    /// HTTP status code.
     pub status: u16,
     /// Header names in lower case.
     pub headers: Vec<(String, String)>,
     /// Body as text.
     pub body: String,
-    /// body of a file download, such as an archive
+    /// Body of a file download, such as an archive.
     pub file: Vec<u8>,
 }
 
@@ -237,7 +237,7 @@ fn decode_chunked(mut rest: &[u8]) -> io::Result<Vec<u8>> {
 /// Sends requests to one node, each on a new connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http {
-    /// address of the node
+    /// Address of the node.
     pub addr: SocketAddr,
 }
 
@@ -278,7 +278,7 @@ impl Http {
         let reply = reply.expect("just checked");
         // As in Nacos, creating the first administrator echoes the password.
         let leaked = if target.ends_with("/admin") { None } else { secrets::find_leak(&reply.body) };
-        assert_eq!(leaked, None, "{method} {target} is answered with a secret");
+        assert_eq!(leaked, None, "the response to {method} {target} leaks a secret");
         reply
     }
 

@@ -9,20 +9,20 @@ use std::time::Duration;
 /// A read or a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterAction {
-    /// value written, unique within a history
+    /// The value written, unique within a history.
     Write(u64),
-    /// value read; `None` before the first write
+    /// The value read; `None` before the first write.
     Read(Option<u64>),
 }
 
 /// One operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// invocation time
+    /// Invocation time.
     pub start: Duration,
-    /// response time; `None` if the outcome is unknown and it may still take effect
+    /// Response time; `None` if the outcome is unknown and the operation may still take effect.
     pub end: Option<Duration>,
-    /// the read or write
+    /// The read or write.
     pub action: RegisterAction,
 }
 
@@ -111,7 +111,7 @@ mod tests {
         };
         assert!(both(2, 2).is_ok());
         assert!(both(3, 3).is_ok());
-        assert!(both(2, 3).is_err(), "both writes were over");
+        assert!(both(2, 3).is_err(), "both writes had completed");
         assert!(both(1, 1).is_err());
     }
 

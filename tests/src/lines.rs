@@ -10,15 +10,15 @@ use std::time::Duration;
 /// Behaviour on each connection.
 #[derive(Clone, Debug)]
 pub enum LineScript {
-    /// reads a line, sends these chunks and closes
+    /// Reads a line, sends these chunks and closes.
     Respond(Vec<Vec<u8>>),
-    /// sends this greeting, then closes when the peer does
+    /// Sends this greeting, then closes when the peer does.
     Greet(Vec<u8>),
     /// Reads a line and closes.
     Close,
-    /// closes with the line unread, so that the peer sees a reset
+    /// Closes with the line unread, so that the peer sees a reset.
     Reset,
-    /// sends nothing until the peer closes
+    /// Sends nothing until the peer closes.
     Hang,
 }
 
@@ -69,12 +69,12 @@ impl LineTarget {
 
     /// Sets the script for new connections.
     pub fn set_script(&self, script: LineScript) {
-        *self.shared.script.lock().expect("no one panics with it") = script;
+        *self.shared.script.lock().expect("lock is not poisoned") = script;
     }
 
     /// Returns the lines received, with their terminators.
     pub fn received(&self) -> Vec<String> {
-        self.shared.received.lock().expect("no one panics with it").clone()
+        self.shared.received.lock().expect("lock is not poisoned").clone()
     }
 }
 
@@ -88,7 +88,7 @@ impl Drop for LineTarget {
 impl LineServerState {
     /// Ignores I/O errors, since the peer may disconnect at any time.
     fn serve(&self, mut stream: TcpStream) {
-        let script = self.script.lock().expect("no one panics with it").clone();
+        let script = self.script.lock().expect("lock is not poisoned").clone();
         let _ = stream.set_nodelay(true);
         match script {
             LineScript::Respond(chunks) => {
@@ -118,7 +118,7 @@ impl LineServerState {
     fn read_line(&self, stream: &TcpStream) {
         let mut line = String::new();
         if BufReader::new(stream).read_line(&mut line).is_ok() {
-            self.received.lock().expect("no one panics with it").push(line);
+            self.received.lock().expect("lock is not poisoned").push(line);
         }
     }
 }

@@ -27,7 +27,7 @@ pub fn start_with_auth(config: Config) -> Node {
 #[track_caller]
 pub fn bootstrap_admin(node: &Node) {
     let file = node.data().join("first-administrator.token");
-    let token = std::fs::read_to_string(file).expect("the file for the first administrator");
+    let token = std::fs::read_to_string(file).expect("the bootstrap token file");
     let form = format!("password={}&bootstrapToken={}", encode(&admin_password()), token.trim());
     let reply = node.send(&Request::new("POST", "/nacos/v1/auth/users/admin").form(form));
     assert_eq!(reply.json()["username"], "nacos", "{}", reply.body);
@@ -51,7 +51,7 @@ pub fn token_of(reply: &Reply) -> String {
 pub struct UserSession<'n> {
     /// The node.
     pub node: &'n Node,
-    /// access token
+    /// Access token.
     pub token: String,
 }
 

@@ -43,9 +43,9 @@ impl MariaDb {
     /// If it fails to start.
     #[track_caller]
     pub fn start(id: u32, options: &[&str]) -> Self {
-        let dir = TempDir::with_prefix("muster-maria-").expect("a temporary folder");
+        let dir = TempDir::with_prefix("muster-maria-").expect("a temporary directory");
         let data = dir.path().join("data");
-        std::fs::create_dir(dir.path().join("tmp")).expect("a temporary folder");
+        std::fs::create_dir(dir.path().join("tmp")).expect("a temporary directory");
         run(
             Command::new(program("mariadb-install-db"))
                 // Servers that share a directory delete each other's temporary tables.

@@ -72,7 +72,7 @@ impl Node {
     /// If it is not ready in time.
     #[track_caller]
     pub fn with_data(config: Config, prepare: impl FnOnce(&Path)) -> Self {
-        let dir = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+        let dir = TempDir::with_prefix("muster-node-").expect("a temporary directory");
         let config = config.with_port(free_port);
         prepare(&dir.path().join("data"));
         let (process, http) = launch(&config, dir.path());
@@ -112,7 +112,7 @@ impl Node {
     /// # Panics
     /// If copying fails.
     pub fn copy_data(&self) -> TempDir {
-        let to = TempDir::with_prefix("muster-copy-").expect("a temporary folder");
+        let to = TempDir::with_prefix("muster-copy-").expect("a temporary directory");
         copy_dir(&self.data(), to.path());
         to
     }
@@ -287,7 +287,7 @@ impl Node {
 /// If copying fails.
 #[track_caller]
 pub fn copy_dir(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("a folder");
+    std::fs::create_dir_all(to).expect("a directory");
     run(Command::new("cp").arg("-a").arg(from.join(".")).arg(to), Duration::from_secs(60));
 }
 
@@ -308,7 +308,7 @@ fn launch(config: &Config, dir: &Path) -> (Process, Http) {
     // One node fills the shared plugin cache first. Otherwise all that start together would compile the same plugins.
     static CACHE_IS_WARM: OnceLock<()> = OnceLock::new();
     CACHE_IS_WARM.get_or_init(|| {
-        let dir = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+        let dir = TempDir::with_prefix("muster-node-").expect("a temporary directory");
         start_and_wait(&Config::new().with_port(free_port), dir.path());
     });
     start_and_wait(config, dir)
@@ -319,9 +319,9 @@ fn start_and_wait(config: &Config, dir: &Path) -> (Process, Http) {
     let log = process.log.clone();
     let line = eventually(START_DEADLINE, || {
         if let Some(status) = process.exit_status() {
-            // let the readers of its outputs catch up before they are quoted
+            // Let the output readers catch up before the log is quoted.
             pause(Duration::from_millis(100));
-            assert_eq!(None, Some(status), "the node ended: {}", log.text());
+            assert_eq!(None, Some(status), "the node exited: {}", log.text());
         }
         log.line("muster ready ").ok_or_else(|| format!("not ready: {}", log.text()))
     });

@@ -24,7 +24,7 @@ pub fn free_port() -> u16 {
 /// and a listening copy would keep the port in use.
 fn is_free(port: u16) -> bool {
     let bind = |socket: Socket| {
-        socket.set_reuse_address(true)?; // like all listeners here; binding still fails if the port has a listener
+        socket.set_reuse_address(true)?; // As all test listeners do; binding still fails if the port has a listener.
         socket.bind(&SocketAddr::from(([127, 0, 0, 1], port)).into())
     };
     Socket::new(Domain::IPV4, Type::STREAM, None).and_then(bind).is_ok()

@@ -30,7 +30,7 @@ pub fn keep_to_loopback(command: &mut Command) {
     };
     assert!(
         targets.split(',').map(str::trim).all(is_loopback),
-        "a node of a test may dial the loopback only, not {targets}"
+        "a test node may only probe loopback targets, not {targets}"
     );
 }
 
@@ -85,7 +85,7 @@ pub struct Process {
     // The guard waits for EOF on this pipe, which the OS closes when the test process exits.
     _guard_pipe: Option<ChildStdin>,
     readers: [JoinHandle<()>; 2],
-    /// combined stdout and stderr
+    /// Combined stdout and stderr.
     pub log: ProcessLog,
 }
 
@@ -309,7 +309,7 @@ mod tests {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut dirs = vec![tests.to_path_buf()];
         while let Some(dir) = dirs.pop() {
-            for entry in std::fs::read_dir(&dir).expect("a folder").filter_map(Result::ok) {
+            for entry in std::fs::read_dir(&dir).expect("a directory").filter_map(Result::ok) {
                 let path = entry.path();
                 if path.is_dir() {
                     dirs.push(path);

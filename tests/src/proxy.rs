@@ -20,7 +20,7 @@ struct ProxyState {
     silent: AtomicBool,
     lingers: AtomicBool,
     dropped: AtomicBool,
-    /// bytes per second per connection and direction; 0 is unlimited
+    /// Bytes per second per connection and direction; 0 is unlimited.
     rate: AtomicU64,
     open: Mutex<Vec<TcpStream>>,
 }
@@ -74,7 +74,8 @@ impl Proxy {
         self.state.close_all()
     }
 
-    /// Stops forwarding data and closes until [`Proxy::heal`], like a network that drops every packet.
+    /// Stops forwarding both data and connection closes until [`Proxy::heal`], like a network that drops
+    /// every packet.
     pub fn silence(&self) {
         self.state.silent.store(true, Ordering::SeqCst);
     }
@@ -207,13 +208,13 @@ mod tests {
         assert!(!echoes(&mut third), "silent");
         proxy.heal();
         third.set_read_timeout(None).expect("set");
-        assert!(third.read_exact(&mut [0]).is_ok(), "what was held back");
+        assert!(third.read_exact(&mut [0]).is_ok(), "the stalled byte is delivered");
         proxy.throttle(Some(10));
         let clock = Stopwatch::start();
         assert!(echoes(&mut third) && echoes(&mut third), "slowly");
         assert!(
             clock.elapsed() >= Duration::from_millis(100),
-            "a byte of the first answer held the second up"
+            "the first echo delays the second"
         );
     }
 }

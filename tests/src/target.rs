@@ -222,7 +222,7 @@ impl BlackHole {
         crate::eventually(Duration::from_secs(10), || {
             match TcpStream::connect_timeout(&addr, Duration::from_millis(300)) {
                 Err(error) if error.kind() == std::io::ErrorKind::TimedOut => Ok(()),
-                other => Err(format!("not black: {other:?}")),
+                other => Err(format!("the connection did not time out: {other:?}")),
             }
         });
         Self { port: addr.port(), listener: Some(listener), runtime }

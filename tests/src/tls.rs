@@ -38,7 +38,7 @@ pub fn issue(issuer: &Issuer) -> (rcgen::Certificate, KeyPair) {
 /// Server and client certificate files, and their CA.
 pub struct TlsFiles {
     dir: TempDir,
-    /// the CA
+    /// The certificate authority.
     pub issuer: Issuer,
 }
 
@@ -49,7 +49,7 @@ impl TlsFiles {
     /// If they cannot be written.
     #[allow(clippy::new_without_default, reason = "it writes files")]
     pub fn new() -> Self {
-        let dir = TempDir::with_prefix("muster-tls-").expect("a temporary folder");
+        let dir = TempDir::with_prefix("muster-tls-").expect("a temporary directory");
         let files = Self { dir, issuer: new_issuer() };
         for role in ["server", "client"] {
             let (certificate, key) = issue(&files.issuer);

@@ -10,17 +10,17 @@ use std::time::Duration;
 /// One pushed datagram.
 #[derive(Clone, Debug)]
 pub struct PushPacket {
-    /// As received.
+    /// The datagram as received.
     pub raw: Vec<u8>,
     /// Length of the JSON text.
     pub length: usize,
     /// Whether it was compressed.
     pub gzip: bool,
-    /// The packet.
+    /// The parsed packet.
     pub json: Value,
     /// Its `data`, which is JSON in a string.
     pub data: Value,
-    /// sender, to which acknowledgements go
+    /// The sender, to which acknowledgements go.
     pub from: SocketAddr,
 }
 
@@ -30,7 +30,7 @@ impl PushPacket {
         self.json["lastRefTime"].as_u64().unwrap_or_default()
     }
 
-    /// `ip:port=healthy` of each host, in order of the text.
+    /// Returns `ip:port=healthy` for each host, sorted.
     pub fn hosts(&self) -> Vec<String> {
         hosts(&self.data)
     }

@@ -85,7 +85,7 @@ pub const SCHEDULING_SLACK: Duration = Duration::from_secs(8);
 /// When it fired early, or too late.
 #[track_caller]
 pub fn assert_timer(elapsed: Duration, nominal: RangeInclusive<f64>) {
-    // Timers and clocks of the node have a resolution of their own.
+    // Allow for the resolution of the node's timers and clocks.
     let earliest = Duration::from_secs_f64(*nominal.start()).saturating_sub(Duration::from_millis(200));
     let latest = Duration::from_secs_f64(*nominal.end()) + SCHEDULING_SLACK;
     assert!((earliest..=latest).contains(&elapsed), "after {elapsed:?}, not within {nominal:?} s");
@@ -100,7 +100,7 @@ pub fn ensure(condition: bool, message: impl FnOnce() -> String) -> Result<(), S
 }
 
 /// Wall-clock milliseconds since the epoch.
-#[allow(clippy::disallowed_methods, reason = "tests compare what the node says with the real time")]
+#[allow(clippy::disallowed_methods, reason = "tests compare the node's timestamps with the wall clock")]
 pub fn now_ms() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     now.map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX)).unwrap_or_default()

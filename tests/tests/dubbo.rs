@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
-/// From application start to its first response on a busy machine; 8 s when idle.
+/// Timeout from application start to its first response; takes 8 s on an idle machine.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// From a change in the node until the consumer acts on it; a second when idle.
+/// Timeout for the consumer to act on a change in the node; takes a second on an idle machine.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// From the restart of the node until all have registered again; about 3 s when idle.
+/// Timeout for all applications to register again after a node restart; takes about 3 s on an idle machine.
 const REREGISTER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The roles in which Dubbo uses a node.
@@ -156,7 +156,7 @@ fn e200_e203_consumer_tracks_provider_changes_and_survives_a_node_restart() {
     eventually(REREGISTER_TIMEOUT, || {
         assert_eq!(single_instance(&node.get(instances("greeting")))["port"], first);
         let last_known = node.metric("muster_remembered_instances");
-        ensure(last_known < 0.5, || format!("{last_known} instances are only remembered"))
+        ensure(last_known < 0.5, || format!("{last_known} last-known instances have not registered again"))
     });
 
     let mut salute = start(&node, "muster.Provider", "salute", &provider_settings(second, BY_APPLICATION));

@@ -27,7 +27,7 @@ const INSERTIONS: &[&str] = &[
 fn java_verdicts(contents: &[(&str, String)]) -> Vec<String> {
     let jars = build_dir().parent().expect("target/<profile>").join("clients/spring-cloud/dependency");
     assert!(jars.exists(), "no {}: tests/run installs the clients", jars.display());
-    let dir = TempDir::with_prefix("muster-parsers-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-parsers-").expect("a temporary directory");
     let (input, output) = (dir.path().join("input"), dir.path().join("output"));
     let lines = contents.iter().map(|(kind, text)| format!("{kind} {}\n", BASE64_STANDARD.encode(text)));
     std::fs::write(&input, lines.collect::<String>()).expect("written");
@@ -82,7 +82,7 @@ fn edited_content_that_java_reads_is_never_refused() {
     let mut contents = Vec::new();
     for _ in 0..EDITED_CONTENTS {
         let (kind, text) = READABLE[below(READABLE.len())];
-        // Without the byte order mark, which the node refuses before a key of properties although Java goes on.
+        // Strip the byte order mark: the node rejects it before a properties key, although Java accepts it.
         let mut text: Vec<char> = text.trim_start_matches('\u{feff}').chars().collect();
         for _ in 0..=below(2) {
             let start = below(text.len() + 1);

@@ -83,7 +83,7 @@ fn write_until_dead(
             return count;
         }
     }
-    unreachable!("nobody killed the node")
+    unreachable!("the node was not killed")
 }
 
 /// Returns the weight of every instance by port.
@@ -92,7 +92,7 @@ fn read(node: &Node) -> BTreeMap<u16, u64> {
     let all = if reply.status == 404 { Value::Array(Vec::new()) } else { reply.data() };
     let one = |h: &Value| {
         let weight = h["weight"].as_f64().unwrap_or(-1.0);
-        assert_eq!(h["metadata"]["w"], format!("{weight}"), "half a write: {h}");
+        assert_eq!(h["metadata"]["w"], format!("{weight}"), "torn write: {h}");
         (u16::try_from(h["port"].as_u64().unwrap_or(0)).unwrap_or(0), weight as u64)
     };
     all.as_array().into_iter().flatten().map(one).collect()
@@ -110,7 +110,7 @@ fn assert_nothing_lost(
         *expected = now.map_or(ExpectedState::Absent, ExpectedState::Present);
     }
     for port in seen.keys() {
-        assert!(expected.contains_key(port), "{context}: nobody registered port {port}");
+        assert!(expected.contains_key(port), "{context}: port {port} was never registered");
     }
 }
 

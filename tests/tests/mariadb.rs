@@ -1,5 +1,5 @@
-//! The MYSQL check against real MariaDB servers: a primary and its replica, a switch-over, wrong
-//! passwords, and Nacos's own statement with Nacos's own verdict.
+//! The MYSQL check against real MariaDB servers: a primary and its replica, a switchover, wrong passwords,
+//! and compatibility with Nacos's SQL statement.
 
 use muster_tests::maria::MariaDb;
 use muster_tests::wait::ensure;
@@ -75,7 +75,7 @@ fn wait_health(service: &str, port: u16, expected: bool, deadline: Duration) {
 
 fn assert_health_stays(service: &str, port: u16, expected: bool, time: Duration) {
     never(time, || {
-        ensure(healthy(service, port) == expected, || format!("{service}:{port} turned to {}", !expected))
+        ensure(healthy(service, port) == expected, || format!("{service}:{port} changed to healthy={}", !expected))
     });
 }
 
@@ -117,7 +117,7 @@ fn the_check_follows_a_switch_over() {
     wait_health("shop-db", two.port, false, secs(25));
     wait_role("shop-db", one.port, "primary");
     wait_role("shop-db", two.port, "replica");
-    // switch over: the old primary becomes read-only first, then the replica is promoted
+    // Switch over: the old primary becomes read-only first, then the replica is promoted.
     one.query("set global read_only=1");
     let position = one.value("select @@gtid_binlog_pos");
     two.query(&format!("select master_gtid_wait('{position}', 10)"));
@@ -129,7 +129,7 @@ fn the_check_follows_a_switch_over() {
     wait_role("shop-db", one.port, "replica");
     wait_role("shop-db", two.port, "primary");
     assert_health_stays("shop-db", two.port, true, secs(5));
-    // and the data follows the new primary
+    // Replication now follows the new primary.
     two.query("create table shop.t (a int)");
     eventually(secs(10), || one.try_query("select a from shop.t"));
 }
@@ -204,11 +204,11 @@ fn update_checker(name: &str, checker: &Value) {
 fn too_many_connections_are_inconclusive() {
     let server = server(41, &["--max-connections=10"]);
     service("early-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
-    // checks with the same settings would share a connection
+    // Use different settings, because checks with the same settings would share a connection.
     service("late-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "connect-timeout": 400}));
     register("early-db", server.port, false);
     wait_health("early-db", server.port, true, secs(25));
-    // connections that have not logged in count against the limit as well
+    // Connections that have not logged in also count against the limit.
     let idle_connections: Vec<_> =
         (0..11).map(|_| std::net::TcpStream::connect(("127.0.0.1", server.port))).collect();
     register("late-db", server.port, true);
@@ -271,7 +271,7 @@ fn assert_session_is_reused(server: &MariaDb) {
     let aborted = status("Aborted_clients");
     node.stop();
     eventually(secs(15), || ensure(probe().is_empty(), probe));
-    assert_eq!(status("Aborted_clients"), aborted, "the node has said goodbye");
+    assert_eq!(status("Aborted_clients"), aborted, "the node closed its session cleanly");
 }
 
 /// With Nacos's exact statement a replica is a soft failure: unhealthy after three.
@@ -282,7 +282,7 @@ fn n295_nacos_statement_gives_nacos_verdict() {
     let clock = Stopwatch::start();
     register("nacos-db", server.port, true);
     wait_health("nacos-db", server.port, false, secs(30));
-    // 2 s to the first check and two intervals of at least 2 s
+    // 2 s until the first check, then two intervals of at least 2 s.
     assert!(clock.elapsed() > Duration::from_millis(5800), "{:?}", clock.elapsed());
     server.query("set global read_only=0");
     wait_health("nacos-db", server.port, true, secs(25));

@@ -28,7 +28,7 @@ const WITHOUT_WASI: [&str; 3] = ["C", "JAVASCRIPT", "PYTHON"];
 /// Covers installing all tools and building all probes, which usually takes a quarter of this.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// From a change of the target to its effect; two seconds on an idle machine.
+/// Timeout for a change of the target to take effect; takes two seconds on an idle machine.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn root() -> PathBuf {

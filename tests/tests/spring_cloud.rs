@@ -10,13 +10,13 @@ use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
 use std::time::Duration;
 
-/// From application start to its first request on a busy machine.
+/// Timeout from application start to its first request.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// From a registry change until the consumer is notified; half a second when idle.
+/// Timeout for the consumer to be notified of a registry change; takes half a second on an idle machine.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// From the restart of the node until both have registered again; about 3 s when idle.
+/// Timeout for both applications to register again after a node restart; takes about 3 s on an idle machine.
 const REREGISTER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts an application as a client of `node`, on an OS-assigned port.
@@ -43,7 +43,7 @@ fn start(node: &Node, class: &str, name: &str, configurations: &str) -> Process 
         .arg(format!("--spring.cloud.nacos.config.server-addr={}", node.addr))
         .arg(format!("--spring.config.import={configurations}"))
         .arg("--spring.cloud.nacos.config.import-check.enabled=false")
-        // the load balancer keeps lists for 35 s, for registries that do not push
+        // The load balancer would cache lists for 35 s, which is meant for registries that do not push.
         .arg("--spring.cloud.loadbalancer.cache.enabled=false");
     Process::start(&mut command, None)
 }
@@ -115,7 +115,7 @@ fn consumer_tracks_its_provider_across_node_restart_and_provider_move() {
         let reply = reply.map_err(|error| error.to_string())?;
         assert!(reply.status != 200 || reply.body == format!("[\"{first}\"]"), "{reply:?}");
         let last_known = node.metric("muster_remembered_instances");
-        ensure(last_known < 0.5, || format!("{last_known} instances are only remembered"))
+        ensure(last_known < 0.5, || format!("{last_known} last-known instances have not registered again"))
     });
     assert_eq!(wait_registered(&node, &mut caller, "caller"), consumer.addr);
     wait_calls(&consumer, first);

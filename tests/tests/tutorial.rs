@@ -1,5 +1,5 @@
-//! `sdk/docs/tutorial.md`, typed into an empty folder by somebody who has nothing but `muster`, cargo and the target: the
-//! registry cannot be reached and nothing of it is kept.
+//! Runs `sdk/docs/tutorial.md` in an empty directory with only `muster`, cargo and the wasm target: the crate
+//! registry is unreachable and its cache is empty.
 
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, build_dir};
@@ -17,7 +17,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("the root of the repository")
 }
 
-/// All marked blocks.
+/// Returns the marked code blocks of the tutorial.
 fn blocks() -> Vec<String> {
     let text = std::fs::read_to_string(root().join("sdk/docs/tutorial.md")).expect("the tutorial");
     let mut blocks = Vec::new();
@@ -71,7 +71,7 @@ fn bash(dir: &Path, script: &str, environment: &[(&str, String)]) -> String {
 
 #[test]
 fn tutorial_works_from_an_empty_directory() {
-    let dir = TempDir::with_prefix("muster-tutorial-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-tutorial-").expect("a temporary directory");
     let (port, node) = (free_port(), free_port());
     let environment = [("PORT", port.to_string()), ("MUSTER_HTTP__BIND", format!("127.0.0.1:{node}"))];
     let output = bash(dir.path(), &blocks().concat(), &environment);
@@ -96,7 +96,7 @@ fn tutorial_works_from_an_empty_directory() {
 
 #[test]
 fn tutorial_stops_if_its_port_is_in_use() {
-    let dir = TempDir::with_prefix("muster-taken-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-taken-").expect("a temporary directory");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("its address").port();
     let step = blocks().into_iter().find(|block| block.contains("python3 pong.py")).expect("the stand-in");
@@ -107,7 +107,7 @@ fn tutorial_stops_if_its_port_is_in_use() {
 
 #[test]
 fn the_other_kinds_build_pass_their_tests_and_conform() {
-    let dir = TempDir::with_prefix("muster-kinds-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-kinds-").expect("a temporary directory");
     let script = r#"
         for kind in member-lookup push-filter; do
             muster plugin new "own-$kind" --kind $kind
@@ -128,8 +128,8 @@ fn the_other_kinds_build_pass_their_tests_and_conform() {
 
 #[test]
 fn missing_target_error_has_an_install_hint() {
-    let dir = TempDir::with_prefix("muster-target-").expect("a temporary folder");
-    // a toolchain without the target
+    let dir = TempDir::with_prefix("muster-target-").expect("a temporary directory");
+    // Simulate a toolchain without the target.
     let fake = dir.path().join("bin");
     std::fs::create_dir(&fake).expect("made");
     std::fs::write(fake.join("rustc"), "#!/bin/sh\necho /nowhere\n").expect("written");

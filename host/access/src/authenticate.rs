@@ -1,4 +1,5 @@
-//! Password authentication: the caches, the throttle and the verification, in the order that gives a guesser nothing for free.
+//! Password authentication. Consults the caches, the login throttle and bcrypt in an order that charges every
+//! new guess.
 
 use super::AccessControl;
 use super::accounts::UserEntry;
@@ -84,7 +85,7 @@ impl AccessControl {
                 .map_or(Ok(()), |wait| Err(AccessDenied::LoginThrottled(wait)))
         };
         check()?;
-        // Checked again when its turn comes: guesses sent in parallel all pass the first check.
+        // Check again after queueing: guesses sent in parallel all pass the first check.
         let admit = || check().map(|()| PendingCharge { access: self, attempt: Some(attempt) });
         let hash = known.as_ref().map(|known| known.user.password.0.as_str());
         let (is_right, mut charge) = inner.passwords.verify(attempt.digest, password, hash, admit).await?;

@@ -35,7 +35,7 @@ impl LoginFailures {
         self.refilled.since(now).0 <= (SUMMARY_BURST - 1) * SUMMARY_INTERVAL.0
     }
 
-    /// Returns a summary of the failures, if there were any, and starts counting anew.
+    /// Returns a summary of the failures, if there were any, and resets the counts.
     pub(crate) fn take_summary(&mut self, now: Millis) -> Option<String> {
         if self.sources.is_empty() {
             return None;

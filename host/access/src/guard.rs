@@ -69,7 +69,7 @@ impl AccessControl {
         Principal { account: Some(account), anonymous: self.anonymous_access(false), login }
     }
 
-    /// Returns the caller of a request that carries the user's password.
+    /// Returns the principal of a request that carries the user's password.
     fn with_password(&self, known: &UserEntry) -> Principal {
         self.principal(known.account.clone(), Some(known.login(None)))
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum number of characters kept of the user name of a failed login. No valid name is longer.
+/// Maximum stored length of the user name of a failed login. No valid name is longer.
 const MAX_NAME_CHARS: usize = 50;
 /// Maximum number of clients that the status of one node lists.
 const MAX_LISTED: usize = 100;
@@ -25,9 +25,9 @@ const MAX_LISTED: usize = 100;
 const MAX_UNVERIFIED: usize = 64;
 /// Number of slots in the filter that keeps repeated reports away from the table's lock.
 const RECENT_SLOTS: u64 = 4_096;
-/// How often the entry of a client is refreshed at most.
+/// Minimum interval between refreshes of a client's entry.
 const REFRESH_INTERVAL: Millis = Millis::from_secs(10);
-/// How often failed logins are summarized, and old entries removed.
+/// Interval at which failed logins are summarized and old entries expire.
 const TICK: Duration = Duration::from_secs(2);
 
 /// A user name, a password and the address that sent them.
@@ -47,7 +47,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns as much of a user name as is kept and shown.
+/// Truncates a user name to [`MAX_NAME_CHARS`].
 pub(crate) fn shortened(name: &str) -> &str {
     name.char_indices().nth(MAX_NAME_CHARS).map_or(name, |(end, _)| &name[..end])
 }
@@ -66,7 +66,8 @@ impl Monitor {
         }
     }
 
-    /// Lists a client. Called for every request without credentials, so a repeated report costs one hash and no lock.
+    /// Records a client that would be locked out. Called for every request without credentials, so a repeated
+    /// report costs one hash and no lock.
     pub(crate) fn report(&self, now: Millis, address: IpAddr, agent: &str, reason: &Lockout) {
         let client = self.hasher.hash_one((address, agent, reason));
         let stamp = client.wrapping_add(now.0 / REFRESH_INTERVAL.0);
@@ -97,12 +98,12 @@ impl Monitor {
 }
 
 impl AccessControl {
-    /// Verifies the passwords of requests that were answered without waiting for that, to learn which of them are wrong.
+    /// Verifies the passwords of requests that were served without verification, to detect wrong ones.
     pub(crate) async fn verify_in_background(self, stop: CancellationToken) -> TaskResult {
         let verify = async {
             let mut receiver = self.0.monitor.receiver.lock().await;
             while let Some((name, password, address)) = receiver.recv().await {
-                // The monitor is told the result.
+                // The result is recorded in the monitor.
                 let _ = self.user_of(&name, &password, address).await;
             }
         };
@@ -110,7 +111,7 @@ impl AccessControl {
         Ok(())
     }
 
-    /// Writes summaries of failed logins, and removes clients from the list that were not seen for a while.
+    /// Periodically writes summaries of failed logins, and expires clients that were not seen recently.
     pub(crate) async fn summarize_failures(self, stop: CancellationToken) -> TaskResult {
         let inner = &*self.0;
         loop {

@@ -18,13 +18,13 @@ pub enum PasswordError {
     /// The password is blank.
     #[error("password is blank")]
     Blank,
-    /// bcrypt would truncate the password.
+    /// Bcrypt would truncate the password.
     #[error("Password length must not exceed {MAX_PASSWORD_BYTES} characters, counted in bytes of UTF-8")]
     TooLong,
     /// The password is a well-known default or equals the user name.
     #[error("the password is a well-known default or equals the user name: choose another")]
     WellKnown,
-    /// bcrypt failed.
+    /// Bcrypt failed.
     #[error("failed to hash the password")]
     Hash,
 }
@@ -67,7 +67,7 @@ impl PasswordVerifier {
         }
     }
 
-    /// The epoch changes with the password.
+    /// Returns the keyed digest that identifies a login in the caches. The epoch changes with the password.
     pub(crate) fn digest(&self, name: &str, password: &str, epoch: u64) -> [u8; 32] {
         let mut context = hmac::Context::with_key(&self.key);
         context.update(&epoch.to_be_bytes());
@@ -79,14 +79,14 @@ impl PasswordVerifier {
         digest
     }
 
-    /// Verifies `password` against `hash`, which is `None` for an unknown user. Concurrent callers with the same `digest` share
-    /// one verification.
+    /// Verifies `password` against `hash`, which is `None` for an unknown user. Concurrent callers with the
+    /// same `digest` share one verification.
     ///
-    /// `admit` is called when it is the caller's turn, even if the password is cached: a cached answer must not overtake the
-    /// queue. Its value is returned with the result.
+    /// `admit` is called once the caller holds a permit, even if the password is cached: a cached result must
+    /// not overtake the queue. Its value is returned with the result.
     ///
     /// # Errors
-    /// That of `admit`.
+    /// Returns the error of `admit`.
     pub(crate) async fn verify<T, E>(
         &self,
         digest: [u8; 32],

@@ -1,8 +1,9 @@
-//! Throttling of password guessing, by user and by address.
+//! Login throttling, by user and by address.
 //!
-//! A throttled caller gets the same answer for right and wrong passwords. Two rules keep many clients behind one address working:
-//! a wrong password counts once, however often it is repeated, and a password that the address has used before is still accepted.
-//! The second rule would let a neighbour guess for free, so it has a larger budget of its own.
+//! A throttled caller gets the same response for correct and wrong passwords. Two rules keep many clients
+//! behind one address working: a wrong password counts once, however often it is repeated, and a password
+//! that the address has used before is still accepted. The second rule would give other clients at that
+//! address unlimited guesses, so it has a larger budget of its own.
 
 use muster_core::Millis;
 use muster_protocols::rate_limit::address_key;
@@ -15,11 +16,12 @@ use std::time::Duration;
 const MAX_ENTRIES: usize = 65_536;
 /// Time after which a budget allows one more guess, in milliseconds.
 const REFILL_MILLIS: u64 = 3_000;
-/// Different wrong passwords before an address is throttled.
+/// Number of distinct wrong passwords before an address is throttled.
 const ADDRESS_BURST: u64 = 20;
-/// Different wrong passwords before a user is throttled.
+/// Number of distinct wrong passwords before a user is throttled.
 const USER_BURST: u64 = 50;
-/// Different passwords for one user from one address before even the password that it used before is throttled.
+/// Number of distinct passwords for one user from one address before even a previously accepted password is
+/// throttled.
 const BY_USER_AT_ADDRESS: u64 = 1_000;
 
 /// Token buckets, each stored as the time at which it is full again.
@@ -80,7 +82,7 @@ impl LoginThrottle {
         Attempt { user: self.hasher.hash_one(name), digest, network: address_key(from) }
     }
 
-    /// Returns whether the address was told before that this password is wrong.
+    /// Returns whether this password was already rejected for this address.
     pub(crate) fn was_rejected(&self, attempt: &Attempt) -> bool {
         self.rejected.get(attempt).is_some()
     }
@@ -113,7 +115,7 @@ impl LoginThrottle {
         self.addresses.charge(attempt.network, now);
     }
 
-    /// Remembers the result of a verification.
+    /// Caches the result of a verification.
     pub(crate) fn verified(&self, attempt: Attempt, is_right: bool) {
         if is_right { &self.accepted } else { &self.rejected }.insert(attempt, ());
     }

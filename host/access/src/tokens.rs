@@ -68,10 +68,11 @@ impl TokenCache {
         Self(Cache::new(MAX_CACHED_TOKENS))
     }
 
-    /// Returns the holder of `token` at `date`, after the given number of `changes`. Calls `look_up` on a cache miss.
+    /// Returns the owner of `token` at `date`, after the given number of `changes`. Calls `look_up` on a
+    /// cache miss.
     ///
     /// # Errors
-    /// Those of `look_up`, and [`AccessDenied::Expired`].
+    /// Returns the error of `look_up`, or [`AccessDenied::Expired`].
     pub(crate) fn authenticate(
         &self,
         token: &str,

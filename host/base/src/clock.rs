@@ -48,7 +48,7 @@ impl Clock {
         Self::starting_at(system_time())
     }
 
-    /// Starts at `time`, for tests.
+    /// Creates a clock that starts at `time`, for tests.
     pub fn starting_at(time: Millis) -> Self {
         Self(Arc::new(Inner {
             start: Instant::now(),

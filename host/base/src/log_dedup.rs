@@ -197,9 +197,9 @@ mod tests {
             kinds.take_summary(later(now, 60)),
             Some(SuppressionSummary { lines: 4, kinds: 2, most_frequent: "a".into() })
         );
-        assert_eq!(kinds.take_summary(later(now, 61)), None, "each line is told once");
+        assert_eq!(kinds.take_summary(later(now, 61)), None, "each line is reported once");
         assert!(!kinds.should_log(later(now, 61), "a".into()));
-        assert!(kinds.should_log(later(now, 300), "a".into()), "it was over in between");
+        assert!(kinds.should_log(later(now, 300), "a".into()), "the kind has expired");
     }
 
     #[test]

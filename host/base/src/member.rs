@@ -5,16 +5,16 @@ use muster_core::cluster::NodeId;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Distance below the main port of the Raft port that Nacos reports. Source: Nacos `MemberUtil`.
+/// Offset from the main port down to the Raft port that Nacos reports. Source: Nacos `MemberUtil`.
 const RAFT_OFFSET: u16 = 1_000;
 /// Offset of the cluster port from the main port. Source: Nacos `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
 pub const PORT_OFFSET: u16 = 1_001;
 
-/// One server of the cluster.
+/// A member of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// IP address or host name
+    /// IP address or host name.
     pub ip: String,
     /// Main port.
     pub port: u16,
@@ -36,7 +36,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member of this version at `ip:port`.
+    /// Creates a member at `ip:port` that reports this release's version.
     pub fn new(ip: &str, port: u16, state: MemberState) -> Self {
         let version = serde_json::Value::from(concat!("muster-", env!("CARGO_PKG_VERSION")));
         let raft_port = port.checked_sub(RAFT_OFFSET).filter(|port| *port > 0);

@@ -43,7 +43,7 @@ const WELL_KNOWN_SECRETS: [&str; 10] = [
     "changeme",
     "root",
     "muster",
-    // Nacos's manual, for `nacos.core.auth.plugin.nacos.token.secret.key`
+    // From the Nacos manual, for `nacos.core.auth.plugin.nacos.token.secret.key`.
     "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=",
 ];
 /// Prefix of the default secret that Nacos shipped until 2.2.0, and of its variations.

@@ -146,7 +146,7 @@ pub(super) fn password(prompt: &str) -> Result<Secret, String> {
     if text.is_empty() { Err("no password was given".into()) } else { Ok(Secret::new(text)) }
 }
 
-/// Reads the first line of UTF-8 or UTF-16, without the byte order mark that PowerShell and Notepad put before it.
+/// Reads the first line as UTF-8 or UTF-16, stripping the byte order mark that PowerShell and Notepad add.
 fn first_line(mut input: impl BufRead) -> io::Result<String> {
     let mut bytes = Vec::new();
     input.read_until(b'\n', &mut bytes)?;

@@ -107,11 +107,11 @@ enum Command {
         #[command(subcommand)]
         command: access::Command,
     },
-    /// Show who changed what, when, and from where
+    /// Show the audit log: who changed what, when, and from where
     ///
-    /// What people change is recorded, in the cluster itself, without secrets; beyond 45,000 entries, the user with the most
-    /// loses the oldest. Configurations
-    /// have a history of their own, too, with their texts: `muster config history`.
+    /// The log is stored in the cluster and contains no secrets. Beyond 45,000 entries, the oldest entries of
+    /// the user with the most are dropped. For the content of changed configurations, see
+    /// `muster config history`.
     Audit(access::AuditArgs),
     /// Run a health check manually
     Probe {
@@ -212,7 +212,8 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
     }
 }
 
-/// Writes to standard output, with control characters escaped. A reader that has gone away (`muster … | head`) is no fault of ours.
+/// Writes to standard output, with control characters escaped. Write errors, such as a closed pipe
+/// (`muster … | head`), are ignored.
 pub(crate) fn print_line(text: &str) {
     use std::io::Write;
     let _ = writeln!(std::io::stdout(), "{}", escape::lines(text));

@@ -54,7 +54,7 @@ struct NodeReport {
     disk: DiskReport,
     registry: Option<RegistryReport>,
     quarantined_plugins: Vec<String>,
-    /// Older releases do not report it.
+    /// Not reported by older releases.
     access: Option<AccessStatus>,
 }
 

@@ -39,7 +39,7 @@ impl ClusterHub {
                 continue;
             }
             let hub = self.clone();
-            self.tasks().spawn("member link, open", |stop| async move {
+            self.tasks().spawn("member link dial", |stop| async move {
                 tokio::select! {
                     () = hub.open(&address) => {}
                     () = stop.cancelled() => {}
@@ -131,7 +131,7 @@ impl ClusterHub {
                 }
             };
             let hub = self.clone();
-            self.tasks().spawn("member link, accept", |stop| async move {
+            self.tasks().spawn("member link accept", |stop| async move {
                 let _permit = permit;
                 tokio::select! {
                     () = hub.handle_inbound(stream) => {}
@@ -234,7 +234,7 @@ impl ClusterHub {
     /// Sends a status report at once and resends unacknowledged data.
     fn announce_link(self: &Arc<Self>, link: MemberLink) {
         let hub = self.clone();
-        self.tasks().spawn("member link, greet", |_| async move {
+        self.tasks().spawn("member link announce", |_| async move {
             hub.send_report(&link);
             // If the naming loop is overloaded, it resends what is needed later.
             let _ = hub.replication().on_connected(link.id).await;

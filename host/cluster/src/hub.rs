@@ -143,7 +143,7 @@ impl ClusterHub {
     /// See [`HubError`].
     pub async fn start(self: &Arc<Self>, listener: TcpListener) -> Result<(), HubError> {
         let hub = self.clone();
-        self.tasks.spawn("members, in", |stop| async move {
+        self.tasks.spawn("member listener", |stop| async move {
             tokio::select! {
                 () = hub.accept(listener) => Ok(()),
                 () = stop.cancelled() => Ok(()),

@@ -32,12 +32,12 @@ pub(super) fn start(
 ) {
     let (data, received) = mpsc::channel(SEND_QUEUE_CAPACITY);
     let (from, task_hub) = (link.id, hub.clone());
-    tasks.spawn("member link, data", |_| async move {
+    tasks.spawn("member link distro", |_| async move {
         forward_distro(&task_hub, from, received).await; // Ends with the read task below.
         Ok(())
     });
     let (task_link, task_hub) = (link.clone(), hub.clone());
-    tasks.spawn("member link, in", |stop| async move {
+    tasks.spawn("member link reader", |stop| async move {
         let result = tokio::select! {
             result = read_loop(&task_hub, &task_link, reader, data) => result.err(),
             () = task_link.closed.cancelled() => None,
@@ -50,7 +50,7 @@ pub(super) fn start(
         Ok(())
     });
     let (task_link, task_hub) = (link.clone(), hub.clone());
-    tasks.spawn("member link, out", |stop| async move {
+    tasks.spawn("member link writer", |stop| async move {
         tokio::select! {
             result = write_loop(task_hub.links(), writer, outbound) => {
                 if let Err(error) = result {

@@ -157,7 +157,7 @@ impl MemberLinks {
         }
     }
 
-    /// Sends a request of type `subject` to another member.
+    /// Sends a request of the given `kind` to another member.
     ///
     /// # Errors
     /// See [`PeerRequestError`].
@@ -331,7 +331,7 @@ mod tests {
         let (better, _) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
         assert!(ours.closed.is_cancelled() && !better.closed.is_cancelled());
         links.remove(&ours);
-        assert!(links.get(NodeId(9)).is_some(), "the end of the former one does not matter");
+        assert!(links.get(NodeId(9)).is_some(), "removing the replaced link keeps the new one");
         links.remove(&better);
         assert!(links.get(NodeId(9)).is_none());
     }

@@ -138,7 +138,7 @@ impl MemberClient {
     /// Sends a request to one other member.
     ///
     /// # Errors
-    /// The member is unreachable, times out, or runs a release that does not support `subject`.
+    /// Fails if the member is unreachable, times out, or runs a release that does not support `kind`.
     pub async fn request_one<A: DeserializeOwned>(
         &self,
         id: NodeId,

@@ -43,7 +43,7 @@ impl MemberRoster {
         self.list.load().first().map(|member| member.address.clone()).unwrap_or_default()
     }
 
-    /// Returns this node.
+    /// Returns the entry of this node.
     pub fn own(&self) -> Option<Member> {
         self.list.load().first().cloned().map(|member| self.with_current_status(member))
     }

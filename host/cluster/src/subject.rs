@@ -1,4 +1,4 @@
-//! Requests between members that other crates define, and their handlers, registered by name.
+//! Request kinds that other crates define for calls between members, and their handlers.
 
 use futures_util::future::BoxFuture;
 use serde::de::{DeserializeOwned, Deserializer, Error, MapAccess, Visitor};
@@ -101,7 +101,7 @@ impl fmt::Debug for RequestHandlers {
 }
 
 impl RequestHandlers {
-    /// Registers the handler for `subject`. If it returns `None`, no response is sent.
+    /// Registers the handler for `kind`. If it returns `None`, no response is sent.
     pub fn register<Q, A, F>(&mut self, subject: RequestKind, answer: impl Fn(Q) -> F + Send + Sync + 'static)
     where
         Q: DeserializeOwned,
@@ -151,7 +151,7 @@ mod tests {
         handlers.register(subject, |number: u32| async move { Some(number * 2) });
         let response = handlers.get("double").unwrap()(CallBody::new("double", &4).unwrap()).await.unwrap();
         assert_eq!((response.name.as_str(), response.read::<u32>().unwrap()), ("double", 8));
-        assert!(handlers.get("double").unwrap()(CallBody::bare("double")).await.is_none(), "it is no number");
+        assert!(handlers.get("double").unwrap()(CallBody::bare("double")).await.is_none(), "the content is not a number");
         assert!(handlers.get("triple").is_none());
     }
 }

@@ -18,7 +18,7 @@ pub enum PublishError {
         /// The syntax error.
         mistake: ContentSyntaxError,
     },
-    /// The syntax check did not complete.
+    /// The blocking task that checks or hashes the content failed.
     #[error("failed to check the content's syntax")]
     Judge,
     /// The current MD5 differs from the expected one.

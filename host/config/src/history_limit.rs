@@ -1,7 +1,8 @@
-//! Keeps the history within its size limit, at the expense of the namespaces that use most of it.
+//! Keeps the history within its size limit by trimming the largest namespaces first.
 //!
-//! The node that takes a write checks the size now and then, and proposes the trims that [`HistoryUsage`] plans. While a voter's
-//! release does not know trims, each write carries the limit instead, and the oldest records of any namespace are removed.
+//! The node that receives a write checks the size periodically, and proposes the trims that [`HistoryUsage`]
+//! plans. While any voter's release lacks trims, each write carries the limit instead, and the oldest records
+//! of any namespace are removed.
 
 use muster_core::config::{ConfigKey, HistoryTrim, HistoryUsage};
 use muster_core::persist::{Command, Row, RowKey};
@@ -14,7 +15,7 @@ use tokio::sync::Mutex;
 const CHECKS_PER_LIMIT: u64 = 64;
 /// A trim frees 1/8 of the limit, which amortizes its scans.
 const FREED_FRACTION: u64 = 8;
-/// Records that are read at a time.
+/// Number of records read at a time.
 const SCAN_PAGE: usize = 4_096;
 
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +38,7 @@ pub(crate) struct HistoryLimit {
 
 impl HistoryLimit {
     pub(crate) fn new(store: Store, max_bytes: u64) -> Self {
-        // The first write checks.
+        // Makes the first write trigger a check.
         let unchecked = AtomicU64::new(max_bytes);
         Self { store, max_bytes, unchecked, fallback: AtomicU64::new(u64::MAX), trimming: Arc::default() }
     }
@@ -47,8 +48,8 @@ impl HistoryLimit {
         self.fallback.load(Relaxed)
     }
 
-    /// Precedes a write that adds at most `bytes` to the history. Only the write that makes a check due waits for it, which
-    /// slows writers down in proportion to what they write.
+    /// Call before a write that adds at most `bytes` to the history. Only the write that triggers a check
+    /// waits for it, which applies backpressure in proportion to the bytes written.
     pub(crate) async fn before_write(self: &Arc<Self>, bytes: u64) {
         if self.unchecked.fetch_add(bytes, Relaxed) + bytes < self.max_bytes / CHECKS_PER_LIMIT {
             return;
@@ -65,7 +66,7 @@ impl HistoryLimit {
             let fallback = match &outcome {
                 Ok(()) => u64::MAX,
                 Err(TrimError::Propose(ProposeError::Unstorable { .. })) => limit.max_bytes,
-                // A passing failure, such as an election, must not cost other namespaces their history.
+                // A transient failure, such as an election, must not cost other namespaces their history.
                 Err(_) => limit.max_bytes.saturating_mul(2),
             };
             if let (u64::MAX, Err(error)) = (limit.fallback.swap(fallback, Relaxed), outcome) {
@@ -73,7 +74,7 @@ impl HistoryLimit {
             }
         });
         if let Err(error) = task.await {
-            tracing::debug!(%error, "the check of the history's size was interrupted");
+            tracing::debug!(%error, "history size check was interrupted");
         }
     }
 
@@ -81,7 +82,7 @@ impl HistoryLimit {
         let counters = self.store.get(&RowKey::ConfigCounters).await?;
         let is_over = matches!(counters, Some(Row::ConfigCounters(counters)) if counters.history_bytes > self.max_bytes);
         if is_over || self.fallback_bytes() < u64::MAX {
-            // An empty trim finds out whether trims work, without the scans.
+            // An empty trim tests whether trims are supported, without the cost of the scans.
             self.store.execute::<()>(Command::TrimHistory(Vec::new())).await?;
         }
         if !is_over {

@@ -47,7 +47,7 @@ type ListenerMap = HashMap<u64, Arc<dyn ConfigListener>>;
 /// The configurations of a namespace that have a formal version, by id.
 type Listing = BTreeMap<(u64, ConfigKey), Arc<Config>>;
 
-/// Room in the quotas for a new configuration while it is being written.
+/// Quota reserved for a new configuration while it is being written.
 pub(crate) struct Reservation<'a> {
     index: &'a ConfigIndex,
     key: ConfigKey,
@@ -193,7 +193,8 @@ impl ConfigIndex {
         self.quotas().check(key, !self.configs.contains_key(key), bytes as u64)
     }
 
-    /// Like [`ConfigIndex::check_quota`], and counts a new configuration against other writes on this node while the result lives.
+    /// Like [`ConfigIndex::check_quota`], but also reserves quota for a new configuration on this node until
+    /// the result is dropped.
     pub(crate) fn reserve(
         &self,
         key: &ConfigKey,
@@ -262,7 +263,7 @@ impl ConfigIndex {
         self.configs.get(key).is_some_and(|config| config.formal.is_some())
     }
 
-    /// The configurations for everybody in `namespace` that `wants` takes, at most so many.
+    /// Returns at most `max` keys in `namespace` that have a formal version and satisfy `predicate`.
     pub fn find_keys(
         &self,
         namespace: &str,
@@ -280,7 +281,8 @@ impl ConfigIndex {
         all.filter_map(|listener| listener.describe(key, config.as_deref())).collect()
     }
 
-    /// Returns at most `most` listeners at `ip`, of the configurations that `wants` takes. Takes time linear in all listeners.
+    /// Returns at most `max` listeners at `ip` whose configuration satisfies `predicate`. Takes time linear
+    /// in the number of all listeners.
     pub fn listeners_at(
         &self,
         ip: &str,

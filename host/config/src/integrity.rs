@@ -5,10 +5,11 @@ use muster_core::config::{ConfigKey, HistoryRecord};
 use muster_core::persist::{Row, RowKey};
 use muster_raft::{GetError, Store};
 
-/// Checks the content of the formal version of `key`, or of the gray one of this name, against its MD5.
+/// Checks the content of the gray version `gray` of `key`, or of the formal one if that is empty, against its
+/// MD5.
 ///
-/// A reader that compares the index with the store also sees a mismatch while a publication is being applied. This reads both rows
-/// at one moment, so a mismatch here is corruption.
+/// A reader that compares the index with the store also sees a mismatch while a publication is being applied.
+/// This reads both rows atomically, so a mismatch here is corruption.
 pub(crate) async fn verify_content(store: &Store, key: &ConfigKey, gray: &str) -> Result<(), GetError> {
     let keys = vec![RowKey::Config(key.clone()), RowKey::ConfigContent(key.clone(), gray.to_owned())];
     let (key, gray) = (key.to_string(), gray.to_owned());

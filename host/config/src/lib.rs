@@ -79,7 +79,7 @@ impl std::fmt::Debug for ConfigService {
     }
 }
 
-/// Syntax checks on blocking threads at a time, which bounds their memory.
+/// Maximum number of concurrent syntax checks on blocking threads, which bounds their memory.
 const MAX_SYNTAX_CHECKS: usize = 4;
 
 impl ConfigService {

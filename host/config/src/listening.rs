@@ -41,7 +41,7 @@ impl ConfigIndex {
         }
     }
 
-    /// Returns the listeners that `who` may see, at this node and at `peers`.
+    /// Returns the listeners that `principal` may see, at this node and at `peers`.
     pub(crate) async fn visible_listeners(
         self: Arc<Self>,
         peers: Option<&MemberClient>,

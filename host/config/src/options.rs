@@ -8,11 +8,11 @@ use std::time::Duration;
 pub struct ConfigOptions {
     /// How long history is retained. Source: Nacos `nacos.config.retention.days`.
     pub history_retention: Duration,
-    /// Bytes of history; above it, the largest namespaces lose their oldest records.
+    /// Maximum size of the history in bytes. Above it, the largest namespaces lose their oldest records.
     pub history_bytes: u64,
     /// Capacity of the content cache.
     pub cache_bytes: u64,
-    /// Listeners that one address may have.
+    /// Maximum number of listeners per client address.
     pub max_listeners_per_client: usize,
     /// Which contents are syntax-checked before publishing.
     pub syntax: SyntaxRules,

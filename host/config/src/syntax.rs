@@ -1,19 +1,17 @@
 //! Checks whether clients can parse a configuration's content.
 //!
-//! The reference is the parser that Java clients use, not the format's standard: content that it reads is never an
-//! error. Spring parses first and resolves placeholders afterwards, so a placeholder is ordinary text here.
+//! The reference is the parser that Java clients use, not the format's standard: content that it reads is
+//! never an error. Spring parses first and resolves placeholders afterwards, so a placeholder is ordinary
+//! text here. The references are:
+//! - YAML: Spring Boot 3.2 and later, with SnakeYAML 2
+//! - JSON: Spring Cloud Alibaba, with Jackson
+//! - properties: `java.util.Properties.load`
+//! - XML: the JDK's parser, without namespaces
+//! - TOML: the standard, with placeholders allowed; Spring has no parser for it
 //!
-//! | type | reference |
-//! |---|---|
-//! | YAML | Spring Boot 3.2 and later, with SnakeYAML 2 |
-//! | JSON | Spring Cloud Alibaba, with Jackson |
-//! | properties | `java.util.Properties.load` |
-//! | XML | the JDK's parser, without namespaces |
-//! | TOML | the standard, with placeholders allowed; Spring has no parser for it |
-//!
-//! Aliases and entities are not expanded, so time and memory are linear in the content. Only TOML is parsed into a
-//! tree, so its size is limited. `cases.rs` has the expected
-//! results, and `tests/tests/java_parsers.rs` compares them, and random edits of them, with the real parsers.
+//! Aliases and entities are not expanded, so time and memory are linear in the content. Only TOML is parsed
+//! into a tree, so its size is limited. `cases.rs` has the expected results, and
+//! `tests/tests/java_parsers.rs` compares them, and random edits of them, with the real parsers.
 
 #[cfg(test)]
 mod cases;
@@ -27,7 +25,8 @@ mod yaml;
 pub use error::ContentSyntaxError;
 use muster_core::config::ConfigType;
 
-/// Maximum number of keys, attributes, anchors or entities that one table remembers. Mistakes among later ones are not found.
+/// Maximum number of keys, attributes, anchors or entities tracked per table. Errors among later ones are not
+/// detected.
 const MAX_TRACKED_NAMES: usize = 50_000;
 
 /// Returns a syntax error that would keep clients from parsing `text` as `kind`, if one is found.

@@ -120,7 +120,7 @@ async fn c063_c064_c066_long_poll_wakes_only_on_changes() {
         tokio::spawn(async move { index.wait(PollClient::default(), watched(&md5), max).await })
     };
     let short = Duration::from_millis(50);
-    assert!(wait(String::new(), short).await.unwrap().is_empty(), "there is none, and the client has none");
+    assert!(wait(String::new(), short).await.unwrap().is_empty(), "neither the server nor the client has content");
 
     let waiting = wait(String::new(), Duration::from_secs(60));
     while index.listeners_of(&key()).is_empty() {
@@ -135,7 +135,7 @@ async fn c063_c064_c066_long_poll_wakes_only_on_changes() {
         tokio::task::yield_now().await;
     }
     configs.publish(text("a"), Author::default()).await.unwrap();
-    assert!(same.await.unwrap().is_empty(), "the text is the same");
+    assert!(same.await.unwrap().is_empty(), "the content is unchanged");
 }
 
 #[tokio::test]

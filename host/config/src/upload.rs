@@ -50,8 +50,8 @@ impl UploadedContent<'_> {
 }
 
 impl ChunkUploader {
-    /// Returns none for small content, and while a voter's release knows neither chunks nor pieces. The store collects what an
-    /// upload leaves when it fails.
+    /// Uploads `content` in chunks. Returns `None` for small content, and while any voter's release supports
+    /// neither chunks nor pieces. The store garbage-collects the chunks of a failed upload.
     pub(crate) async fn upload(
         &self,
         store: &Store,

@@ -155,11 +155,11 @@ impl ConfigService {
         }
     }
 
-    /// Removes the formal version of `key`, or the gray one of this name; nothing happens when there is none. On a full disk
-    /// its history is removed, too, because that holds the content.
+    /// Removes the gray version `gray` of `key`, or else the formal one. Succeeds if it does not exist. On a
+    /// full disk its history is removed too, because that holds the content.
     ///
     /// # Errors
-    /// [`PublishError`].
+    /// See [`PublishError`].
     pub async fn remove(
         &self,
         key: ConfigKey,

@@ -79,8 +79,8 @@ const fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
-/// Which entries there are: from `first` up to the one before `next`. Once the log has been trimmed, its numbers have gaps, and
-/// `next - first` is the number of entries.
+/// The range of retained entries, `first..next`. After a trim the entry numbers have gaps, but `next - first`
+/// is still the number of entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRange {
     /// Number of the oldest entry.

@@ -52,7 +52,7 @@ impl FlapDamping {
         if self.suppressed { self.last_transition.unwrap_or(healthy) } else { healthy }
     }
 
-    /// The penalty at `now`.
+    /// Returns the penalty at `now`.
     pub fn penalty(&self, now: Millis, params: &DampingParams) -> f64 {
         if params.half_life == Millis(0) {
             return 0.0;

@@ -76,7 +76,7 @@ impl FuzzyPattern {
         &self.text
     }
 
-    /// Whether it matches the `name` of `group` in `namespace`.
+    /// Returns whether the pattern matches `name` of `group` in `namespace`.
     pub fn matches(&self, namespace: &str, group: &str, name: &str) -> bool {
         namespace == self.namespace && self.group.matches(group) && self.name.matches(name)
     }

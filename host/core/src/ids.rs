@@ -111,7 +111,7 @@ impl<'de> Deserialize<'de> for ServiceKey {
 }
 
 impl ServiceKey {
-    /// The service `name` of `group` in `namespace`; blank namespace and group take their defaults.
+    /// Creates a key. A blank namespace or group takes its default.
     pub fn new(namespace: &str, group: &str, name: &str) -> Self {
         let namespace = or_default(namespace, PUBLIC);
         let group = or_default(group, DEFAULT_GROUP);
@@ -119,7 +119,7 @@ impl ServiceKey {
             .into()
     }
 
-    /// From `group@@name`, or a bare name which then belongs to `DEFAULT_GROUP`.
+    /// Parses `group@@name`. A bare name belongs to `DEFAULT_GROUP`.
     pub fn from_grouped(namespace: &str, grouped: &str) -> Self {
         match split_grouped(grouped) {
             Some((group, name)) => Self::new(namespace, group, name),
@@ -127,22 +127,22 @@ impl ServiceKey {
         }
     }
 
-    /// The namespace id, `public` unless named.
+    /// Returns the namespace id.
     pub fn namespace(&self) -> &str {
         &self.0.text[..self.0.group]
     }
 
-    /// The group, `DEFAULT_GROUP` unless named.
+    /// Returns the group.
     pub fn group(&self) -> &str {
         &self.0.text[self.0.group..self.0.name - GROUP_SEPARATOR.len()]
     }
 
-    /// The bare name.
+    /// Returns the name without its group.
     pub fn name(&self) -> &str {
         &self.0.text[self.0.name..]
     }
 
-    /// `group@@name`, the form that HTTP v1 and instances use.
+    /// Returns `group@@name`, the form that HTTP v1 and instances use.
     pub fn as_grouped(&self) -> &str {
         &self.0.text[self.0.group..]
     }
@@ -222,7 +222,7 @@ impl Hash for ClientId {
 }
 
 impl ClientId {
-    /// The client of `ip:port` that holds ephemeral (or persistent) instances.
+    /// Returns the id of the HTTP client at `ip:port`.
     pub fn address(ip: &str, port: u16, ephemeral: bool) -> Self {
         Self::Address { address: [ip, ":", itoa::Buffer::new().format(port)].concat().into(), ephemeral }
     }
@@ -232,7 +232,7 @@ impl ClientId {
         !matches!(self, Self::Address { ephemeral: false, .. })
     }
 
-    /// `ip` and `port` as text; the parts of a connection id for connections.
+    /// Returns the IP address and port as text. For a connection they are taken from its id.
     pub fn ip_and_port(&self) -> (&str, &str) {
         match self {
             Self::Address { address, .. } => address.rsplit_once(':').unwrap_or((address, "0")),

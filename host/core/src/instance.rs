@@ -24,19 +24,19 @@ pub const KEY_DELETE_TIMEOUT: &str = "preserved.ip.delete.timeout";
 /// Metadata key that selects how an instance id is made: `simple` or `snowflake`.
 pub const KEY_ID_GENERATOR: &str = "preserved.instance.id.generator";
 
-/// Ip, port and cluster.
+/// IP address, port and service cluster.
 pub(crate) type InstanceSortKey<'a> = (&'a str, u16, &'a str);
 
 /// An instance as its client published it (or, in a snapshot, with the operator's overlay on top).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Instance {
-    /// IPv4, IPv6 or host name
+    /// IPv4 address, IPv6 address or host name.
     pub ip: ArcStr,
-    /// 0 to 65535
+    /// Port number.
     pub port: u16,
     /// Name of the cluster within the service.
     pub cluster: ArcStr,
-    /// 0.0 to 10000.0
+    /// Load-balancing weight, 0.0 to 10000.0.
     pub weight: f64,
     /// Actual health, from the latest heartbeats or health checks.
     pub healthy: bool,
@@ -52,7 +52,7 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// A healthy, enabled, ephemeral instance of weight 1 in cluster `DEFAULT`.
+    /// Creates a healthy, enabled, ephemeral instance of weight 1 in cluster `DEFAULT`.
     pub fn new(ip: &str, port: u16) -> Self {
         Self {
             ip: ip.into(),
@@ -82,17 +82,17 @@ impl Instance {
         (&self.ip, self.port, &self.cluster)
     }
 
-    /// `ip:port`, the key of its client.
+    /// Returns `ip:port`, the key of its client.
     pub fn address(&self) -> String {
         format!("{}:{}", self.ip, self.port)
     }
 
-    /// `ip:port:cluster`, the key of its overlay. Source: Nacos `InstancePublishInfo.genMetadataId`.
+    /// Returns `ip:port:cluster`, the key of its overlay. Source: Nacos `InstancePublishInfo.genMetadataId`.
     pub fn metadata_id(&self) -> String {
         [&self.ip, itoa::Buffer::new().format(self.port), &self.cluster].join(":")
     }
 
-    /// The id shown to clients: its own, or `ip#port#cluster#group@@service`.
+    /// Returns the id shown to clients: its own, or `ip#port#cluster#group@@service`.
     pub fn instance_id(&self, service: &ServiceKey) -> String {
         match &self.id {
             Some(id) => id.to_string(),

@@ -50,12 +50,12 @@ impl Metadata {
         Self(ArcStr::new())
     }
 
-    /// Whether there is no pair.
+    /// Returns whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// All pairs, by key.
+    /// Iterates over the pairs in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut rest = self.0.as_str();
         std::iter::from_fn(move || Some((decode_string(&mut rest)?, decode_string(&mut rest)?)))

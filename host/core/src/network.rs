@@ -119,7 +119,7 @@ mod tests {
             assert_eq!(parse_ip_literal(host), address.parse().ok(), "{host}");
         }
         for name in ["db-1.example", "localhost", "127.1", "2130706433", "0x7f.0.0.1", ""] {
-            assert_eq!(parse_ip_literal(name), None, "{name}: what it stands for, the resolver says");
+            assert_eq!(parse_ip_literal(name), None, "{name} is left to the resolver");
         }
     }
 

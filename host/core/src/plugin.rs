@@ -13,7 +13,7 @@ pub type Settings = BTreeMap<String, String>;
 pub struct PluginLimitCaps {
     /// Bytes of linear memory.
     pub memory: Option<u64>,
-    /// CPU time of one call
+    /// CPU time of one call.
     pub cpu: Option<Duration>,
     /// Connections that one check may open.
     pub connections: Option<u32>,
@@ -27,7 +27,7 @@ pub struct PluginLimitCaps {
 pub enum Outcome {
     /// Healthy.
     Passed,
-    /// Healthy, but worth showing.
+    /// Healthy, with a warning for operators.
     Warning,
     /// Counts towards the failure threshold.
     Failed,
@@ -92,9 +92,9 @@ pub struct Target {
 /// A server that a member lookup found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FoundMember {
-    /// IP address or host name
+    /// IP address or host name.
     pub address: String,
-    /// None means the main port setting.
+    /// `None` means the main port setting.
     pub port: Option<u16>,
     /// Arbitrary key/value pairs.
     pub metadata: Vec<(String, String)>,
@@ -123,7 +123,7 @@ pub enum LookupResponse {
 pub enum Selection {
     /// The whole list.
     All,
-    /// Ascending indices into the list, none twice, all in range.
+    /// Strictly ascending, valid indices into the list.
     Only(Vec<u32>),
 }
 
@@ -143,12 +143,12 @@ impl PluginKind {
     /// All kinds.
     pub const ALL: [Self; 3] = [Self::HealthCheck, Self::MemberLookup, Self::PushFilter];
 
-    /// The kind whose world has this name.
+    /// Returns the kind whose WIT world has this name.
     pub fn from_world(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.world() == name)
     }
 
-    /// The name of its WIT world, which is also its `kind` in a manifest.
+    /// Returns the name of its WIT world, which is also its `kind` in a manifest.
     pub const fn world(self) -> &'static str {
         match self {
             Self::HealthCheck => "health-check",
@@ -271,7 +271,7 @@ impl Descriptor {
         complete
     }
 
-    /// The keys that hold secrets.
+    /// Returns the keys that hold secrets.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         self.settings.iter().filter(|s| s.kind == SettingKind::Secret).map(|s| s.key.as_str())
     }

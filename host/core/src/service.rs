@@ -4,13 +4,14 @@ use crate::instance::Metadata;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Stored service metadata. Its presence switches selector and protection on (Nacos `ServiceUtil`).
+/// Stored service metadata. Its presence enables the selector and the protection threshold (Nacos
+/// `ServiceUtil`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServiceMetadata {
     /// Whether the service holds ephemeral instances.
     #[serde(default)]
     pub ephemeral: bool,
-    /// 0.0 to 1.0 is meant; a negative one counts as 0
+    /// Protection threshold, 0.0 to 1.0; a negative value counts as 0.
     #[serde(default)]
     pub protect_threshold: f32,
     /// Arbitrary key/value pairs.
@@ -33,14 +34,14 @@ pub enum Selector {
     None,
     /// Label equality through a CMDB; without one it filters nothing.
     Label {
-        /// As the operator wrote it.
+        /// The original expression.
         expression: String,
         /// The label names that must be equal.
         labels: Vec<String>,
     },
 }
 
-/// Why a selector was refused.
+/// Why a selector was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SelectorError {
     /// No selector of that name.
@@ -52,10 +53,10 @@ pub enum SelectorError {
 }
 
 impl Selector {
-    /// The selector of `kind`, with the label expression where it needs one.
+    /// Parses a selector of type `kind`. Only `label` uses the expression.
     ///
     /// # Errors
-    /// [`SelectorError`] with Nacos's own texts.
+    /// Returns a [`SelectorError`] with Nacos's message.
     pub fn parse(kind: &str, expression: &str) -> Result<Self, SelectorError> {
         match kind {
             "none" | "" => Ok(Self::None),
@@ -69,7 +70,8 @@ impl Selector {
     }
 }
 
-/// The label of one term `CONSUMER.label.x = PROVIDER.label.x`; none unless both sides name the same.
+/// Returns the label of a term `CONSUMER.label.x = PROVIDER.label.x`, or `None` unless both sides name the
+/// same label.
 fn parse_label(term: &str) -> Option<String> {
     let (left, right) = term.split_once('=')?;
     let consumer = left.trim().strip_prefix("CONSUMER.label.")?;
@@ -80,11 +82,11 @@ fn parse_label(term: &str) -> Option<String> {
 /// Settings of one cluster of a service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClusterSettings {
-    /// Port that is checked when the instance's own is not. Source: Nacos `ClusterMetadata` (80).
+    /// Port to check unless `use_instance_port` is set. Source: Nacos `ClusterMetadata` (80).
     pub check_port: u16,
     /// Check each instance at its own port.
     pub use_instance_port: bool,
-    /// Which checker, and its settings.
+    /// The checker and its settings.
     pub checker: CheckerSettings,
     /// Arbitrary key/value pairs.
     #[serde(default)]
@@ -102,7 +104,7 @@ impl Default for ClusterSettings {
     }
 }
 
-/// `healthChecker`: its type and, flattened to text, everything else the operator wrote.
+/// The `healthChecker` object: its type, and its other fields flattened to text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CheckerSettings {
     /// Plugin name: `TCP`, `HTTP`, `MYSQL`, `NONE` or a custom one.

@@ -27,11 +27,11 @@ pub struct Switches {
     pub masters: Option<Vec<String>>,
     /// Unused; kept for compatibility.
     pub ad_weight_map: BTreeMap<String, i32>,
-    /// `cacheMillis` of replies, ms
+    /// `cacheMillis` in responses, in milliseconds.
     pub default_push_cache_millis: u64,
     /// Heartbeat interval in milliseconds.
     pub client_beat_interval: u64,
-    /// `cacheMillis` of 1.x replies without a subscription, ms
+    /// `cacheMillis` in responses to 1.x clients without a subscription, in milliseconds.
     pub default_cache_millis: u64,
     /// Unused since Nacos 2; kept for compatibility.
     pub distro_threshold: f64,
@@ -55,9 +55,9 @@ pub struct Switches {
     pub mysql_health_params: HealthParams,
     /// Unused; kept for compatibility.
     pub incremental_list: Vec<String>,
-    /// 1.x peers only, ms
+    /// Only for Nacos 1.x peers, in milliseconds.
     pub server_status_synchronization_period_millis: u64,
-    /// 1.x peers only, ms
+    /// Only for Nacos 1.x peers, in milliseconds.
     pub service_status_synchronization_period_millis: u64,
     /// Unused; kept for compatibility.
     #[serde(rename = "disableAddIP")]
@@ -68,7 +68,7 @@ pub struct Switches {
     pub light_beat_enabled: bool,
     /// Status code to return instead, by URL prefix.
     pub limited_url_map: BTreeMap<String, u16>,
-    /// 1.x peers only, ms
+    /// Only for Nacos 1.x peers, in milliseconds.
     pub distro_server_expired_millis: u64,
     /// Minimum Go client version that gets UDP pushes.
     pub push_go_version: String,
@@ -87,9 +87,9 @@ pub struct Switches {
     pub overridden_server_status: Option<String>,
     /// Default of `ephemeral` in registrations.
     pub default_instance_ephemeral: bool,
-    /// Services that are checked though checks are off.
+    /// Services that are checked even when health checks are disabled.
     pub health_check_white_list: Vec<String>,
-    /// 1.x only
+    /// Only for Nacos 1.x.
     pub checksum: Option<String>,
 }
 

@@ -39,12 +39,12 @@ pub struct TargetDenied {
 }
 
 impl TargetAllowList {
-    /// This machine only.
+    /// Returns a list that allows only this machine.
     pub fn loopback() -> Self {
         Self(vec![TargetRule { excludes: false, addresses: AddressSet::Loopback }])
     }
 
-    /// The private networks of RFC 1918 and RFC 4193.
+    /// Returns a list that allows the private networks of RFC 1918 and RFC 4193.
     pub fn private() -> Self {
         Self(vec![TargetRule { excludes: false, addresses: AddressSet::Private }])
     }
@@ -60,7 +60,7 @@ impl TargetAllowList {
         Ok(Self(rules))
     }
 
-    /// The rules, as they were given.
+    /// Returns the rules in their original order.
     pub fn rules(&self) -> &[TargetRule] {
         &self.0
     }
@@ -106,7 +106,7 @@ const ANY: [IpNet; 2] = [v4(0, 0, 0, 0, 0), v6([0; 8], 0)];
 /// Source: RFC 1918, RFC 4193.
 const PRIVATE: [IpNet; 4] =
     [v4(10, 0, 0, 0, 8), v4(172, 16, 0, 0, 12), v4(192, 168, 0, 0, 16), v6([0xfc00, 0, 0, 0, 0, 0, 0, 0], 7)];
-/// With the unspecified addresses, which Linux connects to itself.
+/// Includes the unspecified addresses, which Linux treats as loopback.
 const LOOPBACK: [IpNet; 4] =
     [v4(127, 0, 0, 0, 8), v6([0, 0, 0, 0, 0, 0, 0, 1], 128), v4(0, 0, 0, 0, 32), v6([0; 8], 128)];
 const LINK_LOCAL: [IpNet; 2] = [v4(169, 254, 0, 0, 16), v6([0xfe80, 0, 0, 0, 0, 0, 0, 0], 10)];

@@ -11,7 +11,7 @@ use std::ops::{Add, Sub};
 pub struct Millis(pub u64);
 
 impl Millis {
-    /// `seconds` in milliseconds.
+    /// Converts seconds to milliseconds.
     pub const fn from_secs(seconds: u64) -> Self {
         Self(seconds * 1000)
     }

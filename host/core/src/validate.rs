@@ -6,15 +6,15 @@
 use crate::instance::{BEAT_INTERVAL, BEAT_TIMEOUT, DELETE_TIMEOUT, Metadata, timing};
 use crate::instance::{KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT};
 
-/// Longest metadata, keys and values together, in UTF-16 units.
-/// Source: Nacos `ParamCheckRule`, setting `nacos.naming.service.metadata.length`.
+/// Maximum total length of metadata keys and values, in UTF-16 units. Source: Nacos `ParamCheckRule`, setting
+/// `nacos.naming.service.metadata.length`.
 pub const MAX_METADATA_LEN: usize = 1024;
 /// Maximum length of a cluster list in UTF-16 units. Nacos has no such limit, but a node stores the list for
 /// every subscription.
 pub const MAX_CLUSTERS_LEN: usize = 4_096;
 /// Maximum length of a stored application name or user agent.
 const MAX_LABEL_BYTES: usize = 256;
-/// Largest weight. Source: Nacos `Constants.MAX_WEIGHT_VALUE`.
+/// Maximum weight. Source: Nacos `Constants.MAX_WEIGHT_VALUE`.
 pub const MAX_WEIGHT: f64 = 10_000.0;
 
 /// An invalid parameter, with Nacos's message.
@@ -23,15 +23,15 @@ pub enum InvalidParam {
     /// Longer than allowed, in UTF-16 units.
     #[error("Param '{label}' is illegal, the param length should not exceed {max}.")]
     TooLong {
-        /// Nacos's name of the parameter
+        /// Nacos's name of the parameter.
         label: &'static str,
-        /// Longest allowed.
+        /// Maximum length.
         max: usize,
     },
     /// Holds a character that is not allowed.
     #[error("Param '{label}' is illegal, illegal characters should not appear in the param.")]
     Characters {
-        /// Nacos's name of the parameter
+        /// Nacos's name of the parameter.
         label: &'static str,
     },
     /// Not a number from 0 to 65535.
@@ -166,18 +166,18 @@ pub fn ip(text: &str) -> Result<(), InvalidParam> {
     IP.check(text)
 }
 
-/// A port as text; an empty text passes.
+/// Validates a port. An empty string is accepted.
 ///
 /// # Errors
-/// [`InvalidParam::Port`].
+/// Fails if it is not a number from 0 to 65535.
 pub fn port(text: &str) -> Result<(), InvalidParam> {
     if text.is_empty() || text.parse::<u16>().is_ok() { Ok(()) } else { Err(InvalidParam::Port) }
 }
 
-/// Keys and values together hold at most `max` UTF-16 units.
+/// Validates the size of metadata.
 ///
 /// # Errors
-/// [`InvalidParam::TooLong`].
+/// Fails if keys and values together exceed `max` UTF-16 units.
 pub fn metadata(metadata: &Metadata, max: usize) -> Result<(), InvalidParam> {
     if metadata_length(metadata) > max {
         Err(InvalidParam::TooLong { label: "Metadata", max })
@@ -191,19 +191,19 @@ pub(crate) fn metadata_length(metadata: &Metadata) -> usize {
     metadata.iter().map(|(key, value)| utf16_len(key) + utf16_len(value)).sum()
 }
 
-/// Refuses text that is too long for metadata of `max` units, before it is parsed.
+/// Validates the size of metadata before it is parsed.
 ///
 /// # Errors
-/// [`InvalidParam::TooLong`].
+/// Fails if `text` is too long to encode metadata of at most `max` UTF-16 units.
 pub fn metadata_text(text: &str, max: usize) -> Result<(), InvalidParam> {
     // An escaped unit takes 6 bytes, a pair adds quotes and indentation, and a heartbeat has other fields.
     if text.len() > 32 * max + 4_096 { Err(InvalidParam::TooLong { label: "Metadata", max }) } else { Ok(()) }
 }
 
-/// Checks an instance id that a client chose.
+/// Validates a client-supplied instance id.
 ///
 /// # Errors
-/// [`InvalidParam::TooLong`].
+/// Fails if it is too long.
 pub fn instance_id(text: &str) -> Result<(), InvalidParam> {
     INSTANCE_ID.check(text)
 }
@@ -216,21 +216,22 @@ pub fn truncate_label(text: &str) -> &str {
 /// An invalid instance, with Nacos's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidInstance {
-    /// A timeout shorter than the interval.
+    /// A timeout is shorter than the heartbeat interval.
     #[error("Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete timeout'.")]
     Timing,
-    /// Other than 0-9a-zA-Z-.
+    /// The cluster name has characters other than `0-9a-zA-Z-`.
     #[error("Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {0})")]
     ClusterName(String),
-    /// Outside 0 … 10000.
+    /// The weight is outside 0 to 10000.
     #[error("instance format invalid: The weights range from 0.0 to 10000.0")]
     Weight,
 }
 
-/// The checks at every registration except a batch one. Source: Nacos `NamingUtils.checkInstanceIsLegal`.
+/// Validates an instance in any registration except a batch. Source: Nacos
+/// `NamingUtils.checkInstanceIsLegal`.
 ///
 /// # Errors
-/// [`InvalidInstance::Timing`] or [`InvalidInstance::ClusterName`].
+/// Returns [`InvalidInstance::Timing`] or [`InvalidInstance::ClusterName`].
 pub fn instance(cluster: &str, metadata: &Metadata) -> Result<(), InvalidInstance> {
     let interval = timing(metadata, KEY_BEAT_INTERVAL).unwrap_or(BEAT_INTERVAL);
     let timeout = timing(metadata, KEY_BEAT_TIMEOUT).unwrap_or(BEAT_TIMEOUT);
@@ -245,10 +246,10 @@ pub fn instance(cluster: &str, metadata: &Metadata) -> Result<(), InvalidInstanc
     }
 }
 
-/// Weights range from 0 to 10000, both included. Source: Nacos `NamingRequestUtil.checkWeight`.
+/// Validates a weight. Source: Nacos `NamingRequestUtil.checkWeight`.
 ///
 /// # Errors
-/// [`InvalidInstance::Weight`], also for a weight that is not a number.
+/// Fails if it is NaN or outside 0 to 10000, inclusive.
 pub fn weight(weight: f64) -> Result<(), InvalidInstance> {
     if (0.0..=MAX_WEIGHT).contains(&weight) { Ok(()) } else { Err(InvalidInstance::Weight) }
 }

@@ -34,7 +34,7 @@ impl<T> Default for TimerWheel<T> {
 }
 
 impl<T> TimerWheel<T> {
-    /// Timers that have not fired.
+    /// Returns the number of pending timers.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -44,7 +44,7 @@ impl<T> TimerWheel<T> {
         self.len == 0
     }
 
-    /// Fires `item` at `at`, or at the next [`TimerWheel::advance`] when that is past.
+    /// Schedules `item` to fire at `at`, or at the next [`TimerWheel::advance`] if `at` is in the past.
     pub fn insert(&mut self, at: Millis, item: T) {
         let requested = at.0.div_ceil(SLOT_MS);
         let slot = if self.advanced { requested.max(self.cursor) } else { requested };

@@ -205,7 +205,7 @@ impl TestNode {
             let has_overlays = self.rows.overlays_of(&key).is_ok_and(|all| !all.is_empty());
             for shown in shown.filter(|_| !has_overlays) {
                 let is_current = publishers.iter().any(|view| view.instance == *shown);
-                assert!(is_current, "{key}: {shown:?} is not what anybody publishes: {publishers:?}");
+                assert!(is_current, "{key}: no client publishes {shown:?}: {publishers:?}");
             }
             assert_eq!(self.published.contains_key(&key), self.naming.service_exists(&key), "{key}");
             for view in publishers {

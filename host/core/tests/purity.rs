@@ -10,7 +10,7 @@ fn core_depends_on_nothing_that_does_io() {
         manifest.split("[dependencies]").nth(1).and_then(|rest| rest.split("\n[").next()).unwrap_or("");
     let names: Vec<&str> = section.lines().filter_map(|line| line.split(['.', ' ', '=']).next()).collect();
     let names: Vec<&str> = names.into_iter().filter(|name| !name.is_empty()).collect();
-    assert_eq!(names, ALLOWED, "a rule needs no socket, clock, runtime or lock");
+    assert_eq!(names, ALLOWED, "domain logic needs no socket, clock, runtime or lock");
 }
 
 #[test]
@@ -28,10 +28,10 @@ fn core_reads_no_clock_and_opens_nothing() {
             }
             let text = std::fs::read_to_string(&path).unwrap();
             for word in banned {
-                assert!(!text.contains(word), "{} names {word}", path.display());
+                assert!(!text.contains(word), "{} uses {word}", path.display());
             }
             seen += 1;
         }
     }
-    assert!(seen > 10, "only {seen} files were looked at");
+    assert!(seen > 10, "only {seen} files were checked");
 }

@@ -127,7 +127,7 @@ pub trait Authenticator: Send + Sync {
     /// [`LoginEnded`]
     fn resume(&self, login: &Login, address: IpAddr) -> Result<Principal, LoginEnded>;
 
-    /// Returns whether a client that subscribed with `login` may still be notified about `place`.
+    /// Returns whether a client that subscribed with `login` may still be notified about `resource`.
     fn may_receive(&self, login: Option<&Login>, address: IpAddr, place: &ResourceRef<'_>) -> bool {
         let Some(login) = login.filter(|_| !self.anonymous_access(false).clients) else { return true };
         self.resume(login, address).is_ok_and(|principal| principal.allows(Action::Read, place))
@@ -140,11 +140,11 @@ pub trait Authenticator: Send + Sync {
     fn anonymous_denial(&self, requirement: AccessRequirement) -> AccessDenied;
 }
 
-/// Who asks for something that needs `right`, which not everybody may from everywhere, or may be named for. None where a
-/// password has to be verified first.
+/// Authenticates a request and checks it against `requirement`, without waiting. Returns `None` if a password
+/// must be verified first.
 ///
-/// If the request is admitted only because clients need not log in, `preview` receives why it would be refused otherwise, or
-/// `None` if its credentials would do.
+/// If the request is admitted only because clients need not log in, `preview` receives why it would be
+/// refused otherwise, or `None` if its credentials would suffice.
 pub(crate) fn try_authorize(
     authenticator: &dyn Authenticator,
     requirement: AccessRequirement,
@@ -157,10 +157,10 @@ pub(crate) fn try_authorize(
     let use_local = !remote.satisfies(requirement) && local.satisfies(requirement) && is_local();
     let anonymous = if use_local { local } else { remote };
     if anonymous.satisfies(requirement) {
-        // Where nobody has to say who he is, a wrong token of a client does not matter, and no password is waited for.
+        // Anonymous access suffices, so ignore an invalid token and do not wait for password verification.
         let result = if credentials.is_empty() { None } else { authenticator.try_authenticate(credentials) };
         let needs_login = match requirement {
-            // Only operators ask about members, and `muster status` must not list itself.
+            // Only operators query members, and `muster status` must not list itself.
             AccessRequirement::Permission(_, ResourceKind::Members) => false,
             _ => {
                 !(anonymous.with_logins_required().satisfies(requirement)
@@ -178,7 +178,8 @@ pub(crate) fn try_authorize(
     authenticator.try_authenticate(credentials).map(|result| check_requirement(result, requirement))
 }
 
-/// Returns why a request would be refused if clients had to log in. Failed logins are reported by the guard itself.
+/// Returns why a request would be refused if clients had to log in. Failed logins are reported by the
+/// authenticator itself.
 fn lockout(
     authenticator: &dyn Authenticator,
     requirement: AccessRequirement,
@@ -203,10 +204,10 @@ fn lockout(
     }
 }
 
-/// The same as [`try_authorize`], however long it takes.
+/// Like [`try_authorize`], but waits for password verification if necessary.
 ///
 /// # Errors
-/// [`AccessDenied`]
+/// See [`AccessDenied`].
 pub(crate) async fn admit(
     authenticator: &dyn Authenticator,
     requirement: AccessRequirement,

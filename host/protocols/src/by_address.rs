@@ -1,4 +1,4 @@
-//! Connections grouped by client address, so that the address with the most can give way when a port is full.
+//! Connections grouped by client address, for evicting from the address with the most when a port is full.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -87,7 +87,7 @@ mod tests {
         assert_eq!(heaviest(&all), [1, 3, 4]);
         assert!(all.is_below_share(b) && !all.is_below_share(a));
         assert_eq!((all.remove(tickets[0]), all.remove(tickets[0])), (Some(1), None));
-        assert!(!all.is_below_share(b), "two and one would only change places");
+        assert!(!all.is_below_share(b), "an eviction would only swap the counts");
         assert_eq!(tickets[2..].iter().filter_map(|ticket| all.remove(*ticket)).count(), 2);
         assert_eq!((heaviest(&all), all.len()), (vec![2], 1));
         all.remove(tickets[1]);

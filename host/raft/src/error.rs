@@ -55,7 +55,7 @@ pub enum OpenError {
         /// Id of this node.
         wanted: u64,
     },
-    /// It was deleted or replaced while it was open.
+    /// The file was deleted or replaced while it was open.
     #[error(
         "{path} was deleted or replaced while this node had it open: what it holds is lost with the process. Start the \
          node again: it gets everything from the other members if they have a quorum; otherwise restore a backup"
@@ -64,7 +64,7 @@ pub enum OpenError {
         /// The data file.
         path: PathBuf,
     },
-    /// Something in it cannot be decoded.
+    /// A value in the file cannot be decoded.
     #[error(
         "{message} Format {FORMAT} is what this version writes; start the version that wrote the file, or \
          `muster restore` a backup"
@@ -212,7 +212,7 @@ pub enum MembershipError {
         /// How many of them are reachable.
         reachable: usize,
     },
-    /// This node has rows already, or belongs to a group.
+    /// This node already has rows or belongs to a group.
     #[error("this node belongs to group {group} already")]
     AlreadyBootstrapped {
         /// Group id.
@@ -257,7 +257,7 @@ pub enum ServeError {
 
 /// A permanent failure of the store. The node should stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the store has failed and takes no more writes: {reason}")]
+#[error("the store has failed and accepts no more writes: {reason}")]
 pub struct StoreFailure {
     /// The first failure.
     pub reason: String,
@@ -317,7 +317,8 @@ impl OpenError {
     }
 }
 
-/// Returns what to do about the damaged data file at `path` of a stopped node, whether it is a member of a cluster or not.
+/// Returns repair instructions for the damaged data file at `path` of a stopped node, for both a cluster
+/// member and a single node.
 pub fn remedy(path: &Path) -> String {
     format!(
         "If the node is a member of a cluster, {}. If it is a single node, {}.",

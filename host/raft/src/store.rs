@@ -47,7 +47,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// How long a new leader waits for the first heartbeat responses.
+/// Maximum time that a new leader waits for the first heartbeat responses.
 const MEMBER_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay before a snapshot is requested again.
 const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -144,12 +144,12 @@ impl Store {
                 Ok::<_, OpenError>(store.detect_loaded().await?)
             };
             if let Err(error) = started.await {
-                // the error that matters is the first one
+                // Report the first error.
                 let _ = store.shutdown().await;
                 return Err(error);
             }
             store.update_join_state().await;
-            #[allow(clippy::disallowed_methods, reason = "ended by `shutdown`, or with the last handle")]
+            #[allow(clippy::disallowed_methods, reason = "stopped by `shutdown`, or when the last handle is dropped")]
             let tasks = vec![
                 tokio::spawn(supervisor::supervise(Arc::downgrade(&store.0))),
                 tokio::spawn(supervisor::maintain(Arc::downgrade(&store.0))),
@@ -249,10 +249,10 @@ impl Store {
         })
     }
 
-    /// Makes a snapshot that holds at least what is applied now, and lets Raft drop the log before it.
+    /// Builds a snapshot of at least the applied entries, which lets Raft purge the log.
     ///
     /// # Errors
-    /// [`SnapshotError`] when the store is down or it takes longer than a minute.
+    /// Returns [`SnapshotError`] if the store has stopped or this takes longer than a minute.
     pub fn snapshot_now(&self) -> BoxFuture<'_, Result<(), SnapshotError>> {
         Box::pin(async move {
             let after = Duration::from_secs(60);
@@ -412,7 +412,7 @@ impl Store {
         waited.map_err(|error| match engine.metrics.borrow().running_state.clone() {
             Err(fatal) => OpenError::Raft { path: path.clone(), reason: fatal.to_string() },
             Ok(()) => {
-                tracing::error!(%error, "not elected");
+                tracing::error!(%error, "the only voter failed to become leader");
                 OpenError::NoLeader { path: path.clone(), waited: *grace }
             }
         })?;

@@ -51,7 +51,7 @@ pub(crate) fn inner_command(command: &Command) -> Option<&Command> {
     }
 }
 
-/// The level of the variant of [`Command`] that has this name.
+/// Returns the level of the [`Command`] variant with this serialized name.
 fn level_of(kind: Option<&str>) -> u32 {
     match kind {
         Some("Config" | "Namespace") => 1,
@@ -103,7 +103,7 @@ impl EncodedCommand {
         matches!(self.kind(), Some("Turned" | "AppendPast" | "TrimHistory"))
     }
 
-    /// The name of its variant.
+    /// Returns the serialized name of the variant.
     fn kind(&self) -> Option<&str> {
         self.0.get().split('"').nth(1)
     }
@@ -127,7 +127,7 @@ impl EncodedCommand {
         self.0.get()
     }
 
-    /// Bytes in the log.
+    /// Returns the encoded size in bytes.
     pub(crate) fn size(&self) -> usize {
         self.0.get().len()
     }
@@ -186,7 +186,7 @@ mod tests {
         let upload = Command::Upload(muster_core::persist::UploadOp::Abort { id: 1 });
         let wrapped =
             Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(upload.clone()) }));
-        assert_eq!(EncodedCommand::new(&wrapped).unwrap().level(), 6, "a record does not hide its command");
+        assert_eq!(EncodedCommand::new(&wrapped).unwrap().level(), 6, "an audited command has the level of the inner one");
         let trim = AuditTrim { log: muster_core::audit::AuditLogKind::Changes, numbers: vec![1], first: 1 };
         assert_eq!(EncodedCommand::new(&Command::TrimAudit(trim)).unwrap().level(), 6);
         for command in [

@@ -7,8 +7,8 @@
 //!
 //! `MUSTER_KILL_ROUNDS` (220) and `MUSTER_KILL_SEED` (random, printed) may be set. The seed determines the
 //! commands and delays, but not the scheduling.
-#![allow(clippy::print_stdout, reason = "a writer tells what is acknowledged, and a test how it went")]
-#![allow(clippy::disallowed_methods, reason = "own tasks, own settings; nothing else reads them")]
+#![allow(clippy::print_stdout, reason = "the test prints its seed and statistics")]
+#![allow(clippy::disallowed_methods, reason = "the test spawns tasks and reads its own environment variables")]
 
 mod support;
 
@@ -26,12 +26,12 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStderr};
 use tokio::sync::mpsc;
 
-/// Makes this program a writer: `SEED FIRST_NUMBERS PATH`.
+/// Environment variable that makes this program a writer: `SEED FIRST_NUMBERS PATH`.
 const WRITER: &str = "MUSTER_KILL_WRITER";
 const WRITERS: usize = 8;
 const LANES: u64 = 2;
 
-/// Small numbers from a seed; enough to choose by.
+/// A small seeded random number generator.
 struct Random(u64);
 
 impl Random {
@@ -54,7 +54,7 @@ impl Random {
     }
 }
 
-/// The command of a writer: the same for the process that writes and the one that checks.
+/// Returns command `number` of `writer`. Deterministic, so that the writing and the checking process agree.
 fn command(seed: u64, writer: usize, number: u64) -> Command {
     let mut random = Random::from_parts([seed, writer as u64, number]);
     let service = service(&format!("writer-{writer}"));
@@ -82,7 +82,7 @@ fn store_options(path: &Path) -> RaftOptions {
     RaftOptions { snapshot_after: 60, keep_entries: 10, ..options(path) }
 }
 
-/// The writing process. Ends only by being killed.
+/// Runs the writing process until it is killed.
 async fn write(path: PathBuf, seed: u64, from: Vec<u64>) -> anyhow::Result<()> {
     let (sender, mut committed) = mpsc::channel(64);
     let (store, _) = Store::open(store_options(&path), sender).await?;
@@ -118,7 +118,7 @@ struct Lane {
 struct KillStats {
     rounds: u64,
     acknowledged: u64,
-    /// Kills before the first acknowledgement: while opening.
+    /// Kills before the first acknowledgement, while the store was opening.
     before_any: u64,
     /// Writes found though their acknowledgement was never seen.
     unseen: u64,
@@ -180,10 +180,10 @@ impl Lane {
         self.done[writer] += 1;
     }
 
-    /// Opens a copy of what the kill left, and compares.
+    /// Opens a copy of the killed writer's file and compares it with the model.
     async fn check(&mut self) -> anyhow::Result<()> {
         if !self.path().exists() {
-            return Ok(()); // killed before it was created
+            return Ok(()); // Killed before the file was created.
         }
         let copy = self.directory.path().join("copy.redb");
         std::fs::copy(self.path(), &copy)?;
@@ -236,7 +236,7 @@ async fn acknowledgements(
         KillPoint::AfterStart(delay) => delay,
         KillPoint::AfterFirst(delay) => {
             let first = tokio::time::timeout(Duration::from_secs(30), lines.next_line()).await??;
-            seen.push(parse(&first.context("the writer ended by itself")?)?);
+            seen.push(parse(&first.context("the writer exited unexpectedly")?)?);
             delay
         }
     };
@@ -244,7 +244,7 @@ async fn acknowledgements(
     while let Ok(line) = tokio::time::timeout_at(deadline, lines.next_line()).await {
         match line? {
             Some(line) => seen.push(parse(&line)?),
-            None => anyhow::bail!("the writer ended by itself: {:?}", child.wait().await?),
+            None => anyhow::bail!("the writer exited unexpectedly: {:?}", child.wait().await?),
         }
     }
     child.kill().await?;
@@ -258,7 +258,7 @@ async fn acknowledgements(
 fn parse(line: &str) -> anyhow::Result<(usize, u64)> {
     let parsed =
         line.split_once(' ').and_then(|(writer, number)| Some((writer.parse().ok()?, number.parse().ok()?)));
-    parsed.ok_or_else(|| anyhow::anyhow!("the writer says: {line}"))
+    parsed.ok_or_else(|| anyhow::anyhow!("unexpected writer output: {line}"))
 }
 
 fn setting(name: &str) -> Option<u64> {
@@ -273,7 +273,7 @@ async fn lane(seed: u64, rounds: u64) -> anyhow::Result<KillStats> {
     }
     let stats = lane.stats;
     anyhow::ensure!(stats.acknowledged > rounds, "hardly anything was written: {stats:?}");
-    anyhow::ensure!(stats.with_snapshot > 0, "no snapshot came in between: {stats:?}");
+    anyhow::ensure!(stats.with_snapshot > 0, "no snapshot was built: {stats:?}");
     Ok(stats)
 }
 

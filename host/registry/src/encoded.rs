@@ -202,7 +202,7 @@ mod tests {
                     (new_query(list, false), &some),
                     (new_query(list, false), &None),
                 ] {
-                    let case = format!("{clusters} clusters, {unhealthy} sick, {query:?}, {indices:?}");
+                    let case = format!("{clusters} clusters, {unhealthy} unhealthy, {query:?}, {indices:?}");
                     assert_eq!(
                         cache.list(&snapshot, &query, indices),
                         encode_uncached(&snapshot, &query, indices),

@@ -1,4 +1,4 @@
-//! Reads the JSON of clients as Nacos does, without building a tree of it.
+//! Parses client JSON as leniently as Nacos does, without building a tree.
 
 use serde::de::value::MapDeserializer;
 use serde::de::{Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
@@ -8,12 +8,13 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Reads an object into a struct. Of two equal keys the last counts: the Java SDKs 3.x write a selector's `type` twice.
+/// Parses an object into a struct. The last duplicate key wins, because the 3.x Java SDKs write a selector's
+/// `type` twice.
 pub(crate) fn object<'a, T: Deserialize<'a>>(text: &'a str) -> serde_json::Result<T> {
     T::deserialize(Object(text))
 }
 
-/// Returns the first `limit` elements of an array, unparsed, and the number of all.
+/// Returns the first `limit` elements of an array, unparsed, and the total count.
 pub(crate) fn elements(text: &str, limit: usize) -> serde_json::Result<(Vec<&RawValue>, usize)> {
     let mut json = serde_json::Deserializer::from_str(text);
     let elements = json.deserialize_seq(Elements { limit })?;

@@ -34,7 +34,7 @@ impl ListBuilder {
         Self { published, catalog, filters, protection, status: Arc::default() }
     }
 
-    /// Returns the lists of services.
+    /// Returns the service catalog.
     pub(crate) fn catalog(&self) -> &Catalog {
         &self.catalog
     }

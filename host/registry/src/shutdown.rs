@@ -12,10 +12,10 @@ use std::time::Duration;
 
 /// Carries the id of the member that shuts down.
 const SHUTDOWN: RequestKind = RequestKind { name: "shutdown", supported_by_all: false };
-/// Longest time that the announcement delays a shutdown.
+/// Maximum time that the announcement may delay a shutdown.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Announces the shutdown of `this` node when `tasks` are stopped. The links must outlive them.
+/// Announces this node's shutdown when `tasks` are stopped. The links must outlive them.
 pub fn announce_on_stop(tasks: &Tasks, this: NodeId, links: MemberLinks, naming: NamingHandle) {
     tasks.spawn("shutdown announcement", |stop| async move {
         stop.cancelled().await;

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 /// Maximum size of one chunk.
 const CHUNK_BYTES: usize = 512 << 10;
-/// How often the index is read if versions are replaced during the backup.
+/// Maximum number of times the index is read if versions are replaced during the backup.
 const MAX_ATTEMPTS: usize = 5;
 
 /// Error returned when installed plugins cannot be backed up.

@@ -51,12 +51,12 @@ impl PluginRollouts {
     }
 }
 
-/// Who decides on a candidate.
+/// Whether a rollout is local or cluster-wide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RolloutScope {
-    /// This node alone.
+    /// Decided by this node alone.
     Own,
-    /// All members. Holds the rollout's serial.
+    /// Decided by all members. Holds the rollout's serial.
     Cluster(u64),
     /// The cluster decided while this node was offline. Holds the rollout's serial.
     CatchUp(u64),
@@ -70,7 +70,7 @@ pub(crate) struct LocalCandidate {
     pub(crate) digests: PluginDigests,
     pub(crate) origin: VersionOrigin,
     pub(crate) scope: RolloutScope,
-    /// How far an operator has promoted it.
+    /// The stage to which an operator has promoted it.
     pub(crate) pushed: Promotion,
     /// Whether no reachable member has its files.
     pub(crate) files_missing: bool,

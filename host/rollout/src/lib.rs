@@ -1,24 +1,25 @@
-//! Hot swap: how a version of a plugin comes to a node that runs, and goes.
+//! Plugin rollouts: installs, activates and rolls back plugin versions on a running node.
 //!
-//! Versions come from `plugins.directory` and from the API; both are stored in the data directory first. When a
-//! candidate goes on, and when it is given up, `muster_core::rollout` decides; this module compiles, counts and
-//! switches. Calls in flight end on the version they began with.
+//! Versions come from `plugins.directory` or the API, and are stored in the data directory first.
+//! `muster_core::rollout` decides when a candidate advances or is rolled back; this crate compiles it,
+//! collects its statistics and switches versions. Calls in flight finish on the version they started with.
 //!
-//! What comes over the API is wanted by all members: it is a row of the Raft log (`muster_core::rollout::Wanted`), its
-//! files travel between members, each member judges it, and it becomes active when it is good on every member that is
-//! alive. A node that is alone is a cluster of one. Only the files of its own directory are its own affair.
+//! A version installed through the API is replicated through Raft (`muster_core::rollout::DesiredPlugin`).
+//! Members fetch its files from each other and evaluate it independently, and it becomes active once it is
+//! ready on every live member. A standalone node acts as a cluster of one, but rolls out the files in its own
+//! `plugins.directory` locally, without Raft.
 //!
-//! | module | contents |
-//! |---|---|
-//! | `plugins`, `package` | reading components, manifests and signatures; verification before compiling |
-//! | `version_store`, `selection` | installed versions in the data directory; the versions that a node starts with |
-//! | `directory_watcher`, `file_transfer`, `backup` | where files come from: `plugins.directory`, other members, backups |
-//! | `desired_state` | the replicated state of each plugin |
-//! | `registry` | the interface to the service registry |
-//! | `preparation`, `validation` | fetching, compiling and validating a candidate |
-//! | `candidate`, `comparison` | the state of a candidate; its shadow and canary calls |
-//! | `handle`, `task/` | the task that owns all of this, and its handle |
-//! | `history`, `status`, `report` | what operators see, and its JSON form |
+//! - `plugins`, `package`: read components, manifests and signatures, and verify them before compilation.
+//! - `version_store`, `selection`: installed versions in the data directory, and the versions that a node
+//!   starts with.
+//! - `directory_watcher`, `file_transfer`, `backup`: get files from `plugins.directory`, other members and
+//!   backups.
+//! - `desired_state`: the replicated state of each plugin.
+//! - `registry`: the interface to the service registry.
+//! - `preparation`, `validation`: fetch, compile and validate a candidate.
+//! - `candidate`, `comparison`: the state of a candidate, and its shadow and canary calls.
+//! - `task`, `handle`: the task that owns the rollout state, and its handle.
+//! - `history`, `status`, `report`: the status shown to operators, and its JSON form.
 
 mod backup;
 mod candidate;

@@ -1,4 +1,4 @@
-//! Loads components into the plugin host. `rollout::PluginSelection` decides which.
+//! Loads components into the plugin host. [`PluginSelection`](crate::PluginSelection) decides which.
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-/// The plugins that follow from the settings, `plugins.directory` and the data directory.
+/// The plugins selected from the settings, `plugins.directory` and the data directory.
 #[derive(Debug)]
 pub struct PluginSelection {
     /// The active version of every plugin.
@@ -127,7 +127,7 @@ impl PluginSelection {
         self.new.remove(identity)
     }
 
-    /// Whether `plugins.directory` has a file of this plugin, used or not.
+    /// Returns whether `plugins.directory` has a file of this plugin, even a skipped one.
     pub fn has_file(&self, identity: &PluginIdentity) -> bool {
         self.store.get(identity).is_some_and(|entry| entry.directory_file.is_some())
             || self.skipped.iter().any(|file| file.contains(identity))
@@ -197,8 +197,8 @@ impl PluginSelection {
         Ok(admitted)
     }
 
-    /// Forgets the plugins of the directory whose file is gone. An unidentified file may be a half-copied update of any
-    /// of them, so all stay while there is one.
+    /// Removes the entries of directory plugins whose file is gone. An unidentified file may be a partially
+    /// copied update of any of them, so none is removed while one exists.
     fn forget_removed(&mut self, files: &BTreeMap<PluginIdentity, PluginPackage>, settings: &Settings) {
         let has_file = |identity: &PluginIdentity| {
             let may_hold = |file: &SkippedFile| file.plugin.as_ref().is_none_or(|plugin| plugin == identity);
@@ -210,8 +210,8 @@ impl PluginSelection {
         });
     }
 
-    /// Reads the active versions from the data directory. A version from `plugins.directory` that is no longer trusted
-    /// gives way to the file that is there now, which may have been signed since.
+    /// Reads the active versions from the data directory. A version from `plugins.directory` that is no
+    /// longer trusted is replaced by the current file, which may have been signed since.
     fn stored_versions(
         &mut self,
         files: &BTreeMap<PluginIdentity, PluginPackage>,
@@ -256,20 +256,20 @@ impl PluginSelection {
         self.store.all().find(|(_, entry)| matches(entry)).map(|(identity, _)| identity.clone())
     }
 
-    /// Whether the node knows neither this file nor a version that it would replace.
+    /// Returns whether the node knows neither this file nor a version that it would replace.
     fn is_unseen(&self, package: &PluginPackage, is_bundled: bool) -> bool {
         self.entry(package).is_none_or(|entry| {
             !is_bundled && entry.digests().next().is_none() && entry.directory_file != Some(package.digests())
         })
     }
 
-    /// Whether the running node saw this file and continued without it.
+    /// Returns whether the running node saw this file and continued without it.
     fn was_refused(&self, package: &PluginPackage) -> bool {
         let digests = Some(package.digests());
         self.entry(package).is_some_and(|entry| entry.directory_file == digests && entry.active != digests)
     }
 
-    /// Whether this file was refused and no rollout will try it again.
+    /// Returns whether this file was refused and no rollout will retry it.
     fn was_rolled_back(&self, package: &PluginPackage) -> bool {
         let is_pending =
             |entry: &PluginEntry| entry.retry || entry.candidate.is_some() || entry.proposed.is_some();
@@ -277,14 +277,14 @@ impl PluginSelection {
     }
 }
 
-/// The plugins without which the node does not start, each with the setting that names it.
+/// Returns the plugins required for startup, each with the setting that names it.
 fn named_plugins(settings: &Settings) -> impl Iterator<Item = (&'static str, PluginIdentity)> {
     let filters =
         settings.filters.iter().map(|item| ("filter.plugin", (PluginKind::PushFilter, item.plugin.clone())));
     filters.chain([("lookup.type", (PluginKind::MemberLookup, settings.lookup.kind.clone()))])
 }
 
-/// The `.wasm` files of `plugins.directory`, sorted by name.
+/// Returns the `.wasm` files of `plugins.directory`, sorted by name.
 fn component_files(settings: &Settings) -> Result<Vec<PathBuf>, PluginsError> {
     let Some(directory) = &settings.plugins.directory else { return Ok(Vec::new()) };
     let unreadable = |source| PluginsError::Unreadable { path: directory.clone(), source };

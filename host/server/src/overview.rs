@@ -27,7 +27,7 @@ const LOG_SIZE_TTL: Duration = Duration::from_secs(60);
 pub(crate) struct OverviewSources {
     pub(crate) status: Arc<NodeStatus>,
     pub(crate) store: Store,
-    /// Knows which clients fail to authenticate.
+    /// Tracks the clients that fail to authenticate.
     pub(crate) access: AccessControl,
     pub(crate) data_file: PathBuf,
     pub(crate) naming: NamingHandle,

@@ -1,11 +1,12 @@
-//! The requests that a member serves before its durable data are loaded.
+//! The requests that a member serves before its durable data is loaded.
 //!
-//! The front ends refuse every other request until then, so that a member with a new disk or with corrupt data never reports that
-//! something does not exist. A new route or gRPC request is refused, too, unless it is added here.
+//! The front ends refuse every other request until then, so that a member with a new disk or with corrupt
+//! data never reports that something does not exist. A new route or gRPC request is also refused unless it is
+//! added here.
 
 use muster_core::access::{AccessRequirement, ResourceKind};
 
-/// Health, monitoring, and what the command line needs in order to sign its requests.
+/// Health and monitoring routes, and those that the CLI needs to sign its requests.
 const NODE_ROUTES: &[&str] = &[
     "GET /actuator/health",
     "GET /actuator/health/liveness",
@@ -32,8 +33,8 @@ const NODE_ROUTES: &[&str] = &[
     "GET /v3/console/server/state",
 ];
 
-/// Ephemeral instances need no quorum. A persistent one is written by the leader, and a list that may depend on durable data is
-/// refused by `Lists::ensure_current`.
+/// Ephemeral instances need no quorum. A persistent one is written by the leader, and a list that may depend
+/// on durable data is refused by `ListBuilder::ensure_current`.
 const INSTANCE_ROUTES: &[&str] = &[
     "POST /v1/ns/instance",
     "DELETE /v1/ns/instance",

@@ -11,7 +11,8 @@ use std::time::Duration;
 pub struct ConfigSettings {
     /// Retention period of the history. Source: Nacos `nacos.config.retention.days` (30).
     pub history: Duration,
-    /// Most bytes of texts of the past, of all configurations together. The largest namespace loses its oldest first.
+    /// Maximum total size of the history of all configurations. The oldest entries of the largest namespace
+    /// are evicted first.
     pub history_size: ByteSize,
     /// Size of the in-memory content cache.
     pub cache: ByteSize,

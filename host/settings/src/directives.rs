@@ -147,7 +147,7 @@ fn expand(directives: &[String], moved: &[(&str, &[&str])]) -> Vec<String> {
             }
             named.push(directive);
         }
-        // Of two directives for one target the later counts, so the more specific one must come last.
+        // The later of two directives for one target wins, so the more specific one must come last.
         inherited.sort_by_key(|(specificity, _)| *specificity);
         all = inherited.into_iter().map(|(_, directive)| directive).chain(named).collect();
     }

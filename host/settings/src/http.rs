@@ -23,7 +23,7 @@ pub struct HttpSettings {
     pub proxies: TargetAllowList,
     /// Maximum size of a request body.
     pub max_body: ByteSize,
-    /// Connections at a time; beyond that, the address with the most gives one up.
+    /// Maximum number of connections. At the limit, a connection of the address with the most is closed.
     pub max_connections: NonZeroUsize,
     /// Timeout for receiving the request headers.
     pub header_timeout: Duration,

@@ -38,7 +38,7 @@ pub struct NamingSettings {
     pub metadata_limit: usize,
     /// Behaviour when too few instances are healthy.
     pub protection: Protection,
-    /// Limits on what clients accumulate.
+    /// Quotas per connection, address, service and namespace.
     pub quotas: Quotas,
 }
 

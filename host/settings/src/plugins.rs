@@ -27,7 +27,8 @@ pub struct PluginSettings {
     pub replace_bundled: bool,
     /// Public keys of the trusted signers.
     pub trust_keys: Vec<TrustKey>,
-    /// Policy for plugins without a trusted signature. The default is set by `muster_trust::Trust::new`.
+    /// Policy for plugins without a trusted signature. The default is set by
+    /// `muster_trust::TrustPolicy::new`.
     pub unsigned: Option<UnsignedPolicy>,
     /// Cache for compiled code; defaults to `plugin-cache` in the data directory. Only this node writes to
     /// it.

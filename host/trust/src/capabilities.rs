@@ -306,13 +306,14 @@ fn setting(
     None
 }
 
-/// Interfaces that every plugin gets, and that lead nowhere (`host/wasm/src/sandbox/linker.rs`).
+/// Returns whether `import` is available to every plugin and gives no external access. Mirrors
+/// `host/wasm/src/sandbox/linker.rs`.
 fn is_inert(import: &str) -> bool {
     matches!(import, "muster:plugin/types" | "muster:plugin/host" | "muster:plugin/candidates")
         || (import.starts_with("wasi:") && !import.starts_with("wasi:sockets/"))
 }
 
-/// Whether the grants of a manifest let it import this (`host/wasm/src/sandbox/linker.rs`).
+/// Returns whether the manifest grants `import`. Mirrors `host/wasm/src/sandbox/linker.rs`.
 fn is_granted(manifest: &PluginManifest, import: &str) -> bool {
     let grants = &manifest.grants;
     match (import, manifest.plugin.kind) {

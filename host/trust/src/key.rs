@@ -96,10 +96,10 @@ impl SigningKey {
         Ok(Self(pair))
     }
 
-    /// Reads a key that only its owner can read.
+    /// Loads a key from a file that only its owner may access.
     ///
     /// # Errors
-    /// [`KeyFileError`].
+    /// See [`KeyFileError`].
     pub fn load(path: &Path) -> Result<Self, KeyFileError> {
         let failed = |source| KeyFileError::Io { path: path.to_owned(), source };
         let file = std::fs::File::open(path).map_err(failed)?;

@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(read(Vec::new(), Some(UnsignedPolicy::Deny), false), UnsignedPolicy::Deny);
         for (unsigned, is_clustered) in [(None, false), (None, true), (Some(UnsignedPolicy::Allow), false)] {
             let installed = TrustPolicy::new(Vec::new(), unsigned, is_clustered).installed;
-            assert_eq!(installed, UnsignedPolicy::Deny, "what is sent has to be signed");
+            assert_eq!(installed, UnsignedPolicy::Deny, "installed plugins must be signed");
         }
         assert_eq!(
             TrustPolicy::new(Vec::new(), Some(UnsignedPolicy::Warn), false).installed,

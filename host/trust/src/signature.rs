@@ -135,7 +135,7 @@ mod tests {
         {
             assert!(!read.iter().any(|one| one.verifies(&other)));
             let again = Signatures::sign(&one, &other, Some(read.clone()));
-            assert_eq!(again.iter().count(), 1, "what is of other bytes does not stay");
+            assert_eq!(again.iter().count(), 1, "signatures of other content are dropped");
         }
     }
 

@@ -1,29 +1,28 @@
-//! Everything that knows wasmtime: loading, granting, calling and limiting plugins.
+//! The WebAssembly plugin host: loads, sandboxes and calls plugins. The only crate that uses wasmtime.
 //!
-//! [`PluginHost::load`] takes a component and the operator's [`PluginManifest`]; [`HealthCheck`], [`MemberLookup`] and
-//! [`PushFilter`] call it, in the words of `muster_core::plugin`. A plugin is untrusted and may be broken: it reaches
-//! what it was given and nothing else, its memory, CPU, time, traffic and output are bounded, and whatever it does
-//! ends as a [`PluginError`], which says nothing about the target of the call.
+//! [`PluginHost::load`] takes a component and its [`PluginManifest`]; [`HealthCheck`], [`MemberLookup`] and
+//! [`PushFilter`] call it, using the types of `muster_core::plugin`. Plugins are untrusted: they can access
+//! only what is granted, and their memory, CPU, time, traffic and output are limited. Any failure becomes a
+//! [`PluginError`], which says nothing about the target of the call.
 //!
-//! What is left to others: which plugin is called when and what follows from its answer (`muster`), the names and
-//! values of secrets (`muster`), the interfaces themselves (`wit/`), the bundled plugins (`plugins/`).
+//! Callers schedule the calls, act on the results and resolve secrets. The interfaces are in `wit/`, the
+//! bundled plugins in `plugins/`.
 //!
 //! Each module depends only on those above it:
 //!
-//! | module | contents |
-//! |---|---|
-//! | `error`, `sanitize`, `clock_random` | errors; cleaning of guest text; the clocks and random bytes of guests |
-//! | `net/` | connections, TLS, DNS and egress rules |
-//! | `input/` | the request of a call, the instance list of a filter, secrets |
-//! | `policy/` | manifests, the operator's limits, the scope of one call |
-//! | `bindings` | code generated from `wit/` |
-//! | `trace/` | recording and replay of host calls |
-//! | `sandbox/` | the store of a guest: WASI, resource limits, linker, connection pool, probe replay cache |
-//! | `imports/` | the host functions, one file per WIT interface |
-//! | `runtime/` | engine, code cache, loading, calls, circuit breaker, metrics |
-//! | `kinds/` | health checks, member lookups and push filters |
-//! | `version`, `host` | a version beside the active one; the public entry point |
-//! | `test_call` | a single recorded or replayed call, for plugin authors |
+//! - `error`, `sanitize`, `clock_random`: errors; sanitising of guest text; clocks and random sources of
+//!   guests
+//! - `net/`: connections, TLS, DNS and egress rules
+//! - `input/`: the request of a call, the instance list of a filter, secrets
+//! - `policy/`: manifests, the operator's limits, the scope of one call
+//! - `bindings`: code generated from `wit/`
+//! - `trace/`: recording and replay of host calls
+//! - `sandbox/`: a guest's store, WASI, resource limits, linker, connection pool and probe replay cache
+//! - `imports/`: host functions, one file per WIT interface
+//! - `runtime/`: engine, code cache, loading, calls, circuit breaker, metrics
+//! - `kinds/`: health checks, member lookups and push filters
+//! - `version`, `host`: handles to specific versions; the public entry point
+//! - `test_call`: a single recorded or replayed call, for plugin authors
 
 mod bindings;
 mod clock_random;

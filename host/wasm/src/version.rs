@@ -27,7 +27,7 @@ enum AnyPlugin {
     Filter(Arc<LoadedPlugin<FilterWorld>>),
 }
 
-/// Evaluates an expression for any of the three kinds.
+/// Evaluates an expression on the loaded plugin, whatever its kind.
 macro_rules! each {
     ($of:expr, $plugin:ident => $what:expr) => {
         match $of {

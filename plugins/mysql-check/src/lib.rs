@@ -1,11 +1,11 @@
-//! `MYSQL`: an instance is healthy when it is a server that takes writes, or when a statement runs on it.
+//! `MYSQL`: an instance is healthy if the server accepts writes, or if a statement succeeds on it.
 //!
-//! A client of MySQL 5.7 and 8 and of MariaDB, as far as a check needs one: it logs in and asks one thing.
-//! `host/docs/operations/mysql-check.md` has the table of verdicts.
+//! A minimal client for MySQL 5.7, MySQL 8 and MariaDB that logs in and runs a query.
+//! `host/docs/operations/mysql-check.md` lists the verdicts.
 //!
-//! Everything a server sends is parsed here and cannot make the plugin trap: a trap is a fault of the plugin and
-//! would in the end silence the checks of all other servers. `mysql_common` does the arithmetic of passwords and
-//! writes the packets; its readers panic on some hostile input and are used only where they cannot.
+//! No server input may make the plugin trap: repeated faults quarantine the plugin, which stops the checks of
+//! all other servers. `mysql_common` computes password hashes and serializes packets. Its parsers panic on
+//! some hostile input, so they are used only where they cannot.
 
 mod auth;
 mod error;

@@ -188,10 +188,10 @@ fn account_errors_are_inconclusive_in_master_mode() {
     for (code, expected) in [
         (1045, (Outcome::Inconclusive, "mysql.access-denied")),
         (3118, (Outcome::Inconclusive, "mysql.access-denied")),
-        // blocked after too many wrong passwords: MySQL, MariaDB
+        // Blocked after too many wrong passwords (MySQL, MariaDB).
         (3955, (Outcome::Inconclusive, "mysql.access-denied")),
         (4150, (Outcome::Inconclusive, "mysql.access-denied")),
-        // a code that a future release may add
+        // A code that a future release may add.
         (4999, (Outcome::Inconclusive, "mysql.access-denied")),
         (1043, (Outcome::Inconclusive, "mysql.unknown-auth")),
         (1040, (Outcome::Inconclusive, "mysql.too-many-connections")),
@@ -199,7 +199,7 @@ fn account_errors_are_inconclusive_in_master_mode() {
         (3159, (Outcome::Inconclusive, "mysql.tls-needed")),
         (1053, (Outcome::FailedNow, "mysql.shutting-down")),
         (2000, (Outcome::Failed, "mysql.error")),
-        // offline mode; a proxy without a backend
+        // Offline mode; a proxy without a backend.
         (3032, (Outcome::Failed, "mysql.error")),
         (2003, (Outcome::Failed, "mysql.error")),
         (9001, (Outcome::Failed, "mysql.error")),

@@ -34,7 +34,7 @@ pub type ScenarioResult = Result<(), Unsupported>;
 /// A change notification received by a subscriber.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServiceChange {
-    /// `ip:port=healthy` of each host, sorted
+    /// `ip:port=healthy` of each host, sorted.
     pub hosts: Vec<String>,
     /// Metadata by `ip:port`.
     pub metadata: Value,
@@ -92,7 +92,7 @@ impl Client {
     pub fn start_for_cluster<const N: usize>(sdks: [&'static Sdk; N], ports: &[u16]) -> [Self; N] {
         let nodes: Vec<String> = ports.iter().copied().map(loopback_addr).collect();
         let specs = sdks.into_iter().map(|sdk| (sdk, nodes.join(","), "", Vec::new())).collect();
-        Self::start_from_specs(specs).try_into().expect("as many as wanted")
+        Self::start_from_specs(specs).try_into().expect("one client per spec")
     }
 
     /// Starts several clients at once. A test must request all its clients in one call, or two tests could
@@ -102,7 +102,7 @@ impl Client {
     /// See [`Client::start`].
     #[track_caller]
     pub fn start_all<const N: usize>(specs: [(&'static Sdk, u16, &str); N]) -> [Self; N] {
-        Self::start_each(specs.to_vec()).try_into().expect("as many as wanted")
+        Self::start_each(specs.to_vec()).try_into().expect("one client per spec")
     }
 
     /// Like [`Client::start_all`], for a number of clients known only at run time.
@@ -122,7 +122,7 @@ impl Client {
     #[track_caller]
     pub fn start_over_tls(sdks: &[&'static Sdk], port: u16, files: &TlsFiles) -> Vec<Self> {
         let to_spec =
-            |sdk: &&'static Sdk| (*sdk, loopback_addr(port), "", sdk.tls_env(files).expect("it speaks TLS"));
+            |sdk: &&'static Sdk| (*sdk, loopback_addr(port), "", sdk.tls_env(files).expect("the SDK supports TLS"));
         Self::start_from_specs(sdks.iter().map(to_spec).collect())
     }
 
@@ -160,7 +160,7 @@ impl Client {
 
     #[track_caller]
     fn spawn((sdk, nodes, namespace, environment): ClientSpec<'_>, slot: ClientSlot) -> Self {
-        let home = TempDir::with_prefix("muster-client-").expect("a temporary folder");
+        let home = TempDir::with_prefix("muster-client-").expect("a temporary directory");
         let mut command = sdk.command(home.path());
         command.envs(environment);
         let mut process = Process::start_with_input(command.arg(nodes).arg(namespace), home.path());
@@ -335,7 +335,7 @@ impl Client {
         eventually(deadline, || {
             let changes = self.changes(service);
             let now = changes.last().map(|change| change.hosts.as_slice());
-            ensure(now == Some(expected), || format!("{} heard {changes:?}, not {expected:?}", self.sdk.name))
+            ensure(now == Some(expected), || format!("{} received {changes:?}, not {expected:?}", self.sdk.name))
         });
     }
 

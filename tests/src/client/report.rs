@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 
 /// A row of the matrix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "the titles say what they are")]
+#[allow(missing_docs, reason = "documented by `Feature::title`")]
 pub enum Feature {
     Register,
     BatchRegister,

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Protocol between an SDK and the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// HTTP requests and heartbeats
+    /// HTTP requests and heartbeats.
     Http,
     /// One gRPC connection.
     Grpc,
@@ -19,18 +19,18 @@ pub enum Transport {
 /// How a subscriber learns of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotifyMode {
-    /// the node pushes it over UDP or the gRPC connection
+    /// The node pushes it over UDP or the gRPC connection.
     Push,
-    /// the SDK polls
+    /// The SDK polls.
     Polling,
 }
 
 /// Kind of driver program.
 #[derive(Clone, Copy, Debug)]
 enum DriverKind {
-    /// a script in `tests/clients`, run by the Python installed for this SDK
+    /// A script in `tests/clients`, run by the Python installed for this SDK.
     Python(&'static str),
-    /// `client.js` in the SDK's directory
+    /// `client.js` in the SDK's directory.
     Node,
     /// Class `muster.Client`, compiled for this SDK.
     Java,
@@ -41,19 +41,19 @@ enum DriverKind {
 /// An unmodified SDK and its driver program.
 #[derive(Debug)]
 pub struct Sdk {
-    /// directory name in `tests/clients` and `target/clients`
+    /// Directory name in `tests/clients` and `target/clients`.
     pub name: &'static str,
-    /// name in its package registry
+    /// Name in its package registry.
     pub package: &'static str,
-    /// protocol to the node
+    /// Protocol to the node.
     pub transport: Transport,
-    /// how subscribers learn of changes
+    /// How subscribers learn of changes.
     pub notify_mode: NotifyMode,
-    /// whether a new subscription reports the existing instances
+    /// Whether a new subscription reports the existing instances.
     pub notifies_on_subscribe: bool,
-    /// how long an outage must last for an idle SDK to detect it
+    /// Minimum outage that an idle SDK detects.
     pub disconnect_detection_time: Duration,
-    /// set if subscriptions do not survive an outage; describes what happens
+    /// Describes the failure if subscriptions do not survive an outage.
     pub loses_subscriptions: Option<&'static str>,
     program: DriverKind,
 }
@@ -103,7 +103,7 @@ pub static NODE_HTTP: Sdk = Sdk::http("node-http", "nacos (Node.js)", DriverKind
 pub static JAVA_HTTP: Sdk = Sdk::http("java-http", "nacos-client (Java)", DriverKind::Java);
 /// gRPC.
 pub static JAVA_2: Sdk = Sdk::grpc("java-2", "nacos-client (Java)", DriverKind::Java);
-/// The last line that does not log in again after a 403. Only the login tests use it.
+/// The last release series that does not log in again after a 403. Only the login tests use it.
 pub static JAVA_2_3: Sdk = Sdk::grpc("java-2.3", "nacos-client (Java)", DriverKind::Java);
 /// gRPC with ability negotiation and fuzzy watch.
 pub static JAVA_3: Sdk = Sdk::grpc("java-3", "nacos-client (Java)", DriverKind::Java);

@@ -8,10 +8,10 @@ use std::fmt;
 /// `Payload` of the protocol. Source: `nacos_grpc_service.proto`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Payload {
-    /// type and headers
+    /// Message type and headers.
     #[prost(message, optional, tag = "2")]
     pub metadata: Option<Metadata>,
-    /// JSON instead of a protobuf message
+    /// The body, which holds JSON instead of a protobuf message.
     #[prost(message, optional, tag = "3")]
     pub body: Option<Any>,
 }
@@ -25,7 +25,7 @@ pub struct Metadata {
     /// Request headers.
     #[prost(map = "string, string", tag = "7")]
     pub headers: HashMap<String, String>,
-    /// address that the client reports
+    /// Address that the client reports.
     #[prost(string, tag = "8")]
     pub client_ip: String,
 }
@@ -64,9 +64,9 @@ impl Payload {
 pub struct Message {
     /// Type name.
     pub kind: String,
-    /// raw body
+    /// Raw body.
     pub text: String,
-    /// parsed body
+    /// Parsed body.
     pub json: Value,
 }
 

@@ -7,9 +7,9 @@ use std::fmt;
 /// A failure at the gRPC or transport level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GrpcError {
-    /// `grpc-status`, or `None` for a transport error
+    /// `grpc-status`, or `None` for a transport error.
     pub status: Option<u32>,
-    /// error message
+    /// Error message.
     pub message: String,
 }
 
@@ -23,7 +23,7 @@ impl GrpcError {
 pub fn frame(message: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(5 + message.len());
     frame.extend_from_slice(&[0]);
-    frame.extend_from_slice(&u32::try_from(message.len()).expect("a message is shorter").to_be_bytes());
+    frame.extend_from_slice(&u32::try_from(message.len()).expect("the length fits in u32").to_be_bytes());
     frame.extend_from_slice(message);
     frame.freeze()
 }

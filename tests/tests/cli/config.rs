@@ -120,7 +120,7 @@ fn long_lists_are_not_truncated() {
     let list_json =
         |args: &[&str]| -> Vec<Value> { serde_json::from_str(&config_ok(&node, args)).expect("JSON") };
     assert_eq!(list_json(&["list", "app-*", "--json"]).len(), count);
-    assert_eq!(list_json(&["history", "busy", "--json"]).len(), count, "its pages have 500");
+    assert_eq!(list_json(&["history", "busy", "--json"]).len(), count, "history has more than one page of 500");
     let found = list_json(&["list", "app-*", "--containing", "19>", "--json"]);
     let names: Vec<_> = found.iter().map(|item| item["dataId"].clone()).collect();
     assert_eq!(names, ["app-19", "app-119", "app-219", "app-319", "app-419", "app-519"]);
@@ -131,7 +131,7 @@ fn long_lists_are_not_truncated() {
 
 #[test]
 fn search_diff_export_and_import() {
-    let (node, dir) = (Node::start(), tempfile::tempdir().expect("a folder"));
+    let (node, dir) = (Node::start(), tempfile::tempdir().expect("a directory"));
     let path = |name: &str| dir.path().join(name).to_str().expect("a path").to_owned();
     std::fs::write(path("one"), "a: 1\nport: 8080\n").expect("written");
     std::fs::write(path("two"), "a: 2\nport: 8080\n").expect("written");
@@ -160,7 +160,7 @@ fn search_diff_export_and_import() {
 
     let (succeeded, output) =
         config(&node, &["diff", "app.yaml", "--file", &path("two"), "--namespace", "a b"]);
-    assert!(!succeeded && output.contains("illegal"), "what cannot be asked is no empty text: {output}");
+    assert!(!succeeded && output.contains("illegal"), "a failed request must not count as empty content: {output}");
 
     std::fs::write(path("broken"), "a: [").expect("written");
     assert!(config_ok(&node, &["set", "app.yaml", &path("broken")]).contains("has a syntax error: line"));
@@ -193,7 +193,7 @@ fn blank_options_and_unknown_types_are_rejected() {
 
 #[test]
 fn listen_writes_changes_to_a_file() {
-    let (node, dir) = (Node::start(), tempfile::tempdir().expect("a folder"));
+    let (node, dir) = (Node::start(), tempfile::tempdir().expect("a directory"));
     let (source, copy) = (dir.path().join("source"), dir.path().join("copy"));
     let [source, copy] = [&source, &copy].map(|path| path.to_str().expect("a path"));
     std::os::unix::fs::symlink("target", copy).expect("a link");
@@ -212,7 +212,7 @@ fn listen_writes_changes_to_a_file() {
     let (status, output) = listener.finish(DEADLINE);
     assert!(status.success() && output.contains("app.yaml does not exist"), "{output}");
     assert_eq!(std::fs::read_to_string(copy).expect("a copy"), "a: 1");
-    assert_eq!(std::fs::metadata(copy).expect("a copy").mode() & 0o777, 0o644, "others still read it");
+    assert_eq!(std::fs::metadata(copy).expect("a copy").mode() & 0o777, 0o644, "the file mode is preserved");
     assert!(std::path::Path::new(copy).is_symlink(), "the link stays");
 }
 
@@ -231,5 +231,5 @@ fn quota_can_be_shown_and_set() {
     let path = file.path().to_str().expect("a path");
     let (succeeded, output) = config(&node, &["set", "app.yaml", path, "-n", "dev"]);
     assert!(!succeeded && output.contains("content of 5 bytes exceeds the quota of 4 bytes"), "{output}");
-    assert_eq!(quota(&["--most", "7"]), row(["0", "7", "any"]), "of the cluster");
+    assert_eq!(quota(&["--most", "7"]), row(["0", "7", "any"]), "the cluster-wide quota");
 }

@@ -40,7 +40,7 @@ fn bundle_transfers_a_plugin_offline() {
     author.run_ok(&["unpack", "a.tar", "--directory", "got", "--key", "team.key.pub"]);
     // Flip one bit of the component inside the archive.
     let component = author.read("plugins/tcp.wasm");
-    let at = bundle.windows(component.len()).position(|part| part == component).expect("it is in there");
+    let at = bundle.windows(component.len()).position(|part| part == component).expect("the bundle contains the component");
     let mut changed = bundle.clone();
     changed[at + component.len() / 2] ^= 1;
     author.write("changed.tar", changed);
@@ -51,7 +51,7 @@ fn bundle_transfers_a_plugin_offline() {
         &["unpack", "a.tar", "--directory", "no", "--key", "other.key.pub"],
         &["TCP: it is signed by", "not in plugins.trust-keys"],
     );
-    assert!(!author.path("no").exists(), "something was left of what was refused");
+    assert!(!author.path("no").exists(), "a rejected plugin left files behind");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn plugin_is_pushed_and_pulled_by_digest() {
         author.write(&blob, original);
     }
     author.run_ok(&["pull", &pinned, "--plain-http", "-d", "got"]);
-    assert!(!author.path("no").exists(), "something was left of what was refused");
+    assert!(!author.path("no").exists(), "a rejected plugin left files behind");
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn spawn_scripted_server(
                 .find(is_authorization)
                 .and_then(|line| line.split_once(": "))
                 .map(|(_, credentials)| credentials.to_owned());
-            request_log.lock().expect("nobody panicked").push((line.clone(), credentials.clone()));
+            request_log.lock().expect("lock is not poisoned").push((line.clone(), credentials.clone()));
             let (status, body) = respond(&line, credentials.as_deref());
             let length = body.len();
             // The client may have disconnected.
@@ -264,7 +264,7 @@ fn bearer_token_is_not_forwarded_on_redirect() {
     let credentials = ["--user", "me", "--password-file", "password"];
     author.run_ok(&[&["pull", &reference, "--plain-http", "-d", "got"][..], &credentials].concat());
     assert_same_files(&author, "got");
-    let token_requests = token_requests.lock().expect("nobody panicked").clone();
+    let token_requests = token_requests.lock().expect("lock is not poisoned").clone();
     assert_eq!(
         token_requests,
         [(
@@ -272,9 +272,9 @@ fn bearer_token_is_not_forwarded_on_redirect() {
             Some("Basic bWU6b3BlbiBzZXNhbWU=".to_owned())
         )]
     );
-    let requests = requests.lock().expect("nobody panicked").clone();
+    let requests = requests.lock().expect("lock is not poisoned").clone();
     assert_eq!(requests.len(), 3, "{requests:?}");
-    assert!(requests[0].1.is_none(), "nobody is told who asks before they want to know: {requests:?}");
-    let requests = store_requests.lock().expect("nobody panicked").clone();
+    assert!(requests[0].1.is_none(), "credentials were sent before a challenge: {requests:?}");
+    let requests = store_requests.lock().expect("lock is not poisoned").clone();
     assert_eq!(requests, [("GET /elsewhere?x=y HTTP/1.1".to_owned(), None)]);
 }

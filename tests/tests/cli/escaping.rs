@@ -1,4 +1,4 @@
-//! Users' text can neither drive a terminal nor forge lines, in the log or in the output of commands.
+//! Control characters in user input are escaped in the log and in command output.
 
 use super::DEADLINE;
 use muster_tests::node::binary;

@@ -12,7 +12,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Starts a node in `folder` from a shell that runs `prelude` first.
+/// Starts a node in `dir` from a shell that runs `prelude` first.
 fn start_after(prelude: &str, dir: &Path) -> (Process, Http) {
     let serve = command(&Config::new().with_port(free_port), dir);
     let mut shell = Command::new("bash");

@@ -22,7 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Runs `muster check-config` on `text`. Returns whether it succeeded, and its output.
 fn check_config(text: &(impl AsRef<[u8]> + ?Sized)) -> (bool, String) {
-    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary directory");
     let file = dir.path().join("muster.toml");
     std::fs::write(&file, text).expect("written");
     let mut process = Process::start(Command::new(binary()).arg("check-config").arg(&file), None);
@@ -93,19 +93,19 @@ fn all_settings_errors_are_reported_together() {
 
 #[test]
 fn env_variable_with_missing_underscore_gets_a_hint() {
-    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary directory");
     let file = dir.path().join("muster.toml");
     std::fs::write(&file, "").expect("written");
     let output = |name: &str| {
         run(Command::new(binary()).arg("check-config").arg(&file).env(name, "127.0.0.1:28851"), DEADLINE)
     };
     assert!(output("MUSTER_HTTP_BIND").contains("did you mean MUSTER_HTTP__BIND?"));
-    assert!(!output("MUSTER_PORT").contains("hint"), "others may set it");
+    assert!(!output("MUSTER_PORT").contains("hint"), "other software may set this variable");
 }
 
 #[test]
 fn serve_exits_on_invalid_settings() {
-    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary directory");
     let config = Config::new().text("naming", "push-dealy", "1s");
     let (status, output) = Process::start(&mut command(&config, dir.path()), None).finish(DEADLINE);
     assert!(
@@ -230,7 +230,7 @@ fn spawn_http_stub(response: &'static [u8]) -> u16 {
 
 #[test]
 fn a_recorded_probe_is_replayed_without_its_target() {
-    let dir = TempDir::with_prefix("muster-trace-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-trace-").expect("a temporary directory");
     let port = spawn_http_stub(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nup");
     let trace = dir.path().join("http.trace");
     let muster = |arguments: &[&str]| {
@@ -270,7 +270,7 @@ fn a_recorded_probe_is_replayed_without_its_target() {
 
 #[test]
 fn fuzzing_finds_no_fault_in_a_bundled_plugin() {
-    let dir = TempDir::with_prefix("muster-fuzz-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-fuzz-").expect("a temporary directory");
     let port = spawn_http_stub(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nup");
     let trace = dir.path().join("http.trace");
     let file = trace.to_str().expect("a path");

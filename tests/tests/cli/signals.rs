@@ -45,7 +45,7 @@ fn sighup_reloads_log_settings_and_other_signals_are_ignored() {
 
 #[test]
 fn node_survives_closed_stdout_and_stderr() {
-    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary directory");
     let config = Config::new().with_port(free_port).env("MUSTER_LOG", "trace");
     let mut node = Process::start_unread(&mut command(&config, dir.path()), Some(dir.path()));
     let ready = dir.path().join("data/muster.ready");
@@ -69,7 +69,7 @@ fn simultaneous_stop_signals_drain_the_node() {
 
 #[test]
 fn second_stop_signal_terminates_a_draining_node() {
-    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary directory");
     let config = Config::new().with_port(free_port);
     let config = config.text("http", "grace", "5m").text("http", "request-timeout", "5m");
     let mut node = Process::start(&mut command(&config, dir.path()), Some(dir.path()));

@@ -21,7 +21,7 @@ pub(super) struct PluginAuthor {
 impl PluginAuthor {
     /// Creates the directory and signs the plugin with `team.key`.
     pub(super) fn new() -> Self {
-        let dir = TempDir::with_prefix("muster-trust-").expect("a temporary folder");
+        let dir = TempDir::with_prefix("muster-trust-").expect("a temporary directory");
         let plugins = dir.path().join("plugins");
         std::fs::create_dir(&plugins).expect("made");
         std::fs::write(plugins.join("tcp.wasm"), component()).expect("written");
@@ -87,7 +87,7 @@ impl PluginAuthor {
     /// Asserts that a node exits at startup with the given messages, without compiling anything.
     #[track_caller]
     fn assert_startup_fails(&self, config: Config, fragments: &[&str]) {
-        let dir = TempDir::with_prefix("muster-refused-").expect("a temporary folder");
+        let dir = TempDir::with_prefix("muster-refused-").expect("a temporary directory");
         let cache = dir.path().join("cache");
         let config = config.text("plugins", "cache-dir", &cache.to_string_lossy());
         let mut process = Process::start(&mut command(&config, dir.path()), None);
@@ -98,7 +98,7 @@ impl PluginAuthor {
         }
         let files = std::fs::read_dir(&cache).into_iter().flatten().flatten();
         let mut names = files.map(|file| file.file_name().to_string_lossy().into_owned());
-        assert!(!names.any(|name| name.ends_with(".cwasm")), "compiled although it was refused: {output}");
+        assert!(!names.any(|name| name.ends_with(".cwasm")), "a rejected plugin was compiled: {output}");
     }
 }
 
@@ -109,7 +109,7 @@ fn wait_for_exit(process: &mut Process) -> (Option<i32>, String) {
 
 fn component() -> Vec<u8> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/museum/0.1.1/health-check.wasm");
-    std::fs::read(path).expect("a component of the museum")
+    std::fs::read(path).expect("an archived component")
 }
 
 /// Computes the digest with coreutils.
@@ -137,7 +137,7 @@ fn signature_covers_both_files_in_the_documented_format() {
     let signature = STANDARD.decode(signature).expect("base64");
     ring::signature::UnparsedPublicKey::new(&ring::signature::ED25519, key)
         .verify(statement.as_bytes(), &signature)
-        .expect("another program finds the signature good");
+        .expect("an independent implementation verifies the signature");
     author.run_ok(&["verify", "plugins/tcp.wasm"]);
     let output = author.run_ok(&["verify", "plugins/tcp.wasm", "--key", "team.key.pub"]);
     assert!(output.contains("trusted, team"), "{output}");

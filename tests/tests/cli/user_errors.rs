@@ -18,7 +18,7 @@ const CORE_MODULE: &[u8] =
                       \x0a\x06\x01\x04\0\x41\x01\x0b";
 
 fn temp_dir() -> TempDir {
-    TempDir::with_prefix("muster-slips-").expect("a temporary folder")
+    TempDir::with_prefix("muster-slips-").expect("a temporary directory")
 }
 
 fn write(dir: &Path, name: &str, text: impl AsRef<[u8]>) -> String {
@@ -96,7 +96,7 @@ fn lookup_run_uses_the_name_server_and_settings_of_the_node() {
     let config = write(folder.path(), "muster.toml", text);
     let (code, output) = muster(&["plugin", "run", "dns", "--config", &config]);
     assert!(code == Some(0) && output.contains("127.0.0.1"), "{code:?} {output}");
-    assert_eq!(server.query_count(), 2, "for either kind of address");
+    assert_eq!(server.query_count(), 2, "one A and one AAAA query");
 }
 
 #[test]

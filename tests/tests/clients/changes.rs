@@ -51,7 +51,7 @@ pub(crate) fn subscribe(sdk: &'static Sdk) -> ScenarioResult {
             return Ok(());
         }
     }
-    assert_eq!(sdk.notify_mode, NotifyMode::Polling, "heard after {latencies:?}");
+    assert_eq!(sdk.notify_mode, NotifyMode::Polling, "notified after {latencies:?}");
     Ok(())
 }
 

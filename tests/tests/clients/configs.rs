@@ -25,7 +25,7 @@ fn wait_notified(client: &Client, id: &str, text: &str, deadline: Duration) {
     eventually(deadline, || {
         let contents = client.config_contents(id);
         let received = contents.last().is_some_and(|last| last == text);
-        ensure(received, || format!("{} heard {contents:?}, not {text:?}", client.sdk.name))
+        ensure(received, || format!("{} received {contents:?}, not {text:?}", client.sdk.name))
     });
 }
 
@@ -50,7 +50,7 @@ fn listen_and_wait(client: &Client, node: &Node, id: &str) -> ScenarioResult {
     eventually(RESYNC_TIMEOUT, || {
         let listeners = node.get(&path).body;
         let is_current = listeners.contains(md5) || client.config_contents(id).last() == Some(&found.body);
-        ensure(is_current, || format!("nobody has {md5}: {listeners}"))
+        ensure(is_current, || format!("no listener has {md5}: {listeners}"))
     });
     Ok(())
 }

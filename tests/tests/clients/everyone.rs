@@ -109,7 +109,7 @@ fn assert_all_list_each_other(clients: &[Client], service: &str, anchor: String)
         eventually(SHORT_TIMEOUT, || {
             let changes = client.changes(service);
             let now = changes.last().map(|change| change.hosts.clone()).unwrap_or_default();
-            ensure(now == expected, || format!("{} heard {now:?}, not {expected:?}", client.sdk.name))
+            ensure(now == expected, || format!("{} received {now:?}, not {expected:?}", client.sdk.name))
         });
     }
     Ok(())
@@ -118,10 +118,10 @@ fn assert_all_list_each_other(clients: &[Client], service: &str, anchor: String)
 #[track_caller]
 fn assert_all_in_time(of: impl Fn(&PushLatency) -> bool) {
     let of: Vec<&PushLatency> = latencies().iter().filter(|latencies| of(latencies)).collect();
-    assert_eq!(of.len(), ALL.len(), "they did not meet: see the first of these tests");
+    assert_eq!(of.len(), ALL.len(), "the measurement failed: see the first of these tests");
     let late = of.iter().filter(|latencies| !latencies.in_time());
     let late: Vec<String> = late
-        .map(|h| format!("{} heard of {} after {:?}", h.consumer.name, h.provider.name, h.best))
+        .map(|h| format!("{} was notified of {} after {:?}", h.consumer.name, h.provider.name, h.best))
         .collect();
     assert!(late.is_empty(), "{late:#?}");
 }

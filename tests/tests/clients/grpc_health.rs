@@ -24,7 +24,7 @@ impl GrpcFixture {
     fn new(node: Node, arguments: &[String]) -> Self {
         let python = build_dir().join("../clients/python-3/bin/python");
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/grpc-health/server.py");
-        let home = TempDir::new().expect("a temporary folder");
+        let home = TempDir::new().expect("a temporary directory");
         let server = Process::start_with_input(Command::new(python).arg(script).args(arguments), home.path());
         let port = eventually(secs(30.0), || server.log.line("port ").ok_or_else(|| server.log.text()));
         let port = port.trim_start_matches("port ").to_owned();

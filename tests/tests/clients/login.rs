@@ -111,7 +111,8 @@ fn every_sdk_logs_in_and_renews_its_token() {
     fixtures.iter().for_each(|fixtures| fixtures.assert_works(&node, "four"));
 }
 
-/// These SDKs log in again only when their token runs out, so the token for their failed login must do so soon.
+/// These SDKs log in again only when their token expires, so the token issued for a failed login must expire
+/// soon.
 #[test]
 fn switching_logins_on_keeps_running_java_clients_working() {
     let mut node = Node::start();
@@ -144,7 +145,7 @@ fn subscribe(node: &Node, token: &str) -> Grpc {
     client_exists
 }
 
-/// An idle subscriber never shows its new token, and may have got it from another member.
+/// An idle subscriber never presents its new token, which another member may have issued.
 #[test]
 fn pushes_end_with_the_token_unless_it_was_renewed_at_any_member() {
     let ttl = format!("{}s", TOKEN_TTL.as_secs());

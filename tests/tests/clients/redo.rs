@@ -80,7 +80,7 @@ pub(crate) fn restart(sdk: &'static Sdk) -> ScenarioResult {
         let now = [list_hosts(&node, &fixture.orders), list_hosts(&node, &fixture.stock)];
         assert_eq!(now, fixture.before, "a gap");
         let last_known = node.metric("muster_remembered_instances");
-        ensure(last_known < 0.5, || format!("{last_known} instances are only remembered"))
+        ensure(last_known < 0.5, || format!("{last_known} last-known instances have not registered again"))
     });
     let result = fixture.check_subscription(&node);
     let changes = fixture.consumer.changes(&fixture.orders);

@@ -55,7 +55,7 @@ fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
     let token = admin.token;
     cluster.kill(0);
     let session = UserSession { node: cluster.node(2), token };
-    eventually(SHORT_TIMEOUT, || ensure(session.send("GET", MEMBERS).status == 200, || "not let in".into()));
+    eventually(SHORT_TIMEOUT, || ensure(session.send("GET", MEMBERS).status == 200, || "the token is rejected".into()));
 }
 
 fn bootstrap_token(node: &Node) -> String {

@@ -62,7 +62,7 @@ fn group(node: &Node) -> (String, BTreeSet<u64>) {
 
 #[test]
 fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
-    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary directory");
     let file = dir.path().join("backup");
     let old = Cluster::start(3);
     let service = name("backup");
@@ -151,7 +151,7 @@ fn export(data: &Path) -> String {
 
 #[test]
 fn single_node_is_restored_from_a_backup_and_from_an_export() {
-    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary directory");
     let path = |name: &str| dir.path().join(name);
     let mut node = Node::start();
     let service = name("alone");
@@ -180,7 +180,7 @@ fn single_node_is_restored_from_a_backup_and_from_an_export() {
     let mut restored = Node::with_data(Config::new(), |data| {
         let said = self::restore(&path("export"), data);
         assert!(said.contains("no end mark"), "{said}");
-        assert_eq!(export(data), exported, "there and back");
+        assert_eq!(export(data), exported, "the export round-trips");
     });
     assert_eq!(ports(&restored, &service), (1..=20).collect::<Vec<u64>>());
     assert!(register(&restored.http(), &service, 21));
@@ -193,7 +193,7 @@ fn single_node_is_restored_from_a_backup_and_from_an_export() {
 
 #[test]
 fn restore_rejects_invalid_backups_and_non_empty_directories() {
-    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary directory");
     let path = |name: &str| dir.path().join(name);
     let node = Node::start();
     for port in 1..=5 {
@@ -241,7 +241,7 @@ fn restore_rejects_invalid_backups_and_non_empty_directories() {
 
 #[test]
 fn failed_backup_keeps_the_existing_file() {
-    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-backup-").expect("a temporary directory");
     let file = dir.path().join("backup");
     std::fs::write(&file, "the one of yesterday").expect("written");
     let closed = format!("http://127.0.0.1:{}", muster_tests::ports::free_port());

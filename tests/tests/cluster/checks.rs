@@ -47,7 +47,7 @@ fn n300_n301_one_member_probes_replicates_health_and_fails_over() {
     assert!(idle.iter().all(|(index, runs)| *index == prober || *runs == 0), "{prober}: {idle:?}");
     wait_all_report_health(&cluster, &service, port, true);
 
-    drop(target); // refused from now on
+    drop(target); // Connections are refused from now on.
     wait_all_report_health(&cluster, &service, port, false);
     cluster.kill(prober);
     let _target = eventually(SHORT_TIMEOUT, || TcpListener::bind(address).map_err(|error| error.to_string()));
@@ -84,7 +84,7 @@ fn target_reachable_from_another_member_stays_healthy() {
     let contested = |node: &Node| explain(node, &service, port)["probe"]["contested"].as_u64().unwrap_or(0);
     let is_healthy = |node: &Node| explain(node, &service, port)["healthy"] == true;
     eventually(ELECTION_TIMEOUT, || {
-        assert!(cluster.all().all(is_healthy), "it was called dead although another member reaches it");
+        assert!(cluster.all().all(is_healthy), "marked unhealthy although another member reaches it");
         let seen: Vec<u64> = cluster.all().map(contested).collect();
         ensure(seen.iter().sum::<u64>() == 2, || format!("{seen:?}, {:?}", target.requests()))
     });

@@ -72,7 +72,7 @@ fn c073_c109_c110_c111_configurations_are_replicated_and_survive_restarts() {
     assert!(row.split_whitespace().eq(["public", "G", "app", "formal", "formal", "-"]), "{output}");
     let clock = Stopwatch::start();
     assert_eq!(publish(cluster.node(2), "app", "two"), 200);
-    waiting.join().expect("an answer").is(200, "app%02G%01\n");
+    waiting.join().expect("a response").is(200, "app%02G%01\n");
     assert!(clock.elapsed() < Duration::from_secs(15), "{:?}", clock.elapsed());
 
     // A restarted node catches up before it is ready.

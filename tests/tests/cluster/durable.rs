@@ -85,7 +85,7 @@ fn check_minority_partition(cluster: &Cluster, index: usize) {
     cut_off.get(strong).has(500, "Leader");
     cut_off.post(format!("/nacos/v1/ns/instance?serviceName={ephemeral}&ip=127.0.0.9&port=7")).ok();
     assert_eq!(ports(cut_off, &ephemeral), [7]);
-    assert_eq!(ports(cut_off, &durable), [1], "it goes on answering what it has");
+    assert_eq!(ports(cut_off, &durable), [1], "it keeps serving its local data");
 
     // The majority keeps accepting writes.
     register_with_retry(majority[0], &durable, 3);

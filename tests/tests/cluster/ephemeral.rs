@@ -137,12 +137,12 @@ fn a_restart_of_all_members_at_once_leaves_no_gap() {
             let text = std::fs::read_to_string(node.data().join("remembered.jsonl")).unwrap_or_default();
             all.iter().all(|port| text.contains(&port.to_string())) && text.contains(&*service)
         };
-        ensure(cluster.all().all(has_persisted), || "not all of them remember the lists".to_owned())
+        ensure(cluster.all().all(has_persisted), || "not all members have persisted their lists".to_owned())
     });
     (0..3).for_each(|node| cluster.kill(node));
     cluster.revive_all();
     for node in cluster.all() {
-        assert_eq!(ports(node, &service), all, "nobody has registered again, and nothing is missing");
+        assert_eq!(ports(node, &service), all, "the last-known list is complete before any client registers again");
     }
     register(cluster.node(1), &service, 8_001);
     wait_all_list_ports(&cluster, &service, &[8_001], Duration::from_secs(60));

@@ -50,7 +50,7 @@ impl HistoryClients {
     }
 
     fn record(&self, key: usize, operation: Operation) {
-        self.histories[key].lock().expect("no panic before").push(operation);
+        self.histories[key].lock().expect("lock is not poisoned").push(operation);
     }
 
     fn run(&self, number: usize) {
@@ -105,7 +105,7 @@ fn reads_and_writes_are_linearizable_under_crashes_and_partitions() {
         }
     });
     for history in &clients.histories {
-        let history = history.lock().expect("no panic before");
+        let history = history.lock().expect("lock is not poisoned");
         let completed = history.iter().filter(|one| one.end.is_some()).count();
         let reads = history.iter().filter(|one| matches!(one.action, RegisterAction::Read(_))).count();
         println!("{} operations, {completed} of them answered, {reads} reads", history.len());

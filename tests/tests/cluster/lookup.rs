@@ -20,7 +20,7 @@ const MARGIN: Duration = muster_tests::wait::SCHEDULING_SLACK;
 fn write_list(file: &Path, members: &[String]) {
     let new = file.with_extension("new");
     std::fs::write(&new, members.join("\n")).expect("the list is written");
-    std::fs::rename(new, file).expect("the list is put in place");
+    std::fs::rename(new, file).expect("the list is renamed into place");
 }
 
 /// Returns an address with no listener.
@@ -66,14 +66,14 @@ pub(crate) fn wait_members(node: &Node, expected: &[&String], deadline: Duration
 }
 
 fn temp_member_file() -> (TempDir, PathBuf) {
-    let temp_member_file = TempDir::with_prefix("muster-lists-").expect("a temporary folder");
+    let temp_member_file = TempDir::with_prefix("muster-lists-").expect("a temporary directory");
     let file = temp_member_file.path().join("cluster.conf");
     (temp_member_file, file)
 }
 
 /// Starts a node that is expected to exit, and returns its exit code and output.
 fn fails_to_start(config: &Config) -> (Option<i32>, String) {
-    let dir = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-node-").expect("a temporary directory");
     let mut process = Process::start(&mut command(config, dir.path()), None);
     let status = process.wait(START_DEADLINE);
     // The output readers may lag behind.
@@ -133,7 +133,7 @@ fn n306_an_unreadable_file_keeps_the_old_list() {
     std::fs::remove_file(&file).expect("the list is removed");
     eventually(SHORT_TIMEOUT, || {
         let failures = node.metric("muster_lookup_failures_in_a_row");
-        ensure(failures > 0.0, || "the missing file is no failure".into())
+        ensure(failures > 0.0, || "the missing file is not counted as a failure".into())
     });
     wait_members(&node, &[&own, &other], SHORT_TIMEOUT);
     write_list(&file, std::slice::from_ref(&own));
@@ -151,7 +151,7 @@ fn n309_address_server_is_polled_every_five_seconds() {
         let clock = Stopwatch::start();
         eventually(Duration::from_secs(15), || {
             let requests = server.requests().len();
-            ensure(requests >= count, || format!("asked {requests} times"))
+            ensure(requests >= count, || format!("polled {requests} times"))
         });
         clock.elapsed()
     };

@@ -52,10 +52,10 @@ fn dead_member_shows_in_status_and_does_not_flood_the_log() {
     let node = cluster.node(leader_index);
     eventually(SHORT_TIMEOUT, || {
         let now = node.metric("muster_log_held_lines_total") - suppressed;
-        ensure(now > 40.0, || format!("{now} lines were held back"))
+        ensure(now > 40.0, || format!("{now} lines were suppressed"))
     });
     let written = openraft_line_count(node) - before;
-    assert!(written <= 3, "{written} lines of the library\n{}", node.log());
+    assert!(written <= 3, "{written} lines from openraft\n{}", node.log());
     assert!((node.metric("muster_writes_possible") - 1.0).abs() < 0.1);
 
     cluster.kill(survivor);
@@ -65,7 +65,7 @@ fn dead_member_shows_in_status_and_does_not_flood_the_log() {
         let (_, output) = status(cluster.node(leader_index));
         assert!(
             output.contains("2 of the 3 voters"),
-            "who is needed is said for as long as it is so: {output}"
+            "the quorum is reported for as long as it is lost: {output}"
         );
     }
     cluster.revive_all();

@@ -126,7 +126,7 @@ fn doctor_finds_a_flipped_byte_and_changes_nothing() {
     assert_eq!(ports(&node, &service).len(), 9);
     node.stop();
     let stopped = std::fs::read(&file).expect("the data");
-    assert!(before_stop != stopped, "it was closed in order meanwhile");
+    assert!(before_stop != stopped, "a clean shutdown changes the file");
     // The value may be in the rows or the log, and only the newest copy of a page is live: flip a bit in
     // every occurrence.
     let text = format!("{service}-7").into_bytes();
@@ -215,7 +215,7 @@ fn status_prints_a_table_and_reports_unreachable_nodes() {
 
 #[test]
 fn directory_without_data_is_rejected_and_stays_empty() {
-    let dir = TempDir::with_prefix("muster-none-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-none-").expect("a temporary directory");
     for command in ["doctor", "export", "recover"] {
         let (code, output) = raft_offline(dir.path(), command, &[]);
         assert!(code == Some(2) && output.contains("not a node's data directory"), "{command}: {output}");

@@ -15,7 +15,7 @@ const LOOKUP: &str = "[plugin]\nname = \"guest\"\nkind = \"member-lookup\"\n";
 const CHECK: &str = "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[grants]\ndial = true\n";
 
 fn with_directory(config: Config) -> (Config, TempDir) {
-    let directory = TempDir::with_prefix("muster-plugins-").expect("a temporary folder");
+    let directory = TempDir::with_prefix("muster-plugins-").expect("a temporary directory");
     (config.text("plugins", "directory", &directory.path().to_string_lossy()), directory)
 }
 
@@ -45,7 +45,7 @@ fn active_version(node: &Node) -> Value {
     if version["state"] == "active" { version["sha256"].clone() } else { Value::Null }
 }
 
-/// Returns the exit code and the output of `muster SUBCOMMAND FOLDER/muster.toml`.
+/// Returns the exit code and the output of `muster SUBCOMMAND DIR/muster.toml`.
 fn muster(subcommand: &[&str], dir: &Path) -> (Option<i32>, String) {
     let mut command = Command::new(binary());
     command.args(subcommand).arg(dir.join("muster.toml"));
@@ -124,7 +124,7 @@ fn check_config_knows_installed_plugins() {
 #[test]
 fn file_that_failed_startup_can_be_replaced() {
     let (config, directory) = with_directory(Config::new().text("lookup", "type", "guest"));
-    let dir = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-node-").expect("a temporary directory");
     write_plugin(&directory, LOOKUP, "connects");
     let (status, output) = Process::start(&mut command(&config, dir.path()), None).finish(START_DEADLINE);
     assert!(status.code() == Some(2) && output.contains("dropped.wasm"), "{output}");

@@ -237,7 +237,7 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
             reports.iter().filter(|one| one["error"].is_string() && one["plugins"].is_null()).count();
         ensure(silent == 1, || format!("{reports:#?}")).map(|()| reports)
     });
-    assert_eq!(reports.len(), 3, "a member that is away is not left out");
+    assert_eq!(reports.len(), 3, "an unreachable member is still listed");
     cluster.revive(2);
     wait_all_active(&cluster, &second);
     wait_all_report_active(cluster.node(1), &second);
@@ -247,13 +247,13 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
     cluster.node(1).post("/nacos/v3/admin/muster/plugins/quarantine?name=guest").data();
     eventually(ROLLOUT_TIMEOUT, || {
         let is_quarantined = |node: &Node| versions(node)["versions"][0]["state"] == "quarantined";
-        ensure(cluster.all().all(is_quarantined), || "not every member has called it off".to_owned())
+        ensure(cluster.all().all(is_quarantined), || "not every member has quarantined it".to_owned())
     });
     for node in cluster.all() {
         assert_eq!(
             healthy_count(node),
             usize::from(INSTANCES),
-            "nothing that a version did turned an instance"
+            "no version caused a health transition"
         );
     }
 }
@@ -311,7 +311,7 @@ fn a_version_that_one_member_refuses_becomes_active_nowhere() {
 
 /// Returns a directory with a version of `guest` signed by its `team.key`, and the public key.
 fn signed_plugin(version: &str) -> (TempDir, String) {
-    let dir = TempDir::with_prefix("muster-signed-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-signed-").expect("a temporary directory");
     std::fs::write(dir.path().join("guest.wasm"), component(version)).expect("written");
     std::fs::write(dir.path().join("guest.toml"), MANIFEST).expect("written");
     for args in [&["keygen", "team.key"][..], &["sign", "guest.wasm", "--key", "team.key"]] {
@@ -324,7 +324,7 @@ fn signed_plugin(version: &str) -> (TempDir, String) {
 /// Every member verifies the signature itself, wherever the files came from.
 #[test]
 fn signed_file_in_one_members_directory_activates_on_all() {
-    let ((signed_dir, key), dir) = (signed_plugin("connects"), TempDir::new().expect("a temporary folder"));
+    let ((signed_dir, key), dir) = (signed_plugin("connects"), TempDir::new().expect("a temporary directory"));
     let nth = Cell::new(0);
     let cluster = Cluster::start_with(3, |config| {
         let config = fast_rollout(config).text("plugins", "unsigned", "deny");

@@ -217,7 +217,7 @@ fn a037_a038_admin_bootstrap_needs_the_token_file_and_works_once() {
     bootstrap_admin(&node);
     assert_eq!(state(&node), "false");
     assert_eq!(create("").json()["code"], 409);
-    eventually(SHORT_TIMEOUT, || ensure(!file.exists(), || "the file is there still".into()));
+    eventually(SHORT_TIMEOUT, || ensure(!file.exists(), || "the token file still exists".into()));
 }
 
 #[test]

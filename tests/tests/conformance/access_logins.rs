@@ -1,4 +1,4 @@
-//! Password throttling, ended logins, and switching logins on.
+//! Login throttling, revoked sessions, and enabling authentication.
 
 use crate::common::{LONG_LIVED, instance_body, secs, service_body};
 use muster_tests::grpc::SETUP;
@@ -42,7 +42,7 @@ fn login_throttling_applies_to_cached_passwords() {
     }
     // The budget allows another guess every 3 s. If that happened meanwhile, the wrong password was verified too.
     assert!(matches!(responses[0], ([429, 429], _) | (_, 403)), "{responses:?}");
-    assert_eq!(responses[1].0, [200, 404], "an address that used the password before still may");
+    assert_eq!(responses[1].0, [200, 404], "an address that already logged in with this password is not throttled");
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn failed_logins_are_audited_in_aggregate_and_long_names_are_not_kept() {
     assert!(node.log().contains("from 127.2.0.0") && node.log().len() < 1 << 20);
 }
 
-/// A client that subscribes in every way, and has registered an instance.
+/// A client that subscribes over gRPC and UDP, and can long-poll.
 struct Subscriber {
     grpc: Grpc,
     udp: udp::Subscriber,
@@ -185,14 +185,14 @@ fn nothing_is_sent_to_a_login_that_has_ended() {
     let provided = first.send("GET", "/nacos/v1/ns/instance/list?serviceName=provided").json();
     assert_eq!(hosts(&provided), ["127.3.0.9:8080=true"]);
 
-    // With a new login, the client is asked to reconnect, and so gets what it missed.
+    // After logging in again, the client is asked to reconnect, so it receives what it missed.
     let token = token_of(&log_in(&node, "password", &format!("{MARKER}-new")));
     let grpc = &subscribers[1].grpc;
     grpc.call_with_token(&token, "InstanceRequest", &register).ok("InstanceResponse");
     grpc.wait_for(DEADLINE, |message| message.kind == "ConnectResetRequest");
 }
 
-/// Runs the command line against the node, and returns its output.
+/// Runs a CLI command against the node and returns its output.
 fn muster(node: &Node, args: &[&str]) -> String {
     let mut command = Command::new(binary());
     command.args(args).args(["--server", &format!("http://127.0.0.1:{}/nacos", node.port())]);

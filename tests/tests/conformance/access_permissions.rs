@@ -1,4 +1,5 @@
-//! Permissions are checked against the object of a request, and `muster access check` agrees with the real decision.
+//! Permissions are checked against the resource of a request, and `muster access check` agrees with the real
+//! decision.
 
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::secrets::MARKER;

@@ -1,4 +1,4 @@
-//! Which address a request counts as coming from, and who counts as a local caller.
+//! Client address resolution and detection of local callers.
 
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Changes something with these lines of `X-Forwarded-For`, and returns the address that the history records.
+/// Publishes a configuration with these `X-Forwarded-For` lines and returns the recorded client address.
 fn recorded_address(node: &Node, lines: &[&str]) -> String {
     let id = name("app");
     let publish = Request::new("POST", format!("/nacos/v1/cs/configs?dataId={id}&group=G&content=a"));

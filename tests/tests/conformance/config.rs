@@ -127,7 +127,7 @@ fn c017_c028_c029_config_types_and_response_headers() {
         assert_eq!(found.header("content-security-policy"), is_page.then_some("sandbox"), "no script runs");
     }
     let found = publish(&format!("{}.yml", name("ending")), "a: 1", "");
-    assert_eq!(found.header("config-type"), Some("yaml"), "a missing type follows from the ending");
+    assert_eq!(found.header("config-type"), Some("yaml"), "a missing type is inferred from the extension");
 }
 
 #[test]
@@ -379,7 +379,7 @@ fn syntax_errors_are_reported_with_their_position() {
             node().get(format!("/nacos/v3/admin/cs/history?dataId={id}&groupName=G&nid={number}")).data();
         record["extInfo"].as_str().is_some_and(|extra| extra.contains("line 2, column 7"))
     });
-    assert_eq!(marked.count(), 2, "the creation and the update each keep the broken text");
+    assert_eq!(marked.count(), 2, "the creation and the update both record the invalid content");
 
     let rule = Config::new().text("config", "syntax", "refuse");
     let strict = Node::with(rule);

@@ -1,4 +1,4 @@
-//! Input that narrows or guards a write is applied or refused, in every API.
+//! Write guards (beta targets, tags, CAS) are either applied or rejected, in every API.
 
 use crate::common::{client, node};
 use muster_tests::{Reply, Request, encode, name};

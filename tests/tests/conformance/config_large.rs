@@ -36,7 +36,7 @@ fn stalled_clients(node: &Node, target: &str, count: usize) -> Vec<TcpStream> {
 fn wait_for_responses(clients: &[TcpStream], min: usize) -> usize {
     eventually(Duration::from_secs(60), || {
         let count = clients.iter().filter(|client| client.peek(&mut [0]).is_ok()).count();
-        ensure(count >= min, || format!("{count} are answered")).map(|()| count)
+        ensure(count >= min, || format!("{count} responses have begun")).map(|()| count)
     })
 }
 
@@ -93,11 +93,11 @@ fn concurrent_history_responses_are_limited() {
     wait_for_responses(&waiting, 4);
     // Do as much work as all pending requests would take.
     for _ in &waiting {
-        assert!(get(&node, &format!("{V1}?dataId=long&group=G")).body == text, "clients need no turn");
+        assert!(get(&node, &format!("{V1}?dataId=long&group=G")).body == text, "client reads need no permit");
     }
     assert_eq!(wait_for_responses(&waiting, 4), 4);
     drop(waiting);
-    assert!(get(&node, &record).json()["content"] == text, "whoever goes gives his turn back");
+    assert!(get(&node, &record).json()["content"] == text, "a disconnect releases its permit");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn concurrent_large_lists_are_limited_without_blocking_small_ones() {
     });
     // Buffering all responses would take 320 MiB.
     assert!(grown < 100 << 20, "{} MiB more", grown >> 20);
-    assert_eq!(contents_match("long-*"), [true; 8], "whoever goes gives his turn back");
+    assert_eq!(contents_match("long-*"), [true; 8], "a disconnect releases its permit");
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn large_bodies_share_a_limit_that_exempts_small_ones() {
     let expect_status = |status: &str| {
         eventually(Duration::from_secs(20), || {
             let mut line = [0; 12];
-            begin("Expect: 100-continue\r\n").read_exact(&mut line).expect("an answer");
+            begin("Expect: 100-continue\r\n").read_exact(&mut line).expect("a response");
             ensure(line.ends_with(status.as_bytes()), || String::from_utf8_lossy(&line).into())
         });
     };

@@ -80,7 +80,7 @@ fn c063_c064_c065_c071_c072_only_changed_content_ends_the_poll() {
         let lines = format!("{id}\u{2}G\u{2}{md5}\u{1}{other}\u{2}G\u{2}\u{1}");
         let poll = thread::spawn(move || poll(&lines, Some("30000"), &[]));
         eventually(secs(10.0), || {
-            ensure(listeners(&id) == json!({"127.0.0.1": md5}), || "nobody listens".into())
+            ensure(listeners(&id) == json!({"127.0.0.1": md5}), || "no listener is registered".into())
         });
         poll
     };
@@ -89,17 +89,17 @@ fn c063_c064_c065_c071_c072_only_changed_content_ends_the_poll() {
         node().get("/nacos/v1/cs/listener?ip=127.0.0.1").json()["lisentersGroupkeyStatus"].clone();
     assert_eq!(of_client[format!("{id}+G")], a, "{of_client}");
     publish(&id, "", "a");
-    never(secs(0.3), || ensure(!waiting.is_finished(), || "the text is the same".into()));
+    never(secs(0.3), || ensure(!waiting.is_finished(), || "the poll ended although the content is unchanged".into()));
     let clock = Stopwatch::start();
     publish(&id, "", "b");
-    let (reply, _) = waiting.join().expect("an answer");
+    let (reply, _) = waiting.join().expect("a response");
     reply.is(200, &format!("{id}%02G%01\n"));
     // One second plus slack for a busy machine; the poll would last 30 s.
     assert!(clock.elapsed() < SHORT_TIMEOUT, "{:?}", clock.elapsed());
 
     let waiting = start_poll("92eb5ffee6ae2fec3ad71c777531578f");
     node().delete(format!("{V1}?dataId={id}&group=G")).is(200, "true");
-    waiting.join().expect("an answer").0.is(200, &format!("{id}%02G%01\n"));
+    waiting.join().expect("a response").0.is(200, &format!("{id}%02G%01\n"));
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn c005_c075_c076_c077_c078_c079_c080_c081_query_publish_and_remove_over_grpc() 
 #[test]
 fn c082_c083_c084_c085_c086_c087_c092_notifications_use_the_listeners_namespace_spelling() {
     let (blank, named, id) = (client(), client(), name("app"));
-    assert_eq!(listen(&blank, &id, None, "")["changedConfigs"], json!([]), "there is none, and it has none");
+    assert_eq!(listen(&blank, &id, None, "")["changedConfigs"], json!([]), "an empty md5 matches a missing configuration");
     publish(&id, "", "a");
     publish(&id, "dev", "a");
     for tenant in ["", "public", "dev"] {
@@ -258,9 +258,9 @@ fn listener_is_stale_from_the_first_change_until_it_fetches() {
     assert!(stale[0].is_null() && stale[2].is_u64(), "{stale}");
     publish(&id, "", "c");
     listen(&client, &id, None, "0cc175b9c0f1b6a831c399e269772661");
-    assert_eq!(listener_state(), stale, "since the first of them, also when it says again what it has");
+    assert_eq!(listener_state(), stale, "stale since the first change, even after listening again");
     fetch();
-    assert_eq!(listener_state(), json!(["", "", null]), "though it has not registered again");
+    assert_eq!(listener_state(), json!(["", "", null]), "a fetch is enough, without listening again");
 
     let beta = Request::new("POST", V1).header("betaIps", "127.0.0.1");
     node().http().send(&beta.form(format!("dataId={id}&group=G&content=beta"))).is(200, "true");
@@ -291,7 +291,7 @@ fn c074_beta_release_ends_polls_of_listed_addresses() {
     publish(&id, "", "a");
     let line = format!("{id}\u{2}G\u{2}0cc175b9c0f1b6a831c399e269772661\u{1}");
     let waiting = thread::spawn(move || poll(&line, Some("30000"), &[]));
-    eventually(secs(10.0), || ensure(listeners(&id) != json!({}), || "nobody listens".into()));
+    eventually(secs(10.0), || ensure(listeners(&id) != json!({}), || "no listener is registered".into()));
     let v3 = format!("/nacos/v3/admin/cs/config/listener?dataId={id}&groupName=G");
     let shown = json!({"queryType": "config", "listenersStatus": listeners(&id)});
     assert_eq!(node().get(v3).data(), shown, "C-106");
@@ -300,9 +300,9 @@ fn c074_beta_release_ends_polls_of_listed_addresses() {
         node().http().send(&Request::new("POST", V1).header("betaIps", ips).form(body)).is(200, "true");
     };
     beta("127.0.9.9");
-    never(secs(0.3), || ensure(!waiting.is_finished(), || "it is for others".into()));
+    never(secs(0.3), || ensure(!waiting.is_finished(), || "the poll ended for another address's beta release".into()));
     beta("127.0.0.1");
-    waiting.join().expect("an answer").0.is(200, &format!("{id}%02G%01\n"));
+    waiting.join().expect("a response").0.is(200, &format!("{id}%02G%01\n"));
     node().get(format!("{V1}?dataId={id}&group=G")).is(200, "beta");
 }
 
@@ -327,7 +327,7 @@ fn c089_c112_ack_of_another_type_is_accepted_and_same_content_does_not_notify() 
     };
     let before = state();
     // Longer than the acknowledgement timeout.
-    never(secs(7.0), || ensure(notifications(&client, &id).len() == 1, || "told again".into()));
+    never(secs(7.0), || ensure(notifications(&client, &id).len() == 1, || "notified again".into()));
     publish(&id, "", "a");
     let after = state();
     assert!(after.0 > before.0 && (before.1, after.1) == (json!(1), json!(2)));

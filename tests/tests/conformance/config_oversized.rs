@@ -70,7 +70,7 @@ fn import(node: &Node, entries: &[(&str, &str)]) -> Reply {
 #[test]
 fn syntax_checks_take_bounded_memory() {
     let node = capped_node();
-    // Each has its mistake at the end, so all of it is parsed and nothing is stored.
+    // Each has a syntax error at the end, so all of it is parsed and nothing is stored.
     for (name, content, error) in [
         ("list.yaml", format!("[{}", repeated("a,")), "not closed"),
         ("keys.yaml", format!("{{{}", numbered(|n| format!("k{n},"))), "not closed"),

@@ -13,7 +13,7 @@ const V1: &str = "/nacos/v1/cs/configs";
 const V3: &str = "/nacos/v3/admin/cs";
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Returns the users of the namespaces `a` and `b`.
+/// Creates one user each for the namespaces `a` and `b`.
 fn teams(node: &Node) -> [UserSession<'_>; 2] {
     let admin = UserSession::admin(node);
     [admin.create_user("ann", &[("a:*:*", "rw")]), admin.create_user("bob", &[("b:*:*", "rw")])]
@@ -41,7 +41,7 @@ fn unread(node: &Node, head: &str, body: &str) -> TcpStream {
 fn slow_readers_hold_only_their_own_slots_and_small_responses_need_none() {
     let node = start_with_auth(Config::new());
     let [ann, bob] = teams(&node);
-    // More than socket buffers take: JSON makes six bytes of each of these.
+    // Larger than the socket buffers: JSON escapes each character as six bytes.
     let large = "\u{1}".repeat(3 << 19);
     for (user, namespace) in [(&ann, "a"), (&bob, "b")] {
         for (name, content) in [("large", large.as_str()), ("small", "x")] {
@@ -78,7 +78,7 @@ fn slow_readers_hold_only_their_own_slots_and_small_responses_need_none() {
 #[test]
 fn stalled_exports_block_neither_another_caller_nor_small_transfers() {
     let node = Node::with(Config::new().set("http", "proxies", r#"["127.0.0.0/8"]"#));
-    // 8 MiB that hardly compress, which is more than socket buffers take.
+    // 8 MiB of barely compressible data, more than the socket buffers hold.
     let mut state = 1_u64;
     let noise = (0..1 << 20).map(|_| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -198,7 +198,7 @@ fn polls_and_connections_share_the_listener_limit_of_their_address() {
     let poll = Request::new("POST", format!("{V1}/listener")).header("Long-Pulling-Timeout", "30000");
     node.send(&poll.form(poll_form(1))).has(429, "config.max-listeners-per-client");
     assert!(listen(&first, false, &["a"]) && listen(&second, true, &["c"]));
-    // A poll that is answered and a connection that ends both give their listeners back.
+    // A completed poll and a closed connection both release their listeners.
     publish(&node, "dataId=p0&content=x").is(200, "true");
     drop(first);
     eventually(DEADLINE, || ensure(listen(&second, true, &["d", "e", "f", "g"]), String::new));

@@ -55,7 +55,7 @@ fn c050_c051_c052_an_archive_restores_what_was_exported() {
         get_content(&to, "a.yaml").is(200, "a: 1\r\n");
         let found = node().get(format!("{V3}?dataId=b&groupName=G&namespaceId={to}")).data();
         if kind == "exportV2" {
-            assert_eq!(found["type"], "json", "old archives say nothing of it");
+            assert_eq!(found["type"], "json", "only v2 archives record the type");
         }
         let skipped = report(&into("SKIP"));
         assert_eq!((&skipped["succCount"], &skipped["skipCount"]), (&json!(0), &json!(2)));

@@ -1,4 +1,4 @@
-//! What happens when a port has as many connections as its settings allow.
+//! Behaviour at the connection limit of a port.
 
 use muster_tests::grpc::{SETUP, wait};
 use muster_tests::wait::ensure;
@@ -42,7 +42,8 @@ fn idle_http_connections_of_the_heaviest_address_give_way() {
     let _heavy: Vec<_> = (0..3 * LIMIT).map(|_| connect_from(2, node.addr)).collect();
     assert!(request_from(4, &node, PUBLISH).starts_with("HTTP/1.1 200"));
     let _refill = [2, 2].map(|host| connect_from(host, node.addr));
-    // The heaviest address may be a load balancer, whose idle connections make room for its own next ones.
+    // The address with the most connections may be a load balancer: its idle connections are evicted for its
+    // new ones.
     eventually(DEADLINE, || {
         let response = request_from(2, &node, PUBLISH);
         ensure(response.starts_with("HTTP/1.1 200"), || response.clone())

@@ -29,7 +29,7 @@ fn renew_subscription(node: &Node, service: &str, subscriber: &Subscriber) {
 
 /// Creates a plugin directory with this component as the filter `guest`.
 fn plugin_dir(guest: &str) -> TempDir {
-    let dir = TempDir::with_prefix("muster-filters-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-filters-").expect("a temporary directory");
     let manifest = "[plugin]\nname = \"guest\"\nkind = \"push-filter\"\n";
     std::fs::write(dir.path().join("guest.toml"), manifest).expect("written");
     write_guest(&dir, guest);
@@ -66,7 +66,7 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
     );
     assert!(output.contains("every service; {\"size\":\"2\"}"), "{output}");
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
-    assert_eq!((host_count(&node, "bound"), host_count(&node, "other")), (1, 2), "the narrowest counts");
+    assert_eq!((host_count(&node, "bound"), host_count(&node, "other")), (1, 2), "the most specific binding applies");
 
     for (args, reason) in [
         (&["bind", "subsett", "--service", "bound"][..], "unknown push filter; available:"),
@@ -81,7 +81,7 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
     node.stop();
     node.start_again();
     register(&node, "bound");
-    assert_eq!(host_count(&node, "bound"), 1, "kept with the rows of the cluster");
+    assert_eq!(host_count(&node, "bound"), 1, "persisted in the replicated state");
     let output = plugin_ok(&node, &["unbind", "subset", "--service", "bound"]);
     assert!(!output.contains("on all members"), "{output}");
     assert_eq!(host_count(&node, "bound"), 2);
@@ -195,7 +195,7 @@ fn labelling_subscribers_repushes_their_lists() {
     }
     node.stop();
     node.start_again();
-    assert!(plugin_ok(&node, &["labels"]).contains("zone=a"), "kept with the rows of the cluster");
+    assert!(plugin_ok(&node, &["labels"]).contains("zone=a"), "persisted in the replicated state");
     let output = plugin_ok(&node, &["unlabel", "127.0.0.1/32"]);
     assert!(!output.contains("on all members"), "{output}");
 }

@@ -71,7 +71,7 @@ fn wait_for_explanation(node: &Node, service: &str, port: u16, text: &str) {
 /// restart.
 #[test]
 fn host_is_granted_and_revoked_without_a_restart() {
-    let dir = TempDir::with_prefix("muster-grants-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-grants-").expect("a temporary directory");
     let mut node = Node::with(config(&dir));
     let (target, extra_host) = (TcpTarget::open(), HttpTarget::open(200));
     let address = format!("127.0.0.1:{}", extra_host.port);
@@ -84,15 +84,15 @@ fn host_is_granted_and_revoked_without_a_restart() {
     let output = plugin_ok(&node, &["grant", "guest", "--hosts", &address]);
     assert!(output.contains(&format!("effective       hosts {address}; secrets -")), "{output}");
     eventually(COMMAND_TIMEOUT, || {
-        ensure(healthy(&node, "asks-beyond"), || "it is not found healthy".into())
+        ensure(healthy(&node, "asks-beyond"), || "still unhealthy".into())
     });
 
     // When denied, the guest returns an inconclusive verdict, which leaves health unchanged.
     plugin_ok(&node, &["revoke", "guest", "--hosts", &address]);
     wait_for_explanation(&node, "asks-beyond", target.port, "[plugins.grants.guest]");
     let requests = extra_host.requests().len();
-    never(secs(2.0), || ensure(healthy(&node, "asks-beyond"), || "it turned".into()));
-    assert_eq!(extra_host.requests().len(), requests, "asked after it was taken back");
+    never(secs(2.0), || ensure(healthy(&node, "asks-beyond"), || "it became unhealthy".into()));
+    assert_eq!(extra_host.requests().len(), requests, "contacted after the grant was revoked");
 
     let wide = "10.0.0.0/8:443";
     plugin_ok(&node, &["grant", "guest", "--hosts", &format!("{address},{wide}")]);
@@ -102,7 +102,7 @@ fn host_is_granted_and_revoked_without_a_restart() {
     assert_eq!(seen["byCluster"]["hosts"], json!([wide, address]), "{seen}");
     assert_eq!(seen["inForce"]["hosts"], json!([address]), "its manifest does not ask for the other: {seen}");
     eventually(COMMAND_TIMEOUT, || {
-        ensure(extra_host.requests().len() > requests, || "not asked after the restart".into())
+        ensure(extra_host.requests().len() > requests, || "not contacted after the restart".into())
     });
     plugin_ok(&node, &["grant", "guest", "--clear"]);
     let seen = grants(&node, "guest");
@@ -112,7 +112,7 @@ fn host_is_granted_and_revoked_without_a_restart() {
 /// A service's checker refers to a secret: rejected when stored, then granted, then revoked.
 #[test]
 fn checker_with_an_ungranted_secret_is_rejected() {
-    let dir = TempDir::with_prefix("muster-grants-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-grants-").expect("a temporary directory");
     let node = Node::with(config(&dir));
     let target = HttpTarget::open(200);
     let checker = |name: &str| {
@@ -143,7 +143,7 @@ fn checker_with_an_ungranted_secret_is_rejected() {
     assert_eq!(store_checker(&node, "with-secret", &checker("probe")).0, 200);
     register(&node, "with-secret", target.port);
     eventually(COMMAND_TIMEOUT, || {
-        ensure(healthy(&node, "with-secret"), || "it is not found healthy".into())
+        ensure(healthy(&node, "with-secret"), || "still unhealthy".into())
     });
     let requests = target.requests();
     let sent = requests[0].headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value);
@@ -154,8 +154,8 @@ fn checker_with_an_ungranted_secret_is_rejected() {
     wait_for_explanation(&node, "with-secret", target.port, "HTTP is not granted the secret");
     let requests = target.requests().len();
     target.set_status(500);
-    never(secs(2.0), || ensure(healthy(&node, "with-secret"), || "it turned".into()));
-    assert_eq!(target.requests().len(), requests, "asked after it was taken back");
+    never(secs(2.0), || ensure(healthy(&node, "with-secret"), || "it became unhealthy".into()));
+    assert_eq!(target.requests().len(), requests, "contacted after the grant was revoked");
     let shown = [plugin_ok(&node, &["grants"]), grants(&node, "HTTP").to_string(), node.log()];
     assert!(shown.iter().all(|text| !text.contains(SECRET)), "{shown:?}");
 }

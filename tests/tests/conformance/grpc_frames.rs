@@ -36,7 +36,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 
 /// Builds a frame that declares the given length.
 fn frame_with_length(kind: u8, flags: u8, stream: u32, length: usize, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(length).expect("a frame is shorter").to_be_bytes();
+    let length = u32::try_from(length).expect("the length fits in u32").to_be_bytes();
     let mut frame = vec![length[1], length[2], length[3], kind, flags];
     frame.extend_from_slice(&stream.to_be_bytes());
     frame.extend_from_slice(payload);
@@ -52,7 +52,7 @@ struct RawConnection(TcpStream);
 
 impl RawConnection {
     fn open(node: &Node) -> Self {
-        let stream = TcpStream::connect(node.grpc()).expect("somebody listens");
+        let stream = TcpStream::connect(node.grpc()).expect("the node listens");
         stream.set_read_timeout(Some(Duration::from_millis(100))).expect("a timeout");
         stream.set_write_timeout(Some(Duration::from_millis(500))).expect("a timeout");
         Self(stream)
@@ -111,7 +111,7 @@ fn assert_serving(node: &Node) {
     let message = b"\0\0\0\0\x3c\x12\x14\x1a\x12ServerCheckRequest\x1a\x24\x12\x22{\"headers\":{},\"module\":\"internal\"}";
     assert!(raw.send(&frame(HEADERS, END_HEADERS, 1, REQUEST)));
     assert!(raw.send(&frame(DATA, END_STREAM, 1, message)));
-    let (_, response) = raw.read_until(|kind, _, stream| kind == DATA && stream == 1).expect("an answer");
+    let (_, response) = raw.read_until(|kind, _, stream| kind == DATA && stream == 1).expect("a response");
     let text = String::from_utf8_lossy(&response);
     assert!(text.contains("ServerCheckResponse") && text.contains("\"success\":true"), "{text}");
 }
@@ -146,20 +146,20 @@ fn malformed_frames_close_only_their_connection() {
     let large = frame_with_length(DATA, 0, 1, 1 << 20, &[0; 1_000]);
     let cases = [
         ("a frame larger than allowed", [frame(HEADERS, END_HEADERS, 1, REQUEST), large].concat()),
-        ("data on no stream", frame(DATA, 0, 0, b"x")),
-        ("data on a stream that was not begun", frame(DATA, 0, 5, b"x")),
-        ("a stream of the server's", frame(HEADERS, END_HEADERS, 2, REQUEST)),
+        ("data on stream 0", frame(DATA, 0, 0, b"x")),
+        ("data on an idle stream", frame(DATA, 0, 5, b"x")),
+        ("a server-initiated stream id", frame(HEADERS, END_HEADERS, 2, REQUEST)),
         ("headers that cannot be decoded", frame(HEADERS, END_HEADERS, 1, &[0xff; 40])),
         ("a ping of five bytes", frame(PING, 0, 0, b"12345")),
-        ("settings that are no settings", frame(4, 0, 0, b"1234")),
-        ("a window opened by nothing", frame(8, 0, 0, &[0; 4])),
-        ("something between headers", [frame(HEADERS, 0, 1, REQUEST), frame(PING, 0, 0, &[0; 8])].concat()),
+        ("a malformed SETTINGS frame", frame(4, 0, 0, b"1234")),
+        ("a window update of zero", frame(8, 0, 0, &[0; 4])),
+        ("a frame inside a header block", [frame(HEADERS, 0, 1, REQUEST), frame(PING, 0, 0, &[0; 8])].concat()),
     ];
     for (case, bytes) in cases {
         let mut raw = RawConnection::with_preface(&node);
         raw.send(&bytes);
         let code = raw.wait_for_close();
-        assert_ne!(code, Some(0), "{case}: no error was said");
+        assert_ne!(code, Some(0), "{case}: GOAWAY has no error code");
     }
     assert_serving(&node);
 }
@@ -275,7 +275,7 @@ fn a_client_may_reset_all_its_calls_while_the_node_stalls() {
     let node = node();
     let (mut raw, check) = (RawConnection::with_preface(&node), muster_tests::grpc::frame(&server_check(0)));
     assert!(raw.send(&unary(1, b"", &check)));
-    raw.read_until(|kind, _, _| kind == DATA).expect("an answer");
+    raw.read_until(|kind, _, _| kind == DATA).expect("a response");
     let timed_out = |call: u32| {
         [frame(HEADERS, END_HEADERS, 3 + 2 * call, REQUEST), frame(RESET, 0, 3 + 2 * call, &[0, 0, 0, 8])]
     };
@@ -292,12 +292,12 @@ fn a_stopping_node_sends_goaway_and_answers_open_calls() {
     let mut node = Node::with(Config::new().text("http", "shutdown-timeout", "60s"));
     let (mut raw, check) = (RawConnection::with_preface(&node), muster_tests::grpc::frame(&server_check(0)));
     assert!(raw.send(&[frame(HEADERS, END_HEADERS, 1, REQUEST), unary(3, b"", &check)].concat()));
-    raw.read_until(|kind, _, stream| kind == DATA && stream == 3).expect("an answer");
+    raw.read_until(|kind, _, stream| kind == DATA && stream == 3).expect("a response");
     node.terminate();
     let (_, goaway) = raw.read_until(|kind, _, _| kind == GOAWAY).expect("GOAWAY");
     assert_eq!(goaway[4..8], [0; 4], "NO_ERROR");
     assert!(raw.send(&frame(DATA, END_STREAM, 1, &check)));
-    raw.read_until(|kind, _, stream| kind == DATA && stream == 1).expect("an answer to the open call");
+    raw.read_until(|kind, _, stream| kind == DATA && stream == 1).expect("a response to the open call");
     assert!(node.wait().success(), "a client that never acknowledges does not hold the node up");
 }
 

@@ -1,4 +1,4 @@
-//! L: fuzzy watch.
+//! Fuzzy watch of services (area L of the Nacos behaviour list).
 
 use crate::common::{SHORT_TIMEOUT, client, grpc_register, instance_body, secs};
 use muster_tests::grpc::{Message, SETUP};

@@ -1,4 +1,5 @@
-//! J: connection lifecycle and limits, and the cost of slow or broken clients.
+//! Connection lifecycle and limits, and the cost of slow or broken clients (area J of the Nacos behaviour
+//! list).
 
 use crate::common::{
     SHORT_TIMEOUT, client, grpc_register, grpc_subscribe, instance_body, listed_hosts, node, secs,
@@ -64,7 +65,7 @@ fn connections_over_the_limits_are_closed_immediately() {
         let (one, _two) = (connect(&node), connect(&node));
         let third = Grpc::try_connect(node.grpc());
         let refused = third.map_or(true, |third| third.try_call("ServerCheckRequest", "{}").is_err());
-        assert!(refused, "{key}: a third was let in");
+        assert!(refused, "{key}: a third connection was accepted");
         assert!(node.metric("muster_grpc_connections_refused_total") >= 1.0);
         one.call("HealthCheckRequest", "{}").ok("HealthCheckResponse");
         drop(one);
@@ -80,7 +81,7 @@ fn connections_over_the_limits_are_closed_immediately() {
 fn a_connection_has_one_stream() {
     let client = client();
     let second = client.open_unread();
-    let response = muster_tests::grpc::wait(second).expect("an answer");
+    let response = muster_tests::grpc::wait(second).expect("a response");
     assert_eq!(response.headers().get("grpc-status").map(http::HeaderValue::as_bytes), Some(&b"6"[..]));
     assert!(!client.is_stream_closed());
     client.call("HealthCheckRequest", "{}").ok("HealthCheckResponse");

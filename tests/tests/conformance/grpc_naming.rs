@@ -1,4 +1,4 @@
-//! K: naming over gRPC, and the gRPC statements of earlier areas.
+//! Naming over gRPC (area K of the Nacos behaviour list, and the gRPC statements of earlier areas).
 
 use crate::common::{
     LONG_LIVED, SHORT_TIMEOUT, client, grpc_list, grpc_register, grpc_subscribe, host, instance_body, list,

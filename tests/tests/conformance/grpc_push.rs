@@ -1,4 +1,4 @@
-//! K: subscriptions and pushes over gRPC.
+//! Subscriptions and pushes over gRPC (area K of the Nacos behaviour list).
 
 use crate::common::{
     LONG_LIVED, SHORT_TIMEOUT, client, deregister, grpc_register, grpc_subscribe, instance_body, node,
@@ -140,7 +140,7 @@ fn n262_n263_n264_unacknowledged_push_is_retried_for_that_client_only() {
     grpc_subscribe(&unresponsive, &s);
     grpc_subscribe(&responsive, &s);
     unresponsive.wait_push(SHORT_TIMEOUT, &s, &[&host]);
-    eventually(secs(20.0), || ensure(unresponsive.received_of(PUSH).len() >= 2, || "not again".into()));
+    eventually(secs(20.0), || ensure(unresponsive.received_of(PUSH).len() >= 2, || "not retried".into()));
     assert_timer(clock.elapsed(), 5.0..=7.0);
     let ids: BTreeSet<_> =
         unresponsive.received_of(PUSH).iter().map(|push| push.json["requestId"].to_string()).collect();

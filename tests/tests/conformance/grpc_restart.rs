@@ -45,10 +45,10 @@ fn subscriber_reconnecting_before_providers_gets_the_last_known_list() {
     watcher.wait_push(SHORT_TIMEOUT, &s, &[&host]);
     watcher.clear_received();
     node.stop();
-    assert!(watcher.received().is_empty(), "the end of a node is no news: {:?}", watcher.received());
+    assert!(watcher.received().is_empty(), "a stopping node must not push: {:?}", watcher.received());
     node.start_again();
     assert_eq!(last_known_count(&node), 1);
-    assert!(node.metric("muster_instances") < 0.1, "nobody is registered");
+    assert!(node.metric("muster_instances") < 0.1, "no instance is registered");
     let watcher = connect(&node);
     assert_eq!(grpc_subscribe(&watcher, &s), [host.as_str()]);
     watcher.wait_push(SHORT_TIMEOUT, &s, &[&host]);

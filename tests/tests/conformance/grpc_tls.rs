@@ -1,4 +1,4 @@
-//! J: TLS and mutual TLS, with generated certificates.
+//! TLS and mutual TLS, with generated certificates (area J of the Nacos behaviour list).
 
 use crate::common::{SHORT_TIMEOUT, grpc_register, secs};
 use muster_tests::grpc::{SETUP, wait};
@@ -63,7 +63,7 @@ fn n233_without_compatibility_plaintext_is_refused() {
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("over TLS");
     assert!(!is_open_to_plaintext(&node));
     // A client that trusts another CA rejects the server.
-    try_tls(node.grpc(), TlsFiles::new().client(None, &[b"h2"])).expect_err("an issuer that nobody trusts");
+    try_tls(node.grpc(), TlsFiles::new().client(None, &[b"h2"])).expect_err("an untrusted issuer");
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("still over TLS");
 }
 
@@ -78,7 +78,7 @@ fn n234_mutual_tls_refuses_clients_without_a_certificate_of_the_issuer() {
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect_err("no certificate");
     let untrusted = issue(&new_issuer());
     try_tls(node.grpc(), files.client(Some(untrusted), &[b"h2"]))
-        .expect_err("a certificate of somebody else");
+        .expect_err("a certificate from another issuer");
     assert!(!is_open_to_plaintext(&node));
 }
 
@@ -117,7 +117,7 @@ fn certificates_are_reloaded_on_sighup() {
         )
     });
     files.write("server.key", &key);
-    try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("with the certificate of before");
+    try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("with the previous certificate");
     // Use another issuer, so that a client can tell which certificate is served.
     for file in ["server.pem", "server.key"] {
         files.write(file, &std::fs::read_to_string(renewed.path(file)).expect("a file"));
@@ -126,7 +126,7 @@ fn certificates_are_reloaded_on_sighup() {
     eventually(SHORT_TIMEOUT, || {
         try_tls(node.grpc(), renewed.client(None, &[b"h2"])).map(drop).map_err(|error| error.to_string())
     });
-    try_tls(node.grpc(), files.client(None, &[b"h2"])).expect_err("the certificate of before");
+    try_tls(node.grpc(), files.client(None, &[b"h2"])).expect_err("the previous certificate");
     // Existing connections stay open.
     assert_eq!(crate::common::grpc_list(&before, &s, "").len(), 1);
 }

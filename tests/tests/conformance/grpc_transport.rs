@@ -1,4 +1,4 @@
-//! J: transport and handshake.
+//! gRPC transport and handshake (area J of the Nacos behaviour list).
 
 use crate::common::{
     SHORT_TIMEOUT, client, grpc_register, grpc_subscribe, instance_body, listed_hosts, node, secs,
@@ -41,7 +41,7 @@ fn id(client: &Grpc) -> String {
 #[test]
 fn n203_n205_n206_n207_documented_server_check_returns_the_connection_id() {
     let client = connect();
-    let bytes = client.call_raw(UNARY, &SERVER_CHECK).expect("an answer");
+    let bytes = client.call_raw(UNARY, &SERVER_CHECK).expect("a response");
     let payload = Payload::decode(&bytes[..]).expect("a Payload");
     // Only the type and the body are set.
     assert_eq!(bytes[..23], *b"\x12\x15\x1a\x13ServerCheckResponse");
@@ -75,7 +75,7 @@ fn n204_headers_and_address_of_the_metadata_are_read_from_their_fields() {
     request.push(0x1a);
     prost::encoding::encode_varint(inner.len() as u64, &mut request);
     request.extend_from_slice(&inner);
-    client.call_raw(UNARY, &request).expect("an answer");
+    client.call_raw(UNARY, &request).expect("a response");
     let list =
         node().get(format!("/nacos/v3/admin/ns/client/service/subscriber/list?serviceName={s}")).data();
     assert_eq!(list[0]["appName"], "from-a-header!", "{list}");
@@ -223,7 +223,7 @@ fn n226_pings_do_not_end_a_connection() {
     let (early, client) = (connect(), client());
     for _ in 0..50 {
         early.ping().expect("answered before the setup");
-        client.ping().expect("answered without a call under way");
+        client.ping().expect("answered without a call in flight");
     }
     client.call("HealthCheckRequest", HEALTH).ok("HealthCheckResponse");
     assert!(!early.is_closed());
@@ -357,5 +357,5 @@ fn cluster_port_serves_only_server_checks() {
         "ConnectionSetupRequest",
         &SETUP.replace(r#""source":"sdk""#, r#""source":"cluster""#),
     );
-    eventually(secs(10.0), || ensure(member.is_closed(), || "let in".into()));
+    eventually(secs(10.0), || ensure(member.is_closed(), || "the setup was accepted".into()));
 }

@@ -220,7 +220,7 @@ fn n030_n294_the_configured_headers_are_sent() {
     let target = HttpTarget::open(200);
     register(node(), &s, target.port, true);
     let requests = eventually(FIRST_CHECK_TIMEOUT, || {
-        target.requests().first().cloned().ok_or_else(|| "not asked".into())
+        target.requests().first().cloned().ok_or_else(|| "not probed".into())
     });
     assert_eq!(requests.line, "GET /h?deep=1 HTTP/1.1");
     let value = |name: &str| requests.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
@@ -250,7 +250,7 @@ fn header_secret_is_sent_only_to_the_target() {
     target.set_body(SECRET);
     register(&node, &s, target.port, true);
     let requests =
-        eventually(secs(20.0), || target.requests().first().cloned().ok_or_else(|| "not asked".into()));
+        eventually(secs(20.0), || target.requests().first().cloned().ok_or_else(|| "not probed".into()));
     let sent =
         requests.headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value.as_str());
     assert_eq!(sent, Some(format!("Bearer {SECRET}").as_str()));
@@ -391,7 +391,7 @@ fn flapping_instance_is_damped_when_a_rule_enables_it() {
     });
     let probe = explained(damped);
     assert_eq!(probe["damping"]["held"], true, "{probe}");
-    assert!(!healthy(&node, damped), "its checks pass, and it is not let go yet: {probe}");
+    assert!(!healthy(&node, damped), "its checks pass, but it is still suppressed: {probe}");
     assert_eq!(explained(&other)["damping"]["penalty"], 0.0);
     wait_for_health(&node, damped, Stopwatch::start(), true, secs(40.0));
     assert_eq!(explained(damped)["damping"]["held"], false);

@@ -24,7 +24,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Creates a plugin directory with one version of `guest`.
 fn plugin_dir(version: &str) -> TempDir {
-    let plugin_dir = TempDir::with_prefix("muster-swap-").expect("a temporary folder");
+    let plugin_dir = TempDir::with_prefix("muster-swap-").expect("a temporary directory");
     write_guest(plugin_dir.path(), version);
     plugin_dir
 }
@@ -134,7 +134,7 @@ impl HealthWatcher {
     fn assert_no_flips(mut self) {
         self.stopped.store(true, Ordering::SeqCst);
         let joined = self.worker.take().map(JoinHandle::join);
-        assert!(matches!(joined, Some(Ok(()))), "the watch looked until the end");
+        assert!(matches!(joined, Some(Ok(()))), "the watcher ran until the end");
         assert_eq!(self.flips.load(Ordering::SeqCst), 0, "instances seen unhealthy");
     }
 }
@@ -175,7 +175,7 @@ fn wait_checked_by(node: &Node, version: &str) {
 
 #[test]
 fn faulty_or_disagreeing_candidates_roll_back_without_health_transitions() {
-    let (folder, files) = (plugin_dir("connects"), TempDir::new().expect("a temporary folder"));
+    let (folder, files) = (plugin_dir("connects"), TempDir::new().expect("a temporary directory"));
     let (node, target) = (node(folder.path()), healthy_target());
     populate(&node, &target);
     let before = active(&node);
@@ -212,7 +212,7 @@ fn faulty_or_disagreeing_candidates_roll_back_without_health_transitions() {
 
 #[test]
 fn slow_candidate_is_rolled_back() {
-    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary folder"));
+    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
     // Estimating tail latency needs a hundred samples.
     let config = config(folder.path()).set("plugins.rollout", "shadow-runs", "500");
     let config = config.set("plugins.rollout", "slowdown", "1").text("plugins.rollout", "slack", "200ms");
@@ -229,7 +229,7 @@ fn slow_candidate_is_rolled_back() {
 /// A failing verdict of the canary is confirmed with the active version.
 #[test]
 fn disagreeing_canary_rolls_back_without_health_transitions() {
-    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary folder"));
+    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
     let mut config = config(folder.path()).text("plugins.rollout", "patience", "120s");
     // The shadow stage samples nothing.
     for (key, value) in [("shadow-share", "0.0"), ("canary-share", "1.0")] {
@@ -259,7 +259,7 @@ fn disagreeing_canary_rolls_back_without_health_transitions() {
 /// for other services.
 #[test]
 fn service_that_crashes_both_versions_does_not_block_the_rollout() {
-    let (folder, files) = (plugin_dir("subtly_wrong:honest"), TempDir::new().expect("a temporary folder"));
+    let (folder, files) = (plugin_dir("subtly_wrong:honest"), TempDir::new().expect("a temporary directory"));
     let mut config = config(folder.path()).set("plugins.rollout", "shadow-share", "1.0");
     // The rollout is advanced manually. The candidate crashes in both stages before it is suspended for that
     // service.
@@ -287,7 +287,7 @@ fn service_that_crashes_both_versions_does_not_block_the_rollout() {
     until(&|all| traps(&all["versions"][0]) > traps(&then["versions"][0]));
     until(&|all| all["rollout"].is_null());
     assert_ne!(active(&node), first, "{}", versions(&node));
-    assert_eq!(admin_list(&node, "breaks")[0]["healthy"], true, "nothing is known of it");
+    assert_eq!(admin_list(&node, "breaks")[0]["healthy"], true, "inconclusive probes leave its health unchanged");
     watch.assert_no_flips();
 }
 
@@ -295,7 +295,7 @@ fn service_that_crashes_both_versions_does_not_block_the_rollout() {
 /// with, the candidate's verdicts do not advance the rollout.
 #[test]
 fn canary_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
-    let (folder, files) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary folder"));
+    let (folder, files) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary directory"));
     let mut config = config(folder.path()).text("plugins.rollout", "patience", "120s");
     for (key, value) in [("shadow-runs", "1"), ("canary-share", "1.0"), ("canary-runs", "100000")] {
         config = config.set("plugins.rollout", key, value);
@@ -326,7 +326,7 @@ fn canary_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
 /// The candidate validates each service's settings before it probes any instance.
 #[test]
 fn candidate_that_rejects_current_settings_is_rolled_back() {
-    let (folder, files) = (plugin_dir("tells_secrets"), TempDir::new().expect("a temporary folder"));
+    let (folder, files) = (plugin_dir("tells_secrets"), TempDir::new().expect("a temporary directory"));
     let node = node(folder.path());
     set_checker(&node, SERVICE, 1, r#"{"type":"guest","password":"of the service"}"#);
     let before = active(&node);
@@ -372,7 +372,7 @@ fn good_candidate_rolls_out_survives_a_restart_and_can_be_rolled_back() {
     let second = active(&node);
     node.stop();
     node.start_again();
-    assert_eq!(active(&node), second, "a restart comes up with the wanted version");
+    assert_eq!(active(&node), second, "a restart activates the desired version");
 
     let watch = HealthWatcher::start(&node);
     let (succeeded, last_probe_message) = plugin(&node, &["rollback", "guest"]);
@@ -385,7 +385,7 @@ fn good_candidate_rolls_out_survives_a_restart_and_can_be_rolled_back() {
 
     node.stop();
     node.start_again();
-    assert_eq!(active(&node), first, "the file in the folder was given up");
+    assert_eq!(active(&node), first, "the version in the directory stays rolled back");
 }
 
 #[test]
@@ -444,7 +444,7 @@ fn new_version_ends_a_quarantine_permanently() {
 
 #[test]
 fn invalid_commands_explain_the_fix() {
-    let files = TempDir::new().expect("a temporary folder");
+    let files = TempDir::new().expect("a temporary directory");
     let node = crate::common::node();
     let refused = |args: &[&str], expected_text: &str| {
         let (succeeded, last_probe_message) = plugin(node, args);
@@ -467,14 +467,14 @@ fn invalid_commands_explain_the_fix() {
 /// Uploads through the API are untrusted: an unsigned plugin is not stored and cannot block a later start.
 #[test]
 fn rejected_plugin_is_not_stored() {
-    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary folder"));
+    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
     let mut node = Node::with(Config::new().text("plugins", "directory", &folder.path().to_string_lossy()));
     let before = versions(&node);
     let file = write_guest(files.path(), "counts_calls");
     let (succeeded, last_probe_message) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
     assert!(!succeeded && last_probe_message.contains("it is not signed"), "{last_probe_message}");
     assert_eq!(versions(&node)["versions"][0]["sha256"], before["versions"][0]["sha256"]);
-    assert_eq!(versions(&node)["failed"], Value::Null, "it was not taken in at all");
+    assert_eq!(versions(&node)["failed"], Value::Null, "it never became a candidate");
     node.stop();
     node.start_again();
     assert_eq!(active(&node), before["versions"][0]["sha256"]);

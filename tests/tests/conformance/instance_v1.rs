@@ -144,7 +144,7 @@ fn n070_n071_n072_patch_changes_only_the_given_fields() {
     // N071: a new map replaces the operator's, the client's own keys stay
     patch("&metadata=b%3D2").ok();
     assert_eq!(host(node(), &s)["metadata"], json!({"own": "1", "b": "2"}));
-    // N072
+    // N072: `healthy` cannot be patched.
     patch("&healthy=false").ok();
     assert_eq!(host(node(), &s)["healthy"], true);
     patch("&enabled=false").ok();

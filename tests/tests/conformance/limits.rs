@@ -13,14 +13,14 @@ fn rate_limit_applies_per_api() {
     let replies: Vec<_> =
         (0..BURST_SIZE).map(|_| node.get("/nacos/v1/cs/configs?dataId=a.yaml&group=G")).collect();
     assert_eq!(replies[0].status, 404);
-    let refused = replies.iter().find(|reply| reply.status == 429).expect("one that is too much");
+    let refused = replies.iter().find(|reply| reply.status == 429).expect("a rate-limited request");
     refused.has(429, "more than 2 requests a second from one address");
     assert_eq!(refused.header("retry-after"), Some("1"));
 
     let client = Grpc::connect(node.grpc()).set_up(muster_tests::grpc::SETUP);
     let query = r#"{"headers":{},"dataId":"a.yaml","group":"G","tenant":"","module":"config"}"#;
     let mut responses = (0..BURST_SIZE).map(|_| client.call("ConfigQueryRequest", query).json);
-    let refused = responses.find(|response| response["errorCode"] == 503).expect("one that is too much");
+    let refused = responses.find(|response| response["errorCode"] == 503).expect("a rate-limited request");
     assert!(
         refused["message"].as_str().is_some_and(|text| text.starts_with("Tps Flow restricted")),
         "{refused}"

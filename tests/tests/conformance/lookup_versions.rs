@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 #[test]
 fn candidate_that_loses_members_is_rolled_back_before_use() {
-    let dir = TempDir::with_prefix("muster-lookups-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-lookups-").expect("a temporary directory");
     let write_guest = |variant: &str| {
         std::fs::write(dir.path().join("guest.wasm"), component(&format!("names_members:{variant}")))
             .expect("written");

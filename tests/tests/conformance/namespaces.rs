@@ -122,7 +122,7 @@ fn o013_o015_namespace_in_use_is_listed_and_needs_force_to_delete() {
     create(&id, "Team").is(200, "true");
     node().delete(format!("{V1}?namespaceId={id}&force=true")).is(200, "true");
     let used = node().get(format!("{V3}?namespaceId={id}")).data();
-    assert_eq!(used["namespaceShowName"], *id, "what is in there stays");
+    assert_eq!(used["namespaceShowName"], *id, "a namespace that has configurations stays listed");
 }
 
 /// Consoles and tools use this to decide whether to show their configuration menus.

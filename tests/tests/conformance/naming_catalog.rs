@@ -1,4 +1,4 @@
-//! Lists of services and clients: what a caller sees, and how long ones are sent.
+//! Service and client lists: visibility by permission, and streaming of long lists.
 
 use crate::common::{LONG_LIVED, register, service_body, sorted_strings};
 use muster_tests::grpc::SETUP;

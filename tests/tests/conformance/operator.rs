@@ -203,7 +203,7 @@ fn n183_n184_n185_n186_n187_an_overridden_status_closes_the_gate() {
 /// STARTING.
 #[test]
 fn n188_a_node_is_starting_until_it_is_up() {
-    let dir = tempfile::TempDir::with_prefix("muster-starting-").expect("a temporary folder");
+    let dir = tempfile::TempDir::with_prefix("muster-starting-").expect("a temporary directory");
     let port = free_port();
     let config = Config::new().text("http", "bind", &format!("127.0.0.1:{port}"));
     let process = Process::start(&mut muster_tests::node::command(&config, dir.path()), None);

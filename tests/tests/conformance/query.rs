@@ -57,12 +57,12 @@ fn n110_n111_n112_n113_protection_needs_stored_metadata_and_hosts() {
     assert_eq!((health_flags(&now), protected(&now)), (vec![true, true], true), "{now}");
     fill(&s, &[true]);
     assert!(!protected(&list(node(), &s, "")));
-    // N111
+    // N111: a service without stored metadata is never protected.
     let plain = name("orders");
     fill(&plain, &[false, false]);
     let now = list(node(), &plain, "");
     assert_eq!((health_flags(&now), protected(&now)), (vec![false, false], false), "{now}");
-    // N113
+    // N113: a negative threshold behaves like 0.
     let negative = create("0.5");
     fill(&negative, &[false]);
     node().put(format!("/nacos/v1/ns/service?serviceName={negative}&protectThreshold=-1")).ok();

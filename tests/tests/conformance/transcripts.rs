@@ -172,7 +172,7 @@ fn responses_match_nacos_except_for_listed_differences() {
             anywhere.extend(paths.filter_map(toml::Value::as_str).map(str::to_owned));
             for one in group.get("where").and_then(toml::Value::as_array).into_iter().flatten() {
                 let one = one.as_str().expect("text");
-                let (id, paths) = one.split_once(' ').expect("an id, and places");
+                let (id, paths) = one.split_once(' ').expect("an id and JSON paths");
                 known.entry(id.to_owned()).or_default().extend(paths.split(' ').map(str::to_owned));
             }
         }

@@ -1,15 +1,14 @@
 //! Runs the commands on a Markdown page as a reader would type them.
 //!
-//! A line `<!-- test: SETUP -->` starts a session. The `sh` blocks that follow run as one bash script in a temporary directory, so
-//! they share variables and background jobs. Blocks that cannot run here use the fence language `shell`.
+//! A line `<!-- test: SETUP -->` starts a session. The `sh` blocks that follow run as one bash script in a
+//! temporary directory, so they share variables and background jobs. Blocks that cannot run here use the
+//! fence language `shell`. The setup is one of:
+//! - `empty`: nothing is started
+//! - `node`: a new standalone node
+//! - `cluster`: a running copy of `examples/three-nodes` as the working directory
 //!
-//! | setup | provides |
-//! |---|---|
-//! | `empty` | nothing |
-//! | `node` | a new standalone node |
-//! | `cluster` | a running copy of `examples/three-nodes` as the working directory |
-//!
-//! The ports that the pages name are replaced by free ones, so sessions run in parallel and reach only their own servers.
+//! The ports that the pages name are replaced by free ones, so sessions run in parallel and reach only their
+//! own servers.
 
 use muster_tests::Node;
 use muster_tests::node::binary;

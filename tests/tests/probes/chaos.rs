@@ -40,7 +40,7 @@ enum ChaosPhase {
 struct FaultInjector {
     phase: AtomicU8,
     random: AtomicU64,
-    /// number of faults injected
+    /// Number of faults injected.
     faults: AtomicU64,
 }
 
@@ -90,7 +90,7 @@ fn refusing_port() -> (TcpSocket, u16) {
 /// Returns a directory with the plugin. Its deadline is two seconds, so that a busy machine is not mistaken
 /// for a slow target.
 fn plugins() -> TempDir {
-    let dir = TempDir::with_prefix("muster-chaos-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-chaos-").expect("a temporary directory");
     std::fs::write(dir.path().join("CHAOS.wasm"), muster_test_guests::component("chaos")).expect("written");
     let manifest = "[plugin]\nname = \"CHAOS\"\nkind = \"health-check\"\n[grants]\ndial = true\n[limits]\ndeadline = \"2s\"\n";
     std::fs::write(dir.path().join("CHAOS.toml"), manifest).expect("written");
@@ -125,11 +125,11 @@ fn plugin(node: &Node) -> Value {
 #[track_caller]
 fn assert_no_transitions(node: &Node) {
     assert_eq!(health(node, "chaos-good"), (HEALTHY_TARGETS, HEALTHY_TARGETS), "good targets");
-    assert_eq!(health(node, "chaos-sick"), (FAILING_TARGETS, 0), "sick targets");
+    assert_eq!(health(node, "chaos-sick"), (FAILING_TARGETS, 0), "failing targets");
     assert_eq!(
         health(node, "chaos-wild"),
         (CHAOS_TARGETS, CHAOS_TARGETS),
-        "what the plugin's faults say of its targets: nothing"
+        "plugin faults must not change the health of its targets"
     );
 }
 
@@ -207,7 +207,7 @@ fn faulty_plugin_causes_no_health_transitions_and_recovers() {
     if seconds.is_some() {
         let checks = node.metric("muster_checks_overlapped_total");
         println!(
-            "{:?}: {rounds} rounds, {faults} wrong calls, 0 turns, memory {} MiB warm and {} MiB at most, \
+            "{:?}: {rounds} rounds, {faults} injected faults, 0 health transitions, memory {} MiB warm and {} MiB at most, \
              {after:?} MiB after each round, {checks} overlaps\n{}",
             clock.elapsed(),
             warm >> 20,

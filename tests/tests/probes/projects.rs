@@ -55,17 +55,17 @@ fn assert_builds_and_passes(dir: &Path, kind: &str, language: &str, lines: [&str
     ] {
         assert!(output.contains(&line), "no {line:?} in {output}");
     }
-    assert!(!dir.join(format!("own-{language}/target/toolchains")).exists(), "it used those that are there");
+    assert!(!dir.join(format!("own-{language}/target/toolchains")).exists(), "the installed toolchains are reused");
 }
 
 fn check_lookup_project(language: &str) {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let lines = ["a-list.trace  answered", "an-error-page.trace  plugin.fault.internal"];
     assert_builds_and_passes(dir.path(), "member-lookup", language, lines);
 }
 
 fn check_filter_project(language: &str) {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let lines = ["its-own-zone.trace  answered", "none-healthy-there.trace  answered"];
     assert_builds_and_passes(dir.path(), "push-filter", language, lines);
     // As documented in the project's README.
@@ -75,7 +75,7 @@ fn check_filter_project(language: &str) {
 }
 
 fn check_health_check_project(language: &str) {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let lines = ["good-answer-in-pieces.trace  passed", "refused.trace  failed-now"];
     assert_builds_and_passes(dir.path(), "health-check", language, lines);
     let project = dir.path().join(format!("own-{language}"));
@@ -131,7 +131,7 @@ fn lookup_and_filter_projects_work_in_go() {
 #[test]
 fn javascript_supports_lookups_but_not_filters() {
     check_lookup_project("javascript");
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let (success, output) =
         run_as_author(dir.path(), "muster plugin new own --kind push-filter --lang javascript");
     assert!(!success && output.contains("not supported in JavaScript yet"), "{output}");
@@ -147,7 +147,7 @@ fn lookup_and_filter_projects_work_in_python() {
 /// line that has the setting's value as a comment.
 type ErrorCases<'a> = &'a [(&'a str, &'a str)];
 
-/// Generates a project, replaces `first` with `lines` and builds it. Returns the source.
+/// Generates a project, replaces `original` with `lines` and builds it. Returns the source.
 #[track_caller]
 fn build_patched_project(dir: &Path, language: &str, source: &str, first: &str, lines: &str) -> String {
     let make = format!("muster plugin new own --kind health-check --lang {language}");
@@ -177,7 +177,7 @@ fn assert_errors_name_their_line(
     lines: &str,
     cases: ErrorCases<'_>,
 ) {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let text = build_patched_project(dir.path(), language, source, first, lines);
     for (case, message) in cases {
         let run = format!("muster plugin run own --target 127.0.0.1:1 --settings '{{\"send\":\"{case}\"}}'");
@@ -239,7 +239,7 @@ fn javascript_errors_include_the_source_line() {
 /// Build errors show the language's own diagnostic, without toolchain noise.
 #[test]
 fn build_errors_include_the_source_line() {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     for (language, source, change, message) in [
         ("javascript", "probe.js", "s/^const RETURN = 13/const RETURN = = 13/", "at probe.js:9:"),
         (
@@ -269,7 +269,7 @@ fn build_errors_include_the_source_line() {
 /// A running node rolls back a version that traps on one response, and the history shows why and where.
 #[test]
 fn rollout_history_includes_the_source_line_of_a_trap() {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let (first, lines) = ("    if (without) return without;\n", "    if (without) return without;\n");
     build_patched_project(dir.path(), "javascript", "probe.js", first, lines);
     let plugins = dir.path().join("plugins");
@@ -333,7 +333,7 @@ fn fast_rollout_config(plugins: &Path) -> Config {
 /// The Rust probe matches the traces that test the other languages.
 #[test]
 fn rust_probe_replays_the_shared_traces() {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let traces = super::root().join("examples/probes/traces");
     let probe = plugin_dir().join("line-rust.wasm");
     let (success, output) = run_as_author(
@@ -347,7 +347,7 @@ fn rust_probe_replays_the_shared_traces() {
 
 #[test]
 fn missing_toolchain_error_has_an_install_hint() {
-    let dir = TempDir::with_prefix("muster-project-").expect("a temporary folder");
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     // A `PATH` with only what the script itself needs.
     let bin = dir.path().join("bin");
     std::fs::create_dir(&bin).expect("made");

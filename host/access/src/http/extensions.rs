@@ -106,7 +106,7 @@ fn check(call: &Call<'_>) -> HttpResult {
             (format!("{role}: {permission}"), Some(json!({"role": role, "permission": permission})))
         }
         Some(Grant::Everybody) if principal.anonymous.with_logins_required().allows(action, target.kind) => {
-            ("everybody may: there is no administrator yet".into(), None)
+            ("anyone is allowed: there is no administrator yet".into(), None)
         }
         Some(Grant::Everybody) => ("no login is required: access.clients is \"open\"".into(), None),
         None => (format!("{name} has no matching permission"), None),

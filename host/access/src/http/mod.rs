@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 type Call<'a> = muster_protocols::http::HttpCall<'a, AccessControl>;
 
-/// All users. Roles, permissions and keys need a permission for this: whoever changes them can grant anything to anybody.
+/// The resource for all users. Changing roles, permissions or keys requires a permission on it, because that
+/// can grant any privilege.
 const ALL_USERS: ResourceRef<'static> = ResourceRef::global(ResourceKind::Users, "*");
 
 const fn user_place(name: &str) -> ResourceRef<'_> {

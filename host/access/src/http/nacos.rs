@@ -23,8 +23,8 @@ use std::net::IpAddr;
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text);
 const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
-/// Lifetime in seconds of the token for a failed login. SDKs log in again only when it runs out, so it bounds how long they take
-/// to get a real token once their user exists.
+/// Lifetime in seconds of the token for a failed login. SDKs log in again only when it expires, so it bounds
+/// how long they take to get a real token once their user exists.
 const ANONYMOUS_TOKEN_SECONDS: u64 = 20;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {

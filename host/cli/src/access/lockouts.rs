@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 /// Maximum number of clients printed.
 const MAX_PRINTED: usize = 20;
-/// Seconds that a member must have run before an empty list means anything: by then every running SDK has made a request.
+/// Minimum uptime of a member before an empty list is meaningful: by then every running SDK has made a
+/// request.
 const MIN_OBSERVED_SECONDS: u64 = 60;
 
 /// The `access` part of a member's status.

@@ -18,8 +18,8 @@ use std::time::Duration;
 pub(crate) struct ListenArgs {
     #[command(flatten)]
     of: ConfigKeyArgs,
-    /// Write each new text into this file; whoever reads it finds the old or the new one, whole. A file that is there keeps
-    /// its owner and mode, and a symbolic link is followed; a new one is for this user alone
+    /// Write each new version to this file, atomically. An existing file keeps its owner and mode, and
+    /// symbolic links are followed; a new file is readable only by you
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
     /// Exit after the first change

@@ -1,4 +1,4 @@
-//! Catches a namespace's display name given in place of its id.
+//! Detects a namespace's display name given instead of its id.
 
 use super::ConfigScopeArgs;
 use http::Method;
@@ -7,7 +7,7 @@ use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
 use serde_json::Value;
 
-/// Returns whether the namespace of `place` exists, or `None` if the namespaces cannot be listed.
+/// Returns whether the namespace of `scope` exists, or `None` if the namespaces cannot be listed.
 ///
 /// # Errors
 /// Fails if no namespace has this id, but one has it as its name.

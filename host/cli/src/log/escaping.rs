@@ -1,4 +1,4 @@
-//! Escapes control characters in the log, whichever field they are in.
+//! Escapes control characters in all fields of a log line.
 
 use muster_base::escape;
 use std::{fmt, io};

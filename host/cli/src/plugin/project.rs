@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 pub(super) const MANIFEST: &str = "plugin.toml";
 /// Build script of a non-Rust project.
 const SCRIPT: &str = "build";
-/// Where the build script writes the component.
+/// Output path of the build script.
 const SCRIPT_OUTPUT: &str = "target/component.wasm";
 
 /// How a project is built.

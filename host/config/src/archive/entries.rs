@@ -26,7 +26,7 @@ pub(super) struct ArchiveEntry {
     pub(super) content: Result<String, String>,
 }
 
-/// Unpacks every file except clutter, up to `max_bytes` in total.
+/// Unpacks every file except ignored ones, up to `max_bytes` in total.
 pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<ArchiveEntry>, ArchiveError> {
     let invalid = |error: ZipError| ArchiveError::Empty(format!("not a zip archive ({error})"));
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(invalid)?;

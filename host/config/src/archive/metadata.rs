@@ -14,7 +14,7 @@ pub(super) type ArchiveMetadata = BTreeMap<(String, String), PublishMetadata>;
 const MAX_LOOKAHEAD: usize = 256 << 10;
 /// The fields of an item that are read.
 const FIELDS: [&str; 7] = ["group", "dataId", "type", "appName", "configTags", "desc", "encryptedDataKey"];
-/// The separators of old metadata, and what stands for them in the name of an application.
+/// The separators of legacy metadata, and their escapes in an application name.
 const OLD_ESCAPES: [(&str, &str); 4] = [("=", "%3D"), ("|", "%7C"), ("\r", "%0D"), ("\n", "%0A")];
 
 /// Why metadata cannot be read.
@@ -94,7 +94,8 @@ fn parse_item(mut item: BTreeMap<String, String>) -> Option<((String, String), P
     Some((key, metadata))
 }
 
-/// Lines `<group>.<dataId with its last dot turned into ~>.app=<application>` (E002, E003).
+/// Parses lines of the form `<group>.<dataId with its last dot turned into ~>.app=<application>` (E002,
+/// E003).
 pub(super) fn read_legacy(text: &str, max_items: usize) -> Result<BTreeMap<String, String>, Unreadable> {
     let lines = text.split(['\n', '\r', '|']).map(str::trim).filter(|line| !line.is_empty());
     let pair = |(index, line): (usize, &str)| {

@@ -1,6 +1,6 @@
 //! Maps groups and data ids to the parts of entry names, and back.
 //!
-//! A name that would lead out of its folder, or that an import would take for something else, has its first character
+//! A name that would escape its directory, or that an import would misinterpret, has its first character
 //! percent-encoded. No group or data id contains `%`, so this is reversible.
 
 use super::entries::IGNORED_NAMES;
@@ -19,14 +19,14 @@ fn is_special(name: &str) -> bool {
     [".", "..", METADATA, LEGACY_METADATA].contains(&name) || IGNORED_NAMES.contains(&name)
 }
 
-/// A special name starts with an ASCII character.
+/// Percent-encodes separators, and the first character of a special name, which is always ASCII.
 fn encode(name: &str, is_special: bool) -> String {
     let (first, rest) = name.split_at(usize::from(is_special));
     let first: String = first.bytes().map(percent_encode_byte).collect();
     format!("{first}{}", utf8_percent_encode(rest, SEPARATORS))
 }
 
-/// Returns the group or data id that a part of an entry name stands for.
+/// Decodes a part of an entry name to a group or data id.
 pub(super) fn decode(part: &str) -> String {
     percent_decode_str(part).decode_utf8_lossy().into_owned()
 }

@@ -123,10 +123,10 @@ fn item(
         }
     };
     let mut text = text?;
-    // E013
+    // Unlisted entries are not imported (E013).
     let mut metadata =
         metadata.ok_or_else(|| format!("{METADATA} does not list it: add it there, or remove {METADATA}"))?;
-    // E012, E015
+    // A missing type is inferred from the name (E012, E015).
     metadata.kind = metadata.kind.or_else(|| ConfigType::from_extension(data_id)).or(Some(ConfigType::Text));
     // Exports round-trip byte for byte. In other archives an editor added the byte order mark, which clients
     // misread in these two types.

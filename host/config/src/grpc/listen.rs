@@ -37,7 +37,8 @@ pub(super) struct BatchListenRequest {
     config_listen_contexts: Vec<ListenContext>,
 }
 
-/// Refuses an overlong list before it is in memory, where an item takes 40 times its shortest JSON.
+/// Rejects an overlong list while parsing it: in memory, an item takes 40 times the size of its shortest
+/// JSON.
 fn bounded_contexts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ListenContext>, D::Error> {
     struct Bounded;
 
@@ -168,7 +169,7 @@ pub(super) struct ConnectionListener {
     connection: Weak<Connection>,
     clock: Clock,
     registrations: Mutex<HashMap<ConfigKey, Vec<Registration>>>,
-    /// One for each key of `registered`, and changed under its lock.
+    /// One lease per key of `registrations`, modified only under its lock.
     leases: Mutex<Vec<ListenerLease>>,
 }
 

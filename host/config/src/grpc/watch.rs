@@ -22,14 +22,15 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// Distinct patterns on one node.
+/// Maximum number of distinct patterns on one node.
 const MAX_NODE_PATTERNS: usize = 2_000;
-/// Patterns that one caller may add to them. Source: Nacos `nacos.config.fuzzy.watch.max.pattern.count`.
+/// Maximum number of patterns that one caller may add. Source: Nacos
+/// `nacos.config.fuzzy.watch.max.pattern.count`.
 const MAX_PATTERNS: usize = 20;
 /// Maximum number of matches per pattern. Source: Nacos
 /// `nacos.config.fuzzy.watch.max.pattern.match.config.count`.
 const MAX_MATCHES: usize = 500;
-/// Configurations in one message. Source: Nacos `nacos.config.push.batchSize`.
+/// Maximum number of configurations in one message. Source: Nacos `nacos.config.push.batchSize`.
 const SYNC_BATCH_SIZE: usize = 20;
 /// Maximum length of an invalid pattern quoted in an error.
 const MAX_ECHOED_PATTERN_CHARS: usize = 256;

@@ -100,7 +100,8 @@ fn describe(
     })
 }
 
-/// Returns the number and the content size of the next change of the same version, which holds what an update led to.
+/// Returns the number and content size of the next change to the same version. That record holds the result
+/// of an update.
 async fn next_record(
     call: &Call<'_>,
     key: &ConfigKey,
@@ -126,7 +127,7 @@ async fn next_record(
     Ok(next)
 }
 
-/// Returns the version that `past` is about as it is now, in the form of a record.
+/// Returns the current state of the version that `record` refers to, in the form of a record.
 async fn current(
     call: &Call<'_>,
     key: &ConfigKey,

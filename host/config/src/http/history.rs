@@ -214,7 +214,8 @@ impl Loaded {
         Ok(Self { key, id: number, history, text, slot })
     }
 
-    /// Sends it, in the envelope of v2 and v3 if `is_enveloped`. Writing a record checks its syntax, which can take long.
+    /// Sends the record, in the envelope of v2 and v3 if `is_enveloped`. Rendering checks the syntax, which
+    /// can be slow.
     async fn send(self, render: RenderRecord, is_enveloped: bool) -> HttpResult {
         let Self { key, id: number, history, text, slot } = self;
         let record =
@@ -260,7 +261,8 @@ async fn previous(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
     Loaded::read(call, key, number, history).await.map(Some)
 }
 
-/// Takes a slot if history content of `bytes` is large. Its readers do not share it, so the slot is held until it is sent.
+/// Acquires a slot if history content of `bytes` is large. It is not shared between readers, so the slot is
+/// held until it is sent.
 pub(super) async fn slot_for(call: &Call<'_>, bytes: u64) -> Result<Option<Slot>, ApiError> {
     if bytes > LARGE_CONTENT_BYTES as u64 {
         call.app.history_reads.acquire(call).await.map(Some)

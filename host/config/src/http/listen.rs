@@ -26,7 +26,7 @@ const FIELD_SEPARATOR: char = '\u{2}';
 const LINE_SEPARATOR: char = '\u{1}';
 /// Maximum number of configurations in one poll. Source: Nacos `MD5Util`.
 const MAX_POLLED_CONFIGS: usize = 10_000;
-/// One more than an MD5 has, so that no longer text is cut to a valid one.
+/// One more than the length of an MD5, so that truncation never yields a valid one.
 const MAX_MD5_CHARS: usize = 33;
 /// A poll is answered this long before the client's timeout, but is held for at least the minimum below.
 /// Source: Nacos `SwitchService`, `FIXED_DELAY_TIME` and `MIN_LONG_POOLING_TIMEOUT`.
@@ -179,7 +179,8 @@ pub(super) async fn listeners(
     found.map_err(|error| ApiError::server_error(&error))
 }
 
-/// Responds with what `view` makes of the listeners at `ip`. There can be very many, so it runs off the serving threads.
+/// Responds with the listeners at `ip`, rendered by `view`. There can be very many, so it runs on a blocking
+/// thread.
 pub(super) async fn reply_for_client<T: serde::Serialize>(
     call: &Call<'_>,
     ip: &str,

@@ -17,7 +17,7 @@ pub(super) const fn is_large(count: usize, bytes: u64) -> bool {
     count > 1_000 || bytes > 1 << 20
 }
 
-/// Encodes a response off the serving threads. A large one is streamed, and holds `slot` until it is sent.
+/// Encodes a response on a blocking thread. A large one is streamed, and holds `slot` until it is sent.
 pub(super) async fn send_json<T: Serialize>(
     slot: Option<Slot>,
     make: impl FnOnce() -> T + Send + 'static,

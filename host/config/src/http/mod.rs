@@ -43,13 +43,13 @@ type Call<'a> = muster_protocols::http::HttpCall<'a, ConfigHttpState>;
 /// State of the configuration routes.
 pub struct ConfigHttpState {
     configs: ConfigService,
-    /// Large exports, imports, clones and searches in contents.
+    /// Limits large exports, imports, clones and content searches.
     content_searches: Slots,
-    /// Long lists that are being sent.
+    /// Limits large lists that are being sent.
     large_lists: Slots,
-    /// Large history records that are being sent.
+    /// Limits large history records that are being sent.
     history_reads: Slots,
-    /// Searches for the listeners at an address.
+    /// Limits searches for the listeners at an address.
     listener_scans: Slots,
     status: Arc<NodeStatus>,
     /// Returns the namespaces in use outside the configuration centre.

@@ -244,7 +244,7 @@ fn v1_get(call: &Call<'_>) -> HttpResult {
     reply::rest(&all(call))
 }
 
-/// The header that explains a v1 answer of `false`.
+/// Header with the reason for a v1 response of `false`.
 const REASON: HeaderName = HeaderName::from_static("muster-reason");
 
 /// Returns `false` for a rejected request, as v1 does, with the reason in a header. Server errors remain

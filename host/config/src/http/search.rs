@@ -101,7 +101,7 @@ pub(super) fn content_bytes(configs: &[(ConfigKey, Arc<Config>)]) -> u64 {
     configs.iter().filter_map(|(_, config)| Some(config.formal.as_ref()?.size)).sum()
 }
 
-/// Takes a slot for reading many contents, to be held meanwhile.
+/// Acquires a slot for reading many contents. Hold it for the duration of the scan.
 pub(super) fn acquire_scan_permit(call: &Call<'_>) -> Result<Slot, ApiError> {
     let text = "too many concurrent content scans: server limit match. Try again in a moment.";
     let busy = || ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::SERVER_ERROR, text);

@@ -29,14 +29,14 @@ impl Slots {
         Some(Slot { _own: own, _shared: Arc::clone(&self.total).try_acquire_owned().ok()? })
     }
 
-    /// Waits behind the caller's own requests first, so that those never queue ahead of another caller's.
+    /// Acquires the caller's permit first, so that its excess requests never queue ahead of another caller's.
     pub(super) async fn acquire(&self, call: &Call<'_>) -> Result<Slot, ApiError> {
         let closed = |error| ApiError::server_error(&error);
         let own = self.of_caller(call).acquire_owned().await.map_err(closed)?;
         Ok(Slot { _own: own, _shared: Arc::clone(&self.total).acquire_owned().await.map_err(closed)? })
     }
 
-    /// A caller is a user or a key, or an address if there is no login.
+    /// Returns the caller's semaphore. A caller is a user or a key, or an address if there is no login.
     fn of_caller(&self, call: &Call<'_>) -> Arc<Semaphore> {
         let caller = call.principal.name().map_or_else(|| call.client(), str::to_owned);
         let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);

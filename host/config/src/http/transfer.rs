@@ -28,12 +28,12 @@ const CLONED: &str = "Clone Completed Successfully";
 
 /// A transfer of at most this many bytes needs no slot. An export of this size fits in the buffer of its stream.
 const SMALL_TRANSFER_BYTES: u64 = 192 << 10;
-/// Upper estimate of what a configuration adds to a transfer beside its content and key, in bytes.
+/// Upper estimate of the bytes that a configuration adds to a transfer besides its content and key.
 const ITEM_OVERHEAD_BYTES: u64 = 1 << 10;
 /// Maximum number of configurations in one clone.
 const MAX_CLONED: usize = 100_000;
 
-/// Takes a slot, unless `keys` are few and small.
+/// Acquires a slot, unless the configurations of `keys` are few and small.
 fn slot_for<'k>(
     call: &Call<'_>,
     keys: impl Iterator<Item = &'k ConfigKey>,

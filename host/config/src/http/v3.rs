@@ -134,7 +134,7 @@ async fn update_metadata(call: &Call<'_>) -> HttpResult {
     reply::data(&true)
 }
 
-/// The cache follows the store by itself, so this only waits until the node has every committed write.
+/// The cache is updated automatically, so this only waits until the node has applied every committed write.
 async fn refresh_cache(call: &Call<'_>) -> HttpResult {
     call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
     reply::data(&"Local cache updated from store successfully!").map(super::unchanged)

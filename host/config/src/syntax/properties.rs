@@ -35,7 +35,8 @@ pub(super) fn check(text: &str) -> ParseResult {
     escape.map_or(Ok(()), |escape| fail(escape.offset, BAD_ESCAPE))
 }
 
-/// Java does not fail at a byte order mark, but takes it for a part of the first key, so that property is lost.
+/// Rejects a byte order mark before the first key. Java accepts it, but treats it as part of the key, so that
+/// property is lost.
 fn check_byte_order_mark(text: &str) -> ParseResult {
     let first = text.strip_prefix('\u{feff}').and_then(|rest| rest.trim_start_matches(BLANKS).chars().next());
     match first {

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use std::iter::{once, successors};
 use toml::de::DeTable;
 
-/// The parser builds a tree of 100 times the size of dense content, and more for dotted keys.
+/// Maximum size of checked content. The parser builds a tree of 100 times the size of dense content, and more
+/// for dotted keys.
 const MAX_BYTES: usize = 256 << 10;
 
 pub(super) fn check(text: &str) -> ParseResult {

@@ -95,7 +95,7 @@ impl<'a> XmlParser<'a> {
 
     /// Parses the root element without recursion.
     fn root(&mut self) -> ParseResult {
-        // offsets of the names of the open elements
+        // Offsets of the names of the open elements.
         let mut open = Vec::from_iter(self.start_tag()?);
         while let Some(&name_at) = open.last() {
             self.character_data()?;

@@ -154,7 +154,7 @@ impl<'a> YamlParser<'a> {
         }
     }
 
-    /// Whether the next token is still a part of a node of the block collection at column `indent`.
+    /// Returns whether the next token still belongs to a node of the block collection at column `indent`.
     fn continues_block(&self, indent: usize, after: BlockContext) -> bool {
         let column = self.scanner.at.column;
         let needs_no_indentation = matches!(self.scanner.peek(), Some('|' | '>'))
@@ -218,7 +218,7 @@ impl<'a> YamlParser<'a> {
         })
     }
 
-    /// Whether the block collection at `column` has another entry.
+    /// Returns whether the block collection at `column` has another entry.
     fn is_at_entry(&self, column: usize) -> ParseResult<bool> {
         if self.scanner.is_at_document_end() || self.scanner.at.column < column {
             return Ok(false);
@@ -444,12 +444,12 @@ impl<'a> YamlParser<'a> {
         self.scanner.skip_to_token()
     }
 
-    /// Whether the next token is the first on its line, or there is none.
+    /// Returns whether the next token is the first on its line, or there is none.
     fn starts_line(&self) -> bool {
         self.scanner.at.line > self.last_line || self.scanner.peek().is_none()
     }
 
-    /// Whether the colon that is next is close enough to make a key of what begins at `start`.
+    /// Returns whether the next colon is close enough to `start` for the text in between to be a key.
     fn is_at_colon_of(&self, start: Mark) -> bool {
         let at = self.scanner.at;
         at.line == start.line && at.column - start.column <= MAX_KEY_COLUMNS

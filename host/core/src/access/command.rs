@@ -29,7 +29,7 @@ pub enum AccessCommand {
     SetPassword {
         /// User name.
         name: String,
-        /// bcrypt hash.
+        /// Bcrypt hash.
         password: RedactedString,
         /// New random token epoch.
         epoch: u64,

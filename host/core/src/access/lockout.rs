@@ -1,4 +1,5 @@
-//! Clients that are served only because `access.clients` is `"open"`.
+//! Tracks the clients that would be locked out if logins were required: they are served only because
+//! `access.clients` is `"open"`.
 
 use super::{Action, ResourceKind, ResourceRef};
 use crate::time::Millis;
@@ -11,21 +12,21 @@ use std::sync::Arc;
 pub const LOCKOUT_RETENTION: Millis = Millis::from_secs(300);
 /// Maximum number of entries in a [`LockoutTable`].
 const MAX_ENTRIES: usize = 1_024;
-/// Maximum number of characters kept of a text that a client chose.
+/// Maximum stored length of a client-supplied string.
 const MAX_TEXT_CHARS: usize = 128;
 
 fn truncated(text: &str) -> Box<str> {
     text.chars().take(MAX_TEXT_CHARS).collect()
 }
 
-/// Why a client would be refused if logins were required.
+/// Why a client would be rejected if logins were required.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lockout {
     /// It sends neither a token nor a password.
     NoCredentials,
     /// Its token or key is not valid.
     InvalidToken,
-    /// It logs in with this user name, which does not exist or has another password.
+    /// It logs in as this user, who does not exist or has a different password.
     FailedLogin(Box<str>),
     /// It is logged in, but lacks a permission.
     Forbidden(Box<MissingPermission>),
@@ -36,7 +37,7 @@ pub enum Lockout {
 pub struct MissingPermission {
     /// The user, or `key:NAME`.
     pub user: Arc<str>,
-    /// What it tried to do.
+    /// The attempted action.
     pub action: Action,
     kind: ResourceKind,
     namespace: Box<str>,
@@ -46,20 +47,21 @@ pub struct MissingPermission {
 
 impl MissingPermission {
     pub(super) fn new(user: Arc<str>, action: Action, place: &ResourceRef<'_>) -> Self {
-        // Longer than any valid name, so that only names that were never validated are cut.
+        // Longer than any valid name, so that only unvalidated names are truncated.
         let part = |text: &str| text.chars().take(512).collect();
         let ResourceRef { kind: thing, namespace, group, name } = *place;
         Self { user, action, kind: thing, namespace: part(namespace), group: part(group), name: part(name) }
     }
 
-    /// Returns the object of the access.
+    /// Returns the resource that was accessed.
     pub fn sort_key(&self) -> ResourceRef<'_> {
         ResourceRef { kind: self.kind, namespace: &self.namespace, group: &self.group, name: &self.name }
     }
 }
 
 impl Lockout {
-    /// Returns the reason with the object left out, so that a client has one entry per namespace and kind of access.
+    /// Returns the reason without group and name, so that a client has one entry per namespace and kind of
+    /// access.
     fn category(&self) -> Self {
         let Self::Forbidden(missing) = self else { return self.clone() };
         Self::Forbidden(Box::new(MissingPermission {
@@ -70,20 +72,20 @@ impl Lockout {
     }
 }
 
-/// A client that would be refused.
+/// A client that would be rejected if logins were required.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockoutEntry {
     /// The client's address.
     pub address: IpAddr,
     /// Its user agent, if known.
     pub agent: Box<str>,
-    /// Why it would be refused.
+    /// Why it would be rejected.
     pub reason: Lockout,
     /// When it was last seen.
     pub seen: Millis,
 }
 
-/// Bounded table of the clients that would be refused.
+/// Bounded table of the clients that would be rejected if logins were required.
 #[derive(Debug, Default)]
 pub struct LockoutTable {
     entries: BTreeMap<(IpAddr, Box<str>, Lockout), (Lockout, Millis)>,

@@ -104,10 +104,11 @@ impl Permission {
         if is_valid { Ok(permission) } else { Err(InvalidPermission::Resource(resource.to_owned())) }
     }
 
-    /// Checks that a permission about to be granted matches some object. Stored ones that do not can still be revoked.
+    /// Checks that a permission about to be granted can match some resource. Stored ones that cannot can
+    /// still be revoked.
     ///
     /// # Errors
-    /// [`InvalidPermission::Resource`]
+    /// Returns [`InvalidPermission::Resource`] if it can match none.
     pub fn check_grantable(&self) -> Result<(), InvalidPermission> {
         Resource::parse(&self.resource)
             .map(drop)

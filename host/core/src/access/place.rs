@@ -1,4 +1,4 @@
-//! The object of an access.
+//! Identifies the resource that a request accesses.
 
 use super::ResourceKind;
 use crate::config::{ConfigKey, canonical_namespace};
@@ -49,7 +49,7 @@ impl<'a> ResourceRef<'a> {
         Self { kind, namespace: "", group: "", name }
     }
 
-    /// All services, or all configurations, of a namespace.
+    /// Creates a reference to all services, or all configurations, of a namespace.
     pub const fn all_in(kind: ResourceKind, namespace: &'a str) -> Self {
         Self { kind, namespace, group: "*", name: "*" }
     }
@@ -74,7 +74,7 @@ impl<'a> ResourceRef<'a> {
     }
 }
 
-/// Writes it as permissions name it. Source: Nacos `joinResource`.
+/// Formats the resource in permission syntax. Source: Nacos `joinResource`.
 impl fmt::Display for ResourceRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, namespace, group, name } = self;

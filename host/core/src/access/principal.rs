@@ -28,7 +28,7 @@ impl AnonymousAccess {
         }
     }
 
-    /// Returns what everybody may do once clients have to log in.
+    /// Returns the anonymous access that remains once clients have to log in.
     #[must_use]
     pub const fn with_logins_required(self) -> Self {
         Self { clients: false, ..self }
@@ -83,7 +83,8 @@ impl Principal {
         Self { account: None, anonymous, login: None }
     }
 
-    /// Decides an access: the one decision behind requests, lists, pushes and `muster access check`.
+    /// Returns why the access is allowed, or `None` if it is denied. Requests, lists, pushes and
+    /// `muster access check` all use this.
     pub fn decide(&self, action: Action, resource: &ResourceRef<'_>) -> Option<Grant<'_>> {
         let personal = self.account.as_ref().and_then(|account| {
             if account.is_admin {

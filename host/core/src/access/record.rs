@@ -64,7 +64,7 @@ pub struct AuthPolicy {
 /// A user account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
-    /// bcrypt hash.
+    /// Bcrypt hash.
     pub password: RedactedString,
     /// Random value that changes with the password. Tokens of other epochs are invalid.
     pub epoch: u64,

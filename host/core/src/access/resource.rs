@@ -1,15 +1,16 @@
-//! The resource of a permission, split into parts that are matched separately.
+//! The resource pattern of a permission, split into parts that are matched separately.
 //!
-//! The full form is `NAMESPACE:GROUP:KIND/NAME`. A group may contain `:`, and a name `:` and `/`. Nacos matches the whole text as
-//! one pattern, so stored permissions also use short forms in which one `*` stands for several parts, such as `dev:*` or
-//! `*:config/*`. These are expanded here; a `*` never matches across the parts of an object.
+//! The full form is `NAMESPACE:GROUP:KIND/NAME`. A group may contain `:`, and a name `:` and `/`. Nacos
+//! matches the whole text as one pattern, so stored permissions also use short forms in which one `*` stands
+//! for several parts, such as `dev:*` or `*:config/*`. These are expanded here; a `*` never matches across
+//! the parts of a resource.
 
 use super::ResourceKind;
 use super::place::{CONFIG, NAMING, ResourceRef};
 use crate::config::WildcardPattern;
 use crate::ids::PUBLIC;
 
-/// The objects that a permission applies to.
+/// The resources that a permission applies to.
 #[derive(Clone, Debug)]
 pub(super) struct Resource {
     things: Vec<ResourceKind>,
@@ -18,7 +19,7 @@ pub(super) struct Resource {
     name: WildcardPattern,
 }
 
-/// Splits a part that stands for two at its last `*`, which both halves keep.
+/// Splits a short-form part in two at its last `*`, which both halves keep.
 fn expand(part: &str) -> Option<(&str, &str)> {
     part.rfind('*').map(|at| (&part[..=at], &part[at..]))
 }
@@ -41,7 +42,7 @@ fn things_of(kind: &str) -> Vec<ResourceKind> {
 }
 
 impl Resource {
-    /// Parses a resource. Returns `None` if it can match no object.
+    /// Parses a pattern. Returns `None` if it can match no resource.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (head, name) = text.split_once('/').map_or((text, None), |(head, name)| (head, Some(name)));
         let own =
@@ -74,7 +75,7 @@ impl Resource {
         is_usable.then_some(Self { things, namespace, group, name })
     }
 
-    /// Returns whether it matches some objects of this kind.
+    /// Returns whether it matches some resources of this kind.
     pub(super) fn covers(&self, thing: ResourceKind) -> bool {
         self.things.contains(&thing)
     }

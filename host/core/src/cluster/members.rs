@@ -288,7 +288,7 @@ mod tests {
     fn n307_this_node_is_never_one_of_the_others() {
         let mut members = members();
         assert!(!members.peers().contains_key(A));
-        assert!(!members.record_success(B, NodeId(1), false), "an answer of ourselves under another address");
+        assert!(!members.record_success(B, NodeId(1), false), "a response from this node under another address");
         assert!(!members.set_addresses(&[A, B, C].map(str::to_owned)));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-/// Connections that go from one member to another. Members are indices into the counts given to [`plan`].
+/// Connections to move from one member to another. Members are indices into the counts given to [`plan`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transfer {
     /// The member that has too many.
@@ -15,7 +15,7 @@ pub struct Transfer {
 
 /// Returns the fewest moves after which the `counts` differ by at most one.
 ///
-/// Returns none if every count is within `tolerance` of the average, where 0.1 means 10 %.
+/// The plan is empty if every count is within `tolerance` of the average, where 0.1 means 10 %.
 pub fn plan(counts: &[usize], tolerance: f64) -> Vec<Transfer> {
     let (total, members) = (counts.iter().sum::<usize>(), counts.len().max(1));
     let average = total as f64 / members as f64;

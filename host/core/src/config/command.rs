@@ -77,8 +77,9 @@ pub enum ConfigOp {
         #[serde(rename = "only_if")]
         expected_md5: Option<String>,
     },
-    /// [`ConfigOp::Remove`] for a full disk: it writes no history record, and removes those of the configuration. A long history takes
-    /// several commands; all but the last get [`Reply::NotEmpty`](crate::persist::Reply) and leave the version in place.
+    /// [`ConfigOp::Remove`] for a full disk: it writes no history record, and deletes the configuration's
+    /// history. A long history takes several commands; all but the last get
+    /// [`Reply::NotEmpty`](crate::persist::Reply) and leave the version in place.
     Purge {
         /// The name of the gray version.
         gray: Option<String>,

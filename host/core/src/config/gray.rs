@@ -13,7 +13,7 @@ const TAG_PREFIX: &str = "tag_";
 const LABELS_PREFIX: &str = "labels_";
 /// Prefix that SDKs add to an application's labels. Source: Nacos `ConnLabelsUtils`.
 const APP_LABEL_PREFIX: &str = "app_";
-/// Separators of a list of addresses or labels: comma and semicolon, and what CJK keyboards type for them.
+/// Separators in a list of addresses or labels: comma, semicolon and their CJK forms.
 const SEPARATORS: [char; 5] = [',', ';', '\u{ff0c}', '\u{ff1b}', '\u{3001}'];
 
 /// Selects the clients of a gray version. Source: Nacos `BetaGrayRule`, `TagGrayRule`.
@@ -31,8 +31,8 @@ pub enum GrayRule {
 impl GrayRule {
     /// Parses a list of addresses, separated by commas, semicolons (also their CJK forms) or white space.
     ///
-    /// Returns `None` for an empty list. Addresses are stored in canonical form. Other words are kept as they are, and
-    /// [`check_rule`](super::check_rule) refuses them.
+    /// Returns `None` for an empty list. Addresses are stored in canonical form. Other entries are kept
+    /// unchanged, and [`check_rule`](super::check_rule) rejects them.
     pub fn beta(list: &str) -> Option<Self> {
         let is_separator = |c: char| c.is_whitespace() || SEPARATORS.contains(&c);
         let canonical = |word: &str| parse_ip(word).map_or_else(|| word.into(), |ip| ip.to_string().into());
@@ -52,7 +52,7 @@ impl GrayRule {
         (!labels.is_empty()).then_some(Self::Labels(labels))
     }
 
-    /// The name of the version.
+    /// Returns the name of the gray version.
     pub fn name(&self) -> String {
         match self {
             Self::Beta(_) => BETA.into(),

@@ -46,7 +46,7 @@ impl HistoryUsage {
     }
 }
 
-/// Bytes that each namespace has yet to lose.
+/// The bytes that remain to be removed from each namespace.
 #[derive(Debug)]
 pub struct TrimPlan {
     excess: BTreeMap<String, u64>,
@@ -63,7 +63,7 @@ impl TrimPlan {
         true
     }
 
-    /// Whether no more records need to be removed.
+    /// Returns whether no more records need to be removed.
     pub fn is_done(&self) -> bool {
         self.excess.is_empty()
     }

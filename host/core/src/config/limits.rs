@@ -16,10 +16,10 @@ pub enum InvalidConfig {
     /// The content is only white space.
     #[error("content is blank : {0}")]
     Blank(String),
-    /// More bytes than there may be.
+    /// The content exceeds this size in bytes.
     #[error("invalid content, over {0}")]
     ContentTooLong(usize),
-    /// A tag of a gray version has other characters than letters, digits and `_-.:`.
+    /// The tag of a gray version has characters other than letters, digits and `_-.:`.
     #[error("invalid tag : {0}")]
     Tag(String),
     /// An entry of a beta list can match no client.
@@ -59,7 +59,7 @@ pub fn check(
     check_notes(metadata)
 }
 
-/// Validates what is stored beside the content.
+/// Validates the metadata of a configuration.
 ///
 /// # Errors
 /// Returns [`InvalidConfig`] for the first field that is too long.

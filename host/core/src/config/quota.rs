@@ -112,12 +112,13 @@ impl Quotas {
         (self.set.get(scope).copied().unwrap_or_default(), self.usage.get(scope).copied().unwrap_or_default())
     }
 
-    /// Whether any quota is set.
+    /// Returns whether any quota is set.
     pub fn is_enforced(&self) -> bool {
         !self.set.is_empty()
     }
 
-    /// Counts the new configuration `key` against the quotas of others, until it is counted or released.
+    /// Reserves quota for the new configuration `key` while it is being written, until it is created or
+    /// released.
     pub fn reserve(&mut self, key: &ConfigKey) {
         *self.reserved.entry(key.clone()).or_default() += 1;
     }
@@ -175,7 +176,7 @@ mod tests {
         let group = QuotaScope::Group("G".into());
         quotas.set(group.clone(), quota(1, 4));
         assert_eq!(quotas.check(&app, true, 1), Err(QuotaExceeded::Count { scope: group.clone(), limit: 1 }));
-        assert_eq!(quotas.check(&app, false, 4), Ok(()), "it is there");
+        assert_eq!(quotas.check(&app, false, 4), Ok(()), "an update is not a new configuration");
         assert!(matches!(quotas.check(&app, false, 5), Err(QuotaExceeded::Size { bytes: 5, .. })));
         assert_eq!(quotas.check(&other, true, 5), Ok(()));
         quotas.set(QuotaScope::Cluster, quota(2, 0));

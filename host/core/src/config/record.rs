@@ -157,16 +157,16 @@ pub struct ConfigAnnotations {
     pub tags: Vec<Box<str>>,
     /// Free-form description.
     pub description: Option<Box<str>>,
-    /// `use` of Nacos's API
+    /// The `use` parameter of the Nacos API.
     pub usage: Option<Box<str>>,
-    /// `effect` of Nacos's API
+    /// The `effect` parameter of the Nacos API.
     pub effect: Option<Box<str>>,
-    /// `schema` of Nacos's API
+    /// The `schema` parameter of the Nacos API.
     pub schema: Option<Box<str>>,
 }
 
 impl ConfigVersion {
-    /// Its tags.
+    /// Returns its tags.
     pub fn tags(&self) -> &[Box<str>] {
         self.annotations.as_ref().map_or(&[], |annotations| &annotations.tags)
     }
@@ -188,13 +188,13 @@ pub struct PublishMetadata {
     /// Always replaced; `None` clears it (C-020).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<str>>,
-    /// Replaced each time.
+    /// Always replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<Box<str>>,
-    /// Replaced each time.
+    /// Always replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effect: Option<Box<str>>,
-    /// Replaced each time.
+    /// Always replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schema: Option<Box<str>>,
     /// Data key of encrypted content.
@@ -207,7 +207,7 @@ pub fn split_list(text: &str) -> Vec<Box<str>> {
     words(text).collect()
 }
 
-/// Parses the tags of a publication. Stops at one more than [`MAX_TAGS`], which is enough to refuse it.
+/// Parses a comma-separated tag list. Stops at one more than [`MAX_TAGS`], which is enough to reject it.
 pub fn parse_tags(text: &str) -> Vec<Box<str>> {
     words(text).take(MAX_TAGS + 1).collect()
 }
@@ -221,7 +221,7 @@ fn words(text: &str) -> impl Iterator<Item = Box<str>> {
 pub struct GrayVersion {
     /// Selects the clients.
     pub rule: GrayRule,
-    /// Free-form description.
+    /// The version that they get.
     pub version: ConfigVersion,
 }
 
@@ -338,7 +338,7 @@ pub struct HistoryRetention {
     pub max_bytes: u64,
 }
 
-/// A namespace that was declared.
+/// An explicitly created namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Namespace {
     /// Display name.

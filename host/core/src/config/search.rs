@@ -21,7 +21,7 @@ impl WildcardPattern {
         Self([first].into_iter().chain(middle).chain([last]).map(str::to_owned).collect())
     }
 
-    /// Whether it matches every text.
+    /// Returns whether the pattern matches everything.
     pub fn matches_all(&self) -> bool {
         self.0.iter().all(String::is_empty)
     }
@@ -57,7 +57,7 @@ pub struct ConfigSearch {
 }
 
 impl ConfigSearch {
-    /// Whether it wants every configuration of its namespace.
+    /// Returns whether the search matches every configuration of its namespace.
     pub fn is_unfiltered(&self) -> bool {
         self.data_id.matches_all()
             && self.group.matches_all()

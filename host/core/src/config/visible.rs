@@ -12,7 +12,7 @@ pub enum VisibleVersion<'a> {
 }
 
 impl<'a> VisibleVersion<'a> {
-    /// The version.
+    /// Returns the version.
     pub fn version(self) -> &'a ConfigVersion {
         match self {
             Self::Formal(version) => version,
@@ -20,7 +20,7 @@ impl<'a> VisibleVersion<'a> {
         }
     }
 
-    /// The name of a gray version; blank for the formal one.
+    /// Returns the name of a gray version, or an empty string for the formal one.
     pub fn name(self) -> &'a str {
         match self {
             Self::Formal(_) => "",
@@ -30,7 +30,7 @@ impl<'a> VisibleVersion<'a> {
 }
 
 impl Config {
-    /// The version that `reader` sees. Source: Nacos `ConfigQueryChainService`.
+    /// Returns the version that `reader` sees. Source: Nacos `ConfigQueryChainService`.
     pub fn visible(&self, reader: ConfigReader<'_>) -> Option<VisibleVersion<'_>> {
         let matching = self.gray.iter().filter(|(_, gray)| gray.rule.matches(reader));
         let matching = matching.max_by_key(|(_, gray)| gray.rule.priority());

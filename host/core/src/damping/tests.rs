@@ -28,7 +28,7 @@ impl CheckedInstance {
         Self { counts, damping, params, healthy: true, now: Millis(0) }
     }
 
-    /// One verdict a second.
+    /// Records a verdict one second after the previous one, and returns the published health.
     fn record(&mut self, outcome: Outcome) -> bool {
         self.now = self.now + Millis::from_secs(1);
         let transition = self.counts.record(self.damping.undamped_health(self.healthy), outcome, &profile());
@@ -52,17 +52,17 @@ impl CheckedInstance {
 #[test]
 fn third_quick_transition_suppresses_until_stable() {
     let mut instance = CheckedInstance::new(ON);
-    assert!(instance.flap() && instance.flap(), "two turns are not flapping");
-    assert!(!instance.flap(), "the third holds, though its checks pass");
+    assert!(instance.flap() && instance.flap(), "two transitions are not flapping");
+    assert!(!instance.flap(), "the third suppresses it, although its checks pass");
     assert!(instance.damping.suppressed());
     let remaining = instance.damping.suppressed_for(instance.now, &ON).unwrap();
     assert!(remaining > MINUTE && remaining < Millis::from_secs(120), "{remaining:?}");
     let mut steady = 0;
     while !instance.record(Passed) {
         steady += 1;
-        assert!(steady < 300, "never let go");
+        assert!(steady < 300, "never released");
     }
-    assert!(Millis::from_secs(steady + 1) >= remaining, "let go after {steady} s, {remaining:?} were said");
+    assert!(Millis::from_secs(steady + 1) >= remaining, "released after {steady} s, expected {remaining:?}");
     assert_eq!(
         (instance.damping.suppressed(), instance.damping.suppressed_for(instance.now, &ON)),
         (false, None)
@@ -100,7 +100,7 @@ fn inconclusive_verdicts_do_not_release() {
     for _ in 0..600 {
         assert!(!instance.record(Inconclusive));
     }
-    assert!(instance.record(Passed), "the first check that can tell does");
+    assert!(instance.record(Passed), "the first conclusive verdict releases it");
 }
 
 #[test]
@@ -143,13 +143,13 @@ proptest! {
         for outcome in outcomes {
             healthy = counts.record(healthy, outcome, &profile()).unwrap_or(healthy);
             let published = damped.record(outcome);
-            prop_assert!(healthy || !published, "shown as healthy, and the checks say it is not");
-            prop_assert!(published || !was || !healthy, "turned to unhealthy by damping alone");
+            prop_assert!(healthy || !published, "published as healthy although the checks fail");
+            prop_assert!(published || !was || !healthy, "marked unhealthy by damping alone");
             was = published;
         }
         for _ in 0..150 {
             damped.record(Passed);
         }
-        prop_assert!(damped.healthy, "still held after 2.5 half-lives of passes");
+        prop_assert!(damped.healthy, "still suppressed after 2.5 half-lives of passes");
     }
 }

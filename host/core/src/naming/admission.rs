@@ -9,7 +9,7 @@ use crate::validate::metadata_length;
 use std::sync::Arc;
 
 impl Naming {
-    /// Checks that `service` exists, or that its namespace has room for it.
+    /// Checks that `service` exists, or that the quota of its namespace allows another service.
     ///
     /// # Errors
     /// Returns [`QuotaExceeded`] if the namespace is full.
@@ -22,7 +22,7 @@ impl Naming {
         QuotaExceeded::check(wanted, limit, "services in this namespace", "max-services-per-namespace")
     }
 
-    /// Checks that `cluster` has stored settings, or that its service has room for them.
+    /// Checks that `cluster` has stored settings, or that the quota of its service allows another cluster.
     ///
     /// # Errors
     /// Returns [`QuotaExceeded`] if too many other clusters have settings.
@@ -41,7 +41,7 @@ impl Naming {
         )
     }
 
-    /// Checks that `service` has room for the overlay of an instance that is not registered.
+    /// Checks that the quota of `service` allows an overlay for an instance that is not registered.
     ///
     /// # Errors
     /// Returns [`QuotaExceeded`] if it has too many such overlays.
@@ -90,7 +90,7 @@ impl Naming {
         Ok(())
     }
 
-    /// Checks that the namespace of `service` has room for another persistent instance.
+    /// Checks that the namespace quotas allow another persistent instance in `service`.
     pub(super) fn check_persistent_quota(&self, service: &ServiceKey) -> Result<(), QuotaExceeded> {
         self.check_service_quota(service)?;
         QuotaExceeded::check(
@@ -101,8 +101,8 @@ impl Naming {
         )
     }
 
-    /// Checks that `client` at `address` has room for `more`, and returns the usage to charge; none without an address, or
-    /// if nothing is added.
+    /// Checks that `client` at `address` may add `additional` units of `resource`. Returns the usage to
+    /// charge, or `None` if there is no address or nothing is added.
     pub(super) fn check_client_quota(
         &mut self,
         address: Option<&str>,

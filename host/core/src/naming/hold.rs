@@ -1,10 +1,9 @@
 //! Holds back empty lists after a start, until providers have had time to register again.
 //!
 //! A list that is empty only because no provider has registered yet would make subscribers drop all
-//! providers, so it is not pushed during [`NamingOptions::restart_hold`]. A list that this node saw become empty is
-//! pushed at once. Services with last-known instances are not empty to begin with.
-//!
-//! [`NamingOptions::restart_hold`]: super::Options::restart_hold
+//! providers, so it is not pushed during [`restart_hold`](super::NamingOptions::restart_hold). A list that
+//! this node saw become empty is pushed at once. Services with last-known instances are not empty to begin
+//! with.
 
 use super::{Naming, Subscription};
 use crate::ids::ServiceKey;

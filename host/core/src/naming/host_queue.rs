@@ -98,13 +98,13 @@ mod tests {
 
     #[test]
     fn hosts_are_served_round_robin_and_full_ones_skipped() {
-        let (slow, good): (ArcStr, ArcStr) = ("dark".into(), "good".into());
+        let (slow, good): (ArcStr, ArcStr) = ("slow".into(), "good".into());
         let mut queues = HostQueues::new(2);
         queues.started(slow.clone());
         queues.started(slow.clone());
-        assert!(queues.is_full("dark") && !queues.is_full("good"));
+        assert!(queues.is_full("slow") && !queues.is_full("good"));
         (0..5).for_each(|index| queues.enqueue(&slow, target(index)));
-        assert!(queues.ready.is_empty(), "nothing to look at");
+        assert!(queues.ready.is_empty(), "a full host is not ready");
         queues.enqueue(&good, target(10));
         queues.enqueue(&good, target(11));
         assert_eq!(queues.next(), Some(target(10)));

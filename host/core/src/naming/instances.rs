@@ -273,7 +273,7 @@ mod tests {
                 }
                 prop_assert!(list.iter().map(Arc::as_ptr).eq(map.values().map(Arc::as_ptr)));
                 prop_assert_eq!(list.len(), map.len());
-                prop_assert!(before.iter().eq(previous_map.values()), "readers keep what they have");
+                prop_assert!(before.iter().eq(previous_map.values()), "an earlier list is unchanged");
             }
         }
     }

@@ -1,14 +1,13 @@
 //! Last-known instances from before a restart, served until their providers register again.
 //!
-//! They are listed for at most [`NamingOptions::restart_hold`]. No client owns them, they are neither checked nor
-//! replicated, and they do not count as registered. A registration replaces the matching instance and a
-//! deregistration removes it. The rest are removed when the hold ends, and subscribers are notified.
+//! They are listed for at most [`restart_hold`](super::NamingOptions::restart_hold). No client owns them,
+//! they are neither checked nor replicated, and they do not count as registered. A registration replaces the
+//! matching instance and a deregistration removes it. The rest are removed when the hold ends, and
+//! subscribers are notified.
 //!
 //! In a cluster this matters only when all members restart together: a node that loads complete data from
 //! another member discards its last-known instances. A deregistration removes one only on the member that
 //! receives it.
-//!
-//! [`NamingOptions::restart_hold`]: super::Options::restart_hold
 
 use super::{Effect, Naming};
 use crate::ids::{ClientId, ServiceKey};

@@ -276,10 +276,11 @@ impl Naming {
         self.register_from(now, None, client, service, instances)
     }
 
-    /// Registers like [`Naming::batch_register`], within the quotas of the `address` that the request came from.
+    /// Registers like [`Naming::batch_register`], within the quotas of the `address` that the request came
+    /// from.
     ///
     /// # Errors
-    /// [`RegisterError`]; nothing changed then.
+    /// Returns a [`RegisterError`] without changing anything.
     pub fn register_from(
         &mut self,
         now: Millis,
@@ -415,14 +416,14 @@ impl Naming {
 
     /// Adds a subscription. A new or changed subscription triggers a push to that subscriber only.
     pub fn subscribe(&mut self, now: Millis, subscription: Subscription) {
-        // Only an address has a quota.
+        // Cannot fail: quotas apply only to requests with an address.
         let _ = self.subscribe_from(now, None, subscription);
     }
 
     /// Subscribes like [`Naming::subscribe`], within the quotas of the `address` that the request came from.
     ///
     /// # Errors
-    /// Returns [`QuotaExceeded`] if a new subscription does not fit; nothing changed then.
+    /// Returns [`QuotaExceeded`], without changing anything, if a new subscription would exceed a quota.
     pub fn subscribe_from(
         &mut self,
         now: Millis,

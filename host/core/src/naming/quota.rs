@@ -1,7 +1,7 @@
 //! Limits on what clients accumulate in the registry, and the usage counted against them.
 //!
-//! A node checks them when it accepts a request. Stored and replicated data are never refused, and neither is a request that
-//! adds nothing, so lowering a limit breaks no running client.
+//! A node checks them when it accepts a request. Stored and replicated data are never rejected, and neither
+//! is a request that adds nothing, so lowering a limit breaks no running client.
 
 use crate::ids::ClientId;
 use arcstr::ArcStr;
@@ -39,7 +39,7 @@ pub struct Quotas {
 }
 
 impl Default for Quotas {
-    /// Leaves room for a gateway with 20,000 subscriptions, and for 10,000 clients behind one NAT.
+    /// Sized for a gateway with 20,000 subscriptions, and for 10,000 clients behind one NAT.
     fn default() -> Self {
         Self {
             instances_per_connection: 100_000,
@@ -68,7 +68,7 @@ pub struct QuotaExceeded {
 }
 
 impl QuotaExceeded {
-    /// Fails if `wanted` is above `limit`.
+    /// Fails if `needed` is above `limit`.
     pub(super) fn check(
         wanted: usize,
         limit: usize,
@@ -115,7 +115,7 @@ pub(super) enum Resource {
 #[derive(Debug, Default)]
 pub(super) struct Usage {
     counts: [AtomicUsize; 2],
-    /// The usage of a connection's address; none for an address.
+    /// The usage of a connection's address; `None` for an address.
     address: Option<Arc<Usage>>,
     has_warned: AtomicBool,
 }
@@ -130,7 +130,7 @@ impl Usage {
         }
     }
 
-    /// Checks that there is room for `more`.
+    /// Checks that `additional` units stay within the quotas.
     pub(super) fn check(
         &self,
         quotas: &Quotas,
@@ -167,7 +167,7 @@ impl Usage {
     }
 }
 
-/// What one namespace holds, whichever node accepted it.
+/// The usage of one namespace, across all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct NamespaceUsage {
     pub services: usize,
@@ -183,7 +183,7 @@ pub(super) struct UsageTable {
 }
 
 impl UsageTable {
-    /// Returns the usage that pays for a request of `client` from `address`.
+    /// Returns the usage to charge for a request of `client` from `address`.
     ///
     /// An HTTP caller chooses its client id freely, so only its address counts.
     pub(super) fn of(&mut self, address: &str, client: &ClientId) -> Arc<Usage> {

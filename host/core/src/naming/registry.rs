@@ -80,7 +80,8 @@ pub(super) struct Publication {
     /// Of several publications of one instance, the one with the highest precedence is listed. In a cluster
     /// this is the version's stamp, so all members agree.
     pub precedence: u64,
-    /// The address or connection that it is charged to; none if another member accepted it, or if it is persistent.
+    /// The address or connection that it is charged to; `None` if another member accepted it, or if it is
+    /// persistent.
     pub usage: Option<Arc<Usage>>,
 }
 
@@ -216,7 +217,7 @@ impl ClientEntry {
         self.subscriptions.as_ref()?.get(service).map(|one| &one.subscription)
     }
 
-    /// Subscribes, in place of what it had for this service. A new subscription is charged to `usage`.
+    /// Adds or replaces the subscription to a service. A new subscription is charged to `usage`.
     pub(super) fn subscribe(&mut self, subscription: &Arc<Subscription>, usage: Option<Arc<Usage>>) {
         let all = self.subscriptions.get_or_insert_default();
         if let Some(known) = all.get_mut(&subscription.service) {
@@ -267,8 +268,8 @@ fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
     }
 }
 
-/// Stores `new` and returns the former publication. The charge stays with the first payer, so that neither another address
-/// nor a copy from another member frees it.
+/// Stores `new` and returns the previous publication. It stays charged to the original usage, so that neither
+/// another address nor a copy from another member frees the quota.
 fn replace_publication(entry: Entry<'_, ClientId, Publication>, mut new: Publication) -> Option<Publication> {
     let mut charged = 0;
     if let Entry::Occupied(previous) = &entry

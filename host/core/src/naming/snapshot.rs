@@ -27,7 +27,7 @@ pub struct ServiceSnapshot {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protection {
-    /// As Nacos: with stored metadata, when healthy / total `<=` threshold, also for a threshold of 0.
+    /// Like Nacos: with stored metadata, when healthy / total `<=` threshold, even for a threshold of 0.
     #[default]
     Nacos,
     /// Only for a threshold above 0, and only when healthy / total is below it.

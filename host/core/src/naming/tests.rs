@@ -88,7 +88,7 @@ impl TestNode {
         self.step(|_, _| ());
     }
 
-    /// Lets time pass, stopping at every deadline.
+    /// Advances the clock to `end`, stopping at every deadline.
     fn run_to(&mut self, end: u64) {
         while let Some(due) = self.naming.next_deadline().filter(|due| due.0 <= end) {
             self.now = due.max(self.now);

@@ -120,7 +120,7 @@ impl Naming {
         publications.map(|publication| publication.instances.len()).sum()
     }
 
-    /// Returns the member that probes `ip:port` or checks its heartbeats; none on a standalone node.
+    /// Returns the member that probes `ip:port` or checks its heartbeats, or `None` on a standalone node.
     pub fn responsible_member(&self, ip: &str, port: u16) -> Option<NodeId> {
         self.owner_of(&ClientId::address(ip, port, true))
     }

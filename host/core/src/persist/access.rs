@@ -162,7 +162,7 @@ impl<R: Rows> AccessTransaction<'_, R> {
     }
 }
 
-/// Computes the reply and the row changes for `act`.
+/// Computes the reply and the row changes for `command`.
 ///
 /// # Errors
 /// Fails if `rows` cannot be read.

@@ -34,7 +34,7 @@ pub(super) const fn entry_key(log: AuditLogKind, number: u64) -> RowKey {
     }
 }
 
-/// Returns the key of the row that holds the [`AuditRange`] of `book`.
+/// Returns the key of the row that holds the [`AuditRange`] of `log`.
 pub const fn range_key(log: AuditLogKind) -> RowKey {
     match log {
         AuditLogKind::Changes => RowKey::AuditRange,

@@ -31,7 +31,7 @@ impl AuditTrim {
     }
 }
 
-/// The entries of an audit log, by whom they count against.
+/// The entries of an audit log, grouped by the owner that they count against.
 #[derive(Debug)]
 pub struct AuditUsage {
     log: AuditLogKind,
@@ -42,7 +42,7 @@ pub struct AuditUsage {
 }
 
 impl AuditUsage {
-    /// Creates an empty one.
+    /// Creates an empty tally for `log`.
     pub const fn new(book: AuditLogKind) -> Self {
         Self { log: book, owners: BTreeMap::new(), count: 0, next: 0 }
     }

@@ -125,7 +125,7 @@ fn publish<R: Rows>(
     Ok((Reply::Done, changes))
 }
 
-/// Publishes the upload `id`, or aborts it if that is refused.
+/// Publishes the upload `id`, or aborts it if publishing is rejected.
 fn commit<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
@@ -397,7 +397,7 @@ mod tests {
             assert_eq!(rows.run(&gray(tag)).0, Reply::Done);
         }
         assert_eq!(rows.run(&gray(MAX_GRAY_VERSIONS)), (Reply::TooMany, vec![]));
-        assert_eq!(rows.run(&gray(0)).0, Reply::Done, "it is there");
+        assert_eq!(rows.run(&gray(0)).0, Reply::Done, "an existing version can be replaced");
         rows.run(&act(2, ConfigOp::Remove { gray: None }));
         let left = config(&rows).unwrap();
         assert_eq!((left.formal, left.gray.len()), (None, MAX_GRAY_VERSIONS));

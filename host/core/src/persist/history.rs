@@ -1,9 +1,9 @@
 //! Writes and prunes configuration history.
 //!
 //! A record keyed by its configuration dirties its own page of the data file, while records keyed by id are
-//! adjacent and share one. So most are [`Appended`], with their ids listed in the configuration's row, which
-//! is written anyway. When that list reaches [`MAX_APPENDED`] or the row may be deleted, the next record is
-//! keyed by the configuration and takes over the list.
+//! adjacent and share one. So most are [`AppendedHistory`], with their ids listed in the configuration's row,
+//! which is written anyway. When that list reaches [`MAX_APPENDED`] or the row may be deleted, the next
+//! record is keyed by the configuration and takes over the list.
 //!
 //! Releases below level 5 only read keyed records, so all are keyed until
 //! [`Command::EnableHistoryAppend`](super::Command::EnableHistoryAppend).
@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 
 /// More than a write adds, so that a backlog shrinks.
 const MAX_PRUNED_PER_WRITE: usize = 8;
-/// Records under the name of a configuration that one purge command removes, each with those appended before it. Bounds the pages
-/// that it writes on a full disk.
+/// Maximum number of keyed records that one purge command removes, each with those appended before it. Bounds
+/// the pages that it writes on a full disk.
 const MAX_PURGED: usize = 4;
 /// Maximum number of record ids listed in a configuration's row.
 const MAX_APPENDED: usize = 15;
@@ -110,8 +110,8 @@ impl HistoryWriter {
         Ok(self.into_changes())
     }
 
-    /// Removes the oldest records of the configuration `key`. Returns whether none is left under its name; then those that are
-    /// `appended` to its row are gone, too.
+    /// Removes the oldest records of the configuration `key`. Returns whether no keyed record is left; in
+    /// that case the `appended` ones are removed too.
     pub(super) fn purge<R: Rows>(
         &mut self,
         rows: &R,

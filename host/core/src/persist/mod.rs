@@ -67,7 +67,7 @@ pub enum RowKey {
     HistoryLocator(u64),
     /// Configuration counters; one row.
     ConfigCounters,
-    /// A namespace that was declared, by its id.
+    /// An explicitly created namespace, by id.
     Namespace(String),
     /// Users, roles and API keys.
     Access(AccessKey),
@@ -84,7 +84,7 @@ pub enum RowKey {
     HealthTransitionRange,
     /// A configuration quota.
     Quota(QuotaScope),
-    /// An upload that is under way, by its id.
+    /// An upload in progress, by id.
     Upload(u64),
     /// A chunk of large content: id of its upload, and its number.
     Chunk(u64, u32),
@@ -183,7 +183,7 @@ pub enum Row {
     Quota(Quota),
 }
 
-/// A row that is written, or removed when `row` is none.
+/// A row that is written, or removed if `row` is `None`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RowChange {
     /// Key of the row.
@@ -209,14 +209,14 @@ impl RowChange {
 /// A deterministic durable write: applying it reads only the rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Command {
-    /// Stores a persistent instance; replaces that of the same address.
+    /// Stores a persistent instance, replacing any at the same address.
     RegisterInstance {
         /// The service.
         service: ServiceKey,
         /// The instance.
         instance: Instance,
     },
-    /// Removes a persistent instance; nothing happens when there is none.
+    /// Removes a persistent instance, if it exists.
     DeregisterInstance {
         /// The service.
         service: ServiceKey,
@@ -229,7 +229,7 @@ pub enum Command {
         #[serde(rename = "flips")]
         transitions: Vec<HealthTransition>,
     },
-    /// Creates service metadata; refused when there is some already.
+    /// Creates service metadata; rejected if it exists.
     CreateService {
         /// The service.
         service: ServiceKey,
@@ -249,7 +249,7 @@ pub enum Command {
         /// New selector.
         selector: Selector,
     },
-    /// Removes service metadata and all overlays of the service; refused while it has persistent instances.
+    /// Removes service metadata and all overlays of the service; rejected while it has persistent instances.
     DeleteService {
         /// The service.
         service: ServiceKey,
@@ -287,11 +287,11 @@ pub enum Command {
         /// New map.
         metadata: Option<Metadata>,
     },
-    /// Puts keys into, or takes keys out of, the overlay maps of many instances.
+    /// Adds or removes keys in the overlay metadata of several instances.
     BatchMetadata {
         /// The service.
         service: ServiceKey,
-        /// `ip:port:cluster` of each
+        /// `ip:port:cluster` of each instance.
         metadata_ids: Vec<String>,
         /// The edit to apply.
         edit: MetadataEdit,
@@ -356,7 +356,7 @@ pub enum Command {
         /// New limits.
         quota: Option<Quota>,
     },
-    /// Enables storing most history records as [`Appended`].
+    /// Enables storing most history records as [`AppendedHistory`].
     #[serde(rename = "AppendPast")]
     EnableHistoryAppend,
     /// A step of an upload of large content.
@@ -399,12 +399,12 @@ pub struct HealthTransition {
     pub healthy: bool,
 }
 
-/// What a batch does to overlay maps.
+/// A change to the metadata of overlays.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum MetadataEdit {
-    /// put-all
+    /// Adds or replaces these pairs.
     Put(Metadata),
-    /// Remove these keys.
+    /// Removes these keys.
     Remove(Vec<String>),
 }
 

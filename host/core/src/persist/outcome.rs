@@ -11,14 +11,15 @@ pub trait CommandOutcome: Sized + Send + 'static {
     fn from_reply(reply: Reply) -> Option<Self>;
 }
 
-/// The result of commands that cannot be refused.
+/// The result of commands that cannot be rejected.
 impl CommandOutcome for () {
     fn from_reply(reply: Reply) -> Option<Self> {
         (reply == Reply::Done).then_some(())
     }
 }
 
-/// Defines enums with the variant `Done` and the listed refusals, each named after its variant of [`Reply`].
+/// Defines enums with the variant `Done` and the listed rejections, each named after its variant of
+/// [`Reply`].
 macro_rules! outcomes {
     ($($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident,)+ })+) => {$(
         $(#[$doc])*

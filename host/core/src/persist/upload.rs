@@ -1,35 +1,39 @@
-//! Large content is uploaded in chunks, each a write of its own, and stays in them.
+//! Chunked upload and storage of large content. Each chunk is a separate write.
 //!
-//! Other writes go between the chunks, and each chunk fills one page of the data file. Publishing, replacing or deleting the content
-//! then writes only a reference to them, [`ChunksRef`], so that the history costs no second copy.
+//! Other writes can be interleaved with the chunks, and each chunk fills one page of the data file.
+//! Publishing, replacing or deleting the content then writes only a reference to them, [`ChunksRef`], so that
+//! the history needs no second copy.
 //!
-//! One row owns the chunks: first the content row of the configuration, then the history record that is written when that content
-//! is replaced or deleted. The record of a configuration's creation only shares them. It is older than that of the owner, and
-//! records are removed oldest first, so no reference outlives its chunks.
+//! One row owns the chunks: first the content row of the configuration, then the history record that is
+//! written when that content is replaced or deleted. The record of a configuration's creation only shares
+//! them. It is older than the owner's record, and records are removed oldest first, so no reference outlives
+//! its chunks.
 
 use super::{Reply, Row, RowChange, RowKey, Rows, pieces, put, remove};
 use serde::{Deserialize, Serialize};
 
-/// Bytes of the largest content that is stored in one row.
+/// Maximum size in bytes of content that is stored in one row.
 pub const MAX_INLINE: usize = 128 << 10;
-/// Bytes of the page that a chunk is made to fit, as a row and as a log entry. Pages of the data file are powers of two.
+/// Size in bytes of the page that a chunk must fit, as a row and as a log entry. Page sizes of the data file
+/// are powers of two.
 pub const CHUNK_PAGE: usize = 128 << 10;
-/// Bytes of a chunk as JSON. The rest of its page is for keys, checksums, and small neighbours that fill up to 4 KiB.
+/// Maximum size in bytes of a chunk as JSON. The rest of its page is for keys, checksums, and up to 4 KiB of
+/// small adjacent rows.
 const MAX_CHUNK_JSON: usize = CHUNK_PAGE - (5 << 10);
 
-/// A step of an upload. [`Act::CommitUpload`](crate::config::Act::Commit) ends one that has succeeded.
+/// A step of an upload. [`ConfigOp::CommitUpload`](crate::config::ConfigOp::CommitUpload) completes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UploadOp {
-    /// Announces content of more than [`MAX_INLINE`] bytes.
+    /// Starts an upload of more than [`MAX_INLINE`] bytes.
     Begin {
         /// Random upload id.
         id: u64,
-        /// How many chunks follow.
+        /// Number of chunks that follow.
         chunks: u32,
-        /// Bytes of the content.
+        /// Content size in bytes.
         bytes: u64,
     },
-    /// Stores a chunk; [`Reply::IncompleteUpload`] if the upload is over.
+    /// Stores a chunk; [`Reply::IncompleteUpload`] if the upload has ended.
     Chunk {
         /// Upload id.
         id: u64,
@@ -43,7 +47,7 @@ pub enum UploadOp {
         /// Upload id.
         id: u64,
     },
-    /// Removes what a [`Command::Piece`](super::Command::Piece) has left.
+    /// Removes a leftover [`Command::Piece`](super::Command::Piece).
     DropPiece {
         /// Staging slot.
         #[serde(rename = "place")]
@@ -56,11 +60,11 @@ pub enum UploadOp {
 /// An upload that is neither committed nor aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingUpload {
-    /// How many chunks were announced.
+    /// Number of chunks announced.
     pub chunks: u32,
     /// Number of chunks received.
     pub received: u32,
-    /// Bytes of the content.
+    /// Content size in bytes.
     pub bytes: u64,
 }
 
@@ -76,10 +80,10 @@ pub struct ChunksRef {
 }
 
 impl ChunksRef {
-    /// Returns the content, or none if a chunk is missing. `get` reads a row.
+    /// Returns the content, or `None` if a chunk is missing. `get` reads a row.
     ///
     /// # Errors
-    /// Those of `get`.
+    /// Fails if `get` fails.
     pub fn join<E>(self, get: impl Fn(&RowKey) -> Result<Option<Row>, E>) -> Result<Option<String>, E> {
         let mut content = String::new();
         for number in 0..self.count {
@@ -95,7 +99,7 @@ impl ChunksRef {
 }
 
 impl PendingUpload {
-    /// The reference to its chunks, for their owner.
+    /// Returns the owning reference to its chunks.
     pub(super) const fn reference(self, id: u64) -> ChunksRef {
         ChunksRef { upload: id, count: self.chunks, shared: false }
     }
@@ -121,7 +125,7 @@ pub fn split(content: &str) -> Vec<&str> {
     chunks
 }
 
-/// Computes the reply and the row changes for `act`.
+/// Computes the reply and the row changes for `op`.
 pub(super) fn run<R: Rows>(rows: &R, act: &UploadOp) -> Result<(Reply, Vec<RowChange>), R::Error> {
     Ok(match *act {
         UploadOp::Begin { id, chunks, bytes } => {
@@ -162,12 +166,12 @@ pub(super) fn pending<R: Rows>(rows: &R, id: u64) -> Result<Option<PendingUpload
     })
 }
 
-/// The changes that remove an upload with its chunks.
+/// Returns the changes that remove an upload with its chunks.
 pub(super) fn abort(id: u64, upload: PendingUpload) -> Vec<RowChange> {
     upload.reference(id).removal().chain([remove(RowKey::Upload(id))]).collect()
 }
 
-/// The changes that remove the content row `key`, of `bytes` bytes, with the chunks that it owns.
+/// Returns the changes that remove the content row `key`, of `bytes` bytes, with the chunks that it owns.
 pub(super) fn remove_content<R: Rows>(rows: &R, key: RowKey, bytes: u64) -> Result<Vec<RowChange>, R::Error> {
     let mut changes = Vec::new();
     if bytes > MAX_INLINE as u64

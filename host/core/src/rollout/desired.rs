@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Identifies a plugin version by the digests of its files.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PluginDigests {
-    /// sha256 of the component, lower-case hex
+    /// SHA-256 of the component, in lower-case hex.
     pub component: String,
     /// SHA-256 of the manifest. Different grants make a different version.
     pub manifest: String,
-    /// sha256 of the signatures, where there are any
+    /// SHA-256 of the signatures, if there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<String>,
 }
@@ -223,7 +223,7 @@ pub enum PluginOp {
     Unbind(ServiceScope),
 }
 
-/// Returns the row after applying `act`, or `None` if it is unchanged.
+/// Returns the row after applying `op`, or `None` if it is unchanged.
 pub fn act(row: Option<&DesiredPlugin>, act: &PluginOp) -> Option<DesiredPlugin> {
     let mut new = row.cloned().unwrap_or_default();
     new.apply(act);
@@ -329,7 +329,7 @@ mod tests {
         PluginOp::RollBack { serial, by: Some(1), reason: "it trapped".into() }
     }
 
-    /// Returns the row after applying `acts`.
+    /// Returns the row after applying `ops`.
     fn after(acts: &[PluginOp]) -> DesiredPlugin {
         acts.iter().fold(DesiredPlugin::default(), |row, one| act(Some(&row), one).unwrap_or(row))
     }
@@ -345,7 +345,7 @@ mod tests {
         assert!(
             row.rolled_back.as_ref().is_some_and(|gone| gone.was_active && gone.version == version("two"))
         );
-        assert_eq!(act(Some(&row), &roll_back(2)), None, "said by a second member");
+        assert_eq!(act(Some(&row), &roll_back(2)), None, "proposed again by a second member");
     }
 
     #[test]
@@ -354,7 +354,7 @@ mod tests {
         assert_eq!((row.active, row.has_previous), (None, false));
         let alone = PluginOp::Install { version: version("new"), approved: None, replaces: false };
         let row = after(&[alone, PluginOp::Activate { serial: 1 }]);
-        assert_eq!(act(Some(&row), &roll_back(1)), None, "there is nothing to go back to");
+        assert_eq!(act(Some(&row), &roll_back(1)), None, "there is no version to roll back to");
     }
 
     #[test]
@@ -393,7 +393,7 @@ mod tests {
         let alive = BTreeSet::from([1, 2]);
         assert!(!may_activate(&ready(&[(1, true)]), &alive));
         assert!(may_activate(&ready(&[(1, true), (2, false)]), &alive));
-        assert!(!may_activate(&ready(&[(1, false), (2, false)]), &alive), "nobody has seen it work");
+        assert!(!may_activate(&ready(&[(1, false), (2, false)]), &alive), "no member has exercised it");
         assert!(may_activate(&ready(&[(1, true)]), &BTreeSet::from([1])), "the other is not alive");
         assert!(!may_activate(&ready(&[(1, true)]), &BTreeSet::new()));
     }
@@ -419,7 +419,7 @@ mod tests {
         let second = PluginOp::Grant(granted(&["b.example:443"], &["one", "two"]));
         let row = after(&[first.clone(), second]);
         assert_eq!(row.grants, granted(&["a.example:443", "b.example:443"], &["one", "two"]));
-        assert_eq!(act(Some(&row), &first), None, "said again");
+        assert_eq!(act(Some(&row), &first), None, "a duplicate changes nothing");
         let row = act(Some(&row), &PluginOp::Revoke(granted(&["a.example:443"], &["two", "three"]))).unwrap();
         assert_eq!(row.grants, granted(&["b.example:443"], &["one"]));
         let row = act(Some(&row), &PluginOp::RevokeAll).unwrap();
@@ -454,7 +454,7 @@ mod tests {
         };
         let row = after(&[bind("a", 1), bind("b", 2), bind("a", 3)]);
         assert_eq!(row.bindings.iter().map(|binding| binding.timeout.0).collect::<Vec<_>>(), [3, 2]);
-        assert_eq!(act(Some(&row), &bind("b", 2)), None, "said again");
+        assert_eq!(act(Some(&row), &bind("b", 2)), None, "a duplicate changes nothing");
         let row = act(Some(&row), &PluginOp::Unbind(scope("a"))).unwrap();
         assert_eq!((row.bindings.len(), act(Some(&row), &PluginOp::Unbind(scope("a")))), (1, None));
         let many: Vec<PluginOp> = (0..=MAX_BINDINGS).map(|nth| bind(&nth.to_string(), 1)).collect();
@@ -468,7 +468,7 @@ mod tests {
         let text = serde_json::to_string(&row).unwrap();
         assert!(
             !text.contains("granted") && !text.contains("bound"),
-            "without either it is what it was: {text}"
+            "empty grants and bindings are omitted: {text}"
         );
         let row: DesiredPlugin =
             serde_json::from_str(r#"{"granted": {"secrets": ["one"], "later": 1}}"#).unwrap();

@@ -116,7 +116,7 @@ pub struct RolloutStats {
 }
 
 impl RolloutStats {
-    /// All calls of the candidate.
+    /// Returns the number of calls of the candidate.
     pub const fn runs(&self) -> u64 {
         self.responses + self.failures()
     }
@@ -126,7 +126,7 @@ impl RolloutStats {
         self.traps + self.timeouts + self.faults
     }
 
-    /// Calls whose effects could be compared.
+    /// Returns the number of calls whose effects could be compared.
     pub const fn compared(&self) -> u64 {
         self.agreed + self.disagreed
     }

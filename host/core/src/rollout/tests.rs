@@ -37,8 +37,8 @@ fn good(responses: u64) -> RolloutStats {
 #[test]
 fn a_good_candidate_goes_through_all_stages() {
     let mut rollout = in_shadow();
-    assert_eq!(rollout.observe(Millis(999), &good(50)), RolloutDecision::Stay, "shadow has its least length");
-    assert_eq!(rollout.observe(Millis(1_000), &good(9)), RolloutDecision::Stay, "and its least runs");
+    assert_eq!(rollout.observe(Millis(999), &good(50)), RolloutDecision::Stay, "shadow has a minimum duration");
+    assert_eq!(rollout.observe(Millis(1_000), &good(9)), RolloutDecision::Stay, "and a minimum number of runs");
     let share = LIMITS().canary_share;
     assert_eq!(
         rollout.observe(Millis(1_100), &good(10)),
@@ -72,7 +72,7 @@ fn first_fault_rolls_back_in_every_stage() {
             assert_eq!(rollout.observe(Millis(1_100), &stats), RolloutDecision::RollBack(reason.clone()));
             assert_eq!((rollout.stage(), rollout.reason()), (RolloutStage::RolledBack, Some(&reason)));
             assert_eq!(rollout.previous_stage(), stage);
-            assert_eq!(rollout.observe(Millis(9_000), &good(100)), RolloutDecision::Stay, "over is over");
+            assert_eq!(rollout.observe(Millis(9_000), &good(100)), RolloutDecision::Stay, "a rollback is final");
         }
     }
 }
@@ -139,9 +139,9 @@ fn idle_candidate_stalls_instead_of_being_promoted() {
     assert_eq!(rollout.observe(Millis(86_400_000), &RolloutStats::default()), RolloutDecision::Stay);
     assert_eq!(rollout.stage(), RolloutStage::Shadow);
     assert_eq!(rollout.observe(Millis(86_400_001), &good(1)), RolloutDecision::Stay);
-    assert!(!rollout.is_stalled(), "a run ends the quiet");
+    assert!(!rollout.is_stalled(), "a run ends the stall");
     assert_eq!(rollout.observe(Millis(86_406_000), &good(1)), RolloutDecision::Stay);
-    assert!(rollout.is_stalled(), "until the next one");
+    assert!(rollout.is_stalled(), "it stalls again without further runs");
 }
 
 #[test]
@@ -155,12 +155,12 @@ fn uncompared_verdicts_are_not_progress() {
     assert_eq!(
         rollout.promote(Millis(86_400_001), true),
         Ok(RolloutDecision::Activate),
-        "an operator said so"
+        "promoted by an operator"
     );
     let mut rollout = clustered();
     assert_eq!(rollout.observe(Millis(5_000), &uncompared), RolloutDecision::Ready);
     assert_eq!(rollout.observe(Millis(6_000), &uncompared), RolloutDecision::Stay);
-    assert_eq!(rollout.ready(), Some(false), "that is for the other members to judge");
+    assert_eq!(rollout.ready(), Some(false), "the other members must exercise it");
 }
 
 #[test]
@@ -335,13 +335,13 @@ fn member_without_targets_defers_to_the_others() {
     let mut rollout = clustered();
     assert_eq!(rollout.observe(Millis(4_999), &RolloutStats::default()), RolloutDecision::Stay);
     assert_eq!(rollout.observe(Millis(5_000), &RolloutStats::default()), RolloutDecision::Ready);
-    assert_eq!(rollout.ready(), Some(false), "it has not been tried");
+    assert_eq!(rollout.ready(), Some(false), "it has not been exercised");
     let mut busy = rollout.clone();
     assert_eq!(
         busy.observe(Millis(6_000), &good(1)),
         RolloutDecision::Enter(RolloutStage::Shadow),
-        "it checks one after all"
+        "it has a target after all"
     );
     assert_eq!(rollout.promote(Millis(5_001), true), Ok(RolloutDecision::Ready));
-    assert_eq!(rollout.ready(), Some(true), "an operator said so");
+    assert_eq!(rollout.ready(), Some(true), "promoted by an operator");
 }

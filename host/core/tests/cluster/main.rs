@@ -108,7 +108,7 @@ fn nodes_on_a_bad_network_become_equal_and_lose_no_accepted_write() {
 
 #[test]
 fn after_partitions_heal_all_nodes_are_equal_and_lose_no_accepted_write() {
-    run_seeds("parted", partitioned);
+    run_seeds("partitioned", partitioned);
 }
 
 #[test]

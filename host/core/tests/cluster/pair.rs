@@ -73,14 +73,14 @@ impl Pair {
                 self.step(1 - from, |naming, now| naming.receive(now, IDS[from], message));
             }
         }
-        panic!("the nodes do not stop talking: {:?}", self.wire);
+        panic!("the nodes keep sending messages: {:?}", self.wire);
     }
 
     fn settle(&mut self) {
         self.deliver(|_, _| false);
     }
 
-    /// Time passes, second by second; messages arrive unless `lost`.
+    /// Advances the clock second by second, delivering the messages that are not `lost`.
     fn advance(&mut self, seconds: u64, lost: impl Fn(usize, &DistroMessage) -> bool) {
         for _ in 0..seconds {
             self.now = self.now + Millis::from_secs(1);

@@ -18,7 +18,7 @@ struct Trio {
     nodes: [Naming; 3],
     /// Every list that each node has published.
     lists: [Vec<List>; 3],
-    /// Sender and receiver.
+    /// Broken links, as sender and receiver.
     broken: BTreeSet<(usize, usize)>,
     inquiries: usize,
 }
@@ -48,7 +48,7 @@ impl Trio {
         trio
     }
 
-    /// Does `work` on one node and delivers all messages that follow from it.
+    /// Runs `work` on one node and delivers all resulting messages.
     fn step(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis)) {
         let mut wire = VecDeque::new();
         self.run(node, &mut wire, work);
@@ -143,7 +143,7 @@ impl Trio {
         }
     }
 
-    /// Asserts that no node publishes another list than `wanted` during `work`.
+    /// Asserts that no node publishes a list other than `expected` during `work`.
     #[track_caller]
     fn assert_unchanged(&mut self, expected: &[(u16, u8)], work: impl FnOnce(&mut Self)) {
         self.assert_lists(0..3, expected);

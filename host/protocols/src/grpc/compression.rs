@@ -8,7 +8,7 @@ use std::io::Read;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
-/// Bytes that are decompressed before other tasks get their turn.
+/// Number of bytes decompressed before yielding to other tasks.
 const STEP: u64 = 64 << 10;
 
 /// The compression that a request declares for its messages.
@@ -37,7 +37,7 @@ pub(super) fn unsupported() -> Status {
     status
 }
 
-/// Decompresses a message of at most `limit` bytes, which count towards `share`.
+/// Decompresses a message of at most `limit` bytes, which are charged to `reservation`.
 pub(super) async fn gunzip(
     compressed: &[u8],
     limit: usize,
@@ -55,7 +55,7 @@ pub(super) async fn gunzip(
         }
         if !share.reserve(read) {
             return Err(Status::resource_exhausted(
-                "this node holds too many bytes of requests, try again later",
+                "this node's request buffers are full, try again later",
             ));
         }
         if (read as u64) < STEP {

@@ -125,7 +125,7 @@ impl Connection {
         self.setup.get()
     }
 
-    /// Whether the client uses this connection for configurations. SDKs open another one for naming.
+    /// Returns whether the client uses this connection for configurations. SDKs open another one for naming.
     pub(super) fn is_config_client(&self) -> bool {
         self.setup().is_some_and(|setup| setup.module == "config")
     }
@@ -173,7 +173,8 @@ impl Connection {
         now.since(self.last_active())
     }
 
-    /// Records why the client would be refused if logins were required; `None` if its credentials would do.
+    /// Records why the client would be refused if logins were required; `None` if its credentials would
+    /// suffice.
     pub(super) fn preview_lockout(&self, lockout: Option<Lockout>) {
         if self.session.set_lockout(lockout) {
             self.report_lockout();
@@ -185,7 +186,8 @@ impl Connection {
         self.session.report_lockout(self.setup().map_or("", |setup| &setup.agent));
     }
 
-    /// Whether it may still be told of what is there: its login may have ended, or its permission been revoked.
+    /// Returns whether the client may still be notified about `resource`. Its login may have ended, or its
+    /// permission been revoked.
     pub fn may_read<'p>(&self, resource: impl Into<access::ResourceRef<'p>>) -> bool {
         self.session.may_receive(&resource.into())
     }

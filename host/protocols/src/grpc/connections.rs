@@ -22,8 +22,8 @@ impl ConnectionRegistry {
         self.by_id.get(id).map(|entry| entry.value().clone())
     }
 
-    /// Admits a connection, unless it exceeds a limit. If the node is full, the address with the most connections gives up its
-    /// newest one, so that established clients keep their instances.
+    /// Admits a connection, unless it exceeds a limit. If the node is full, evicts the newest connection of
+    /// the address with the most, so that established clients keep their instances.
     pub(super) fn add(&self, connection: &Arc<Connection>, options: &GrpcOptions) -> Option<Ticket> {
         let (mut by_ip, address) = (self.by_ip(), connection.remote.ip());
         if by_ip.count(address) >= options.max_connections_per_client {
@@ -73,9 +73,9 @@ mod tests {
         let all = ConnectionRegistry::default();
         let [a, b, c, d] = ["10.0.0.1:1", "[::ffff:10.0.0.1]:2", "10.0.0.1:3", "10.0.0.2:1"].map(connection);
         let [ticket_a, ticket_b] = [&a, &b].map(|connection| all.add(connection, &options).unwrap());
-        assert_eq!(all.add(&c, &options), None, "a third of one address");
+        assert_eq!(all.add(&c, &options), None, "exceeds the limit per address");
         let ticket_d = all.add(&d, &options).unwrap();
-        assert_eq!(all.add(&connection("10.0.0.2:2"), &options), None, "a fourth of the node");
+        assert_eq!(all.add(&connection("10.0.0.2:2"), &options), None, "exceeds the limit per node");
         let e = connection("10.0.0.3:1");
         let ticket_e = all.add(&e, &options).unwrap();
         assert_eq!([&a, &b, &d].map(|connection| connection.close.is_cancelled()), [false, true, false]);

@@ -30,7 +30,7 @@ impl From<AccessDenied> for HandlerError {
 }
 
 impl From<validate::InvalidParam> for HandlerError {
-    /// N050
+    /// Uses Nacos's format for failed parameter checks (N050).
     fn from(problem: validate::InvalidParam) -> Self {
         Self::Typed(GrpcFailure {
             result_code: codes::FAIL,

@@ -50,10 +50,12 @@ where
         Self { body: request.into_body(), partial: BytesMut::new(), limit, encoding, reservation: share }
     }
 
-    /// The next message; none when there is no other. Cancelling it may lose a compressed message.
+    /// Returns the next message, or `None` at the end of the body. Not cancel safe: a compressed message may
+    /// be lost.
     ///
     /// # Errors
-    /// What the client is told: its message is too long, wrongly compressed, cut off, or no payload.
+    /// Returns the status for the client if the message is too long, wrongly compressed, truncated or not a
+    /// payload.
     pub(super) async fn next(&mut self) -> Result<Option<Payload>, Status> {
         loop {
             let mut partial = std::mem::take(&mut self.partial);
@@ -98,7 +100,7 @@ where
         let is_compressed = message.first() == Some(&1);
         message.advance(PREFIX_LEN);
         if is_compressed {
-            // Boxed, so that an idle stream keeps no room for the decoder.
+            // Boxed, so that the future of an idle stream does not include the decoder.
             message = Box::pin(compression::gunzip(&message, self.limit, &self.reservation)).await?;
         }
         decode_payload(message)

@@ -120,7 +120,8 @@ impl GrpcServer {
         redirected
     }
 
-    /// Returns the clients in the order in which they are moved: the newest has the least to redo.
+    /// Returns the clients in redirect order: newest first, because they have the least state to register
+    /// again.
     fn clients_newest_first(&self) -> Vec<Arc<Connection>> {
         let mut clients = self.connections.all();
         clients.retain(|connection| is_client(connection));

@@ -52,7 +52,7 @@ use tokio::net::TcpListener;
 /// Settings of the gRPC front end.
 #[derive(Clone, Copy, Debug)]
 pub struct GrpcOptions {
-    /// Connections at a time; beyond that, the address with the most gives one up.
+    /// Maximum number of connections. At the limit, one of the address with the most is evicted.
     pub max_connections: usize,
     /// Maximum number of connections per client address.
     pub max_connections_per_client: usize,
@@ -60,7 +60,7 @@ pub struct GrpcOptions {
     pub max_message_bytes: usize,
     /// Maximum total size of buffered requests.
     pub max_buffered_bytes: usize,
-    /// Time for open calls to finish after a stop.
+    /// Time for open calls to finish on shutdown.
     pub shutdown_timeout: Duration,
     /// Abilities advertised to clients. Source: Nacos `AbilityKey`.
     pub abilities: &'static [&'static str],

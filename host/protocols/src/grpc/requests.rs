@@ -122,7 +122,7 @@ async fn dispatch(
     }
     rate_limit::acquire(&route.limiters, || connection.remote.ip())?;
     let principal = authorize(authenticator, route.requirement, connection, request).await;
-    // Users and keys are durable data: until they are loaded, a caller who is not recognised may well exist.
+    // Users and keys are durable data: until they are loaded, an unknown caller may be valid.
     let principal =
         principal.map_err(|denied| not_loaded(server, connection).unwrap_or_else(|| denied.into()))?;
     if let Some(login) = &principal.login {
@@ -131,10 +131,11 @@ async fn dispatch(
     route.run(connection, request, principal).await
 }
 
-/// The refusal of a request that needs durable data; none while they are loaded.
+/// Returns the error for a request that needs durable data, or `None` once they are loaded.
 ///
-/// After most errors SDKs stay with a member that passes their health check; after [`codes::UNREGISTERED`] they connect to the
-/// next one. A naming client is not redirected, because its ephemeral instances live as long as its connection.
+/// After most errors SDKs stay with a member that passes their health check; after [`codes::UNREGISTERED`]
+/// they connect to the next one. A naming client is not redirected, because its ephemeral instances live as
+/// long as its connection.
 fn not_loaded(server: &GrpcServer, connection: &Connection) -> Option<HandlerError> {
     let reason = server.status.not_loaded_error()?;
     let code = if connection.is_config_client() { codes::UNREGISTERED } else { codes::FAIL };

@@ -74,10 +74,10 @@ impl<'a> GrpcTransport<'a> {
         Self { server, connection, tasks, calls: FuturesUnordered::new(), unary_calls: 0, writer: None }
     }
 
-    /// Serves until the client ends it, or until it is drained after `stop`.
+    /// Serves the connection until the client closes it, or until it is drained after `stop`.
     ///
     /// # Errors
-    /// The socket broke, or the client the protocol.
+    /// Fails on an I/O error or a protocol violation by the client.
     pub(super) async fn serve(
         mut self,
         socket: impl AsyncRead + AsyncWrite + Unpin,

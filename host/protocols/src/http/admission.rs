@@ -1,8 +1,9 @@
-//! Decides which HTTP connections stay when `http.max-connections` is reached.
+//! Admission control for HTTP connections when `http.max-connections` is reached.
 //!
-//! There is no limit per address, because one address may be a load balancer with thousands of clients. Instead, the address with
-//! the most connections makes room. If it cannot, the new connection goes into a small reserve, where it only gets responses that
-//! need no waiting. So liveness probes are answered even if they come from that same address.
+//! There is no limit per address, because one address may be a load balancer with thousands of clients.
+//! Instead, a connection of the address with the most is evicted. If none can be, the new connection goes
+//! into a small reserve, which serves only requests that need no waiting. So liveness probes are answered
+//! even if they come from that same address.
 
 use crate::by_address::{ByAddress, Ticket};
 use std::net::IpAddr;
@@ -12,21 +13,21 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Connections beyond the limit. Each serves one request.
+/// Maximum number of connections beyond the limit. Each serves one request.
 const RESERVE: usize = 256;
-/// Time without a request after which a connection is idle. Before that, its request is probably on the way.
+/// Time without a request after which a connection is idle. Before that, a request is probably in transit.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time between two warnings that the limit is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The requests of one connection.
 pub(super) struct ConnectionActivity {
-    /// Requests so far.
+    /// Number of requests started.
     pub(super) started: AtomicU64,
-    /// Requests that are not answered yet. Those that are answered immediately never count.
+    /// Number of requests awaiting a response. Those handled synchronously are not counted.
     pub(super) in_flight: AtomicU64,
     last_used: Mutex<Instant>,
-    /// Cancelled when the connection has to make room.
+    /// Cancelled when the connection is evicted.
     pub(super) evicted: CancellationToken,
 }
 
@@ -38,7 +39,7 @@ impl Default for ConnectionActivity {
 }
 
 impl ConnectionActivity {
-    /// Notes that a request begins or ends.
+    /// Records that a request begins or ends.
     pub(super) fn touch(&self) {
         *lock(&self.last_used) = Instant::now();
     }
@@ -63,7 +64,7 @@ pub(super) struct Admission {
     last_warning: Option<Instant>,
 }
 
-/// The place of one connection, until this is dropped.
+/// Counts a connection against its limit until dropped.
 pub(super) struct Permit {
     pub(super) activity: Arc<ConnectionActivity>,
     /// Whether the connection is beyond the limit.

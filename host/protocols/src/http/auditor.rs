@@ -4,7 +4,8 @@ use super::reply::HttpFuture;
 use crate::access::{AllowAll, Authenticator};
 use muster_core::access::Principal;
 
-/// Response extension of a write that answers with a success status but changed nothing, and so needs no audit entry.
+/// Response extension of a write that returns a success status but changed nothing, and so needs no audit
+/// entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Unchanged;
 

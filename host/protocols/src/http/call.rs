@@ -106,10 +106,10 @@ impl HttpRequest<'_> {
         if self.principal.allows(action, &resource) { Ok(()) } else { Err(AccessDenied::Forbidden.into()) }
     }
 
-    /// Authenticates the caller of an open route, for a variant of the request that needs `right`.
+    /// Authorizes the caller of a public route, for a variant of the request that must meet `requirement`.
     ///
     /// # Errors
-    /// 403 if the caller lacks the right.
+    /// Returns 403 if the caller lacks the permission.
     pub async fn require(&self, requirement: AccessRequirement) -> Result<(), ApiError> {
         let presented = AuthorizationHeader::parse(&self.head.headers);
         let credentials = presented.credentials((self.head, &self.params, self.body), || self.client_ip());
@@ -121,7 +121,8 @@ impl HttpRequest<'_> {
         Ok(())
     }
 
-    /// Returns a check of whether the caller may still be notified about a place, for a request that is held.
+    /// Returns a predicate that checks whether the caller may still be notified about a resource, for long
+    /// polls.
     pub fn notification_check(&self) -> impl Fn(&ResourceRef<'_>) -> bool + Send + use<> {
         let (guard, login, address) = (self.guard.clone(), self.principal.login.clone(), self.client_ip());
         move |resource| guard.may_receive(login.as_deref(), address, resource)

@@ -209,7 +209,8 @@ impl HttpFrontend {
         self.status.not_loaded_error().map(|reason| ApiError::unavailable(&reason))
     }
 
-    /// Users and keys are durable data: until they are loaded, a caller who is not recognised may well exist.
+    /// Converts a denial to an error. Users and keys are durable data: until they are loaded, an unknown
+    /// caller may be valid.
     fn denial(&self, denied: AccessDenied) -> ApiError {
         self.not_loaded().unwrap_or_else(|| denied.into())
     }

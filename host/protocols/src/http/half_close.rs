@@ -19,14 +19,14 @@ pub(super) struct OwedResponses {
     reader: AtomicWaker,
 }
 
-/// One request's part in [`OwedResponses`].
+/// One request's entry in [`OwedResponses`].
 pub(super) struct OwedResponse {
     all: Arc<OwedResponses>,
     is_owed: AtomicBool,
 }
 
 impl OwedResponse {
-    /// Creates one that does not count yet.
+    /// Creates an entry that is not counted yet.
     pub(super) fn new(all: &Arc<OwedResponses>) -> Self {
         Self { all: all.clone(), is_owed: AtomicBool::new(false) }
     }

@@ -6,9 +6,9 @@ use muster_core::ids::trimmed;
 use std::borrow::Cow;
 use std::str::FromStr;
 
-/// The parameters of one request, borrowed from it where nothing had to be decoded.
+/// The parameters of one request, borrowed from it unless they had to be decoded.
 ///
-/// A short list and not a map: requests carry about ten, and most handlers look at all of them.
+/// A list rather than a map: requests carry about ten, and most handlers read all of them.
 #[derive(Debug, Default)]
 pub struct Params<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 

@@ -40,7 +40,7 @@ impl Default for FrontendSettings {
 pub struct HttpLimits {
     /// Maximum size of a request body.
     pub max_body_bytes: usize,
-    /// Connections at a time; beyond that, the address with the most gives one up.
+    /// Maximum number of connections. At the limit, one of the address with the most is evicted.
     pub max_connections: usize,
     /// Timeout for the first request head of a connection. Later requests have the idle timeout.
     pub head_timeout: Duration,

@@ -34,7 +34,7 @@ pub use writer::{BackupStats, BackupWriter};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The newest format of backups that this release reads, and the one that it writes.
+/// Backup format that this release writes, and the newest that it reads.
 pub const FORMAT: u32 = 1;
 
 /// Prefixes of the lines that are not rows.

@@ -34,7 +34,7 @@ impl<R: BufRead> BackupReader<R> {
         self.check.head.as_ref()
     }
 
-    /// The line that was read last, counted from 1.
+    /// Returns the number of the last line read, starting at 1.
     pub fn line(&self) -> u64 {
         self.check.line
     }

@@ -15,7 +15,7 @@ use std::io;
 /// A row. Fields that its kind does not have are left out.
 #[derive(Serialize)]
 pub(crate) struct RowLine<'a> {
-    /// `switches`, `service`, `instance`, `overlay`, the kind of a plugin, or one of the constants below
+    /// `switches`, `service`, `instance`, `overlay`, a plugin kind, or one of the constants below.
     kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     namespace: Option<&'a str>,
@@ -266,7 +266,7 @@ fn find_lost_field(original: &Value, reencoded: &Value) -> Option<String> {
                 Some(below(at.to_string(), &find_lost_field(original, reencoded)?))
             })
         }
-        // 1 and 1.0
+        // Treat 1 and 1.0 as equal.
         (Value::Number(original), Value::Number(reencoded)) if original.as_f64() == reencoded.as_f64() => {
             None
         }

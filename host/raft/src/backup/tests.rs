@@ -11,7 +11,7 @@ fn head() -> BackupHeader {
     BackupHeader { version, created_at: 1_700_000_000_000, node: 7, group, index: Some(41) }
 }
 
-/// With `count` instances, a service, and a file of two parts.
+/// Builds a backup with a service, `count` instances and a file in two chunks.
 fn build_backup(count: u16) -> Vec<u8> {
     let mut rows = MemoryRows::default();
     let service = ServiceKey::new("", "", "orders");
@@ -97,7 +97,7 @@ proptest! {
         let (at, other) = (at.index(lines.len()), other.index(lines.len()));
         let mut without = lines.clone();
         without.remove(at);
-        // The rows alone are what an export is.
+        // Without its header, a backup must not pass as an export.
         prop_assert!(read(&without.concat()).is_err(), "without line {}", at + 1);
         let mut twice = lines.clone();
         twice.insert(other, lines[at]);

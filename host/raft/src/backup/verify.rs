@@ -4,7 +4,7 @@ use super::{BackupHeader, CHECK, END, FAILED, FORMAT, HEAD, HeaderLine, RunningD
 use serde::Deserialize;
 use std::io;
 
-/// A row is about as large as the request that wrote it.
+/// Maximum line length. A row is about as large as the request that wrote it.
 pub(super) const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// Error reading a backup. Line numbers start at 1.

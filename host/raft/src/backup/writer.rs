@@ -14,7 +14,6 @@ pub struct BackupWriter<W> {
     out: W,
     digest: RunningDigest,
     bytes: u64,
-    /// Lines since the last check.
     unchecked: u64,
     line: Vec<u8>,
 }
@@ -69,7 +68,7 @@ impl<W: Write> BackupWriter<W> {
     /// See [`BackupWriter::new`].
     pub fn file(&mut self, piece: &FileChunk) -> io::Result<()> {
         serde_json::to_writer(&mut self.line, piece)?;
-        // the kind in front of its fields
+        // Replace the opening brace with the prefix that holds the kind.
         self.line.splice(..1, FILE.iter().copied());
         self.end_line()
     }

@@ -1,17 +1,18 @@
-//! Who asks for votes, when, and how an office is handed over.
+//! Pre-vote, election timeouts and leadership transfer.
 //!
-//! Left to itself, openraft has every follower that hears nothing for a while ask for votes in a new term. One that is
-//! behind a slow line, was cut off, or stood still with its own disk then takes the office from a leader that all
-//! others hear. So its timer is off, and this module decides:
+//! By default, an openraft follower that misses heartbeats campaigns in a new term. A follower on a slow
+//! link, in a partition or with a stalled disk then deposes a healthy leader. So openraft's timer is
+//! disabled, and this module decides:
 //!
-//! - The leader gives a sign of life every [`HEARTBEAT_INTERVAL`], beside Raft, whose task waits whenever the disk does.
-//! - Who hears nothing for [`ELECTION_TIMEOUT`] asks the other voters whether they hear nothing either, and would vote for its
-//!   log. Only with a majority it stands for election. (Raft calls that a pre-vote.) Of two that ask at the same time one
-//!   goes first: see [`candidacy`](crate::consensus::tie_break).
-//! - A leader that goes, or that has no room on its disk, asks the member with the longest log to stand at once.
+//! - The leader sends a heartbeat every [`HEARTBEAT_INTERVAL`], outside the Raft task, which blocks whenever
+//!   the disk does.
+//! - A voter without a heartbeat for [`ELECTION_TIMEOUT`] runs a pre-vote: it campaigns only if a quorum has
+//!   also lost the leader and would vote for its log. [`tie_break`](crate::consensus::tie_break) orders
+//!   concurrent pre-votes.
+//! - A leader that shuts down or is low on disk space asks an up-to-date member to campaign at once.
 //!
-//! Members of releases before this one know none of it. While there are any in the group, the others have their
-//! patience, and count them as agreeing.
+//! Older releases support none of this. While the group has such a member, the others use its longer election
+//! timeout and count its pre-vote as granted.
 
 use crate::consensus::member_state::{MemberReport, NodeState, has_lost_quorum};
 use crate::consensus::network::{Network, RaftRequest, RaftResponse};
@@ -87,7 +88,7 @@ impl ElectionDriver {
             }
             let silence = self.node_state.since_leader_contact();
             if silence < HEARTBEAT_INTERVAL {
-                // Members may have been upgraded since it was chosen.
+                // Members may have been upgraded since the timeout was chosen.
                 timeout = self.random_timeout();
             }
             let alone = voters.iter().all(|voters| voters.iter().eq([&self.identity.node()]));

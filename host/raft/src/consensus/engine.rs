@@ -87,7 +87,7 @@ impl RaftEngine {
             write_lock: write_lock.clone(),
         };
         let (queue, waiting) = mpsc::channel(PROPOSAL_QUEUE_CAPACITY);
-        #[allow(clippy::disallowed_methods, reason = "ended by `stop`")]
+        #[allow(clippy::disallowed_methods, reason = "stopped by `stop`")]
         let running = EngineTasks {
             queue,
             proposer: tokio::spawn(proposer::run(

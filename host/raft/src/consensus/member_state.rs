@@ -151,11 +151,11 @@ impl NodeState {
         }
     }
 
-    /// Returns whether that member had refused this one.
+    /// Clears the rejection by member `by`, and returns whether there was one.
     pub(crate) fn withdraw_refusal(&self, by: NodeId) -> bool {
         let had_refused = self.refusals().remove(&by).is_some();
         if had_refused {
-            tracing::info!(by, "a member that refused this one has now accepted it");
+            tracing::info!(by, "a peer that rejected this member has now accepted it");
         }
         had_refused
     }
@@ -217,7 +217,8 @@ impl NodeState {
         self.ballast.release();
     }
 
-    /// Gives the ballast to a deletion that does not fit without it. It is taken again when the disk is no longer short.
+    /// Releases the ballast for a deletion that does not fit otherwise. It is allocated again once disk space
+    /// recovers.
     pub(crate) fn release_ballast(&self) {
         if self.is_low_on_space() {
             self.ballast.release();
@@ -229,7 +230,7 @@ impl NodeState {
         self.spare.load(Ordering::Acquire)
     }
 
-    /// Bytes that can be written now, including the reserve.
+    /// Returns the bytes that can be written now, including the reserve.
     pub(crate) fn usable(&self) -> u64 {
         self.check_disk_space().map_or(u64::MAX, |space| space.free.saturating_sub(MIN_FREE_BYTES))
     }

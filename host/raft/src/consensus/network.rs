@@ -38,10 +38,10 @@ pub trait Transport: Send + Sync + 'static {
     /// Sends `request` to [`Store::serve`](crate::Store::serve) on node `target` and returns its response.
     fn call(&self, target: u64, request: Box<RawValue>, timeout: Duration) -> CallFuture;
 
-    /// Whether [`Transport::call_attached`] works with node `target`. Older releases take no attachments.
+    /// Returns whether node `target` supports [`Transport::call_attached`]. Older releases do not.
     fn supports_attachments(&self, target: u64) -> bool;
 
-    /// [`Transport::call`] with bytes that travel as they are, for [`Store::serve_attached`](crate::Store::serve_attached).
+    /// Like [`Transport::call`], with raw bytes for [`Store::serve_attached`](crate::Store::serve_attached).
     fn call_attached(
         &self,
         target: u64,
@@ -71,7 +71,7 @@ pub(crate) struct RaftEnvelope {
     pub(crate) group: RaftGroupId,
     #[serde(rename = "ask")]
     pub(crate) body: RaftRequest,
-    /// With [`RaftRequest::Snapshot`]: bytes of the whole snapshot, for the log of the receiver.
+    /// Total snapshot size for [`RaftRequest::Snapshot`], used for progress logs and the disk space check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_bytes: Option<u64>,
 }
@@ -158,7 +158,7 @@ impl PeerCallError {
     }
 }
 
-/// The other nodes.
+/// Sends Raft requests to the other nodes.
 #[derive(Clone)]
 pub(crate) struct Network {
     /// `None` on a standalone node.
@@ -311,11 +311,11 @@ impl PeerClient {
 
 fn rpc_error<E: std::error::Error>(error: PeerCallError) -> RPCError<NodeId, Node, E> {
     match error {
-        // openraft tries again at once
+        // openraft retries at once.
         PeerCallError::Call { why: CallError::NoResponse, .. } => {
             RPCError::Network(NetworkError::new(&error))
         }
-        // and here after a pause
+        // openraft retries after a backoff.
         error => RPCError::Unreachable(Unreachable::new(&error)),
     }
 }

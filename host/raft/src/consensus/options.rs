@@ -11,7 +11,7 @@ const LEASE_MARGIN: Duration = Duration::from_millis(150);
 /// Options for opening a [`Store`](crate::Store).
 #[derive(Clone, Debug)]
 pub struct RaftOptions {
-    /// The file; created when missing, its directory must exist. Default: `muster.redb`.
+    /// Path of the data file, which is created if missing. Its directory must exist. Default: `muster.redb`.
     pub path: PathBuf,
     /// Id of this node, stored in the file and never reused. `None` uses the file's id, or generates one (1
     /// to 2^53) for a new file. Default: 1.
@@ -27,9 +27,11 @@ pub struct RaftOptions {
     pub propose_timeout: Duration,
     /// Timeout of [`shutdown`](crate::Store::shutdown) and of startup. Default: 10 s.
     pub shutdown_timeout: Duration,
-    /// How long an upload may make no progress before its chunks are removed; up to twice as long passes. Default: 60 s.
+    /// Time without progress after which an upload's chunks are removed. Removal may take up to twice as
+    /// long. Default: 60 s.
     pub upload_timeout: Duration,
-    /// Entries of an audit log above which the leader removes a tenth, those of the heaviest users first.
+    /// Maximum number of entries per audit log. Above it, the leader removes a tenth, starting with the
+    /// heaviest users.
     pub audit_entries: u64,
     /// Whether an empty file starts a cluster of one with this node as its voter. A node that joins an
     /// existing cluster must not. Default: true.
@@ -65,9 +67,9 @@ impl RaftOptions {
             election_timeout_max: lease,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_after.max(1)),
             max_in_snapshot_log_to_keep: self.keep_entries,
-            // `log_store` bounds them by bytes
+            // `log_store` also limits the payload by bytes.
             max_payload_entries: 64,
-            // a chunk, and with the last one the installation
+            // Covers one chunk; for the last chunk, also the installation.
             install_snapshot_timeout: 300_000,
             snapshot_max_chunk_size: 512 << 10,
             ..openraft::Config::default()

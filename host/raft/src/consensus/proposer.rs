@@ -211,15 +211,15 @@ mod tests {
         let brief = BatchWindow::new(5, minute);
         assert_eq!(brief.linger, LINGER.1);
         brief.gather(&mut queue, &mut pending).await;
-        assert_eq!(pending.len(), 3, "nobody else came");
+        assert_eq!(pending.len(), 3, "no more writers arrived");
 
         let began = Instant::now();
         patient(5, began.checked_sub(2 * IDLE_AFTER).unwrap()).gather(&mut queue, &mut pending).await;
-        assert!(began.elapsed() < Duration::from_secs(30), "nobody is waited for who was answered long ago");
+        assert!(began.elapsed() < Duration::from_secs(30), "idle writers are not awaited");
 
         drop(sender);
         patient(5, began + minute).gather(&mut queue, &mut pending).await;
-        assert_eq!(pending.len(), 3, "nobody can come any more");
+        assert_eq!(pending.len(), 3, "the queue is closed");
     }
 
     #[test]

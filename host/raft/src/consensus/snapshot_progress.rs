@@ -30,7 +30,7 @@ pub(crate) struct TransferLog {
 }
 
 impl TransferLog {
-    /// `member` has acknowledged `chunk`. It acknowledges the last one when it has installed the snapshot.
+    /// Records that `member` acknowledged `chunk`. The last chunk is acknowledged after the installation.
     pub(crate) fn sent(&mut self, member: NodeId, chunk: Chunk) {
         if !self.is_due(chunk, Instant::now()) {
             return;
@@ -43,7 +43,7 @@ impl TransferLog {
         }
     }
 
-    /// `chunk` has arrived.
+    /// Records that `chunk` has arrived.
     pub(crate) fn received(&mut self, chunk: Chunk) {
         if !self.is_due(chunk, Instant::now()) {
             return;

@@ -1,4 +1,5 @@
-//! The rows as openraft sees them: it hands committed entries over ([`apply`](crate::state::apply)), and makes and installs snapshots.
+//! openraft's state machine: applies committed entries (see [`apply`](crate::state::apply)), and builds and
+//! installs snapshots.
 
 use crate::consensus::member_state::NodeState;
 use crate::membership::identity;
@@ -180,7 +181,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             }
             StorageIOError::write_snapshot(None, any_error(&error))
         })?;
-        tracing::info!(snapshot = %record.id, bytes = record.bytes, "snapshot made");
+        tracing::info!(snapshot = %record.id, bytes = record.bytes, "built snapshot");
         Ok(snapshot_of((record, file)))
     }
 }
@@ -199,7 +200,7 @@ fn replace(
     let mut new = snapshot::SnapshotReader::new(&mut input)?;
     while let Some((key, value)) = new.next()? {
         let change = decode_change(&key, &value)?;
-        // A row that is written takes new pages until the transaction has committed.
+        // Skip unchanged rows: every write needs new pages until the transaction commits.
         let is_unchanged = match rows.get(key.as_slice())? {
             Some(stored) => payload(&key, stored.value())? == value,
             None => false,
@@ -225,7 +226,7 @@ fn record_installed(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<()
     covers.last.map_or(Ok(()), |last| purge(txn, last))
 }
 
-/// Removes the rows that are not in the snapshot; both are in the order of their keys.
+/// Removes the rows that are not in the snapshot. Both are sorted by key.
 fn remove_stale_rows(
     rows: &mut FileRows<'_>,
     received: &mut std::fs::File,

@@ -89,7 +89,7 @@ mod tests {
         assert!(!two.grant_pre_vote(now + SOON, 2, Some(1), false));
         assert!(!one.try_campaign(now + SOON * 2));
         assert!(two.try_campaign(now + SOON * 2));
-        // Its election continues.
+        // Node 2 is campaigning, so it grants no pre-vote, and node 1 still yields.
         assert!(!two.grant_pre_vote(now + SOON * 3, 2, Some(3), true));
         assert!(!one.begin_pre_vote(now + SOON * 3));
     }

@@ -41,7 +41,7 @@ impl fmt::Debug for RaftGroupId {
 #[derive(Debug)]
 pub(crate) struct GroupState {
     db: Arc<Db>,
-    /// 0: none
+    /// 0 if there is no group yet.
     number: AtomicU64,
     /// Whether this node bootstrapped the group, or began to.
     bootstrapped: AtomicBool,

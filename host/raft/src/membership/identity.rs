@@ -35,7 +35,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// A member that restarted more often unseen must rejoin with an empty data directory.
+/// Maximum number of previous incarnations in a claim. A member that restarts more often without contacting a
+/// peer must rejoin with an empty data directory.
 const MAX_PREVIOUS_INCARNATIONS: usize = 512;
 /// Maximum number of incarnations per member recorded as copies.
 const MAX_COPIES: usize = 16;
@@ -112,7 +113,7 @@ enum ClaimVerdict {
     Copy,
 }
 
-/// The member's log must reach `min_index`.
+/// Compares `claim` with the peer's stored record. The peer's log must reach `min_index`.
 fn evaluate_claim(seen: Option<&PeerRecord>, claim: &IdentityClaim, min_index: Option<u64>) -> ClaimVerdict {
     // The log never shrinks within an incarnation, and may have grown over another connection since the
     // claim.
@@ -206,8 +207,8 @@ impl IdentityRegistry {
         self.peers().contains_key(&node)
     }
 
-    /// See [`Store::verify_peer`](crate::Store::recognise). `ping` sends a request over the current connection
-    /// to the member, and returns whether it got a response in time.
+    /// See [`Store::verify_peer`](crate::Store::verify_peer). `ping` sends a request over the current
+    /// connection to the member, and returns whether it got a response in time.
     pub(crate) async fn verify_peer<F: Future<Output = bool>>(
         &self,
         claim: &IdentityClaim,
@@ -417,7 +418,7 @@ mod tests {
         (directory, Arc::new(db))
     }
 
-    /// Verifies `claim`. `answers` says whether the connected incarnation responds to pings.
+    /// Verifies `claim`. `responds` says whether the connected incarnation responds to pings.
     async fn verify(
         identity: &IdentityRegistry,
         claim: &IdentityClaim,
@@ -492,23 +493,23 @@ mod tests {
         assert_eq!(
             evaluate_claim(Some(&seen(5, 7)), &claim(5, &[], 6), Some(9)),
             ClaimVerdict::Known,
-            "claimed before it got more"
+            "the log grew after the claim"
         );
         assert_eq!(evaluate_claim(Some(&seen(5, 7)), &claim(9, &[3, 5, 6], 7), None), ClaimVerdict::New);
         assert_eq!(
             evaluate_claim(Some(&seen(6, 7)), &claim(9, &[3, 5], 7), None),
             ClaimVerdict::Outdated,
-            "a copy of before"
+            "a copy of an earlier incarnation"
         );
         assert_eq!(
             evaluate_claim(Some(&seen(5, 7)), &claim(9, &[5], 6), None),
             ClaimVerdict::Outdated,
-            "set back in its life"
+            "rolled back within an incarnation"
         );
         assert_eq!(
             evaluate_claim(Some(&seen(5, 7)), &claim(9, &[5], 8), Some(9)),
             ClaimVerdict::Outdated,
-            "the leader knows more"
+            "the leader has replicated further"
         );
     }
 
@@ -519,7 +520,7 @@ mod tests {
         let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
         let presence = verify(&identity, &original, false).await.unwrap();
         let ends = async {
-            // the copy waits for the original by now
+            // Let the copy start waiting for the original.
             tokio::task::yield_now().await;
             identity.stopping();
             drop(presence);
@@ -527,7 +528,7 @@ mod tests {
         let (taken, ()) = tokio::join!(verify(&identity, &copy, false), ends);
         assert!(matches!(taken, Err(IdentityError::Unsettled)), "{taken:?}");
         let next_incarnation = IdentityRegistry::begin(db, 9).await.unwrap();
-        assert!(verify(&next_incarnation, &original, false).await.is_ok(), "it knows the original still");
+        assert!(verify(&next_incarnation, &original, false).await.is_ok(), "the original is still accepted");
     }
 
     #[test]

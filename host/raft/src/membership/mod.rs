@@ -1,4 +1,4 @@
-//! Which cluster a data directory belongs to, and which incarnation of which member it is.
+//! Identity of a data directory: its Raft group, member id and incarnation.
 
 pub(crate) mod group;
 pub(crate) mod identity;

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 
-/// Findings of one kind that are listed one by one; the rest are counted.
+/// Maximum number of listed findings of one kind; the rest are counted.
 const MAX_LISTED_FINDINGS: usize = 20;
 
 /// Checks the checksums, log, rows, snapshot and membership of a stopped node, without writing. An empty file
@@ -183,7 +183,7 @@ impl Examiner<'_> {
         }
     }
 
-    /// Log, rows and snapshot have to overlap.
+    /// Checks that the log, the rows and the snapshot overlap.
     fn check_bounds(&mut self, bounds: &LogBounds) {
         let DataFileFacts { purged, last_log, applied, snapshot, committed, .. } = self.facts;
         let end = last_log.max(purged);
@@ -231,7 +231,7 @@ impl Examiner<'_> {
         }
     }
 
-    /// A member that is still joining is not in the membership either, and needs nothing.
+    /// Reports a node that was removed from its group. A node that is still joining is not reported.
     fn check_membership(
         &mut self,
         membership: &MembershipRecord,

@@ -119,8 +119,8 @@ pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
     Ok(RecoverySummary { backup, node, members, group, last, unconfirmed })
 }
 
-/// Purges the log and makes `only` the membership of `group`. Returns the last applied index. The node builds
-/// a snapshot at its next start.
+/// Purges the log and makes `membership` the membership of `group`. Returns the last applied index. The node
+/// builds a snapshot at its next start.
 fn reset_group(db: &Db, group: RaftGroupId, only: MembershipRecord) -> Result<Option<u64>, DbError> {
     let applied: Option<AppliedRecord> = db.read(|txn| get_meta(txn, meta::APPLIED))?;
     let Some(last) = applied.and_then(|applied| applied.last) else { return Ok(None) };
@@ -153,5 +153,5 @@ fn copy(path: &Path) -> io::Result<PathBuf> {
         new.sync_all()?;
         return Ok(name);
     }
-    Err(io::Error::other("there are a thousand copies already: remove some"))
+    Err(io::Error::other("1000 copies already exist; remove some"))
 }

@@ -173,7 +173,7 @@ fn build(
 /// Rows for one transaction.
 #[derive(Default)]
 struct RowBatch {
-    /// With their lines.
+    /// Line number, key and value of each row.
     rows: Vec<(u64, Vec<u8>, Vec<u8>)>,
     bytes: usize,
 }
@@ -187,7 +187,7 @@ impl RowBatch {
                 self.rows.push((line, key, value));
                 Ok(())
             }
-            Ok((_, None)) => Err(invalid("removes a row".into())),
+            Ok((_, None)) => Err(invalid("unexpected row deletion".into())),
             Err(TxnError::Undecodable { what, reason }) => Err(invalid(format!("{what}: {reason}"))),
             Err(TxnError::Corrupt(reason)) => Err(invalid(reason)),
             Err(TxnError::Redb(error)) => Err(invalid(error.to_string())),

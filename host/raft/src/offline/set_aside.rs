@@ -1,4 +1,4 @@
-//! Moves the durable data of a stopped member out of the way, so that it starts empty and is filled by the others.
+//! Moves a stopped member's durable data aside, so that it starts empty and replicates from the others.
 
 use crate::storage::corruption_marker::marker_path;
 use crate::storage::file::{CommitCounter, sync_parent};
@@ -15,7 +15,8 @@ use std::path::{Path, PathBuf};
 /// Returns the first I/O error. The member keeps its data unless the data file itself has been moved.
 pub fn set_aside(path: &Path) -> io::Result<PathBuf> {
     let target = create_directory(path)?;
-    // Snapshots can be made again, so they go first. Markers go last: the data file must never be left without them.
+    // Snapshots can be rebuilt, so move them first. Move the markers last: the data file must never be left
+    // without them.
     let mut files: Vec<PathBuf> =
         SnapshotFiles::beside(path).list()?.into_iter().map(|(_, file)| file).collect();
     files.extend([path.to_owned(), marker_path(path), CommitCounter::path(path)]);

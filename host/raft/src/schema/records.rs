@@ -44,7 +44,7 @@ pub(crate) struct MembershipRecord {
     nodes: BTreeMap<NodeId, String>,
 }
 
-/// A membership and the entry that brought it.
+/// A membership and the id of its log entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMembershipRecord {
     log_id: Option<LogIdRecord>,
@@ -80,7 +80,7 @@ pub(crate) struct SnapshotRecord {
     pub(crate) generation: u64,
     /// Length of the file.
     pub(crate) bytes: u64,
-    /// CRC-32 of the file; none of one that release 0.1.0 made
+    /// CRC-32 of the file; `None` for snapshots of release 0.1.0.
     #[serde(default)]
     pub(crate) checksum: Option<u32>,
     pub(crate) id: String,

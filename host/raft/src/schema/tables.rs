@@ -1,16 +1,16 @@
-//! Every key and every table of the file. Nothing outside this module knows how a key looks.
+//! Tables and key encoding of the data file. No other module depends on the key format.
 //!
-//! | table | key | value |
-//! |---|---|---|
-//! | `meta` | name, see [`meta`] | JSON, see `records` |
-//! | `log` | index of the entry | checksum and JSON [`EntryRecord`](crate::schema::records::EntryRecord) |
-//! | `rows` | [`row_key`] | checksum and JSON [`muster_core::persist::Row`] |
-//! | `snapshot` | generation of the snapshot, number of the piece | a piece of it, as release 0.1.0 kept them; see `snapshot` |
-//! | `quarantine` | index of the entry, number of the command in it | JSON [`Quarantined`](crate::Quarantined) |
+//! - `meta`: a name from [`meta`] to JSON; see `records`.
+//! - `log`: entry index to checksum and JSON [`EntryRecord`](crate::schema::records::EntryRecord).
+//! - `rows`: [`row_key`] to checksum and JSON [`muster_core::persist::Row`].
+//! - `snapshot`: generation and chunk number to a snapshot chunk. Only release 0.1.0 wrote it; see
+//!   `snapshot`.
+//! - `quarantine`: entry index and command position to JSON
+//!   [`QuarantinedCommand`](crate::QuarantinedCommand).
 //!
-//! A row's key is a tag and the parts of its name. Each part ends in `00 01`, and a zero byte inside a part
-//! is written `00 FF`. So keys sort exactly as [`RowKey`] does, whatever the parts contain, no key is the
-//! beginning of another, and all rows of one kind of one service are neighbours. Numbers are eight bytes, the highest first.
+//! A row key is a tag followed by the parts of the row's name. Each part ends in `00 01`, and a zero byte
+//! inside a part is escaped as `00 FF`. So keys sort exactly as [`RowKey`] does, no key is a prefix of
+//! another, and a service's rows of one kind are adjacent. Numbers are eight bytes, big-endian.
 
 use muster_core::access::AccessKey;
 use muster_core::audit::AuditLogKind;
@@ -22,11 +22,11 @@ use redb::TableDefinition;
 use std::borrow::Cow;
 use std::ops::{Range, RangeFrom};
 
-/// The newest format of the file, stored under [`meta::FORMAT`]. Raise it when a release cannot read what the next one
-/// writes, and keep reading the older ones: a file of each is in `tests/fixtures`.
+/// Current file format, stored under [`meta::FORMAT`]. Raise it when older releases cannot read what this one
+/// writes, and keep reading the older formats; `tests/fixtures` has a file of each.
 ///
-/// In format 2 records of the past are [appended](muster_core::config::Appended). In format 3 rows and log entries carry a
-/// [checksum](crate::storage::checksum).
+/// Format 2 added [appended](muster_core::config::Appended) history records. Format 3 added a
+/// [checksum](crate::storage::checksum) to rows and log entries.
 pub(crate) const FORMAT: u32 = 3;
 
 pub(crate) const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
@@ -37,15 +37,15 @@ pub(crate) const QUARANTINE: TableDefinition<(u64, u32), &[u8]> = TableDefinitio
 
 /// Keys of [`META`].
 pub(crate) mod meta {
-    /// [`FORMAT`](crate::FORMAT) of the file, a number
+    /// [`FORMAT`](super::FORMAT) of the file, a number.
     pub(crate) const FORMAT: &str = "format";
     /// Present until all values of an older format have a checksum, see `migrate`.
     pub(crate) const MIGRATING: &str = "migrating";
     /// The number of durable commits, see `file::commit_counter`.
     pub(crate) const COMMITS: &str = "commits";
-    /// Id of the node whose file this is, a number.
+    /// Id of the node that owns the file, a number.
     pub(crate) const NODE: &str = "node";
-    /// The group that the file belongs to, [`Group`](crate::Group); none before it was founded or joined.
+    /// The file's [`RaftGroupId`](crate::RaftGroupId); absent until the node bootstraps or joins a group.
     pub(crate) const GROUP: &str = "group";
     /// Set if this node bootstrapped the group, on a release that supports users.
     pub(crate) const BOOTSTRAPPED: &str = "founded";
@@ -110,7 +110,7 @@ const ESCAPE: u8 = 0x00;
 const ESCAPED_ZERO: u8 = 0xFF;
 const END: u8 = 0x01;
 
-/// The key of a row.
+/// Encodes the key of a row.
 pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
     match key {
         RowKey::Labels => vec![LABELS],
@@ -172,12 +172,12 @@ pub(crate) fn history_range(config: &ConfigKey) -> Range<Vec<u8>> {
     prefix_range(config_key(HISTORY, config))
 }
 
-/// Everything that release 0.1.0 does not know.
+/// Returns the keys that release 0.1.0 does not know.
 pub(crate) fn since_level_1() -> RangeFrom<Vec<u8>> {
     vec![CONFIG]..
 }
 
-/// All instances.
+/// Returns the key range of all instances.
 pub(crate) fn instances() -> Range<Vec<u8>> {
     vec![INSTANCE]..vec![INSTANCE + 1]
 }
@@ -187,7 +187,7 @@ pub(crate) fn since_level_3() -> RangeFrom<Vec<u8>> {
     vec![ACCESS]..
 }
 
-/// Keys written by level 4 commands, except labels, which sort first.
+/// Returns the keys written by commands of level 4, except labels, which sort first.
 pub(crate) fn since_level_4() -> RangeFrom<Vec<u8>> {
     vec![TRANSITION]..
 }
@@ -272,7 +272,7 @@ fn with_part(mut key: Vec<u8>, part: &str) -> Vec<u8> {
     key
 }
 
-/// Everything that begins with `prefix`, which ends in [`END`].
+/// Returns the range of keys that start with `prefix`, which must end in [`END`].
 fn prefix_range(prefix: Vec<u8>) -> Range<Vec<u8>> {
     let mut end = prefix.clone();
     if let Some(last) = end.last_mut() {
@@ -321,7 +321,7 @@ fn take_number(rest: &mut &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(*number))
 }
 
-/// Without a copy where nothing is escaped.
+/// Like [`take_part`], but borrows the part if nothing is escaped.
 fn borrow_part<'a>(rest: &mut &'a [u8]) -> Option<Cow<'a, str>> {
     let (plain, after) = rest.split_at(rest.iter().position(|byte| *byte == ESCAPE)?);
     let [_, END, after @ ..] = after else { return take_part(rest).map(Cow::Owned) };

@@ -1,4 +1,4 @@
-//! Accounts for the disk space that writes are about to take.
+//! Reserves disk space for writes in flight.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -17,7 +17,7 @@ pub(crate) struct SpaceReservations {
     refused: Mutex<Option<(u64, Instant)>>,
 }
 
-/// Disk space that other writes cannot count on until this is dropped.
+/// Reserved disk space, released on drop.
 pub(crate) struct SpaceReservation<'a> {
     demand: &'a SpaceReservations,
     bytes: u64,
@@ -41,7 +41,7 @@ impl SpaceReservations {
         *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = Some((bytes, Instant::now()));
     }
 
-    /// Whether a recently refused write still would not fit into `spare`.
+    /// Returns whether a recently rejected write still would not fit into `spare`.
     pub(crate) fn is_unmet(&self, spare: u64) -> bool {
         let rejected = *self.refused.lock().unwrap_or_else(PoisonError::into_inner);
         rejected.is_some_and(|(bytes, at)| bytes > spare && at.elapsed() < REJECTION_TTL)

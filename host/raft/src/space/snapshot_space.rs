@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// Bytes of the data file that one byte of a snapshot may take: pages can be half empty.
 const ROW_COST: u64 = 2;
-/// The leader retries many times a second.
+/// Minimum time between log lines; the leader retries many times a second.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// Decides whether a snapshot fits, and logs when it does not.
@@ -18,8 +18,8 @@ pub(crate) struct InstallSpace {
 }
 
 impl InstallSpace {
-    /// Whether the disk of the data file at `path` can take the rest of a snapshot and then its rows. `received` bytes of it have
-    /// been written, and it has at least `total`.
+    /// Returns whether the disk of the data file at `path` has space for the rest of a snapshot and its rows.
+    /// The snapshot has at least `total` bytes, of which `received` are written.
     pub(crate) fn suffices(&self, path: &Path, received: u64, total: u64) -> bool {
         let Ok(room) = DiskSpace::measure(path) else { return true };
         let needed = needed(received, total).saturating_add(room.reserve());

@@ -1,9 +1,9 @@
-//! Applying entries to the rows.
+//! Applies log entries to the rows.
 //!
-//! Entries that openraft hands over together are applied together: the rows and the id of the last applied entry change at
-//! once, in memory ([`write_back`](crate::storage::write_back)) and later in the file, so that no entry is ever applied twice or half. None of that is
-//! durable by itself (no second fsync): should a crash take it back, then the id goes back with the rows and the entries, which
-//! are durable in the log, are applied again.
+//! A batch of entries is applied atomically: the rows and the last applied id change together, first in the
+//! [`write_back`](crate::storage::write_back) cache and later in the file, so no entry is applied twice or in
+//! part. This needs no fsync: if a crash loses the rows, it loses the id too, and the entries are replayed
+//! from the durable log.
 
 use crate::membership::identity;
 use crate::schema::records::StoredMembershipRecord;

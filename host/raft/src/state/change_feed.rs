@@ -30,7 +30,7 @@ pub struct CommittedChanges {
 /// The consumers of committed changes.
 #[derive(Clone)]
 pub struct ChangeFeed {
-    /// The channel to the naming executor.
+    /// The channel to the naming loop.
     pub naming: mpsc::Sender<CommittedChanges>,
     /// Observer of [`RowFamily::Config`] and [`RowFamily::Access`] rows. If `None`, they go to the naming loop,
     /// with content.

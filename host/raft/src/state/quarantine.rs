@@ -152,7 +152,7 @@ pub(crate) fn report(new: &[QuarantinedCommand]) {
 }
 
 impl Db {
-    /// Counts again, for [`Store::quarantined`].
+    /// Recounts the quarantined commands and caches the result for [`Store::quarantined`].
     pub(crate) fn count_quarantined(&self) -> Result<u64, crate::storage::db::DbError> {
         let count = self.read(count)?;
         self.set_quarantined(count);

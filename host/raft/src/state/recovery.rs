@@ -116,7 +116,7 @@ fn committed(db: &Arc<Db>, node: u64, applied: &AppliedRecord, next: u64) -> Res
     Ok(db.read(log_state)?.last_log_id.map(|id| id.index))
 }
 
-/// Every membership that may be in force: the applied one, and those of entries that are not applied yet.
+/// Returns every membership that may be in effect: the applied one and those of unapplied entries.
 fn memberships(db: &Arc<Db>, applied: &AppliedRecord, next: u64) -> Result<Vec<MembershipRecord>, DbError> {
     let mut found = Vec::new();
     if *applied.membership.membership() != MembershipRecord::default() {

@@ -22,7 +22,7 @@ pub(crate) fn is_attached(stored: &[u8]) -> bool {
     stored.starts_with(&TAG)
 }
 
-/// Returns the payload of `stored` if its checksum matches. `what` names the value in the error.
+/// Returns the payload of `stored` if its checksum matches. `describe` names the value in the error.
 pub(crate) fn verify<'a>(
     key: &[u8],
     stored: &'a [u8],

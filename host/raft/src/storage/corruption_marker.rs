@@ -1,7 +1,7 @@
-//! Remembers that the data file is corrupt.
+//! Persists that the data file is corrupt.
 //!
-//! The first finding disables every further read and write. It is recorded in a marker file beside the data file, since the data
-//! file cannot be trusted with it, and a node does not start while the marker exists.
+//! The first finding disables all further reads and writes. It is recorded in a separate marker file, because
+//! the data file cannot be trusted. A node does not start while the marker exists.
 
 use crate::storage::file::{sibling, sync_parent};
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CorruptionFlag {
     reason: watch::Sender<Option<Arc<str>>>,
-    /// `None` if the file is only inspected
+    /// `None` if the file is only inspected.
     marker: Option<PathBuf>,
 }
 

@@ -22,11 +22,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-/// Bytes of the file kept in memory, each of which takes nearly two there. Rows are read from it when they change and at a
-/// start, no query does: redb's own default of 1 GiB would only grow with the file. A transaction may change half of it; of a
-/// larger one redb writes each page twice. That is enough for most of what [`write_back`](crate::storage::write_back) lets wait.
+/// Size of redb's page cache, which uses nearly twice as much memory. Rows are read only at startup and when
+/// they change, never by queries, so redb's default of 1 GiB would just grow with the file. A transaction can
+/// dirty half of the cache, which covers most [`write_back`](crate::storage::write_back) flushes; beyond that
+/// redb writes each page twice.
 ///
-/// Unit tests have no cache, so that their small files are read from the disk, as large ones are.
+/// Unit tests disable the cache, so that their small files are read from disk like large ones.
 const CACHE_BYTES: usize = if cfg!(test) { 0 } else { 16 << 20 };
 
 /// The open file, shared by the log, the rows and the snapshots.
@@ -36,10 +37,10 @@ pub(crate) struct Db {
     snapshot_files: SnapshotFiles,
     /// Detects that the file was replaced. `None` for other storage backends.
     file: Mutex<Option<FileId>>,
-    /// None once closed.
+    /// `None` once closed.
     database: RwLock<Option<Database>>,
     corruption: CorruptionFlag,
-    /// `None` once closed, and if the file is only inspected
+    /// `None` once closed, or if the file is only inspected.
     commit_counter: Mutex<Option<CommitCounter>>,
     /// Cached number of quarantined commands.
     quarantined: AtomicU64,
@@ -122,7 +123,7 @@ impl Db {
         self.with_database(|database| work(&database.begin_read()?))
     }
 
-    /// A view of the state after the last commit, which later commits do not change.
+    /// Returns a point-in-time view of the last commit.
     pub(crate) fn view(self: &Arc<Self>) -> Result<ReadView, DbError> {
         self.flush()?;
         let txn = self.with_database(|database| Ok(database.begin_read()?))?;
@@ -145,14 +146,14 @@ impl Db {
         std::fs::metadata(&self.path).map_or(0, |file| file.len())
     }
 
-    /// Makes everything durable and closes the file. Later calls fail, running ones are waited for.
+    /// Waits for running calls, makes everything durable and closes the file. Later calls fail.
     pub(crate) fn close(&self) -> Result<(), DbError> {
         let flushed = self.flush();
         self.write_back.clear(&self.lock_apply());
         let database = self.database.write().unwrap_or_else(PoisonError::into_inner).take();
         let closed = database.map_or(Ok(()), Database::close).map_err(|error| self.annotate(error.into()));
         self.commit_counter().take();
-        // A corrupt file takes no writes, which has been reported.
+        // Writes to a corrupt file fail, and the corruption is already reported.
         if self.corruption.get().is_some() { Ok(()) } else { closed.and(flushed) }
     }
 
@@ -201,7 +202,7 @@ impl Db {
     }
 }
 
-/// Counts the durable commit that `txn` is about to become, and returns its number.
+/// Increments the durable commit count in `txn` and returns it.
 fn count_commit(txn: &WriteTransaction) -> Result<u64, TxnError> {
     let number = get_meta::<u64>(txn, meta::COMMITS)?.unwrap_or(0) + 1;
     put_meta(txn, meta::COMMITS, &number)?;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 /// A read or write transaction that can read `meta`.
 pub(crate) trait Txn {
-    /// The bytes under `key`.
+    /// Returns the bytes under `key`.
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, TxnError>;
 }
 
@@ -24,7 +24,7 @@ impl Txn for ReadTransaction {
     }
 }
 
-/// The record under `key` of [`META`].
+/// Returns the record under `key` of [`META`].
 pub(crate) fn get_meta<T: DeserializeOwned>(txn: &impl Txn, key: &str) -> Result<Option<T>, TxnError> {
     let bytes = txn.meta(key)?;
     bytes.map(|bytes| decode(&bytes, || format!("meta/{key}"))).transpose()
@@ -37,19 +37,19 @@ pub(crate) fn put_meta<T: Serialize>(txn: &WriteTransaction, key: &str, record: 
     Ok(())
 }
 
-/// Reads JSON; `what` names the row in the error.
+/// Decodes JSON. `describe` names the value in the error.
 pub(crate) fn decode<T: DeserializeOwned>(
     bytes: &[u8],
     what: impl FnOnce() -> String,
 ) -> Result<T, TxnError> {
-    // Checked once as a whole, which is quicker than string by string.
+    // Validating UTF-8 once is faster than per string.
     let text = std::str::from_utf8(bytes).map_err(serde::de::Error::custom);
     text.and_then(serde_json::from_str).map_err(|error| TxnError::undecodable(what(), error))
 }
 
-/// Writes JSON; `what` names the row in the error.
+/// Encodes JSON. `describe` names the value in the error.
 pub(crate) fn encode<T: Serialize>(record: &T, what: impl FnOnce() -> String) -> Result<Vec<u8>, TxnError> {
-    // Most rows are shorter than this, and thousands of them wait in memory.
+    // Most rows fit into this. Shrink afterwards, because the write-back cache holds thousands.
     let mut bytes = Vec::with_capacity(512);
     serde_json::to_writer(&mut bytes, record).map_err(|error| TxnError::undecodable(what(), error))?;
     bytes.shrink_to_fit();

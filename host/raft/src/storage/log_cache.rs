@@ -13,7 +13,7 @@ pub(crate) struct LogCache(Mutex<CachedEntries>);
 
 #[derive(Debug, Default)]
 struct CachedEntries {
-    /// In order and without a gap, each with its bytes in the log.
+    /// Contiguous entries in order, each with its encoded size.
     all: VecDeque<(Entry, usize)>,
     bytes: usize,
 }
@@ -108,11 +108,11 @@ mod tests {
         assert_eq!(found(&cache, 6, 9, 250), Some(vec![(1, 6), (1, 7)]));
         assert_eq!(found(&cache, 6, 9, 0), Some(vec![(1, 6)]), "at least one");
         for (start, end) in [(4, 6), (8, 10), (7, 7)] {
-            assert_eq!(found(&cache, start, end, usize::MAX), None, "{start} to {end} is for the file");
+            assert_eq!(found(&cache, start, end, usize::MAX), None, "{start} to {end} is not cached");
         }
         append(2, 7..8, 100);
-        assert_eq!(found(&cache, 6, 8, usize::MAX), Some(vec![(1, 6), (2, 7)]), "written again");
-        assert_eq!(found(&cache, 8, 9, usize::MAX), None, "and no longer after it");
+        assert_eq!(found(&cache, 6, 8, usize::MAX), Some(vec![(1, 6), (2, 7)]), "the entry is replaced");
+        assert_eq!(found(&cache, 8, 9, usize::MAX), None, "later entries are dropped");
         cache.truncate(6);
         assert_eq!(found(&cache, 5, 6, usize::MAX), Some(vec![(1, 5)]));
         append(3, 9..11, 100);

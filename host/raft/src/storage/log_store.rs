@@ -1,11 +1,12 @@
-//! The log and the vote.
+//! Storage of the Raft log and the vote.
 //!
-//! Appended entries and votes are durable before openraft hears of it: each is one transaction with one
-//! fsync. Purging is not: the prefix rule (see [`db`](crate::storage::db)) makes sure that a purged entry is gone only
-//! together with what replaced it.
+//! Appends and votes are durable before they are reported to openraft: each is one transaction with one
+//! fsync. Purges are not synced: the prefix rule (see [`db`](crate::storage::db)) ensures that an entry is
+//! only lost together with the rows that replace it.
 //!
-//! The file's log is never purged beyond its rows. openraft asks for that while a snapshot is still being installed, which may
-//! fail. Such a purge only hides the entries from the running Raft; the transaction that installs the rows removes them.
+//! The log in the file is never purged beyond the rows. openraft requests that while a snapshot is being
+//! installed, which may still fail. Such a purge only hides the entries from the running Raft; the
+//! transaction that installs the rows removes them.
 
 use crate::schema::records::{AppliedRecord, EntryRecord, LogIdRecord, VoteRecord};
 use crate::schema::tables::{LOG, meta};
@@ -26,10 +27,11 @@ use tokio::time::Instant;
 
 /// Small enough for heartbeats to interleave on a slow link.
 const REPLICATION_BATCH_BYTES: usize = 512 << 10;
-/// The log may exceed its size limit by this much per start.
+/// Log growth after which the existing log is measured. The log may exceed its size limit by this much per
+/// start.
 const MEASURE_AFTER_BYTES: u64 = 256 << 10;
 
-/// The log and the vote of this node. Clones are the same log.
+/// The log and the vote of this node. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     db: Arc<Db>,
@@ -262,7 +264,7 @@ impl EntrySizes {
         all.drain(..gone);
     }
 
-    /// Bytes of the entries after `index`.
+    /// Returns the total size of the entries after `index`.
     pub(crate) fn after(&self, index: Option<u64>) -> u64 {
         let all = self.all();
         let newer = all.iter().rev().take_while(|(entry, _)| Some(*entry) > index);
@@ -329,7 +331,7 @@ pub(crate) fn log_state(txn: &ReadTransaction) -> Result<LogState<TypeConfig>, T
     Ok(LogState { last_purged_log_id: purged, last_log_id: last })
 }
 
-/// Returns the entries with their sizes.
+/// Writes `entries` and the commit index. Returns the entries with their sizes.
 fn insert(
     txn: &WriteTransaction,
     entries: Vec<Entry>,

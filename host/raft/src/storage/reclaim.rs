@@ -12,7 +12,7 @@ const ROW_FRAMING: u64 = 8;
 /// Sizes in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ContentSizes {
-    /// A snapshot of the rows as they are.
+    /// Size of a snapshot of the current rows.
     pub(crate) rows: u64,
     pub(crate) log: u64,
     /// The current snapshot.
@@ -20,12 +20,12 @@ pub(crate) struct ContentSizes {
 }
 
 impl Db {
-    /// Bytes that the file takes on the disk. It grows by doubling, and has holes where nothing was written yet.
+    /// Returns the bytes allocated on disk. The file grows by doubling and is sparse.
     pub(crate) fn disk_usage(&self) -> u64 {
         std::fs::metadata(self.path()).map_or(0, |file| file.blocks() * 512)
     }
 
-    /// Reads the whole file.
+    /// Measures the rows, the log and the snapshot. Reads the whole file.
     pub(crate) fn contents(&self) -> Result<ContentSizes, DbError> {
         self.read(|txn| {
             let rows = txn.open_table(ROWS)?;
@@ -38,7 +38,7 @@ impl Db {
         })
     }
 
-    /// Bytes that the file takes on the disk and no page uses. Reads the whole file.
+    /// Returns the allocated bytes that no page uses. Reads the whole file.
     pub(crate) fn unused(&self) -> Result<u64, DbError> {
         // Pages that a commit has dropped are free only after the next durable one.
         self.write(Durability::Immediate, |_| Ok(()))?;

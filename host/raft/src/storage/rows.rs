@@ -1,4 +1,4 @@
-//! The rows in a transaction: what `muster_core::persist::apply` reads, and how its changes are written.
+//! Row access for `muster_core::persist::apply`: layered reads, staged changes and writes to the file.
 
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{
@@ -41,7 +41,7 @@ impl<'a> LatestRows<'a> {
         }
     }
 
-    /// Keys of `range`, each with whether its row is there.
+    /// Returns the keys in `range`, each with whether its row exists.
     fn keys(&self, range: &Range<Vec<u8>>) -> Result<impl Iterator<Item = KeyPresence>, TxnError> {
         let file = self.file.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
         let file = file.map(|entry| {
@@ -77,7 +77,7 @@ impl Rows for LatestRows<'_> {
     }
 }
 
-/// A key, and whether its row is there.
+/// A key, and whether its row exists.
 type KeyPresence = Result<(Vec<u8>, bool), TxnError>;
 
 fn layer_keys(layer: &RowLayer, range: &Range<Vec<u8>>) -> impl Iterator<Item = (Vec<u8>, bool)> {
@@ -186,8 +186,8 @@ pub(crate) fn encoded(change: &RowChange) -> Result<EncodedChange, TxnError> {
     Ok((key, value))
 }
 
-/// Catches a panic in `rules`, so that one command cannot crash every start. Panics while reading the file
-/// propagate.
+/// Catches a panic in `apply_command`, so that one command cannot crash every start. Panics while reading the
+/// file propagate.
 fn catch_command_panic<T>(reading: &Cell<bool>, rules: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(rules)).map_err(|panic| match reading.get() {
         true => resume_unwind(panic),
@@ -223,7 +223,8 @@ impl Rows for StagedRows<'_> {
     }
 
     fn oldest_history(&self, limit: usize) -> Result<Vec<RowKey>, TxnError> {
-        // Numbers only rise. Without this, each command would walk past all that those before it have removed.
+        // Numbers only increase. Without this bound, each command would scan the records that earlier ones
+        // removed.
         let found = self.keys_in(&history_index_range(self.oldest_history.get()), limit)?;
         if let Some(RowKey::HistoryLocator(oldest)) = found.first() {
             self.oldest_history.set(*oldest);
@@ -272,10 +273,10 @@ pub(crate) fn for_each<E>(
     Ok(Ok(()))
 }
 
-/// The rows in the file, to be written.
+/// The writable rows table.
 pub(crate) type FileRows<'txn> = Table<'txn, &'static [u8], &'static [u8]>;
 
-/// Writes an encoded row with its checksum; none removes it.
+/// Writes an encoded row with its checksum; `None` removes the row.
 pub(crate) fn put(rows: &mut FileRows<'_>, key: &[u8], value: Option<&[u8]>) -> Result<(), TxnError> {
     match value {
         Some(value) => drop(rows.insert(key, checksum::attach(key, value).as_slice())?),

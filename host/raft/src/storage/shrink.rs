@@ -50,7 +50,7 @@ mod tests {
     fn a_file_that_was_large_becomes_small_and_keeps_what_is_left() {
         let directory = tempfile::tempdir().unwrap();
         let (db, _) = Db::open(&directory.path().join("muster.redb"), None).unwrap();
-        // two of them do not fit into one page
+        // Two of these do not fit into one page.
         let text = [7; 2_100];
         for start in (0..30_000_u32).step_by(1_000) {
             let write = |txn: &redb::WriteTransaction| {

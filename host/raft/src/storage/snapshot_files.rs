@@ -69,7 +69,7 @@ impl SnapshotFiles {
     pub(crate) fn adopt(&self, current: u64, mut received: &File) -> Result<u64, TxnError> {
         let (incoming, own) = (self.incoming_path(), received.metadata().map_err(io_error)?);
         if !fs::metadata(&incoming).is_ok_and(|named| (named.dev(), named.ino()) == (own.dev(), own.ino())) {
-            // A later transfer has taken the name.
+            // A later transfer has replaced the incoming file, so copy from the open handle.
             received.rewind().map_err(io_error)?;
             return Ok(self
                 .create(current, |out| io::copy(&mut received, out).map(drop).map_err(io_error))?

@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(cache.dirty().rows[&b"key"[..]], Some(vec![3]));
         assert!(
             cache.set_write_through(true) && !cache.set_write_through(true) && !add(vec![5]),
-            "there is no room later"
+            "write-through caches nothing"
         );
         assert!(!cache.set_write_through(false) && add(vec![6]));
         assert!(WriteBackCache::new(4 << 20).max_pages < 500);
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn capacity_is_counted_in_pages() {
         assert!((90..=100).contains(&dirty(|number| RowKey::Namespace(number.to_string()))));
-        assert!((900..=1_024).contains(&dirty(RowKey::HistoryContent)), "neighbours");
-        assert!((900..=1_024).contains(&dirty(|_| RowKey::Switches)), "the same one again");
+        assert!((900..=1_024).contains(&dirty(RowKey::HistoryContent)), "adjacent rows share pages");
+        assert!((900..=1_024).contains(&dirty(|_| RowKey::Switches)), "an overwritten row counts once");
     }
 }

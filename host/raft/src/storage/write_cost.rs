@@ -37,7 +37,7 @@ pub(crate) fn estimate(
     Ok(bytes)
 }
 
-/// The page of a value of `bytes`, which it may share with a page of small neighbours.
+/// Returns the page size for a value of `bytes`, allowing for one page of small neighbours.
 fn page_for(bytes: usize) -> u64 {
     (bytes as u64 + PAGE).next_power_of_two()
 }

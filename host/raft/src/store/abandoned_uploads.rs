@@ -53,7 +53,7 @@ fn unfinished(db: &Db) -> Result<Vec<UnfinishedUpload>, DbError> {
     })
 }
 
-/// The rows from `first` on, for as long as they are `wanted`.
+/// Returns the unfinished uploads from key `first` on, while `matches` accepts the key.
 fn rows_from(
     txn: &ReadTransaction,
     first: &RowKey,

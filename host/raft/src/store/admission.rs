@@ -12,7 +12,7 @@ use muster_core::persist::MAX_COMMAND_LEVEL;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Spare bytes above which costs are not computed: more than all writes that can be under way take together.
+/// Spare bytes above which costs are not computed: more than all concurrent writes can need together.
 const AMPLE_SPACE_BYTES: u64 = 1 << 30;
 
 impl Store {

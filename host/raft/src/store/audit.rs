@@ -30,7 +30,7 @@ pub struct AuditContext {
 }
 
 impl AuditContext {
-    /// Creates a context for a request of `by` at Unix time `at`.
+    /// Creates a context for a request of `actor` at Unix time `at`.
     pub fn new(by: AuditActor, at: Millis) -> Self {
         Self { by, at, transitions: Arc::default(), wrote: Arc::default() }
     }

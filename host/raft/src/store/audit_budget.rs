@@ -9,9 +9,10 @@ use std::error::Error;
 use std::sync::Weak;
 use std::time::Duration;
 
-/// Time between two checks of the lengths. Appending evicts the oldest entry 5,000 entries above the budget.
+/// Interval between length checks. Appending itself evicts the oldest entry once a log is 5,000 entries over
+/// the budget.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Pause after a trim that failed.
+/// Delay after a failed trim.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// Entries that are read at a time.
 const PAGE: usize = 1_000;

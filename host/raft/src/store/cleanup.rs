@@ -12,10 +12,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Bytes above the reserve below which the disk is nearly full: about what the largest configuration takes.
 const LOW_SPACE_BYTES: u64 = 64 << 20;
-/// Time between two rounds: [`PAUSE_FACTOR`] times as long as the last round took, within these bounds.
+/// Bounds of the interval between rounds, which is [`INTERVAL_FACTOR`] times the duration of the last round.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 const PAUSE_FACTOR: u32 = 5;
-/// A step must free this many bytes, and this fraction of the file.
+/// Minimum gain of a step: a number of bytes, and a divisor of the file size.
 const MIN_GAIN: (u64, u64) = (1 << 20, 20);
 /// Time for Raft to purge the log.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,7 +45,8 @@ pub(super) async fn run(shared: Weak<StoreInner>) {
 }
 
 impl Store {
-    /// Returns whether everything was done. `fragmented`: unused bytes that the last compaction could not free.
+    /// Returns whether the cleanup completed. `fragmented` holds the unused bytes that the last compaction
+    /// could not free.
     async fn clean_up(&self, fragmented: &mut u64) -> Result<bool, DbError> {
         if !self.compact(fragmented).await? {
             return Ok(false);
@@ -68,7 +69,7 @@ impl Store {
         Ok(self.compact(fragmented).await? && is_purged)
     }
 
-    /// Compacts the file if that is worth it. Returns false if it has to be tried again.
+    /// Compacts the file if the gain is large enough. Returns `false` if it must be retried.
     async fn compact(&self, fragmented: &mut u64) -> Result<bool, DbError> {
         let db = &self.0.context.db;
         let unused = blocking(db, |db| db.unused()).await?;

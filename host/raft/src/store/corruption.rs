@@ -1,7 +1,8 @@
-//! What a store does once its file is known to be corrupt.
+//! Disables a store whose data file is corrupt.
 //!
-//! Every read and write fails from the first finding on. Raft is stopped, so the member neither leads nor votes nor sends
-//! anything. The process keeps running, so that its status and metrics show the finding and ephemeral instances are still served.
+//! After the first finding, every read and write fails. Raft is stopped, so the member does not lead, vote or
+//! send data. The process keeps running, so that its status and metrics show the finding and ephemeral
+//! instances are still served.
 
 use crate::error::{ProposeError, rebuild_advice, restore_advice};
 use crate::store::Store;
@@ -15,7 +16,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Corruption that was found in the data file of a running node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Corruption {
-    /// The file and what is wrong with it.
+    /// The file and a description of the damage.
     pub what: String,
     /// The command that repairs the node.
     pub remedy: String,

@@ -1,7 +1,7 @@
-//! Whether the rows of this member may be served.
+//! Decides whether this member's rows may be served.
 //!
-//! Rows that lag behind may be, as on any follower. Rows that are still being loaded may not: whatever they lack would look as if
-//! it did not exist.
+//! Stale rows may be served, as on any follower. Partly loaded rows may not, because missing rows would look
+//! deleted.
 
 use crate::error::StoreFailure;
 use crate::membership::identity::IdentityRejection;
@@ -14,9 +14,9 @@ use crate::store::Store;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotLoaded {
     /// It belongs to no group yet.
-    #[error("it has not joined or founded a Raft group yet")]
+    #[error("it has not joined or bootstrapped a Raft group yet")]
     NoGroup,
-    /// It is new in its group.
+    /// It is a new member and has not caught up yet.
     #[error("it is still receiving them from the other members")]
     Receiving,
     /// The other members reject its data directory.
@@ -31,10 +31,11 @@ pub enum NotLoaded {
 }
 
 impl Store {
-    /// Checks that the rows are complete and intact. A member that restarts with its own data passes without a quorum.
+    /// Checks that the rows are complete and intact. A member that restarts with its own data passes without
+    /// a quorum.
     ///
     /// # Errors
-    /// [`NotLoaded`], whose text is fit for clients.
+    /// Returns [`NotLoaded`], whose message may be shown to clients.
     pub fn check_loaded(&self) -> Result<(), NotLoaded> {
         let node_state = &self.0.context.node_state;
         self.ensure_intact().map_err(|_| NotLoaded::Corrupt)?;
@@ -49,8 +50,9 @@ impl Store {
         }
     }
 
-    /// Marks the rows as loaded if they already contain the entry that made this member a voter: the leader writes that entry
-    /// only after the member has received everything before it. To be called before the member takes part.
+    /// Marks the rows as loaded if they contain the entry that made this member a voter: the leader writes
+    /// that entry only after the member has received everything before it. Call before the member
+    /// participates.
     pub(crate) async fn detect_loaded(&self) -> Result<(), crate::storage::db::DbError> {
         let read =
             blocking(&self.0.context.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED)));

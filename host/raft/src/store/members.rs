@@ -162,7 +162,7 @@ impl Store {
         }
     }
 
-    /// Returns whether a member recently answered a heartbeat. Older releases count as reachable.
+    /// Returns whether a member recently responded to a heartbeat. Older releases count as reachable.
     fn is_reachable(&self, id: u64) -> bool {
         let parts = &self.0.context;
         id == self.node_id() || parts.node_state.recent_report(id).is_some() || !parts.identity.knows(id)

@@ -47,9 +47,9 @@ impl Store {
     ) -> BoxFuture<'a, Result<PeerGuard, IdentityError>> {
         Box::pin(async move {
             if self.ensure_intact().is_err() {
-                // The claim cannot be recorded, and this node takes no part in Raft. The link still carries
-                // its status and ephemeral instances. Accepting the link withdraws an earlier refusal, so the
-                // state in memory still applies.
+                // The claim cannot be recorded, and this node does not participate in Raft. The link still
+                // carries its status and ephemeral instances. Accepting the link withdraws an earlier
+                // rejection, so the state in memory still applies.
                 let refusal = self.0.context.identity.known_refusal(claim);
                 return refusal
                     .map_or(Ok(PeerGuard::default()), |refusal| Err(IdentityError::Refused(refusal)));
@@ -75,7 +75,7 @@ impl Store {
     }
 
     /// Records a rejection by member `by`. This member does not participate until `by` has
-    /// [accepted](Store::accepted) it.
+    /// [accepted](Store::on_accepted) it.
     pub fn on_rejected(&self, by: u64, refusal: IdentityRejection) {
         self.0.join_state.send_modify(|join_state| {
             self.0.context.node_state.refuse(by, refusal.clone());
@@ -83,7 +83,8 @@ impl Store {
         });
     }
 
-    /// Member `by` has accepted a connection of this one, which withdraws an earlier refusal of that member.
+    /// Records that member `by` accepted a connection from this member, which withdraws its earlier
+    /// rejection.
     pub fn on_accepted(&self, by: u64) {
         self.0.join_state.send_if_modified(|join_state| {
             let node_state = &self.0.context.node_state;

@@ -57,7 +57,8 @@ impl Store {
         })
     }
 
-    /// A node without a group becomes part of the first one whose log it is offered.
+    /// Returns whether this node belongs to `group`. A node without a group joins the first one that sends it
+    /// entries, a snapshot or a vote request.
     async fn belongs_to(&self, group: RaftGroupId, ask: &RaftRequest) -> Result<bool, ServeError> {
         let group_state = &self.0.context.network.group;
         match group_state.get() {
@@ -177,7 +178,7 @@ impl Store {
         }))
     }
 
-    /// A member promises nothing until its peers have had the chance to reject it.
+    /// Waits until peers have had the chance to reject this member, before it votes or acknowledges entries.
     async fn wait_until_introduced(&self) {
         let node_state = &self.0.context.node_state;
         let introduced = async {

@@ -61,7 +61,7 @@ impl Store {
         })
     }
 
-    /// Returns the positions in `keys` of the rows that match `wants`, reading one row at a time.
+    /// Returns the positions in `keys` of the rows that match `predicate`, reading one row at a time.
     ///
     /// # Errors
     /// Returns [`GetError`] if reading fails.
@@ -99,11 +99,11 @@ impl Store {
         })
     }
 
-    /// Returns the number, the configuration and the content size of at most `count` history records, oldest first, starting
-    /// at the number `from`.
+    /// Returns the number, configuration and content size of at most `count` history records, oldest first,
+    /// starting at number `from`.
     ///
     /// # Errors
-    /// [`GetError`].
+    /// Returns [`GetError`] if reading fails.
     pub fn history_sizes(&self, from: u64, count: usize) -> BoxFuture<'_, Result<HistorySizes, GetError>> {
         Box::pin(async move {
             let read = blocking(&self.0.context.db, move |db| db.read(|txn| history_sizes(txn, from, count)));
@@ -143,8 +143,8 @@ fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
     }
 }
 
-/// Returns the `wanted` history records, counted from the newest. Appended records outside the page are not
-/// read.
+/// Returns the history records at `positions`, counted from the newest. Appended records outside the page are
+/// not read.
 fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Result<HistoryPage, TxnError> {
     let empty_cache = DirtyRows::default();
     let rows = LatestRows::new(&empty_cache, txn)?;

@@ -22,7 +22,7 @@ pub struct RaftStatus {
     pub role: RaftRole,
     /// The current term.
     pub term: u64,
-    /// The leader, unless it has lost its quorum or is no longer heard.
+    /// The leader, unless it has lost its quorum or timed out.
     pub leader: Option<Member>,
     /// Last applied index.
     pub last_applied: Option<u64>,
@@ -47,7 +47,7 @@ pub struct ReplicationStatus {
     pub lag: BTreeMap<u64, u64>,
 }
 
-/// The log was not measured: the storage failed, or is closed.
+/// Error measuring the log: the storage has failed or is closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct MeasureError {
@@ -55,9 +55,9 @@ pub struct MeasureError {
     pub message: String,
 }
 
-/// Time without a message from the leader after which a follower no longer names it.
+/// Time without a message from the leader after which a follower stops reporting it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Raft answers only between two writes.
+/// Timeout for reading the commit index. Raft responds only between writes.
 const COMMIT_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Store {
@@ -143,7 +143,8 @@ impl Store {
 }
 
 impl Store {
-    /// Returns the number of quarantined commands. Any needs an operator; see `muster raft doctor`.
+    /// Returns the number of quarantined commands. If it is not zero, an operator must act; see
+    /// `muster raft doctor`.
     pub fn quarantined(&self) -> u64 {
         self.0.context.db.quarantined()
     }

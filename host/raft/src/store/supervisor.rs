@@ -51,14 +51,14 @@ pub(crate) async fn supervise(shared: Weak<StoreInner>) {
         failures.push(Instant::now());
         shared.fault.store(Some(Arc::new(reason.clone())));
         let is_crash_loop = failures.len() > MAX_FAILURES && !shared.context.node_state.is_low_on_space();
-        let opened = if is_crash_loop { Err("it keeps failing".into()) } else { reopen(&shared).await };
+        let opened = if is_crash_loop { Err("too many failures".into()) } else { reopen(&shared).await };
         if Store(shared.clone()).stop_if_corrupt().await {
             return;
         }
         match opened {
             Ok(()) => {
                 shared.fault.store(None);
-                tracing::info!("the store is open again");
+                tracing::info!("reopened the store");
             }
             Err(also) => {
                 let reason = if also.is_empty() { reason } else { format!("{reason}; {also}") };

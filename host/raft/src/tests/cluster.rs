@@ -1,5 +1,5 @@
 //! Cluster tests on an in-memory network.
-#![allow(clippy::disallowed_methods, reason = "a disk that stands still is a thread that sleeps")]
+#![allow(clippy::disallowed_methods, reason = "a sleeping thread simulates a disk stall")]
 
 use super::mock_network::{Connecting, TestNetwork, TestTransport};
 use crate::{CommittedChanges, ProposeError, RaftOptions, RaftRole, Store};
@@ -58,25 +58,25 @@ impl Member {
         self.store.shutdown().await.unwrap();
     }
 
-    /// The rows are `expected` with what is in the channel already.
+    /// Asserts that the rows equal `expected` after applying the pending changes.
     pub(super) fn assert_rows(&mut self, expected: &MemoryRows) {
         self.follow();
         assert_eq!(self.rows, expected.0);
     }
 
-    /// Takes what is in the channel already.
+    /// Applies the changes that are already in the channel.
     fn follow(&mut self) {
         while let Ok(committed) = self.committed.try_recv() {
             self.take(committed);
         }
     }
 
-    /// Follows the channel until the rows are `expected`.
+    /// Applies changes until the rows equal `expected`.
     pub(super) async fn wait_for_rows(&mut self, expected: &MemoryRows) {
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         while self.rows != expected.0 {
             let next = tokio::time::timeout_at(deadline, self.committed.recv()).await;
-            self.take(next.expect("it catches up in time").expect("it is open"));
+            self.take(next.expect("the member catches up in time").expect("the channel is open"));
         }
     }
 
@@ -117,7 +117,7 @@ async fn members_join_restart_and_lose_their_leader_and_hold_the_same_rows() {
     first.store.snapshot_now().await.unwrap();
     assert!(first.store.status().snapshot_index.is_some());
 
-    // The log they would need is gone, so they get a snapshot.
+    // The log is purged, so the new members receive a snapshot.
     let mut second = Member::start(&network, directory.path(), 2).await;
     let mut third = Member::start(&network, directory.path(), 3).await;
     for id in [2, 3] {
@@ -178,15 +178,15 @@ async fn group_bootstraps_once_and_rejects_other_groups() {
     assert_ne!(first.store.group(), Some(group));
 
     let stranger = first.store.add_member(2, "10.0.0.2:7848");
-    assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "it never catches up");
+    assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "a node of another group never catches up");
     assert_eq!(second.store.status().members.len(), 2);
     let stranger = second.store.add_member(1, "10.0.0.1:7848");
-    assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "nor here");
+    assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "the same holds in the other direction");
     assert!(second.store.status().members.iter().all(|member| member.voter == (member.id != 1)));
     write(&second.store, &mut model, "still of two").await;
     third.wait_for_rows(&model).await;
 
-    // One of two is no quorum: the write fails with the reason.
+    // One of two members is not a quorum, so the write fails.
     second.stop(&network).await;
     let command = Command::DeleteService { service: ServiceKey::new("", "", "of two") };
     let response = third.store.propose(command).await;
@@ -237,7 +237,7 @@ async fn leader_without_quorum_fails_writes_early() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), deserted).await.expect("it notices");
+    tokio::time::timeout(Duration::from_secs(20), deserted).await.expect("the leader detects the quorum loss");
     let command = Command::DeleteService { service: ServiceKey::new("", "", "of two") };
     assert_eq!(first.store.propose(command).await, Err(ProposeError::NoLeader));
 
@@ -247,7 +247,7 @@ async fn leader_without_quorum_fails_writes_early() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), found).await.expect("they find each other again");
+    tokio::time::timeout(Duration::from_secs(20), found).await.expect("a leader is elected after the partition heals");
     write(&first.store, &mut model, "of two again").await;
     first.stop(&network).await;
     second.stop(&network).await;
@@ -260,7 +260,7 @@ async fn wait_for_leadership(member: &Member) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), led).await.expect("it leads");
+    tokio::time::timeout(Duration::from_secs(20), led).await.expect("the member becomes leader");
 }
 
 async fn start_three(network: &MemoryNetwork, directory: &Path) -> [Member; 3] {
@@ -273,7 +273,7 @@ async fn start_three(network: &MemoryNetwork, directory: &Path) -> [Member; 3] {
     [first, second, third]
 }
 
-/// On one thread, so that all writes wait together and are one entry.
+/// Single-threaded, so that all writes are batched into one entry.
 #[tokio::test]
 async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
     let directory = tempfile::tempdir().unwrap();
@@ -298,7 +298,7 @@ async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
         }
     };
     tokio::select! {
-        response = together(&first.store, registrations("cut off")) => panic!("answered alone: {response:?}"),
+        response = together(&first.store, registrations("cut off")) => panic!("completed without a quorum: {response:?}"),
         () = appended => {}
     }
     let (mut model, meanwhile) = (MemoryRows::default(), registrations("meanwhile"));
@@ -352,7 +352,7 @@ async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it
     let again = tokio::time::timeout(Duration::from_secs(5), async {
         write(&first.store, &mut MemoryRows::default(), "again").await;
     });
-    again.await.expect("it writes");
+    again.await.expect("the reelected leader accepts writes");
     for member in [first, second, third] {
         member.stop(&network).await;
     }
@@ -385,8 +385,8 @@ async fn member_on_slow_link_catches_up() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), caught_up).await.expect("it catches up");
-    assert_eq!(first.store.status().term, third.store.status().term, "and nobody lost an office by it");
+    tokio::time::timeout(Duration::from_secs(30), caught_up).await.expect("the member catches up");
+    assert_eq!(first.store.status().term, third.store.status().term, "the slow link caused no election");
     for member in [first, second, third] {
         member.stop(&network).await;
     }

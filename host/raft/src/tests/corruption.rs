@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 const SLOTS: [Slot; 3] = [1, 2, 3];
 const DEADLINE: Duration = Duration::from_secs(120);
-/// The page with redb's header, which `tests/store/refused.rs` damages.
+/// Size of the page with redb's header, which `tests/store/refused.rs` covers.
 const HEADER_BYTES: usize = 4_096;
 
 #[derive(Clone, Copy, Debug)]
@@ -104,7 +104,7 @@ impl Cluster {
             if let Some(Row::Text(text)) = change.row {
                 assert!(
                     (0..=self.acknowledged).any(|number| text == content(number)),
-                    "a wrong content is loaded"
+                    "wrong content was loaded"
                 );
             }
         }
@@ -158,7 +158,7 @@ impl Cluster {
             .await
     }
 
-    /// Publishes new configurations. Like a client, it repeats a write whose outcome is unknown.
+    /// Publishes new configurations. Like a client, it retries writes whose outcome is unknown.
     async fn write(&mut self, count: u32) {
         for _ in 0..count {
             eventually("a write is acknowledged", async || {
@@ -169,7 +169,7 @@ impl Cluster {
         }
     }
 
-    /// Flips bits in place: of one content wherever it occurs, of one name, or at random.
+    /// Flips bits in place: in every occurrence of one content or name, or at random.
     fn flip(&mut self, path: &Path) {
         let number = self.random.random_range(0..self.acknowledged);
         let mut random = StdRng::from_rng(&mut self.random);
@@ -207,7 +207,7 @@ impl Cluster {
         restored.shutdown().await.unwrap();
     }
 
-    /// Returns whether every read succeeded. Panics if one returns something else than was acknowledged.
+    /// Returns whether every read succeeded. Panics if a read differs from what was acknowledged.
     async fn serves_everything(&self, store: &Store) -> bool {
         let mut complete = true;
         for number in 0..self.acknowledged {
@@ -237,7 +237,7 @@ impl Cluster {
                 self.stop(follower).await;
                 self.write(12).await;
                 self.flip(&self.path(victim));
-                // Fails if it meets the damage.
+                // Fails if it reads a damaged page.
                 let _ = self.stores[&victim].snapshot_now().await;
                 self.start_or_rebuild(follower).await;
                 self.write(3).await;
@@ -257,7 +257,7 @@ impl Cluster {
                 self.stop(follower).await;
                 self.stores[&leader].snapshot_now().await.unwrap();
                 for (_, file) in SnapshotFiles::beside(&self.path(leader)).list().unwrap() {
-                    // An older one may be on its way out.
+                    // An older snapshot may just have been removed.
                     if let Ok(file) = File::options().write(true).open(file) {
                         file.write_all_at(b"x", self.random.random_range(0..50_000)).unwrap();
                     }
@@ -266,7 +266,7 @@ impl Cluster {
             }
         }
         self.check(victim).await;
-        // The restart finds what no read has found, so that the next fault meets an intact majority.
+        // The restart detects damage that no read has found, so the next fault starts with an intact quorum.
         let (was_corrupt, findings) = (self.stores[&victim].corruption(), self.findings);
         self.stop(victim).await;
         self.start_or_rebuild(victim).await;

@@ -1,4 +1,4 @@
-//! A single node whose file does not hold what was written.
+//! Corruption of a single node's data file.
 
 use crate::backup::BackupWriter;
 use crate::offline::{self, FindingKind};
@@ -34,12 +34,12 @@ pub(super) fn content_key(number: u32) -> RowKey {
     RowKey::ConfigContent(config(number), String::new())
 }
 
-/// The start of the content of configuration `number`.
+/// Returns the unique prefix of the content of configuration `number`.
 pub(super) fn marker(number: u32) -> String {
     format!("content-{number:04}")
 }
 
-/// About 5 KB, so that it has a page of its own.
+/// Returns about 5 KB of content, so that it has a page of its own.
 pub(super) fn content(number: u32) -> String {
     marker(number) + &number.to_string().repeat(5_000)[..5_000]
 }
@@ -60,7 +60,7 @@ pub(super) fn publish(number: u32) -> Command {
     .command()
 }
 
-/// Flips a bit of `text` wherever it occurs in the file, in place. Some places are in pages that are no longer used.
+/// Flips a bit in every occurrence of `text` in the file, including those in unused pages.
 pub(super) fn damage(path: &Path, text: &str) {
     let (bytes, file) = (fs::read(path).unwrap(), File::options().write(true).open(path).unwrap());
     for at in (0..bytes.len()).filter(|at| bytes[*at..].starts_with(text.as_bytes())) {
@@ -81,7 +81,7 @@ async fn running() -> (TempDir, PathBuf, Store) {
     (directory, path, store)
 }
 
-/// Checks that `store` has stopped serving, and that no later start forgets why.
+/// Asserts that `store` has stopped serving, and that later starts report the corruption too.
 async fn assert_disabled_for_good(store: Store, path: &Path) {
     let found = store.corruption().expect("a finding");
     assert!(found.what.contains("is damaged") && found.remedy.contains("muster restore"), "{found:?}");
@@ -93,7 +93,7 @@ async fn assert_disabled_for_good(store: Store, path: &Path) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), stopped).await.expect("it gives up leadership");
+    tokio::time::timeout(Duration::from_secs(60), stopped).await.expect("Raft stops");
     store.shutdown().await.unwrap();
     for _ in 0..2 {
         let rejected = open(path).await.unwrap_err();
@@ -128,7 +128,8 @@ async fn a_damaged_value_or_key_is_an_error_and_never_a_missing_row() {
     }
 }
 
-/// Changes a stored value and gives its page a valid checksum, as damage in memory would.
+/// Flips a bit of a stored value. Written through redb, its page gets a valid checksum, as after memory
+/// corruption.
 fn tamper(stored: &[u8]) -> Vec<u8> {
     let mut stored = stored.to_vec();
     let middle = stored.len() / 2;
@@ -154,7 +155,7 @@ async fn a_row_with_a_wrong_checksum_is_neither_served_nor_applied_nor_copied() 
         tamper_with_row(store.db_for_tests());
         let failed = match reader {
             "get" => store.get(&content_key(0)).await.is_err(),
-            // It would copy the content into the history.
+            // Publishing copies the old content into the history.
             "apply" => store.propose(publish(0)).await.is_err(),
             "snapshot" => store.snapshot_now().await.is_err(),
             _ => {

@@ -2,7 +2,7 @@
 //! restarts and partitions. No acknowledged write may be lost.
 //!
 //! Each protection is also disabled once, to show that the simulation detects it.
-#![allow(clippy::disallowed_methods, reason = "a test has tasks of its own")]
+#![allow(clippy::disallowed_methods, reason = "tests spawn their own tasks")]
 
 use super::mock_network::{Connecting, Slot, TestNetwork, TestTransport, Trust};
 use crate::{CommittedChanges, JoinState, RaftOptions, RaftRole, Store};
@@ -33,7 +33,7 @@ fn service() -> ServiceKey {
     ServiceKey::new("", "", "kept")
 }
 
-/// A store and what its naming loop knows.
+/// A store and the instances that its naming loop would have.
 struct Running {
     store: Store,
     rows: Arc<Mutex<BTreeSet<RowKey>>>,
@@ -59,7 +59,7 @@ impl Running {
         take(&rows, initial.all().await.unwrap());
         let follower = tokio::spawn(follow(rows.clone(), committed));
         net.enter(slot, &store);
-        // the others need a moment to connect
+        // Give the others time to connect.
         sleep(Duration::from_millis(60)).await;
         store.finish_introduction().await.unwrap();
         Self { store, rows, follower }
@@ -117,7 +117,7 @@ async fn admit(stores: Stores, net: TestNetwork, replaces_member: bool) {
     }
 }
 
-/// Registers one instance after the other, at any member, and notes which were acknowledged.
+/// Registers instances in a loop on random members, and records the acknowledged ones.
 async fn write(stores: Stores, next: Arc<AtomicU16>, acknowledged: Arc<Mutex<BTreeSet<RowKey>>>, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     loop {
@@ -237,7 +237,7 @@ impl Simulation {
                         (slot, running.store.join_state().borrow().clone(), running.store.status())
                     })
                     .collect();
-                panic!("not all take part again: {standings:?}\n{}", self.log.join("\n"));
+                panic!("not all members caught up: {standings:?}\n{}", self.log.join("\n"));
             }
             self.wipe_rejected().await;
             sleep(Duration::from_millis(50)).await;
@@ -258,7 +258,7 @@ impl Simulation {
         let what = random.random_range(0..6);
         self.log.push(format!("{what} at {slot}, with {other}, for {pause:?}"));
         match what {
-            // a disk is replaced
+            // A disk is replaced.
             0 => {
                 self.halt(slot).await;
                 let path = self.new_path();
@@ -271,7 +271,7 @@ impl Simulation {
                 sleep(pause).await;
                 self.halt(slot).await;
                 if random.random() {
-                    // It kept running in the meantime.
+                    // The original runs once more before the rollback.
                     self.run(slot).await;
                     sleep(pause).await;
                     self.halt(slot).await;
@@ -310,7 +310,7 @@ impl Simulation {
         }
     }
 
-    /// The writes that were acknowledged and are missing somewhere.
+    /// Returns the acknowledged writes that are missing on any member.
     async fn lost(&mut self) -> BTreeSet<RowKey> {
         for task in self.tasks.drain(..) {
             task.abort();
@@ -348,7 +348,7 @@ async fn run(seed: u64, steps: usize, trust: Trust, replaces_member: bool) -> Re
 /// Faults per run.
 const STEPS: usize = 6;
 
-/// Seeds that failed once, and those that every run tries.
+/// Returns the seeds to run: 6, or `SEEDS` at compile time.
 fn seeds() -> Vec<u64> {
     let more = option_env!("SEEDS").and_then(|seeds| seeds.parse().ok()).unwrap_or(6);
     (0..more).collect()

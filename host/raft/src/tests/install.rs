@@ -94,7 +94,7 @@ async fn an_installation_purges_the_log_and_keeps_the_received_file() {
     assert!(snapshot::current(&receiver.db).unwrap().is_some());
     assert!(!receiver.directory.path().join("muster.snapshot-incoming").exists());
     receiver.db.close().unwrap();
-    // It is not in the snapshot's membership yet, which is no reason to start it empty.
+    // The node is not in the snapshot's membership yet, which is not a finding.
     assert_eq!(examine(&receiver.path).unwrap().findings, []);
 }
 

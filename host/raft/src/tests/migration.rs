@@ -1,4 +1,4 @@
-//! Files of formats 1 and 2 get their checksums, wherever the migration is interrupted.
+//! Migration of formats 1 and 2 adds checksums, even if it is interrupted.
 
 use super::damage::{content, content_key};
 use crate::schema::tables::{FORMAT, LOG, ROWS, meta, row_key};

@@ -1,6 +1,6 @@
 //! In-memory network with at most one store per slot. Two slots are connected once both have verified each
 //! other's identity.
-#![allow(clippy::disallowed_methods, reason = "a test has tasks of its own")]
+#![allow(clippy::disallowed_methods, reason = "tests spawn their own tasks")]
 
 use crate::{CallError, CallFuture, IdentityError, PeerGuard, Store, Transport};
 use serde_json::value::RawValue;
@@ -15,7 +15,7 @@ pub(super) type Slot = u64;
 #[derive(Clone, Default)]
 pub(super) struct TestNetwork(Arc<Mutex<State>>);
 
-/// Which identity claims are accepted.
+/// Whether identity claims are verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Trust {
     #[default]
@@ -50,7 +50,7 @@ impl Transport for TestTransport {
         self.call_attached(target, request, Vec::new(), within)
     }
 
-    /// Half of the members are like an older release.
+    /// Members with odd ids behave like an older release.
     fn supports_attachments(&self, target: u64) -> bool {
         target.is_multiple_of(2)
     }
@@ -113,7 +113,7 @@ impl TestNetwork {
         state.stores.keys().all(|slot| links(*slot) + 1 == state.stores.len())
     }
 
-    /// A store begins to run at `place`.
+    /// Adds a running store at `slot`.
     pub(super) fn enter(&self, slot: Slot, store: &Store) {
         self.state().stores.insert(slot, store.clone());
     }
@@ -189,7 +189,7 @@ impl TestNetwork {
     }
 }
 
-/// Has `this` verify `other`, and notifies `other` of the result.
+/// Has `verifier` verify `claimant`, and notifies `claimant` of the result.
 async fn handshake(this: &Store, other: &Store, trust: Trust) -> Option<PeerGuard> {
     if trust == Trust::Everybody {
         return Some(PeerGuard::default());

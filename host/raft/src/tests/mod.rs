@@ -1,4 +1,4 @@
-//! openraft's own storage test suite, on our storage; and what only the inside can break.
+//! Tests that need the crate's internals, including openraft's storage test suite.
 
 mod cluster;
 mod corruption;

@@ -1,4 +1,4 @@
-//! Commands that no release knows, in the log.
+//! Quarantine of unknown commands in the log.
 
 use super::cluster::{Member, MemoryNetwork, write};
 use crate::state::quarantine::{self, MAX_COMMAND_BYTES, MAX_QUARANTINED, QuarantinedCommand};
@@ -143,7 +143,7 @@ async fn members_quarantine_identically_and_a_snapshot_repairs_divergence() {
         first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
     }
     write(&first.store, &mut model, "before").await;
-    // a leader refuses what it does not know, before it is in the log
+    // A leader rejects unknown commands before they reach the log.
     let follower = if first.store.remote_leader().is_some() { &first } else { &second };
     let rejected = follower.store.write_via_leader(&unknown()).await;
     assert!(matches!(rejected, Err(ProposeError::Unstorable { .. })), "{rejected:?}");

@@ -54,7 +54,7 @@ async fn recovered_node_leads_a_new_group_with_all_rows() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), led).await.expect("the old ones have a leader");
+    tokio::time::timeout(Duration::from_secs(30), led).await.expect("the old group elects a leader");
     write(&first.store, &mut old, "of the old two").await;
     write(&third.store, &mut model, "of the new one").await;
     third.wait_for_rows(&model).await;

@@ -8,7 +8,7 @@ use muster_core::persist::MemoryRows;
 use std::io;
 use std::path::Path;
 
-/// Nothing but rows.
+/// Restore observer for backups without files.
 pub(super) struct NoFiles;
 
 impl RestoreObserver for NoFiles {

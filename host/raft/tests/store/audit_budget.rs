@@ -13,7 +13,7 @@ async fn trimmed(store: &Store) -> Vec<Box<str>> {
     let poll = async {
         loop {
             let entries =
-                store.audit_entries_before(AuditLogKind::Changes, u64::MAX, 1_000).await.expect("it is read");
+                store.audit_entries_before(AuditLogKind::Changes, u64::MAX, 1_000).await.expect("the audit log is readable");
             if entries.len() <= BUDGET {
                 return entries.into_iter().map(|(_, entry)| entry.note).collect();
             }

@@ -1,4 +1,4 @@
-//! The store as its callers see it.
+//! Tests of the store's public API.
 #![allow(clippy::disallowed_methods, reason = "a test spawns its own tasks and waits for them")]
 
 use crate::support::{Node, model, one_of_each, options, register, service};

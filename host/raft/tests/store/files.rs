@@ -1,4 +1,4 @@
-//! Files that a store has left.
+//! Data file and snapshot helpers, and the recovery of snapshots.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::support::{Node, model, one_of_each, options};
@@ -6,7 +6,7 @@ use muster_raft::offline::examine;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// A file with a little of everything in it.
+/// Creates a data file with rows of every kind and a snapshot.
 pub(crate) async fn populated_file() -> (TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
@@ -19,7 +19,7 @@ pub(crate) async fn populated_file() -> (TempDir, PathBuf) {
     (directory, path)
 }
 
-/// The one snapshot of the data file at `path`.
+/// Returns the path of the only snapshot of the data file at `path`.
 pub(crate) fn snapshot_of(path: &Path) -> PathBuf {
     let files = path.parent().unwrap().read_dir().unwrap().map(|entry| entry.unwrap().path());
     let found: Vec<_> = files.filter(|file| file.to_string_lossy().contains("/muster.snapshot-")).collect();

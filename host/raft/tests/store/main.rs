@@ -1,5 +1,4 @@
-//! The store from outside: what its callers see, and what becomes of its files. One program, since each would compile
-//! openraft for itself.
+//! Integration tests of the store's API and files. They share one binary, so that openraft is compiled once.
 
 mod audit_budget;
 mod callers;

@@ -21,7 +21,7 @@ enum Step {
     Snapshot,
     /// Reads all rows and a configuration's history.
     Read,
-    /// Shut down and opened again.
+    /// Shuts the store down and reopens it.
     Restart,
     /// Continue from the disk contents of the open store.
     PowerCut,
@@ -44,7 +44,7 @@ fn id() -> impl Strategy<Value = String> {
 }
 
 fn finite() -> impl Strategy<Value = f64> {
-    any::<f64>().prop_filter("JSON has no others", |number| number.is_finite())
+    any::<f64>().prop_filter("JSON has only finite numbers", |number| number.is_finite())
 }
 
 fn instances() -> impl Strategy<Value = Command> {
@@ -243,7 +243,7 @@ impl Run {
                 assert_eq!(self.node.store.propose(command).await, Ok(expected));
             }
             Step::Concurrent(commands) => {
-                // polled in order, so queued in order
+                // Polled in order, so queued in order.
                 let writes = commands.iter().map(|command| self.node.store.propose(command.clone()));
                 let answers = futures_util::future::join_all(writes).await;
                 for (command, response) in commands.iter().zip(answers) {

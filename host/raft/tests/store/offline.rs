@@ -48,7 +48,7 @@ async fn a_good_file_has_no_findings_and_stays_byte_for_byte() {
     assert_eq!((facts.members.len(), facts.members[0].voter, facts.changing), (1, true, false));
     assert!(facts.group.is_some() && facts.term.is_some() && facts.last_log_term == facts.term);
     export(&path, &mut Vec::new()).unwrap();
-    assert!(std::fs::read(&path).unwrap() == before, "it was written to");
+    assert!(std::fs::read(&path).unwrap() == before, "the file was modified");
 }
 
 #[tokio::test]
@@ -121,7 +121,7 @@ async fn a_damaged_byte_is_found_or_does_not_matter() {
     let mut found = 0;
     for (at, damaged, bytes) in damaged(&path) {
         let looked = examine(&damaged);
-        assert!(std::fs::read(&damaged).unwrap() == bytes, "byte {at}: it was written to");
+        assert!(std::fs::read(&damaged).unwrap() == bytes, "byte {at}: the file was modified");
         let mut rows = Vec::new();
         match looked {
             Ok(seen) if seen.findings.is_empty() => {

@@ -20,9 +20,9 @@ async fn open(options: RaftOptions) -> Result<RowMap, OpenError> {
     Ok(rows)
 }
 
-/// Opens `path`, which must be refused, and checks that the file is named.
+/// Asserts that opening `path` fails with an error that names the file, and returns the error.
 async fn refused(path: &Path) -> OpenError {
-    let error = open(options(path)).await.expect_err("it must be refused");
+    let error = open(options(path)).await.expect_err("the file must be rejected");
     assert!(error.to_string().contains(&path.display().to_string()), "{error}");
     error
 }
@@ -97,7 +97,7 @@ async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
         let error = refused(&damaged).await;
         assert!(error.to_string().contains("its last commit"), "{error}");
     }
-    // Without the counter it looks like a commit that was torn, and never acknowledged.
+    // Without the counter it looks like a torn commit that was never acknowledged.
     std::fs::remove_file(path("damaged.redb.commits")).unwrap();
     assert!(open(options(&damaged)).await.unwrap().is_empty());
 }

@@ -1,4 +1,4 @@
-//! Files that older releases wrote are opened, and hold what they held.
+//! Files written by older releases can be opened and keep their rows.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::support::{NoFiles, Node, options, register};
@@ -54,7 +54,7 @@ async fn assert_rows_preserved(release: &Path, file: &str, path: &Path, is_kept:
     for start in ["first", "second"] {
         let mut node = Node::open(options(path)).await;
         let rows: Vec<_> = node.rows().clone().into_iter().collect();
-        // by way of text: a value would widen the 32-bit floats
+        // Convert through text: `to_value` would widen 32-bit floats.
         let found: Value = serde_json::from_str(&serde_json::to_string(&rows).unwrap()).unwrap();
         assert!(
             contains_recorded(&found, &recorded),

@@ -21,7 +21,7 @@ async fn upload(store: &Store, id: u64, content: &str) {
     };
     let chunks = (0..).zip(chunks).map(|(number, text)| UploadOp::Chunk { id, number, text: text.into() });
     for act in [begin].into_iter().chain(chunks) {
-        assert_eq!(store.propose(Command::Upload(act)).await.expect("it is written"), Reply::Done);
+        assert_eq!(store.propose(Command::Upload(act)).await.expect("the upload command is written"), Reply::Done);
     }
 }
 

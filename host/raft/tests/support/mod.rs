@@ -1,5 +1,5 @@
 //! Shared helpers of the store's tests.
-#![allow(dead_code, reason = "each test file uses its part")]
+#![allow(dead_code, reason = "each test binary uses only some helpers")]
 
 use muster_core::access::{self, ApiKey, AuthPolicy, Permission, RedactedString, User};
 use muster_core::audit::{AuditActor, AuditEntry, FieldChange, ResourceChange};
@@ -20,7 +20,7 @@ use std::io;
 use std::path::Path;
 use tokio::sync::mpsc;
 
-/// Follows the restoration of a backup without files.
+/// Restore observer for backups without files.
 pub(crate) struct NoFiles;
 
 impl RestoreObserver for NoFiles {
@@ -37,7 +37,7 @@ impl RestoreObserver for NoFiles {
 
 pub(crate) type RowMap = BTreeMap<RowKey, Row>;
 
-/// A store whose channel is read as a naming loop would, into `seen`.
+/// A store whose change channel is applied to `rows`, as the naming loop would.
 pub(crate) struct Node {
     pub(crate) store: Store,
     rows: RowMap,

@@ -1,7 +1,7 @@
-//! Lists and searches of services, for HTTP and gRPC.
+//! Lists and searches services, for HTTP and gRPC.
 //!
-//! A page is read by position from the index of its namespace. Whatever has to look at many services, or to run a regular
-//! expression, runs on a blocking thread.
+//! A page is read by position from the index of its namespace. Searches that scan many services or use a
+//! regular expression run on a blocking thread.
 
 mod pattern;
 mod slots;
@@ -21,10 +21,10 @@ use tokio_util::sync::CancellationToken;
 
 /// Maximum number of items that a serving thread scans or encodes for one request: a few milliseconds of work.
 pub(crate) const MAX_INLINE_ITEMS: usize = 2_000;
-/// How long a search may run. A regular expression can take far longer on a name than on its own text.
+/// Timeout for a search. A short regular expression can still be slow to match.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a search has no result.
+/// Error returned when a search fails.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SearchError {
     #[error(transparent)]
@@ -45,18 +45,18 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Returns whose slots it uses: its user's, or its address's without a login.
+    /// Returns the key for per-caller limits: the user name, or the address of an anonymous caller.
     fn name(&self) -> &str {
         self.who.name().unwrap_or(&self.address)
     }
 }
 
-/// Selects services. Those that the caller may not read are always left out.
+/// Selects services. Those that the caller may not read are always excluded.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Search {
-    /// None selects all namespaces.
+    /// `None` selects all namespaces.
     pub(crate) namespace: Option<String>,
-    /// An exact group; none selects all.
+    /// An exact group name; `None` selects all groups.
     pub(crate) group: Option<String>,
     pub(crate) group_pattern: NamePattern,
     pub(crate) name_pattern: NamePattern,
@@ -71,7 +71,7 @@ pub(crate) struct ServicePage {
     pub(crate) keys: Vec<ServiceKey>,
 }
 
-/// See the module.
+/// Searches the published services, with concurrency limits for expensive requests.
 #[derive(Debug)]
 pub(crate) struct Catalog {
     published: Arc<PublishedServices>,
@@ -123,7 +123,7 @@ impl Catalog {
 }
 
 impl Search {
-    /// Runs the search if that is cheap; returns none otherwise.
+    /// Runs the search if it is cheap, and otherwise returns `None`.
     fn run_inline(
         &self,
         published: &PublishedServices,
@@ -151,7 +151,7 @@ impl Search {
         is_cheap.then(|| self.scan(published, who, wanted, || false))
     }
 
-    /// Looks at every candidate, and keeps the matches at the `wanted` positions.
+    /// Scans all candidates and collects the matches within `page_range`.
     fn scan(
         &self,
         published: &PublishedServices,

@@ -7,7 +7,7 @@ const MAX_PATTERN_BYTES: usize = 1_024;
 /// Maximum size of a compiled pattern, and of its cache. One Unicode class such as `\w` takes about 50 kB.
 const MAX_COMPILED_BYTES: usize = 2 << 20;
 
-/// Why a pattern was refused.
+/// Error returned when a pattern is rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PatternError {
     #[error("a search pattern may have at most {MAX_PATTERN_BYTES} bytes; use a shorter one")]

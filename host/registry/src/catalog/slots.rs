@@ -1,4 +1,4 @@
-//! Limits how much work runs off the serving threads at a time, and how much of it is one caller's.
+//! Global and per-caller concurrency limits for work that runs outside the serving threads.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -15,7 +15,7 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 )]
 pub(crate) struct Busy;
 
-/// A fixed number of slots. A caller with its share waits in a queue of its own, so it does not delay others.
+/// A fixed number of slots. A caller at its limit waits in its own queue, so it does not delay others.
 #[derive(Debug)]
 pub(super) struct Slots {
     all: Arc<Semaphore>,
@@ -23,7 +23,7 @@ pub(super) struct Slots {
     callers: Mutex<HashMap<String, Weak<Semaphore>>>,
 }
 
-/// A slot, until it is dropped.
+/// An acquired slot, released on drop.
 #[derive(Debug)]
 pub(crate) struct Slot {
     _permits: [OwnedSemaphorePermit; 2],

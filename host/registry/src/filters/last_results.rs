@@ -142,23 +142,23 @@ mod tests {
         assert_eq!(
             results.find(&key("s"), &subscriber, &list(12..20)),
             Some(Some([0].into())),
-            "12 alone is left"
+            "only port 12 remains"
         );
         assert_eq!(results.find(&key("s"), &subscriber, &list(9..14)), Some(Some([2, 3].into())));
-        assert_eq!(results.find(&key("s"), &subscriber, &list(20..30)), None, "nothing of it is left");
+        assert_eq!(results.find(&key("s"), &subscriber, &list(20..30)), None, "no selected instance remains");
         assert_eq!(results.find(&key("s"), &from("10.9.0.2").1, &list(10..14)), None, "another subscriber");
         assert_eq!(results.find(&key("t"), &subscriber, &list(10..14)), None, "another service");
         results.record(&key("s"), &inputs, &None, &list(10..14));
         assert_eq!(
             results.find(&key("s"), &subscriber, &list(20..30)),
             Some(None),
-            "the newest answer counts"
+            "the latest result wins"
         );
         results.record(&key("s"), &inputs, &Some([].into()), &list(10..14));
         assert_eq!(
             results.find(&key("s"), &subscriber, &list(10..14)),
             Some(Some([].into())),
-            "nobody is an answer"
+            "an empty selection is a valid result"
         );
         results.remove_services(|service| service.name() == "s");
         assert_eq!((results.find(&key("s"), &subscriber, &list(10..14)), results.bytes), (None, 0));
@@ -183,11 +183,11 @@ mod tests {
         assert_eq!(results.bytes, total);
         assert!(total > 0 && total <= MAX_TOTAL_BYTES, "{total}");
         assert!(results.results.values().all(|entries| entries.len() <= MAX_RESULTS_PER_LIST));
-        assert!(results.find(&key("s39"), &from("99").1, &list(0..100)).is_some(), "the newest is there");
+        assert!(results.find(&key("s39"), &from("99").1, &list(0..100)).is_some(), "the latest result is retained");
         for query in 0..1_000 {
             let key = (ServiceKey::new("", "", "s"), format!("{query:040000}"), false);
             results.record(&key, &SubscriberReads::default(), &None, &list(0..1));
         }
-        assert!(results.results.len() < 210, "what clients write is counted, too: {}", results.results.len());
+        assert!(results.results.len() < 210, "client-supplied strings count towards the limit: {}", results.results.len());
     }
 }

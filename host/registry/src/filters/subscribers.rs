@@ -1,4 +1,4 @@
-//! What filters know about subscribers, including the labels of their networks.
+//! Subscriber attributes that filters can read, including the labels of their networks.
 
 use super::PushFilters;
 use ipnet::IpNet;

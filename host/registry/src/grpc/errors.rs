@@ -63,7 +63,7 @@ pub(super) fn registration_error(error: &RegisterError) -> HandlerError {
     })
 }
 
-/// A request that would exceed a limit.
+/// Returns the error for a request that would exceed a quota.
 pub(super) fn over_quota(error: QuotaExceeded) -> HandlerError {
     registration_error(&error.into())
 }

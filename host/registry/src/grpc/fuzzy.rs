@@ -15,11 +15,12 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Services that one pattern may match. Source: Nacos `nacos.naming.fuzzy.watch.max.pattern.match.service.count`.
+/// Maximum number of services that one pattern may match. Source: Nacos
+/// `nacos.naming.fuzzy.watch.max.pattern.match.service.count`.
 pub(super) const MAX_MATCHES: usize = 500;
 /// Maximum length of a client's service key that can be reported as deleted.
 const MAX_KEY_BYTES: usize = 1_024;
-/// Services in one message. Source: Nacos `NamingFuzzyWatchSyncNotifier`.
+/// Maximum number of services in one message. Source: Nacos `NamingFuzzyWatchSyncNotifier`.
 const SYNC_BATCH_SIZE: usize = 10;
 /// Delay from a request to its first sync. Source: Nacos `PushConfig`, fuzzy watch delay.
 const SYNC_DELAY: Millis = Millis(1_000);
@@ -156,10 +157,11 @@ impl FuzzyWatches {
         Self { held_until: until + HOLD_RELEASE_DELAY, ..Self::default() }
     }
 
-    /// Starts a watch of connection `id`. Call [`FuzzyWatches::compare`] next, with services that were looked up after this call, so
-    /// that nothing is missed in between.
+    /// Starts a watch for connection `id`. Call [`FuzzyWatches::compare`] next, with services that were
+    /// looked up after this call, so that no change is missed.
     ///
-    /// Returns the connections that lost a watch to make room for this one; none if there are too many patterns.
+    /// Returns the connections whose watch was evicted for this one, or `None` if the pattern limit is
+    /// reached.
     pub(super) fn watch(
         &mut self,
         id: &ArcStr,
@@ -202,7 +204,7 @@ impl FuzzyWatches {
         let full = matches.len() >= MAX_MATCHES;
         let watcher = (id.clone(), pattern.text().clone());
         let added: Vec<String> = matches.difference(received).cloned().collect();
-        // At the limit, a deleted service cannot be told from one beyond the limit.
+        // At the limit, a deleted service is indistinguishable from one beyond the limit.
         let removed = received.difference(&matches).filter(|key| !full && key.len() <= MAX_KEY_BYTES);
         let mut removed: Vec<String> = removed.take(MAX_MATCHES).cloned().collect();
         self.held.remove(&watcher);

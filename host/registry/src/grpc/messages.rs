@@ -23,7 +23,7 @@ macro_rules! service_request {
         }
 
         impl $name {
-            /// The service; a grouped name is split, blank namespace and group take their defaults.
+            /// Returns the service key. A grouped name is split; a blank namespace or group gets its default.
             pub(super) fn key(&self) -> ServiceKey {
                 match muster_core::ids::split_grouped(&self.service_name) {
                     Some(_) => ServiceKey::from_grouped(&self.namespace, &self.service_name),
@@ -40,7 +40,7 @@ service_request! {
         #[serde(rename = "type", deserialize_with = "lenient::text")]
         pub kind: String,
         pub instance: Option<InstanceBody>,
-        /// Parsed once their number is checked.
+        /// Parsed only after the batch size has been checked.
         pub instances: Option<Box<RawValue>>,
     }
 }

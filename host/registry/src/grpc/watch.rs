@@ -65,7 +65,7 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
     let text = request.group_key_pattern.as_str();
     let pattern = FuzzyPattern::parse(text).ok_or_else(|| {
         let text = text.chars().take(MAX_QUOTED_CHARS).collect::<String>();
-        GrpcFailure::coded(codes::INVALID, format!("{text} is no namespace>>group>>service pattern"))
+        GrpcFailure::coded(codes::INVALID, format!("invalid pattern {text}; expected namespace>>group>>service"))
     })?;
     call.authorize(pattern.resource(ResourceKind::Services))?;
     let failure = |error_code, message: &str| {
@@ -80,11 +80,12 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
         quotas,
     );
     let Some(displaced) = displaced else { return Ok(failure(50310, "fuzzy watch pattern over limit")) };
-    // The protocol cannot end a watch. A client that reconnects asks for it again, and gets the refusal.
+    // The protocol cannot end a watch, so close the connection. The client then repeats its request and is
+    // rejected.
     for other in displaced.iter().filter_map(|id| services.server.connection(id)) {
         tracing::warn!(
             connection = &*other.id,
-            "connection closed: its user has the most fuzzy watch patterns on a full node"
+            "closing connection: the fuzzy watch pattern limit is reached and its user has the most patterns"
         );
         other.close.cancel();
     }

@@ -36,7 +36,7 @@ fn registration_error(error: &RegisterError) -> ApiError {
     }
 }
 
-/// A request that would exceed a limit. It is no 429, because repeating it does not help.
+/// Returns the error for a request that would exceed a quota. Not a 429, because retrying does not help.
 pub(crate) fn over_quota(error: QuotaExceeded) -> ApiError {
     ApiError::illegal(error.to_string())
 }

@@ -57,12 +57,12 @@ fn bad_name(reason: &str) -> ApiError {
     ApiError::illegal(format!("Param 'serviceName' is illegal, {reason}"))
 }
 
-/// `namespaceId`, `public` when it is blank.
+/// Returns `namespaceId`, or `public` if it is blank.
 pub(crate) fn namespace<'s>(call: &'s Call<'_>) -> &'s str {
     call.params.or("namespaceId", muster_core::ids::PUBLIC)
 }
 
-/// `clusterName` or `cluster`, `DEFAULT` when both are blank.
+/// Returns `clusterName` or `cluster`, or `DEFAULT` if both are blank.
 pub(crate) fn cluster<'s>(call: &'s Call<'_>) -> &'s str {
     call.params.get_any(&["clusterName", "cluster"]).unwrap_or(DEFAULT_CLUSTER)
 }
@@ -277,10 +277,11 @@ struct BatchEntry {
     cluster: Option<LenientString>,
 }
 
-/// Returns ip, port and cluster of the `instances` of a batch. An empty set stands for all of the service.
+/// Returns the IP address, port and cluster of each entry of `instances`. An empty set selects all instances
+/// of the service.
 ///
 /// # Errors
-/// Too many, or malformed. Nacos edits all instances of the service then.
+/// The list is too long or malformed. Nacos edits all instances of the service in that case.
 pub(crate) fn batch_entries(call: &Call<'_>) -> Result<HashSet<(String, u16, String)>, ApiError> {
     let Some(text) = call.params.get("instances").filter(|text| *text != "null") else {
         return Ok(HashSet::new());

@@ -1,4 +1,4 @@
-//! Responses that may be long. Those are encoded on a blocking thread while the client reads them.
+//! Potentially large responses, which are encoded on a blocking thread while the client reads them.
 
 use super::call::Call;
 use super::error::ApiError;
@@ -12,7 +12,7 @@ pub(crate) fn caller(call: &Call<'_>) -> Caller {
     Caller { who: call.principal.clone(), address: call.client() }
 }
 
-/// Responds with `value`, which takes about as long to encode as `items` instances.
+/// Responds with `value`. `items` estimates its encoding cost, in instances.
 pub(crate) async fn json(
     call: &Call<'_>,
     items: usize,

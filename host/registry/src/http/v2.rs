@@ -87,7 +87,7 @@ fn client_routes(table: &mut Table<'_>) {
     table.read(ADMIN, GET, subscribers, later!(service_subscribers));
 }
 
-/// v2 and v3 register, deregister and update alike.
+/// Registers an instance. Shared with v3, like `deregister` and `update`.
 pub(super) async fn register(call: &Call<'_>) -> HttpResult {
     instance::register(call).await?;
     Ok(reply::data_ok())
@@ -200,7 +200,7 @@ pub(super) fn service_detail(call: &Call<'_>) -> HttpResult {
     }))
 }
 
-/// Largest page. Source: Nacos `ServiceControllerV2.MAX_PAGE_SIZE` (N139).
+/// Maximum page size. Source: Nacos `ServiceControllerV2.MAX_PAGE_SIZE` (N139).
 const MAX_PAGE: usize = 500;
 
 async fn service_list(call: &Call<'_>) -> HttpResult {

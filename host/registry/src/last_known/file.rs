@@ -22,7 +22,7 @@ const MAX_FILE_BYTES: u64 = 3 * MAX_LIVE_BYTES;
 /// A smaller file is never compacted.
 const MIN_COMPACTION_BYTES: u64 = 1 << 20;
 
-/// Why the file was not read.
+/// Error returned when the file cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
     #[error(transparent)]

@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Minimum interval between writes, and so what a `kill -9` can lose.
+/// Minimum interval between writes, which bounds the changes that a crash can lose.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause is at least this many times the duration of the last write.
 const DUTY_CYCLE_DIVISOR: u32 = 10;

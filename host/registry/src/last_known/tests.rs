@@ -50,7 +50,7 @@ fn the_newest_list_of_each_service_is_read_and_empty_and_persistent_ones_are_not
     assert_eq!(read(&path), [owned("a", &[80, 81]), owned("b", &[82])]);
     let before = size();
     file.write(&[first.clone(), service("b", 5, &[82])]).unwrap();
-    assert_eq!(size(), before, "what is there already is not written again");
+    assert_eq!(size(), before, "unchanged lists are not rewritten");
     file.write(&[first]).unwrap();
     assert_eq!(read(&path), [owned("a", &[80, 81])]);
     // A new process replaces the file.

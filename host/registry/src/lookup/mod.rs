@@ -216,7 +216,7 @@ impl<M: SourceFactory> LookupTask<M> {
         let response = self.restore_ipv6_members(response)?;
         let has_members = self.last.as_ref().is_some_and(|last| !last.is_empty());
         match &response {
-            // An empty list is an error: a node that is to be alone must be listed alone.
+            // An empty list is an error: a node that should be the only member must still be listed.
             LookupResponse::Changed { members, .. } if members.is_empty() && has_members => {
                 Err(SwitchError::EmptyList { kind: self.schedule.name.clone() }.to_string())
             }

@@ -259,8 +259,8 @@ mod tests {
         assert_eq!(addresses(&named).await, ["10.0.0.3"]);
     }
 
-    /// Installs a third-party lookup: the bundled `name` with `ours` replaced by `theirs` in its code.
-    /// Returns the settings that enable it.
+    /// Installs a third-party lookup: the bundled `name` with `original` replaced by `replacement` in its
+    /// code. Returns the settings that enable it.
     fn install_third_party(directory: &Path, name: &str, ours: &str, theirs: &str, grants: &str) -> String {
         assert_eq!(ours.len(), theirs.len());
         let bundled = plugins::bundled().unwrap();

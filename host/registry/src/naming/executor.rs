@@ -213,7 +213,7 @@ mod tests {
     async fn step_runs_inline_when_the_state_is_free() {
         let (requests, commit, inbox) = queues();
         let (tasks, published) = (Tasks::new(), Arc::new(PublishedServices::default()));
-        assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "before the state is there");
+        assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "the executor has not started");
         let rows = Vec::new().into();
         start(&tasks, Clock::system(), Naming::default(), rows, inbox, executors(&published)).await.unwrap();
         while !requests.try_run(&mut TestStep(|_: &mut _, _| ())) {
@@ -245,7 +245,7 @@ mod tests {
         assert!(is_seen && published.get(&stored).is_some());
 
         tasks.drain(tokio::time::Instant::now() + std::time::Duration::from_secs(5)).await.unwrap();
-        assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "after its end");
+        assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "the executor has stopped");
     }
 
     #[tokio::test]

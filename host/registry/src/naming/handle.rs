@@ -67,7 +67,7 @@ pub enum NamingError {
     Stopped,
 }
 
-/// Why a write failed.
+/// Error returned when a write fails.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
     /// The registration was rejected.
@@ -125,7 +125,7 @@ impl NamingHandle {
         Self { requests, store, published, switches, check_lateness, edit_locks: Arc::default() }
     }
 
-    /// Returns how late health checks started. The executor of checks records it.
+    /// Returns the histogram of how late probes started, recorded by the probe executor.
     pub fn check_lateness(&self) -> &DurationHistogram {
         &self.check_lateness
     }
@@ -195,11 +195,11 @@ impl NamingHandle {
         Ok(self.step(|_, _| ()).await?)
     }
 
-    /// Registers an instance: published at once when it is ephemeral, durable when it is persistent. `address` is that of
-    /// the caller.
+    /// Registers an instance. An ephemeral one is published immediately; a persistent one is committed first.
+    /// `address` is the caller's address.
     ///
     /// # Errors
-    /// [`WriteError`].
+    /// See [`WriteError`].
     pub async fn register(
         &self,
         address: String,
@@ -247,10 +247,10 @@ impl NamingHandle {
         self.propose(Command::DeregisterInstance { service, address: format!("{ip}:{port}") }).await
     }
 
-    /// Takes in a beat. A full one needs the `address` of the caller.
+    /// Handles a heartbeat. A full heartbeat requires the caller's `address`.
     ///
     /// # Errors
-    /// [`WriteError`] when a full beat of an unknown instance cannot be registered.
+    /// Returns a [`WriteError`] if the instance of a full heartbeat is unknown and cannot be registered.
     pub async fn beat(
         &self,
         address: Option<String>,
@@ -271,11 +271,11 @@ impl NamingHandle {
         Some(result.map_err(WriteError::from))
     }
 
-    /// Remembers a subscriber that polls, unless `address` has reached its quota. The rules log that, and the client still sees
-    /// changes with its next poll.
+    /// Adds or renews the subscription of a polling client, unless `address` has reached its quota. That is
+    /// only logged: the client still sees changes at its next poll.
     ///
     /// # Errors
-    /// [`NamingError`].
+    /// See [`NamingError`].
     pub async fn subscribe(&self, address: String, subscription: Subscription) -> Result<(), NamingError> {
         self.step(move |naming, now| naming.subscribe_from(now, Some(&address), subscription)).await.map(drop)
     }

@@ -10,7 +10,7 @@ const MAX_CHUNK_KEYS: usize = 512;
 /// Sorted keys in copy-on-write chunks. A change copies at most one chunk, and only while a reader has a clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SortedKeys {
-    /// None is empty.
+    /// No chunk is empty.
     chunks: Arc<Vec<Arc<Vec<ServiceKey>>>>,
 }
 

@@ -29,7 +29,7 @@ fn plain(key: u64, data: &[u8]) -> Vec<u8> {
     let mut text = Vec::with_capacity(data.len() + data.len() / 4 + 64);
     text.extend_from_slice(b"{\"type\":\"dom\",\"data\":\"");
     for byte in data {
-        // The data are JSON already: nothing but quotes and backslashes needs an escape.
+        // The data is already JSON, so only quotes and backslashes need escaping.
         if matches!(byte, b'"' | b'\\') {
             text.push(b'\\');
         }

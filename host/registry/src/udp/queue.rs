@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(since, Millis(7));
         assert_eq!((first.revision, to.len()), (3, 3));
         queue.put(Millis(8), snapshot("a", 4), [subscription("a", 1)]);
-        assert_eq!(queue.take().unwrap().snapshot.revision, 2, "the turn of the other one is not over");
+        assert_eq!(queue.take().unwrap().snapshot.revision, 2, "service a is still being pushed");
         assert!(queue.take().is_none() && !queue.is_empty());
         queue.done(&first.key);
         assert_eq!(queue.take().unwrap().snapshot.revision, 4);

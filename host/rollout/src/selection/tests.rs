@@ -151,7 +151,7 @@ fn the_active_version_stays_until_its_file_is_gone() {
     node.remove("a.toml");
     assert_eq!(node.start(), runs("one"), "its manifest is gone");
     node.put("a", "two", MANIFEST);
-    assert_eq!(node.start(), runs("one"), "another version comes by a rollout");
+    assert_eq!(node.start(), runs("one"), "a new version needs a rollout");
     node.put("a", "three", "[plugin");
     assert_eq!(node.start(), runs("one"), "a half-copied update");
     node.remove("a.wasm");

@@ -51,7 +51,7 @@ impl RolloutProposal {
         } else {
             write.await
         };
-        // Once the loop responds, the change is visible in the rows. Fails only during shutdown.
+        // Wait until the change is visible in the desired state. Fails only during shutdown.
         registry.sync().await;
         FinishedProposal { proposal: self, result }
     }

@@ -54,7 +54,8 @@ impl RolloutTask {
             version.retire();
         }
         let entry = self.store.entry(identity, candidate.origin);
-        // Later refusals are final: validation compares with instances that a node does not have yet after its start.
+        // Only a version that never ran is retried at the next start. Later rejections are final, because
+        // validation needs instances that a freshly started node does not have yet.
         let never_ran = candidate.version.is_none() && matches!(reason, RollbackReason::Rejected(_));
         entry.retry |= never_ran && entry.directory_file.as_ref() == Some(&candidate.digests);
         (entry.candidate, entry.approved) = (None, None);

@@ -51,7 +51,7 @@ struct MemberLoad {
     ready: bool,
 }
 
-/// An order to send `count` clients to the member at `address`.
+/// A request to redirect `count` clients to the member at `address`.
 #[derive(Debug, Serialize, Deserialize)]
 struct Redirect {
     count: usize,
@@ -153,7 +153,7 @@ fn redirect<'a>(call: &'a HttpCall<'_, LoaderApi>) -> Option<&'a str> {
 
 fn reload_current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let keep: usize = call.params.required("count")?.trim().parse().map_err(|_| {
-        ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, "'count' must be a whole number, from 0")
+        ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, "'count' must be a non-negative integer")
     })?;
     let moved = call.app.grpc.reload(keep, redirect(call));
     tracing::info!(keep, moved, "asked connections to reconnect elsewhere");

@@ -10,7 +10,7 @@ use muster_registry::http::V1_NAMING;
 
 const LOG_LEVELS: &str = "changing log levels over HTTP";
 
-/// Paths of Nacos, and what is behind them. The first match counts.
+/// Path prefixes of unsupported Nacos APIs, each with the name of its feature. The first match applies.
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("/v1/cs/ops/log", LOG_LEVELS),
     ("/v3/admin/cs/ops/log", LOG_LEVELS),

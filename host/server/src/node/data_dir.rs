@@ -19,7 +19,7 @@ const STICKY: u32 = 0o1000;
 pub enum DataDirError {
     /// Another process holds the lock.
     #[error(
-        "node.data-dir {}: another Muster node uses it{}; stop that one, or give this one a directory of its own",
+        "node.data-dir {}: another Muster node uses it{}; stop that node, or choose another directory",
         path.display(),
         pid.as_ref().map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
@@ -29,7 +29,7 @@ pub enum DataDirError {
         /// The other process, if it wrote its id.
         pid: Option<String>,
     },
-    /// It cannot be created or written to.
+    /// The directory cannot be created or written to.
     #[error("node.data-dir {}: {source}", path.display())]
     Unusable {
         /// The directory or the file in it.
@@ -196,7 +196,7 @@ mod tests {
         let error = DataDir::open(&path).unwrap_err().to_string();
         let pid = std::process::id();
         let expected = format!(
-            "node.data-dir {}: another Muster node uses it (process {pid}); stop that one, or give this one a directory of its own",
+            "node.data-dir {}: another Muster node uses it (process {pid}); stop that node, or choose another directory",
             path.display()
         );
         assert_eq!(error, expected);

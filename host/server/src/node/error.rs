@@ -63,8 +63,8 @@ pub enum StartError {
     },
     /// There are several members but no cluster secret.
     #[error(
-        "lookup.type {lookup:?} names other members, but there is no cluster.secret: give all members the same one, or \
-         write lookup.type = \"standalone\""
+        "lookup.type {lookup:?} names other members, but there is no cluster.secret: set the same \
+         secret on all members, or set lookup.type = \"standalone\""
     )]
     NoClusterSecret {
         /// The lookup.
@@ -129,7 +129,7 @@ fn hint(error: &io::Error) -> &'static str {
             "; another process has this port: choose another one, or stop that process"
         }
         io::ErrorKind::AddrNotAvailable => "; this machine has no such address",
-        io::ErrorKind::PermissionDenied => "; ports below 1024 need a privilege",
+        io::ErrorKind::PermissionDenied => "; ports below 1024 require elevated privileges",
         _ => "",
     }
 }

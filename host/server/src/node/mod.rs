@@ -35,10 +35,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const LISTEN_BACKLOG: u32 = 1_024;
-/// Shares of the shutdown timeout after which requests, and then their connections, are aborted.
+/// Fractions of the shutdown timeout after which requests, and then their connections, are aborted.
 const REQUESTS_SHARE: f64 = 0.7;
 const FRONT_SHARE: f64 = 0.8;
-/// Share of the shutdown timeout for writing the last-known instances, before connections are closed.
+/// Fraction of the shutdown timeout for writing the last-known instances, before connections are closed.
 const LAST_KNOWN_SHARE: f64 = 0.1;
 /// Minimum time for the store to close, even if the shutdown timeout has passed.
 const MIN_STORE_SHUTDOWN: Duration = Duration::from_secs(1);

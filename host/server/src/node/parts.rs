@@ -218,7 +218,7 @@ pub(super) async fn load_plugins(settings: &Settings) -> Result<LoadedPlugins, S
 
 pub(super) struct LoadedPlugins {
     pub(super) host: PluginHost,
-    /// What the configured lookup may read and fetch.
+    /// The files and endpoints granted to the configured lookup.
     pub(super) granted: lookup::LookupGrants,
     /// The selected versions.
     pub(super) installed: PluginStore,

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 pub(super) struct ReadyFile(PathBuf);
 
 impl ReadyFile {
-    /// Removes the file that a killed node left.
+    /// Removes a stale file left by a killed node.
     pub(super) fn new(path: PathBuf) -> Result<Self, StartError> {
         match fs::remove_file(&path) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => Err(StartError::File { path, source }),
@@ -35,7 +35,8 @@ impl ReadyFile {
     }
 }
 
-/// `muster ready http=IP:PORT udp=IP:PORT grpc=IP:PORT`; the last one only where gRPC is on.
+/// Formats `muster ready http=IP:PORT udp=IP:PORT grpc=IP:PORT`. The last field is omitted if gRPC is
+/// disabled.
 pub(super) fn line(http: SocketAddr, udp: SocketAddr, grpc: Option<SocketAddr>) -> String {
     let grpc = grpc.map(|address| format!(" grpc={address}")).unwrap_or_default();
     format!("muster ready http={http} udp={udp}{grpc}")

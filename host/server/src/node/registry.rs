@@ -27,7 +27,7 @@ use muster_wasm::PluginHost;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Further proposals are dropped, and the naming state retries them.
+/// Capacity of the proposal queue. Further proposals are dropped, and the naming state retries them.
 const MAX_QUEUED_PROPOSALS: usize = 1_024;
 
 pub(super) struct RegistryInputs {

@@ -1,4 +1,5 @@
-//! Tells the other members about logins: an SDK may renew its token at one member while it is connected to another.
+//! Notifies the other members of logins: an SDK may renew its token at one member while it is connected to
+//! another.
 
 use muster_access::{AccessControl, Renewal};
 use muster_base::tasks::Tasks;
@@ -6,7 +7,7 @@ use muster_cluster::{MemberClient, RequestHandlers, RequestKind};
 use std::time::Duration;
 
 const RENEWALS: RequestKind = RequestKind { name: "renewals", supported_by_all: false };
-/// How often new logins are sent. SDKs renew a token at least a second before it expires.
+/// Interval between batches of new logins. SDKs renew a token at least a second before it expires.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn receive(answers: &mut RequestHandlers, access: AccessControl) {

@@ -112,7 +112,7 @@ impl NamedPackage {
     /// Takes the name from the manifest.
     ///
     /// # Errors
-    /// [`ArtifactError::Manifest`], [`ArtifactError::Name`].
+    /// Fails if the manifest is invalid or the name is not a valid file name.
     pub fn new(package: Package) -> Result<Self, ArtifactError> {
         let name = package.parse_manifest()?.plugin.name;
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
@@ -199,10 +199,10 @@ pub struct ArtifactManifest {
 }
 
 impl ArtifactManifest {
-    /// Reads an image manifest.
+    /// Parses an image manifest.
     ///
     /// # Errors
-    /// [`ArtifactError`].
+    /// See [`ArtifactError`].
     pub fn read(image_manifest: &[u8]) -> Result<Self, ArtifactError> {
         let mut image: ImageManifest = serde_json::from_slice(image_manifest)?;
         let other = |reason: String| Err(ArtifactError::Other(reason));
@@ -288,7 +288,7 @@ pub(super) mod tests {
         assert_eq!(
             OciArtifact::new(&plugin, &inspection).unwrap().digest(),
             artifact.digest(),
-            "no date in it"
+            "the digest is reproducible"
         );
         let manifest: serde_json::Value = serde_json::from_slice(&artifact.manifest).unwrap();
         assert_eq!(manifest["schemaVersion"], 2);

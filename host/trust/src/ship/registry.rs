@@ -245,7 +245,8 @@ impl RegistryClient {
         Ok(format!("Basic {}", STANDARD.encode(format!("{user}:{}", password.reveal()))))
     }
 
-    /// Source: the distribution project's "Token Authentication Specification".
+    /// Fetches a bearer token and returns the `Authorization` value. Source: the distribution project's
+    /// "Token Authentication Specification".
     async fn token(
         &self,
         realm: &str,
@@ -353,7 +354,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// Starts a mock server that responds by request line prefix, and with 404 otherwise.
-    #[allow(clippy::disallowed_methods, reason = "it ends with the test")]
+    #[allow(clippy::disallowed_methods, reason = "the task ends with the test")]
     async fn server(responses: Vec<(&'static str, String)>) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -430,7 +431,7 @@ mod tests {
         let authorization = |text: &str| {
             let outgoing = RegistryRequest::new(Method::GET, text.parse().unwrap());
             let headers = registry.request(&outgoing).unwrap().headers().clone();
-            assert!(!format!("{headers:?}").contains("bWU6aHVzaA"), "shown");
+            assert!(!format!("{headers:?}").contains("bWU6aHVzaA"), "the password appears in debug output");
             headers.contains_key(AUTHORIZATION)
         };
         assert!(authorization("http://registry.host:5000/v2/"));

@@ -64,7 +64,7 @@ pub(super) async fn send(
     response
 }
 
-/// Returns a TLS connector that trusts the public CAs and those in `authorities`. `client_cert` holds a
+/// Returns a TLS connector that trusts the public CAs and those in `ca_file`. `client_cert` holds a
 /// certificate and key for mutual TLS.
 ///
 /// # Errors

@@ -174,7 +174,7 @@ impl CallState {
         self.charge_connection().ok_or(FetchError::Denied)?;
         self.charge_traffic(request.body.len() as u64).ok_or(FetchError::Denied)?;
         let limit = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
-        // The call's deadline is the timeout.
+        // A timeout beyond the call's deadline has no effect.
         let deadline = limit.filter(|limit| *limit < self.remaining()).map(|limit| Instant::now() + limit);
         let request = prepare(&destination, request)?;
         Ok(PreparedRequest { destination, request, deadline })
@@ -206,7 +206,7 @@ impl CallState {
     }
 
     /// Awaits a future in a separate task, because TLS and DNS need more stack than a guest's fiber has
-    /// (pitfall 9).
+    /// (pitfall 9 in `host/wasm/README.md`).
     async fn wait_on_task<T: Send + 'static>(
         &mut self,
         deadline: Option<Instant>,

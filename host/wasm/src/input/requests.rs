@@ -58,7 +58,7 @@ pub struct LookupFiles {
 pub struct LookupNames {
     /// Keys of the settings that hold the names. The manifest must also name them.
     pub keys: Vec<String>,
-    /// DNS server. `Disabled` uses those in `/etc/resolv.conf`.
+    /// DNS server. `None` uses those in `/etc/resolv.conf`.
     pub server: Option<SocketAddr>,
 }
 
@@ -78,7 +78,8 @@ pub struct LookupCall {
     pub endpoints: Vec<String>,
     /// Names that may be resolved.
     pub names: LookupNames,
-    /// How to grant the resources that only the plugin names. Reported if it fails after being denied one.
+    /// Hint on how to grant a resource that the manifest requests but the caller withholds. Reported if the
+    /// plugin fails after such a denial.
     pub denial_hint: Option<String>,
     /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,

@@ -404,7 +404,7 @@ mod tests {
     }
 
     /// Starts a server on one UDP and TCP port. It does not respond when a handler returns `None`.
-    #[allow(clippy::disallowed_methods, reason = "it ends with the test")]
+    #[allow(clippy::disallowed_methods, reason = "the tasks end with the test")]
     async fn server(
         over_udp: impl Fn(&Packet<'_>) -> Option<Vec<u8>> + Send + 'static,
         over_tcp: impl Fn(&Packet<'_>) -> Option<Vec<u8>> + Send + 'static,

@@ -88,7 +88,8 @@ impl TlsHandshake {
         Self::new(Arc::new(GuestTlsOptions { protocols, ..options.clone() }), settings, name)
     }
 
-    /// Performs the handshake. Needs more stack than a guest's fiber has (pitfall 9).
+    /// Performs the handshake. Needs more stack than a guest's fiber has (pitfall 9 in
+    /// `host/wasm/README.md`).
     ///
     /// # Errors
     /// Returns an explanation for the operator.
@@ -125,7 +126,7 @@ pub(crate) fn is_tls_error(error: &io::Error) -> bool {
 pub(crate) struct AbortOnDrop<T>(pub(crate) JoinHandle<T>);
 
 impl<T> AbortOnDrop<T> {
-    /// Returns the task's output, or `Disabled` if it was aborted.
+    /// Returns the task's output, or `None` if it was aborted or panicked.
     pub(crate) async fn join(mut self) -> Option<T> {
         (&mut self.0).await.ok()
     }

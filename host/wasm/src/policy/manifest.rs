@@ -52,7 +52,8 @@ pub struct PluginSection {
 pub struct ManifestGrants {
     /// Lets a health check use `dial` and `fetch` on its target only.
     pub dial: bool,
-    /// Keys of the settings that hold a URL: a lookup's endpoint, or one on a health check's `hosts`.
+    /// Keys of the settings that hold a URL: a lookup's endpoint, or a health check's endpoint on one of its
+    /// `hosts`.
     pub fetch: Vec<String>,
     /// Hosts besides its target that a health check requests. The operator must allow them too.
     pub hosts: Vec<HostRule>,

@@ -1,4 +1,4 @@
-//! What a plugin may access and consume: its manifest, the operator's limits, and the scope of one call.
+//! Access and resource policy of a plugin: its manifest, the operator's limits, and the scope of one call.
 
 pub(crate) mod call_scope;
 pub(crate) mod denial;

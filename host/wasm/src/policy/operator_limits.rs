@@ -26,7 +26,7 @@ impl CappedLimits {
     }
 }
 
-/// Caps the limits of `manifest` at `bounds`.
+/// Lowers the limits of `manifest` to `caps`.
 pub(crate) fn apply_caps(bounds: PluginLimitCaps, manifest: &mut PluginManifest) -> CappedLimits {
     let cpu = manifest.cpu();
     let limits = &mut manifest.limits;
@@ -52,7 +52,7 @@ mod tests {
         let requested = PluginManifest::bundled("x", PluginKind::HealthCheck);
         let mut manifest = requested.clone();
         assert_eq!(apply_caps(PluginLimitCaps::default(), &mut manifest), CappedLimits::default());
-        assert_eq!(manifest.limits, requested.limits, "nothing is bounded");
+        assert_eq!(manifest.limits, requested.limits, "no limit is capped");
         let wide = PluginLimitCaps {
             memory: Some(requested.limits.memory * 2),
             cpu: Some(requested.cpu() * 2),

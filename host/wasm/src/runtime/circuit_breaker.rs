@@ -377,7 +377,7 @@ mod tests {
         assert_eq!(
             breakers.record(now, caller("a"), CallOutcome::Fault),
             None,
-            "not yet five of one service"
+            "no service has five faults yet"
         );
         assert_eq!(
             breakers.record(now, caller("b"), CallOutcome::Fault),
@@ -454,7 +454,7 @@ mod tests {
         breaker.record(Millis(now), CallOutcome::Success);
         assert_eq!(breaker.quarantined(Millis(now)), None);
         assert!(record_all(&mut breaker, now, &[CallOutcome::Fault; 5]));
-        assert_eq!(breaker.quarantined(Millis(now)), Some(Millis(30_000)), "starts over");
+        assert_eq!(breaker.quarantined(Millis(now)), Some(Millis(30_000)), "the backoff is reset");
     }
 
     #[test]

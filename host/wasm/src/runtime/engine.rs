@@ -1,6 +1,6 @@
 //! The wasmtime engine, its instance pool and the epoch thread.
 //!
-//! Every setting was benchmarked; see `host/wasm/README.md` for figures and rationale.
+//! Every setting was benchmarked. `host/wasm/README.md` gives the rationale and lists the numbered pitfalls.
 
 use super::pool_size::{self, COMPACT_GUARD, MIN_POOL, PoolSize, ProcessLimits};
 use crate::HostError;
@@ -29,7 +29,7 @@ const FIBER_STACK: usize = 1 << 20;
 /// Number of ticks without a call after which the epoch thread parks.
 const IDLE_TICKS: u32 = 100;
 
-/// Builds the engine with room for `wanted` instances at once, or for as many as fit. Returns it with that number.
+/// Builds the engine with `requested` pool slots, or as many as fit. Returns it with the number of slots.
 pub(crate) fn engine(wanted: u32) -> Result<(Engine, u32), HostError> {
     if !(MIN_POOL..=MAX_POOL).contains(&wanted) {
         return Err(HostError::Options(format!(

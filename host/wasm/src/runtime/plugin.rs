@@ -214,7 +214,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         Some(idle.remove(at))
     }
 
-    /// Pools an instance after a successful call, or discards it if it is spent.
+    /// Pools an instance after a successful call, or discards it if it must not be reused.
     pub(crate) fn release_instance(&self, mut guest: Box<GuestInstance<W>>, now: Instant) {
         let bounds = &self.manifest.instances;
         guest.calls += 1;

@@ -1,16 +1,17 @@
-//! Sizes the instance pool to the address space that the process has.
+//! Sizes the instance pool to fit the process's address space.
 //!
-//! A slot normally reserves 4 GiB of addresses, so that guests need no bounds checks: 4 TiB for the default pool. Kernels with
-//! 39-bit addresses and `RLIMIT_AS` allow less. A compact slot reserves only what a guest may use, and its code checks bounds.
+//! A slot normally reserves 4 GiB of address space, so that guests need no bounds checks: 4 TiB for the
+//! default pool. Kernels with 39-bit addresses and `RLIMIT_AS` allow less. A compact slot reserves only the
+//! guest's maximum memory and uses explicit bounds checks.
 
 use crate::policy::manifest::MAX_MEMORY;
 use rustix::process::{Resource, getrlimit};
 
-/// Fewest slots of a pool.
+/// Minimum number of pool slots.
 pub(super) const MIN_POOL: u32 = 16;
 /// Guard region of a compact slot, in bytes.
 pub(super) const COMPACT_GUARD: u64 = 64 << 10;
-/// Addresses for the linear memory of a normal slot with its guard region, in bytes. Source: wasmtime's defaults.
+/// Address space of a normal slot's linear memory and guard region. Source: wasmtime's defaults.
 const NORMAL_RESERVATION: u64 = (4 << 30) + (32 << 20);
 /// Stack and tables of a slot, in bytes, rounded up. They are writable from the start, so `RLIMIT_DATA` counts them.
 const WRITABLE_PER_SLOT: u64 = 3 << 20;
@@ -28,7 +29,7 @@ impl ProcessLimits {
     }
 }
 
-/// A way to lay out the pool.
+/// Number and layout of the pool's slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PoolSize {
     pub(super) slots: u32,
@@ -36,7 +37,8 @@ pub(super) struct PoolSize {
 }
 
 impl PoolSize {
-    /// The pool may take half of the address space and a quarter of the data. The node needs the rest.
+    /// Returns whether the pool takes at most half of `RLIMIT_AS` and a quarter of `RLIMIT_DATA`. The node
+    /// needs the rest.
     fn fits(self, limits: ProcessLimits) -> bool {
         let memory = if self.is_compact { MAX_MEMORY + COMPACT_GUARD } else { NORMAL_RESERVATION };
         let slots = u64::from(self.slots);
@@ -58,7 +60,8 @@ impl PoolSize {
     }
 }
 
-/// Returns the sizes to try, best first. The kernel's own limit shows only by trying. The smallest size is always included.
+/// Returns the sizes to try, best first, because the kernel's own limit can be found only by trial. The
+/// smallest size is always included.
 pub(super) fn candidates(wanted: u32, limits: ProcessLimits) -> impl Iterator<Item = PoolSize> {
     let halved = |slots: &u32| (*slots > MIN_POOL).then_some((slots / 2).max(MIN_POOL));
     std::iter::successors(Some(wanted), halved)

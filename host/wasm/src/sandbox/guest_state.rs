@@ -339,8 +339,8 @@ impl CallState {
         });
     }
 
-    /// Records that a lookup requested a resource that only the plugin names, using the caller's hint if
-    /// there is one.
+    /// Records that a lookup requested a resource that the caller withholds, using the caller's hint if there
+    /// is one.
     pub(crate) fn deny_withheld(&mut self) {
         let CallScope::Lookup(folder, ..) = &self.scope else { return };
         if let Some(hint) = &folder.denial_hint {

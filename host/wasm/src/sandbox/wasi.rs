@@ -1,8 +1,8 @@
 //! The WASI context of a guest.
 //!
-//! It is inert: no arguments, environment, directories or standard input; standard error goes to the log.
-//! Sockets exist only if the manifest grants them. They reach the current check's target and the addresses
-//! that both the manifest and the operator allow.
+//! It is inert: no arguments, environment, directories or standard input; standard error is captured for trap
+//! messages. Sockets exist only if the manifest grants them. They reach the current check's target and the
+//! addresses that both the manifest and the operator allow.
 
 use crate::clock_random::{MonotonicClock, NondeterminismFlag, WallClock};
 use crate::net::egress::{EgressPolicy, MissingRule};
@@ -112,7 +112,8 @@ impl SocketPolicy {
     fn allows(&self, address: SocketAddr, reason: SocketAddrUse) -> bool {
         match reason {
             SocketAddrUse::TcpBind => address.ip().is_unspecified() && address.port() == 0,
-            // The source port of a guest's own socket is unknown here, so the node could not tell it from a local caller.
+            // Deny connections to this node: the source port of a guest's socket is unknown here, so the node
+            // could not distinguish the guest from a local caller.
             SocketAddrUse::TcpConnect => {
                 !muster_base::self_connections::leads_here(address) && self.allows_connect(address)
             }

@@ -57,7 +57,7 @@ async fn fetch_url(fixture: &HostFixture, check: &HealthCheck, url: &str) -> Che
 /// Returns the line that would have allowed the denied access.
 fn denial_hint(run: &CheckRun) -> String {
     let found = run.trace.iter().find(|call| call.call == "refused");
-    found.unwrap_or_else(|| panic!("nothing was refused: {run:?}")).detail.clone()
+    found.unwrap_or_else(|| panic!("no access was denied: {run:?}")).detail.clone()
 }
 
 async fn hello_server() -> SocketAddr {
@@ -180,7 +180,7 @@ pub async fn resolved_addresses_are_checked() {
     let fixture = fixture_with_grants(&[&exact], Some(dns)).await;
     let check = fixture.check_with("reaches_beyond", request_hosts(&[&exact])).await;
     assert_eq!(verdict_message(fetch_url(&fixture, &check, &url).await.result), "200 hello");
-    assert_eq!(queries.load(Ordering::SeqCst), 1, "looked up once for one exchange");
+    assert_eq!(queries.load(Ordering::SeqCst), 1, "one DNS lookup per request");
     let run = fetch_url(&fixture, &check, &url).await;
     assert_eq!(
         denial_hint(&run),
@@ -299,7 +299,7 @@ pub async fn sealed_secret_is_sent(fixture: &HostFixture) {
     let (received, server) = recording_server().await;
     let run = check.check(call(server, "header Bearer ${secret.token}")).await;
     assert_eq!(verdict_message(run.result), "200 hello");
-    assert_eq!(received.lock().unwrap().as_str(), format!("Bearer {SECRET}"), "the target gets it");
+    assert_eq!(received.lock().unwrap().as_str(), format!("Bearer {SECRET}"), "the target receives the secret");
     // A target that echoes the secret, at the start of the body or across the truncation point.
     for before in [0, (64 << 10) - 16] {
         let run = check.check(call(echo(before).await, "logs Bearer ${secret.token}")).await;

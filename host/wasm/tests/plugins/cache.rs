@@ -34,7 +34,7 @@ async fn second_start_uses_cached_code() {
     let before = modified(&file);
     start(&dir).await.assert_still_serves().await;
     assert_eq!(compiled(&dir), std::slice::from_ref(&file));
-    assert_eq!(modified(&file), before, "it was compiled again");
+    assert_eq!(modified(&file), before, "the component was recompiled");
 }
 
 #[tokio::test]
@@ -105,7 +105,7 @@ async fn renamed_file_is_rejected() {
     fs::write(&good, fs::read(&other).unwrap()).unwrap();
     let fixture = start(&dir).await;
     fixture.assert_still_serves().await;
-    assert_eq!(fs::read(&good).unwrap().len(), original.len(), "the right code was put back");
+    assert_eq!(fs::read(&good).unwrap().len(), original.len(), "the correct code was restored");
 }
 
 #[tokio::test]
@@ -130,5 +130,5 @@ async fn non_private_directory_is_not_used() {
     fs::set_permissions(&real, fs::Permissions::from_mode(0o700)).unwrap();
     std::os::unix::fs::symlink(&real, &link).unwrap();
     start(&link).await.assert_still_serves().await;
-    assert!(compiled(&real).is_empty(), "it followed a link");
+    assert!(compiled(&real).is_empty(), "the cache followed a symbolic link");
 }

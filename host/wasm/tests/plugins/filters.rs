@@ -93,14 +93,14 @@ pub async fn zone_filter(fixture: &HostFixture) {
     let (selection, _) = filter.select(filter_call(Some("d"), 10, "")).await.unwrap();
     assert_eq!(selection, Selection::Only(vec![]));
     let (selection, _) = filter.select(filter_call(Some("a"), 10_000, "")).await.unwrap();
-    let Selection::Only(indices) = selection else { panic!("all of them") };
+    let Selection::Only(indices) = selection else { panic!("expected a subset") };
     assert_eq!(indices.len(), 2500);
 }
 
 pub async fn selection_is_deterministic(fixture: &HostFixture) {
     let filter = filter(fixture, "tells_time").await;
     let (first, _) = filter.select(filter_call(None, 64, "")).await.unwrap();
-    assert_ne!(first, Selection::Only(vec![]), "the guest decides nothing");
+    assert_ne!(first, Selection::Only(vec![]), "the selection is empty");
     for _ in 0..5 {
         // A new version has new instances, so no state remains from the first call.
         let filter = self::filter(fixture, "tells_time").await;

@@ -71,7 +71,7 @@ pub async fn connection_is_reused_by_the_next_probe(fixture: &HostFixture) {
         if both == ["0", "1"] {
             break;
         }
-        assert_eq!(both, ["0", "0"], "one had ended when the other began");
+        assert_eq!(both, ["0", "0"], "the probes did not overlap");
     }
     // A new version starts with an empty pool, and the host sends the goodbye on the old connections.
     let newer = fixture.check("remembers").await;

@@ -111,7 +111,7 @@ async fn repeated_faults_quarantine_only_that_plugin() {
     }
     let Err(PluginError::Quarantined { retry_in, .. }) = run(&check, fixture.silent, "nothing").await.result
     else {
-        panic!("it was called");
+        panic!("the plugin is not quarantined");
     };
     assert!(retry_in > Duration::from_secs(25) && retry_in <= Duration::from_secs(30), "{retry_in:?}");
     let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
@@ -155,7 +155,7 @@ async fn exceeding_the_in_flight_limit_is_overload_and_not_a_fault() {
             Err(error) => panic!("{error}"),
         }
     }
-    assert!((2..=4).contains(&overloaded), "{overloaded} of 6 calls were too many");
+    assert!((2..=4).contains(&overloaded), "{overloaded} of 6 calls were rejected as overload");
     let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert_eq!(info.state, PluginState::Ready);
     fixture.assert_still_serves().await;
@@ -239,7 +239,7 @@ async fn dropping_the_host_in_async_code_stops_its_threads() {
     assert_eq!(
         verdict_message(run(&handle, silent, "").await.result),
         "connected",
-        "a handle keeps the host"
+        "a handle keeps the host alive"
     );
     let before = threads();
     drop(handle);
@@ -248,7 +248,7 @@ async fn dropping_the_host_in_async_code_stops_its_threads() {
     while threads() + 3 > before && started.elapsed() < Duration::from_secs(5) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    assert!(threads() < before, "still there: {:?}", names());
+    assert!(threads() < before, "threads still running: {:?}", names());
 }
 
 #[tokio::test]

@@ -43,7 +43,7 @@ async fn pitfall_1_looping_guest_does_not_starve_others_on_one_thread() {
     assert_eq!(code(&loops.await.unwrap().result), "plugin.cpu");
     took.sort();
     // With a plain yield, one check completed in 260 ms.
-    assert!(took.len() >= 20, "only {} other checks ended meanwhile", took.len());
+    assert!(took.len() >= 20, "only {} other checks completed meanwhile", took.len());
     let median = took[took.len() / 2];
     assert!(median < Duration::from_millis(50), "half of the others took more than {median:?}");
     fixture.assert_still_serves().await;
@@ -161,7 +161,7 @@ fn pitfall_7_interfaces_have_no_64_bit_integers() {
 #[tokio::test]
 async fn pitfall_8_trap_aborts_only_its_own_call() {
     let manifest = include_str!("../../../../Cargo.toml");
-    assert!(!manifest.contains("component-model-async"), "not ready for us, see host/wasm/README.md");
+    assert!(!manifest.contains("component-model-async"), "the async component model must stay disabled; see host/wasm/README.md");
     let fixture = HostFixture::new().await;
     let check = fixture.check_with("counts_calls", |manifest| manifest.instances.calls = 1).await;
     let panics = {
@@ -280,6 +280,6 @@ async fn pitfall_10_compilation_does_not_block_calls() {
         denial_hint: None,
         deadline: Duration::from_secs(5),
     };
-    assert!(lookup.find(lookup_call).await.is_ok(), "whichever was loaded last answers");
+    assert!(lookup.find(lookup_call).await.is_ok(), "the lookup loaded last responds");
     fixture.assert_still_serves().await;
 }

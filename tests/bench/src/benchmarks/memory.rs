@@ -48,7 +48,8 @@ async fn connections(context: &mut Context) -> anyhow::Result<()> {
     let mut clients = JoinSet::new();
     for _ in 0..count {
         let mut client = in_time("a connection", Client::connect(node.grpc)).await?;
-        // No such push comes; waiting for it responds to the node's liveness checks.
+        // This push never arrives, but waiting for it keeps the client responding to the node's liveness
+        // checks.
         clients.spawn(async move { client.push("NotifySubscriberRequest").await });
     }
     let after = settled_heap(context, &node).await?;

@@ -59,8 +59,8 @@ pub(crate) fn addresses(port: u16) -> impl Iterator<Item = SocketAddr> {
 
 /// Passes every check until standard input closes.
 ///
-/// The target busy-polls. Otherwise the checking process would pay for waking it, the more often the slower it is,
-/// which a target on another machine does not cost.
+/// The target busy-polls. Otherwise the checking process would pay for waking it, more often the slower it
+/// runs; a target on another machine has no such cost.
 pub(crate) fn serve(protocol: Protocol) -> anyhow::Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let mut tasks = JoinSet::new();

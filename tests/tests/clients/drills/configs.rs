@@ -61,7 +61,7 @@ impl ConfigLoad {
         }
         eventually(RECOVERY_TIMEOUT, || {
             let done = self.nodes.iter().any(|node| self.publish(index, node, FINAL_CONTENT));
-            ensure(done, || format!("nobody takes the last text of {}", self.ids[index]))
+            ensure(done, || format!("no node accepts the final content of {}", self.ids[index]))
         });
     }
 

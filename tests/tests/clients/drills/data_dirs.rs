@@ -78,7 +78,7 @@ fn node_exits_and_rejoins_after_its_data_dir_is_deleted() {
             cluster.node(node).delete_data();
             let clock = Stopwatch::start();
             assert_ne!(cluster.wait_exit(node).code(), Some(0));
-            assert!(clock.elapsed() < Duration::from_secs(10), "it went on for {:?}", clock.elapsed());
+            assert!(clock.elapsed() < Duration::from_secs(10), "it kept running for {:?}", clock.elapsed());
             eventually(SHORT_TIMEOUT, || {
                 let log = cluster.node(node).log();
                 ensure(log.contains("was deleted or replaced while this node had it open"), || log.clone())

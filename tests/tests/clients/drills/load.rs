@@ -41,7 +41,7 @@ pub(super) struct DrillLoad {
     clock: Stopwatch,
     stopped: AtomicBool,
     pub(super) stable: Vec<StableService>,
-    /// service for durable writes, which use the port as a sequence number
+    /// Service for durable writes, which use the port as a sequence number.
     durable: String,
     ip: String,
     next: AtomicU64,
@@ -49,18 +49,18 @@ pub(super) struct DrillLoad {
     written: Mutex<Vec<EphemeralWrite>>,
     lists: AtomicU64,
     violations: Mutex<Vec<String>>,
-    /// durable writes that reached all nodes, and so must be in every later list
+    /// Durable writes that reached all nodes, and so must be in every later list.
     converged: Mutex<Vec<u64>>,
     stats: Mutex<DrillStats>,
 }
 
 #[derive(Default)]
 struct DrillStats {
-    /// time of the last acknowledged durable write
+    /// Time of the last acknowledged durable write.
     last_ack: Option<Duration>,
     /// The longest time between two acknowledged durable writes.
     max_write_gap: Duration,
-    /// the longest time that the nodes took to converge
+    /// The longest time that the nodes took to converge.
     convergence: Duration,
     events: usize,
     lost: usize,

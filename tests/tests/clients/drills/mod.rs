@@ -39,10 +39,10 @@ fn drill(title: &str, mut cluster: Cluster, pairs: &[SdkPair], work: impl FnOnce
         .iter()
         .map(|[provider, consumer]| {
             let stable = StableService { service: name("stable"), ip: addr() };
-            provider.register(&stable.service, &stable.ip, 8080).expect("it has that");
+            provider.register(&stable.service, &stable.ip, 8080).expect("the SDK supports it");
             muster_tests::observe::wait_all_list_host(&cluster, &stable.service, &stable.ip);
             subscribe_and_wait(consumer, &stable.service, &[healthy_host(&stable.ip, 8080)])
-                .expect("it has that");
+                .expect("the SDK supports it");
             stable
         })
         .collect();

@@ -22,7 +22,7 @@ fn wait_all_notified(clients: &[Client], id: &str, text: &str) {
         eventually(RECONNECT_TIMEOUT, || {
             let contents = client.config_contents(id);
             let received = contents.last().is_some_and(|last| last == text);
-            ensure(received, || format!("{} heard {contents:?}, not {text:?}", client.sdk.name))
+            ensure(received, || format!("{} received {contents:?}, not {text:?}", client.sdk.name))
         });
     }
 }
@@ -34,7 +34,7 @@ fn wait_for_http_and_grpc_listeners(node: &Node) {
         let metrics = node.get("/metrics").body;
         let requested =
             ["/v1/cs/configs/listener", "ConfigBatchListenRequest"].map(|name| metrics.contains(name));
-        ensure(requested == [true, true], || format!("asked over HTTP and gRPC: {requested:?}"))
+        ensure(requested == [true, true], || format!("requested over HTTP and gRPC: {requested:?}"))
     });
 }
 
@@ -56,7 +56,7 @@ fn listeners_keep_their_configuration<const N: usize>(sdks: [&'static Sdk; N]) {
     publish(cluster.node(2), &id, "one");
     wait_all_notified(&clients, &id, "one");
 
-    // Cut off from the others, it stays without data for as long as a large transfer would take.
+    // While isolated, the member stays without data, as it would during a large snapshot transfer.
     cluster.stop(2);
     cluster.wipe_data(2);
     cluster.isolate(2);
@@ -68,7 +68,7 @@ fn listeners_keep_their_configuration<const N: usize>(sdks: [&'static Sdk; N]) {
     publish(cluster.node(0), &id, "two");
     wait_all_notified(&clients, &id, "two");
 
-    // They return while the member loads.
+    // The clients reconnect to the member while it loads the data.
     other.cut();
     cluster.heal(2);
     publish(cluster.node(0), &id, "three");
@@ -76,7 +76,7 @@ fn listeners_keep_their_configuration<const N: usize>(sdks: [&'static Sdk; N]) {
     for client in &clients {
         let contents = client.config_contents(&id);
         let is_published = |text: &String| ["zero", "one", "two", "three"].contains(&text.as_str());
-        assert!(contents.iter().all(is_published), "{} heard {contents:?}", client.sdk.name);
+        assert!(contents.iter().all(is_published), "{} received {contents:?}", client.sdk.name);
     }
 }
 

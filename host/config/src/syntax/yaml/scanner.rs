@@ -60,12 +60,12 @@ impl<'a> Scanner<'a> {
         &self.text[start..self.at.offset]
     }
 
-    /// Whether `indicator` is next, followed by white space or the end.
+    /// Returns whether `indicator` is next, followed by white space or the end.
     pub(super) fn is_at(&self, indicator: &str) -> bool {
         self.rest().strip_prefix(indicator).is_some_and(|rest| rest.chars().next().is_none_or(is_blank))
     }
 
-    /// Whether the document marker `---` or `...` is next.
+    /// Returns whether the document marker `---` or `...` is next.
     pub(super) fn is_at_marker(&self, marker: &str) -> bool {
         self.at.column == 1 && self.is_at(marker)
     }

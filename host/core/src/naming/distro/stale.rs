@@ -1,11 +1,12 @@
 //! Stale copies: publications of connections that ended together with their member.
 //!
-//! A copy outlives its connection so that lists stay complete while the client reconnects. It is removed when the client
-//! registers or deregisters the same instance elsewhere, or when its time is up.
+//! A copy outlives its connection so that lists stay complete while the client reconnects. It is removed when
+//! the client registers or deregisters the same instance elsewhere, or when it expires.
 //!
-//! A member that looks down may only be unreachable from here, and one that looks up may have restarted. So a copy first becomes
-//! a *suspect*, and is removed only if no member answers the [inquiries](super::inquiry) about it. Should that be wrong, the
-//! member that holds the connection objects, which restores the copy.
+//! A member that seems down may only be unreachable from here, and one that seems up may have restarted. So a
+//! copy first becomes a *suspect*, and is removed only if no member responds to the
+//! [inquiries](super::inquiry) about it. If that was wrong, the member that holds the connection overrides
+//! the removal, which restores the copy.
 
 use crate::cluster::{NodeId, PublicationKey, Version};
 use crate::ids::{ClientId, ServiceKey};
@@ -17,7 +18,7 @@ use std::sync::Arc;
 
 /// Number of unanswered inquiries after which a suspect is removed.
 const MAX_INQUIRIES: u8 = 3;
-/// Time that members have to answer each of them, in milliseconds.
+/// Time that members have to respond to each inquiry.
 const INQUIRY_INTERVAL: Millis = Millis::from_secs(1);
 
 /// Copies that are, or may be, stale.
@@ -40,14 +41,16 @@ struct Suspect {
 }
 
 impl Naming {
-    /// Notes that this node is shutting down. It no longer vouches for its connections, whose clients are moving to other members.
+    /// Records that this node is shutting down. It stops reporting its connections as alive, since their
+    /// clients are moving to other members.
     pub fn begin_shutdown(&mut self) {
         if let Some(distro) = &mut self.distro {
             distro.shutting_down = true;
         }
     }
 
-    /// Notes that `member` is shutting down. The instances of its connections stay listed for the reconnect grace.
+    /// Records that `member` is shutting down. The instances of its connections stay listed for the reconnect
+    /// grace.
     pub fn handle_member_shutdown(&mut self, now: Millis, member: NodeId) {
         let Some(distro) = &mut self.distro else { return };
         let until = now + self.options.reconnect_grace;
@@ -56,8 +59,8 @@ impl Naming {
         distro.stale.closed.extend(connections.map(|key| (key, until)));
     }
 
-    /// Removes the copies of members that shut down more than the reconnect grace ago. A member that is back removes its own, after
-    /// a new grace for clients that know no other member.
+    /// Removes the copies of members that shut down more than the reconnect grace ago. A member that has
+    /// restarted removes its own, after a new grace period for clients that know no other member.
     pub(super) fn expire_closed(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         let mut closed = std::mem::take(&mut distro.stale.closed);
@@ -153,7 +156,8 @@ impl Naming {
         distro.stale.inquire_at.get_or_insert(now);
     }
 
-    /// Ends the suspicion of a copy whose member has answered. That member is alive, so its connections get their full time again.
+    /// Ends the suspicion of a copy whose member has responded. That member is alive, so the expiry of its
+    /// connections restarts.
     pub(super) fn confirm_connection(&mut self, now: Millis, key: &PublicationKey) {
         let Some(distro) = &mut self.distro else { return };
         if let Some(suspect) = distro.stale.suspects.remove(key) {
@@ -208,7 +212,7 @@ impl Naming {
     }
 }
 
-/// Returns whether other clients have taken over a publication. `is_reserved` tests one instance;
+/// Returns whether other clients have taken over a publication. `is_taken` tests one instance;
 /// `is_taken_by_same_host` also requires the client to connect from the publisher's host.
 ///
 /// A batch is removed only as a whole, so a partial match is enough only in the second case: an SDK
@@ -222,7 +226,7 @@ fn is_superseded(
     is_whole || instances.iter().any(|one| is_taken_by_same_host(one))
 }
 
-/// Returns the host that a connection comes from; none for an HTTP client.
+/// Returns the host that a connection comes from, or `None` for an HTTP client.
 fn host(client: &ClientId) -> Option<&str> {
     matches!(client, ClientId::Connection(_)).then(|| client.ip_and_port().0)
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
 
-/// Damping for this service only, with a half-life of a minute.
+/// Returns a node that damps only `service`, with a half-life of a minute.
 fn damped(service: &str) -> TestNode {
     let scope = ServiceScope { service: Some(service.to_owned()), ..ServiceScope::default() };
     let layer = CheckOverrides {

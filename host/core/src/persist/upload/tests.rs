@@ -50,7 +50,7 @@ fn small() -> ConfigOp {
     }
 }
 
-/// Every reference resolves, every chunk has exactly one owner, and the history is counted right.
+/// Asserts that every reference resolves, every chunk has exactly one owner, and the history size is correct.
 #[track_caller]
 fn check(rows: &MemoryRows) {
     let (mut owned, mut stored, mut history) = (BTreeSet::new(), BTreeSet::new(), 0);

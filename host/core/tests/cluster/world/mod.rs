@@ -23,8 +23,8 @@ const EPOCH: u64 = 1_700_000_000_000;
 const FAULT_PERIOD: u64 = 120_000;
 /// End of the time for reports, retries and anti-entropy after the faults.
 const HEALED_AT: u64 = FAULT_PERIOD + 45_000;
-/// The same when a node may have started without a complete member to load from, and so lists last-known
-/// instances for a restart hold.
+/// Replaces [`HEALED_AT`] when a node may have started without a complete member to load from, and so lists
+/// last-known instances for a restart hold.
 const HOLD_ENDED_AT: u64 = FAULT_PERIOD + 110_000;
 /// By now the connections of crashed nodes have expired too.
 const SETTLED_AT: u64 = HOLD_ENDED_AT + 200_000;

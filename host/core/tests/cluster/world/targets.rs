@@ -116,7 +116,7 @@ impl World {
     pub(super) fn toggle_targets(&mut self) {
         for port in 0..TARGETS {
             let toggles = self.up_to(2) == 0;
-            let target = self.targets.get_mut(&at_port(port)).expect("there from the begin");
+            let target = self.targets.get_mut(&at_port(port)).expect("targets are added at the start");
             target.up ^= toggles && !target.steady;
         }
     }

@@ -1,8 +1,9 @@
 //! The login of a connection, which decides what may be pushed to it.
 //!
-//! SDKs send their token with requests only, so an idle subscriber never shows its renewed token. Usually the guard knows of the
-//! renewal ([`Authenticator::resume`]). If it does not, pushes are withheld and the client is asked to reconnect, which makes it subscribe
-//! again with its current token. A client whose credential was revoked is not asked: it could not register its instances again.
+//! SDKs send their token with requests only, so an idle subscriber never presents its renewed token. Usually
+//! the authenticator knows of the renewal ([`Authenticator::resume`]). If it does not, pushes are withheld
+//! and the client is asked to reconnect, which makes it subscribe again with its current token. A client
+//! whose credential was revoked is not asked: it could not register its instances again.
 
 use crate::access::Authenticator;
 use arc_swap::ArcSwapOption;
@@ -40,7 +41,7 @@ impl Session {
         }
     }
 
-    /// Sets the guard that authenticates the connection's requests.
+    /// Sets the authenticator of the connection's requests.
     pub(in crate::grpc) fn attach(&self, guard: &Arc<dyn Authenticator>) {
         self.guard.get_or_init(|| guard.clone());
     }
@@ -90,7 +91,8 @@ impl Session {
     /// Replaces the lockout reason, and returns whether it changed.
     pub(super) fn set_lockout(&self, lockout: Option<Lockout>) -> bool {
         let current = self.lockout.load();
-        // Valid credentials do not make up for a missing permission. The guard drops that entry once it is granted.
+        // Valid credentials do not make up for a missing permission. The authenticator drops that entry once
+        // it is granted.
         let stays = lockout.is_none() && matches!(current.as_deref(), Some(Lockout::Forbidden(_)));
         let changes = !stays && current.as_deref() != lockout.as_ref();
         if changes {

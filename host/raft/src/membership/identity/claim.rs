@@ -1,4 +1,4 @@
-//! What a member states about itself when it connects, and why another member may reject it.
+//! Identity claims, which members present when they connect, and the reasons for rejecting them.
 
 use crate::membership::group::RaftGroupId;
 use serde::{Deserialize, Serialize};
@@ -53,9 +53,9 @@ pub enum IdentityRejection {
     Outdated,
     /// The member was removed.
     #[error(
-        "this member was taken out of the group{}. Its data directory is left as it is. Start the node with the directory \
-         of the member that has its place; or, if `muster status` shows a leader among the other members, move this one aside \
-         and start the node with an empty one",
+        "this member was removed from the group{}. Its data directory is unchanged. Start the node \
+         with the directory of the member that replaced it; or, if `muster status` shows a leader \
+         among the other members, move this one aside and start the node with an empty one",
         successor(*by)
     )]
     Replaced {
@@ -65,7 +65,7 @@ pub enum IdentityRejection {
 }
 
 fn successor(by: Option<u64>) -> String {
-    by.map_or_else(String::new, |by| format!(", and member {by} has its place"))
+    by.map_or_else(String::new, |by| format!(", and member {by} replaced it"))
 }
 
 /// Error verifying a peer's identity.
@@ -75,7 +75,7 @@ pub enum IdentityError {
     #[error("{0}")]
     Refused(IdentityRejection),
     /// The peer has this member's id. One is a copy; the other members know which.
-    #[error("it has the id of this member")]
+    #[error("the peer has this member's id")]
     Itself,
     /// Undecided; retry later.
     #[error("cannot tell yet whether an earlier connection of this member is still alive")]

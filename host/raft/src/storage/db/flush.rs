@@ -18,7 +18,7 @@ impl Db {
         self.read_file(|txn| work(&LatestRows::new(&dirty, txn)?))
     }
 
-    /// The row under `key`, verified and still encoded.
+    /// Returns the row under `key`, verified but still encoded.
     pub(crate) fn row(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DbError> {
         self.ensure_intact()?;
         let dirty = self.write_back.dirty();
@@ -47,7 +47,8 @@ impl Db {
         }
     }
 
-    /// Writes the dirty rows and `new`, and runs `also`, in one transaction. On failure `new` is discarded.
+    /// Writes the dirty rows and `new`, and runs `extra_work`, in one transaction. On failure `new` is
+    /// discarded.
     pub(crate) fn flush_with(
         &self,
         guard: &ApplyGuard<'_>,
@@ -146,7 +147,7 @@ mod tests {
         assert_eq!(db.row(b"key").unwrap(), None);
         assert_eq!(db.view().unwrap().read(in_file).unwrap(), (None, true));
         change(Some(&[2; 4 << 20]));
-        assert!(db.read_file(in_file).unwrap().0.is_some(), "what is much does not wait");
+        assert!(db.read_file(in_file).unwrap().0.is_some(), "a large change is written through");
     }
 
     #[test]
@@ -171,7 +172,7 @@ mod tests {
             wanted.extend(layers.into_iter().flatten());
             assert!(wanted.iter().all(|(key, value)| db.row(key).unwrap() == *value), "round {round}");
         }
-        // A snapshot begins with this number.
+        // A snapshot's header contains this count.
         let count = db.read(|txn| Ok(txn.open_table(ROWS)?.len()?)).unwrap();
         assert_eq!(count, wanted.values().flatten().count() as u64);
         db.close().unwrap();

@@ -33,7 +33,7 @@ impl Db {
         truncate_unfinished(path).map_err(failed)?;
         let corruption = CorruptionFlag::persistent(path);
         let database = open_database(path, &corruption)?;
-        // Also for an old file: its creator may have been killed just before this.
+        // Sync even an existing file: its creator may have been killed before doing so.
         sync_parent(path).map_err(failed)?;
         let db = Self {
             file: Mutex::new(FileId::from_path(path).ok()),
@@ -50,7 +50,7 @@ impl Db {
         Ok((db, node))
     }
 
-    /// Opens the file again after it failed: redb accepts nothing more after an I/O error.
+    /// Reopens the file after a failure; redb rejects all calls after an I/O error.
     pub(crate) fn reopen(&self) -> Result<(), OpenError> {
         self.ensure_intact()?;
         if !self.is_in_place() {
@@ -74,7 +74,8 @@ impl Db {
         Ok(())
     }
 
-    /// Opens and verifies the Muster file that `backend` holds, and writes nothing beside it. Returns the id of its owner.
+    /// Opens and verifies the data file in `backend` without creating auxiliary files. Returns the id of its
+    /// owner.
     pub(crate) fn open_backend(path: &Path, backend: impl StorageBackend) -> Result<(Self, u64), OpenError> {
         let database = Database::builder()
             .set_cache_size(CACHE_BYTES)

@@ -45,7 +45,7 @@ impl CommitCounter {
 
 impl Drop for CommitCounter {
     fn drop(&mut self) {
-        // A counter that stays is still true.
+        // A leftover counter is still accurate.
         let _ = fs::remove_file(&self.path);
     }
 }

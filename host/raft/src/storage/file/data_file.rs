@@ -19,7 +19,7 @@ pub fn fsyncs() -> u64 {
 /// Called with a description when a page has changed on the disk.
 type OnCorruption = Box<dyn Fn(&str) + Send + Sync>;
 
-/// The file that redb writes to. A read fails if it returns other bytes than were written.
+/// The file that redb writes to. A read fails if the bytes differ from those written.
 pub(crate) struct DataFile {
     file: FileBackend,
     checksums: PageChecksums,
@@ -70,7 +70,7 @@ impl StorageBackend for DataFile {
         let written = self.file.write(offset, data);
         match written {
             Ok(()) => self.checksums.written(offset, data),
-            // The pages hold an unknown mix now, which is no corruption: redb fails from here on and is opened again.
+            // The pages' content is now unknown, but not corrupt: redb fails from here on and is reopened.
             Err(_) => self.checksums.truncate(0),
         }
         written

@@ -8,13 +8,13 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Bytes of redb's magic number, the first ones of a file.
+/// Length of redb's magic number at the start of the file.
 const MAGIC: usize = 9;
 
 /// Bytes of redb's header.
 const HEADER: usize = 320;
 
-/// More than redb gives a new file.
+/// Upper bound for the size of a new redb file.
 const MAX_NEW_FILE_BYTES: u64 = 16 << 20;
 
 /// Truncates the file if its creation never finished, unless it is locked or holds data.
@@ -129,7 +129,7 @@ mod tests {
                 break;
             }
         }
-        assert!(rejected >= 2, "redb takes them by itself: {rejected}");
+        assert!(rejected >= 2, "redb accepts unfinished files by itself: {rejected}");
     }
 
     #[test]

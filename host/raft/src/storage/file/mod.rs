@@ -37,7 +37,7 @@ fn page_spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usiz
     let mut done = 0;
     std::iter::from_fn(move || {
         let at = offset + done as u64;
-        // less than a page
+        // Less than a page, so it fits.
         let within = usize::try_from(at % PAGE as u64).unwrap_or(0);
         let length = (PAGE - within).min(len - done);
         let piece = (at / PAGE as u64, within, done, length);

@@ -25,7 +25,7 @@ struct State {
     len: u64,
     /// Visible length of the underlying file. Truncated data never reappears.
     base_len: u64,
-    /// By number.
+    /// Modified pages by page number.
     changed: BTreeMap<u64, Box<[u8]>>,
 }
 

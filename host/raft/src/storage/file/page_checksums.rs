@@ -24,7 +24,7 @@ struct Pages {
 }
 
 impl PageChecksums {
-    /// Notes that `data` was written at `offset`.
+    /// Records that `data` was written at `offset`.
     pub(super) fn written(&self, offset: u64, data: &[u8]) {
         for (page, sum) in checksums(offset, data) {
             *self.pages().slot(page) = sum;

@@ -1,4 +1,4 @@
-//! Shares the fuzzy watch patterns of a node among its users.
+//! Fair sharing of a node's fuzzy watch patterns among its users.
 
 use arcstr::ArcStr;
 use muster_core::access::ResourceKind;
@@ -6,15 +6,15 @@ use muster_core::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use std::collections::BTreeMap;
 
-/// A pattern, charged to the first who watched it. Further watchers cost nothing.
+/// A pattern, charged to its first watcher. Further watchers are not counted.
 #[derive(Debug)]
 pub(super) struct OwnedPattern {
     pub(super) pattern: FuzzyPattern,
-    /// None without a login.
+    /// `None` for an anonymous client.
     pub(super) user: Option<ArcStr>,
 }
 
-/// The verdict on a new pattern.
+/// Whether a new pattern is admitted.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     Accept,
@@ -28,13 +28,14 @@ impl OwnedPattern {
         self.pattern.resource(ResourceKind::Services).namespace
     }
 
-    /// Returns who competes for the node's patterns: a user, or a namespace without a login.
+    /// Returns the tenant that the pattern is charged to: its user, or its namespace if it is anonymous.
     fn tenant(&self) -> (Option<&str>, &str) {
         (self.user.as_deref(), if self.user.is_some() { "" } else { self.namespace() })
     }
 }
 
-/// Decides whether `new` may join `patterns`. On a full node the tenant with the most gives way to one with fewer.
+/// Decides whether to admit `new`. At the node's limit, a pattern of the tenant with the most is evicted for
+/// a tenant with fewer.
 pub(super) fn admit(
     patterns: &BTreeMap<ArcStr, OwnedPattern>,
     new: &OwnedPattern,
@@ -52,7 +53,7 @@ pub(super) fn admit(
     for (text, pattern) in patterns {
         by_tenant.entry(pattern.tenant()).or_default().push(text);
     }
-    // With a lead of only one, the two would displace each other for ever.
+    // With a lead of only one, the two tenants would evict each other forever.
     let wanted = by_tenant.get(&new.tenant()).map_or(0, Vec::len) + 1;
     let heaviest =
         by_tenant.values().max_by_key(|strings| strings.len()).filter(|strings| strings.len() > wanted);

@@ -2,12 +2,12 @@
 
 use muster_core::ServiceKey;
 
-/// `namespace@@group@@service` (N282)
+/// Formats a service as `namespace@@group@@service` (N282).
 pub(in crate::grpc) fn service_key(service: &ServiceKey) -> String {
     format!("{}@@{}@@{}", service.namespace(), service.group(), service.name())
 }
 
-/// Parses such a key.
+/// Parses a key formatted by [`service_key`].
 pub(in crate::grpc) fn parse_service_key(key: &str) -> Option<ServiceKey> {
     let mut parts = key.splitn(3, "@@");
     let (namespace, group, name) = (parts.next()?, parts.next()?, parts.next()?);

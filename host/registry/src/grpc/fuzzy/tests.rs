@@ -188,5 +188,5 @@ fn outdated_entries_are_dropped_from_a_sync() {
     watch(&mut watches, "public>>*>>*", &[], false, &[]);
     let (who, message) = watches.changed(&key("a"), true).remove(0);
     watches.failed(Millis(2_000), &who, message);
-    assert!(due(&mut watches, 9_000, false).is_empty(), "a is not there any more");
+    assert!(due(&mut watches, 9_000, false).is_empty(), "a no longer exists");
 }

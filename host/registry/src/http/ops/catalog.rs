@@ -48,7 +48,8 @@ impl<'a> From<&'a ServiceSnapshot> for ServiceSummary<'a> {
     }
 }
 
-/// Whether healthy / total is at or below the threshold, stored or not; never for an empty service (N144).
+/// Returns whether healthy / total is at or below the stored or default threshold. Never true for an empty
+/// service (N144).
 fn is_protection_triggered(snapshot: &ServiceSnapshot) -> bool {
     let threshold = snapshot.metadata.as_ref().map_or(0.0, |metadata| metadata.protect_threshold);
     #[allow(clippy::cast_precision_loss, reason = "counts of instances are far below 2^24")]
@@ -56,10 +57,10 @@ fn is_protection_triggered(snapshot: &ServiceSnapshot) -> bool {
     !snapshot.instances.is_empty() && share <= threshold
 }
 
-/// Returns a page of the services of a namespace that the name parameters match (N143).
+/// Returns a page of the services of a namespace that match the name parameters (N143).
 ///
 /// # Errors
-/// A name parameter that is not an acceptable regular expression, or a node that is too busy to search.
+/// A name parameter is not a valid pattern, or the node is too busy to search.
 pub(crate) async fn services(
     call: &Call<'_>,
     page: PageRequest,
@@ -81,7 +82,7 @@ pub(crate) async fn services(
 /// Returns the number of services in the requested group, and a page of their bare names.
 ///
 /// # Errors
-/// A node that is too busy to search.
+/// The node is too busy to search.
 pub(crate) async fn names_of_group(call: &Call<'_>, page: PageRequest) -> Result<(usize, Names), ApiError> {
     let search = Search {
         namespace: Some(forms::namespace(call).to_owned()),
@@ -123,7 +124,7 @@ impl Serialize for Names {
 /// Services as a JSON array. Each is read when it is encoded, so a slow reader retains no snapshots.
 pub(crate) struct ServiceList {
     keys: Vec<ServiceKey>,
-    /// [`ServiceWithHosts`] instead of [`ServiceSummary`]
+    /// Whether to encode [`ServiceWithHosts`] instead of [`ServiceSummary`].
     with_hosts: bool,
     published: Arc<PublishedServices>,
     plugins: PluginHost,
@@ -137,7 +138,7 @@ impl ServiceList {
         self.keys.len() + if self.with_hosts { instances } else { instances / CHEAP_PER_ITEM }
     }
 
-    /// Leaves out the services that were removed since the search.
+    /// Returns the snapshots, skipping services that were removed since the search.
     fn snapshots(&self) -> impl Iterator<Item = Arc<ServiceSnapshot>> {
         self.keys.iter().filter_map(|key| Some(self.published.get(key)?.snapshot.clone()))
     }
@@ -185,7 +186,7 @@ struct ClusterWithHosts<'a> {
 }
 
 impl<'a> ServiceWithHosts<'a> {
-    /// `instances` are those of the service, sorted by cluster as `detail.clusters` is.
+    /// `instances` must be sorted by cluster, like `detail.clusters`.
     fn new(detail: &'a ServiceDetail, instances: &'a [Arc<Instance>]) -> Self {
         let key = &detail.snapshot.key;
         let clusters = detail.clusters.iter().zip(instances.chunk_by(|a, b| a.cluster == b.cluster));

@@ -10,7 +10,7 @@ use muster_core::service::{CheckerSettings, NO_CHECKER};
 use muster_wasm::PluginHost;
 use serde_json::{Map, Value, json};
 
-/// What is shown in place of a secret.
+/// Placeholder for a secret.
 pub(crate) const REDACTED: &str = "******";
 /// The password of the MYSQL checker, in Nacos's own field.
 const MYSQL_PASSWORD_KEY: &str = "pwd";
@@ -117,7 +117,8 @@ pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> 
     render(checker, descriptor.as_deref())
 }
 
-/// Hides the request headers of a shown checker, which often hold credentials, from a caller who may only read.
+/// Redacts the request headers of a rendered checker, which often hold credentials. Used for read-only
+/// callers.
 pub(crate) fn hide_headers(redacted_view: &mut Value) {
     if let Some(headers) = redacted_view.get_mut(HEADERS).filter(|headers| **headers != "") {
         *headers = REDACTED.into();
@@ -202,7 +203,7 @@ mod tests {
         assert_eq!(written, stored);
         let mut other = checker(r#"{"type":"X","pwd":"******"}"#);
         restore_redacted(&mut other, Some(&stored));
-        assert_eq!(other.settings["pwd"], REDACTED, "a secret does not travel to another checker");
+        assert_eq!(other.settings["pwd"], REDACTED, "a secret is not copied to another checker type");
     }
 
     #[test]
@@ -232,7 +233,7 @@ mod tests {
         assert_eq!(
             without_plugin,
             json!({"type": "X", "n": REDACTED, "token": REDACTED}),
-            "nobody can tell which is a secret"
+            "without the plugin, any setting may be a secret"
         );
     }
 }

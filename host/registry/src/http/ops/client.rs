@@ -23,7 +23,7 @@ pub(crate) const CONNECTION: RequestKind = RequestKind { name: "connection", sup
 /// Returns the ids of the clients that the caller may see, sorted.
 ///
 /// # Errors
-/// A node that cannot answer.
+/// The node is overloaded or shutting down.
 pub(crate) async fn ids(call: &Call<'_>) -> Result<Vec<String>, ApiError> {
     let who = call.principal.clone();
     let visible = move |naming: &mut Naming, _| {
@@ -49,9 +49,10 @@ fn may_read_all(who: &Principal) -> bool {
     who.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, "*"))
 }
 
-/// Reads something about the client that `clientId` names.
+/// Applies `read` to the client named by `clientId`.
 ///
-/// A caller sees the clients that publish in, or subscribe to, a service that it may read. To it the others do not exist.
+/// A caller sees only clients that publish or subscribe to a service that it may read. Others are reported as
+/// not found.
 async fn read_client<T: Send + 'static>(
     call: &Call<'_>,
     read: fn(&Naming, &ClientId) -> Option<T>,

@@ -111,9 +111,9 @@ pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Instance
 pub(crate) struct ListParams {
     /// The service clusters.
     pub(crate) clusters: &'static str,
-    /// UDP port of a subscriber
+    /// The subscriber's UDP port.
     pub(crate) port: &'static str,
-    /// Its address.
+    /// The subscriber's IP address.
     pub(crate) ip: &'static str,
 }
 
@@ -304,7 +304,7 @@ pub(crate) async fn light_beat(call: &Call<'_>, service: ServiceKey) -> Result<H
 /// The instances that a batch changed.
 #[derive(Debug, Serialize)]
 pub(crate) struct BatchResult {
-    /// `ip:port:unknown:cluster:ephemeral` each
+    /// Each formatted as `ip:port:unknown:cluster:ephemeral`.
     pub(crate) updated: Vec<String>,
 }
 

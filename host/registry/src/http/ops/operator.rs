@@ -60,7 +60,7 @@ pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
     if is_true(call.params.or("onlyStatus", "true")) {
         return Ok(json!({ "status": status }));
     }
-    // SDKs ask for the status by themselves (`getServerStatus`); only the numbers need a permission.
+    // SDKs request the status automatically (`getServerStatus`), so only the statistics require a permission.
     call.require(AccessRequirement::Permission(Action::Read, ResourceKind::Node)).await?;
     let (counters, (own_clients, own_instances)) =
         call.app.naming.step(|naming, _| (naming.counters(), naming.responsible_counts())).await?;

@@ -77,7 +77,7 @@ pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> Service
     detail_for(&call.principal, &call.app.plugins, snapshot)
 }
 
-/// Returns the details of a service as `who` may see them.
+/// Returns the details of a service, redacted for `principal`.
 pub(crate) fn detail_for(
     who: &Principal,
     plugins: &PluginHost,

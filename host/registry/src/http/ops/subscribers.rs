@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// Requests the subscribers that a member serves.
 pub(crate) const SUBSCRIBERS: RequestKind = RequestKind { name: "subscribers", supported_by_all: false };
 
-const TRUNCATED: &str = "it has more subscribers than fit into one response; ask it with aggregation=false";
+const TRUNCATED: &str = "it has too many subscribers for one response; query it directly with aggregation=false";
 
 /// Selects the subscribers of a service, or only those at `ip`.
 #[derive(Debug, Serialize, Deserialize)]

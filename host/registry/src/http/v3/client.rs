@@ -32,7 +32,8 @@ async fn register_or_beat(call: &Call<'_>) -> HttpResult {
     reply::result(StatusCode::OK, code, code.message, &Value::Null)
 }
 
-/// Bare instances of one cluster, `DEFAULT` when none is named (N161). `healthyOnly` is accepted and ignored.
+/// Lists the instances of one cluster, by default `DEFAULT`, without a ServiceInfo (N161). `healthyOnly` is
+/// ignored.
 async fn list(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     ensure_consistency(call, &service).await?;

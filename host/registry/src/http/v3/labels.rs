@@ -47,7 +47,7 @@ async fn label(call: &HttpCall<'_, PluginApi>) -> HttpResult {
         .map_err(|error| ApiError::illegal(format!("labels: must be a JSON object of strings: {error}")))?;
     let is_long = |text: &String| text.chars().count() > MAX_LABEL_CHARS;
     if labels.is_empty() || labels.len() > MAX_LABELS {
-        return Err(ApiError::illegal(format!("labels: must be 1 to {MAX_LABELS}")));
+        return Err(ApiError::illegal(format!("labels: must have 1 to {MAX_LABELS} entries")));
     }
     if labels.iter().any(|(name, value)| name.is_empty() || is_long(name) || is_long(value)) {
         let text = format!(
@@ -76,7 +76,7 @@ async fn commit(call: &HttpCall<'_, PluginApi>, labels: Option<BTreeMap<String, 
     let command = Command::SetLabels { network: network.clone(), labels };
     match call.app.naming.propose_raw(command).await.map_err(RolloutError::from)? {
         LabelsOutcome::TooMany => {
-            Err(ApiError::illegal(format!("{MAX_LABELLED_NETWORKS} networks have labels already")))
+            Err(ApiError::illegal(format!("the limit of {MAX_LABELLED_NETWORKS} labelled networks is reached")))
         }
         LabelsOutcome::Missing => Err(ApiError::illegal(format!(
             "{network} has no cluster-wide labels; see `muster plugin labels`"

@@ -37,9 +37,9 @@ fn metrics_reference_is_up_to_date() {
     assert_eq!(
         found,
         Some(&*table),
-        "host/docs/reference/metrics.md should have between its marks:\n{table}"
+        "host/docs/reference/metrics.md should have this table between its markers:\n{table}"
     );
-    assert!(FORMER.iter().all(|metric| page.contains(metric.name)), "former names are in it as well");
+    assert!(FORMER.iter().all(|metric| page.contains(metric.name)), "the page must also list the former names");
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn example_alerts_use_existing_metrics() {
         };
         assert!(
             CURRENT.iter().any(|metric| defines(&metric)),
-            "{name} is no metric, or has another name now"
+            "{name} is not a current metric name"
         );
     }
 }

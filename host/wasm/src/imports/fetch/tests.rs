@@ -60,7 +60,7 @@ async fn fetch_raw_response(bytes: String) -> FetchResult {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut request = Vec::new();
         while !request.ends_with(b"\r\n\r\n") {
-            assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0, "cut off");
+            assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0, "the request is truncated");
         }
         stream.write_all(bytes.as_bytes()).await.unwrap();
     });

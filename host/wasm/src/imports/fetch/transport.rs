@@ -62,8 +62,8 @@ pub(super) async fn addresses(server: Option<SocketAddr>, name: &str) -> Result<
     found.map(|found| found.addresses).map_err(to_fetch_error)
 }
 
-/// Connects for `request`. Over loopback it gets a `Via` header, so that other nodes on this machine do not take it for a local
-/// caller's.
+/// Connects for `request`. Over loopback, adds a `Via` header so that other nodes on this machine do not
+/// treat the request as coming from a local caller.
 async fn connect_for(
     addresses: &[SocketAddr],
     request: &mut OutgoingRequest,

@@ -65,7 +65,7 @@ fn special_addresses_require_an_exact_rule() {
         assert!(!reaches(wider, special), "{wider} is too wide for {special}");
         let named =
             EgressPolicy { requested: rules(&["x.example:443"]), granted: rules(&["x.example:443"]).into() };
-        assert!(named.allows(Some("x.example"), ip(special), 443).is_err(), "a name that leads to {special}");
+        assert!(named.allows(Some("x.example"), ip(special), 443).is_err(), "a name that resolves to {special}");
     }
 }
 

@@ -114,7 +114,7 @@ pub(crate) async fn respond_instance(app: Arc<NamingApi>, query: InstanceQuery) 
     })
 }
 
-/// Explains an instance with what this node knows.
+/// Explains an instance from this node's state.
 async fn explain_instance(
     app: &NamingApi,
     query: &InstanceQuery,
@@ -203,7 +203,7 @@ async fn fetch_from(
 fn to_response(explanation: Result<Value, ApiError>) -> MemberResponse {
     match explanation {
         Ok(explanation) if fits_in_response(&explanation) => Ok(explanation),
-        Ok(_) => Err("its explanation is too large for one response; ask it directly".into()),
+        Ok(_) => Err("its explanation is too large for one response; query it directly".into()),
         Err(error) => Err(format!("it returned an error: {}", error.text())),
     }
 }
