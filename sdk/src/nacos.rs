@@ -56,9 +56,9 @@ impl std::error::Error for BadEntry {}
 pub fn text(bytes: &[u8]) -> Cow<'_, str> {
     let units = |read: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes[2..].as_chunks::<2>();
-        let cut = (!rest.is_empty()).then_some(u16::from(b'?'));
-        let units = pairs.iter().map(|pair| read(*pair)).chain(cut);
-        char::decode_utf16(units).map(|letter| letter.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
+        let truncated = (!rest.is_empty()).then_some(u16::from(b'?'));
+        let units = pairs.iter().map(|pair| read(*pair)).chain(truncated);
+        char::decode_utf16(units).map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
     };
     match bytes {
         [0xff, 0xfe, ..] => Cow::Owned(units(u16::from_le_bytes)),
@@ -232,8 +232,8 @@ mod tests {
         for bytes in [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), marked, written.into()] {
             assert_eq!(list(&text(&bytes)), expected);
         }
-        let cut = utf16(u16::to_le_bytes);
-        assert!(members(&text(&cut[..cut.len() - 11])).is_err());
+        let encoded = utf16(u16::to_le_bytes);
+        assert!(members(&text(&encoded[..encoded.len() - 11])).is_err());
         // No byte-order mark.
         assert!(members(&text(&utf16(u16::to_le_bytes)[2..])).is_err());
     }

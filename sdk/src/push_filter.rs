@@ -164,7 +164,7 @@ pub fn any_serves(rows: &[u32], states: &[u8]) -> bool {
 impl Column {
     /// Returns the dictionary code of `value`, or `None` if no instance has that value.
     pub fn code(&self, value: &str) -> Option<u32> {
-        let position = self.values.iter().position(|known| known == value)?;
+        let position = self.values.iter().position(|entry| entry == value)?;
         u32::try_from(position + 1).ok()
     }
 
@@ -176,13 +176,13 @@ impl Column {
         let (blocks, rest) = self.codes.as_chunks::<BLOCK>();
         let mut first = 0;
         for block in blocks {
-            let mut found = 0_u32;
+            let mut mask = 0_u32;
             for (bit, code) in block.iter().enumerate() {
-                found |= u32::from(predicate(*code)) << bit;
+                mask |= u32::from(predicate(*code)) << bit;
             }
-            while found != 0 {
-                rows.push(first + found.trailing_zeros());
-                found &= found - 1;
+            while mask != 0 {
+                rows.push(first + mask.trailing_zeros());
+                mask &= mask - 1;
             }
             first += 16;
         }

@@ -40,7 +40,7 @@ impl Settings {
 
     /// Returns the value of `key`, or `None` if it is unset and has no default.
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.pairs().iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
+        self.pairs().iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
     }
 
     /// Returns the value of `key`, or an empty string if it is unset.

@@ -33,7 +33,7 @@ impl Target {
 
     /// Returns the first metadata value for `key`.
     pub fn metadata(&self, key: &str) -> Option<&str> {
-        self.metadata.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
+        self.metadata.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
     }
 }
 

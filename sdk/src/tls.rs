@@ -176,8 +176,8 @@ mod tests {
         assert_eq!(of(&[]), Ok(None));
         assert_eq!(of(&[("tls", "true")]), Ok(Some(tls_options.clone())));
         assert_eq!(of(&[("tls", "true"), ("tls-verify", "chain")]), Ok(Some(tls_options.clone().any_name())));
-        let named = [("tls", "true"), ("tls-verify", "false"), ("tls-server-name", "a.example")];
-        assert_eq!(of(&named), Ok(Some(tls_options.server_name("a.example").any_certificate())));
+        let with_server_name = [("tls", "true"), ("tls-verify", "false"), ("tls-server-name", "a.example")];
+        assert_eq!(of(&with_server_name), Ok(Some(tls_options.server_name("a.example").any_certificate())));
         assert_eq!(of(&[("tls", "true"), ("tls-verify", "x")]).unwrap_err().key, "tls-verify");
         let url = [("tls", "true"), ("tls-server-name", "https://a.example/")];
         assert_eq!(of(&url).unwrap_err().key, "tls-server-name");

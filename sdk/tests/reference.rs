@@ -46,8 +46,8 @@ fn public_items(text: &str, module: &str) -> BTreeSet<String> {
                 let names = reexports.rsplit("::").next().unwrap_or_default();
                 let names = names.split(|c: char| !c.is_alphanumeric() && c != '_');
                 // Modules and standard library re-exports are documented elsewhere.
-                let is_own = !reexports.starts_with("pub use std::");
-                let types = names.filter(|name| is_own && name.starts_with(char::is_uppercase));
+                let is_local = !reexports.starts_with("pub use std::");
+                let types = names.filter(|name| is_local && name.starts_with(char::is_uppercase));
                 found.extend(types.map(str::to_owned));
                 reexports.clear();
             }
@@ -98,8 +98,9 @@ fn reference_covers_all_public_items() {
     }
     let is_documented = |name: &String| {
         PAGE.match_indices(name.as_str()).any(|(at, _)| {
-            let joins = |c: char| c.is_alphanumeric() || c == '_';
-            !PAGE[..at].ends_with(joins) && !PAGE[at + name.len()..].starts_with(joins)
+            let is_identifier_char = |c: char| c.is_alphanumeric() || c == '_';
+            !PAGE[..at].ends_with(is_identifier_char)
+                && !PAGE[at + name.len()..].starts_with(is_identifier_char)
         })
     };
     let missing: Vec<_> = all.iter().filter(|name| !is_documented(name)).collect();

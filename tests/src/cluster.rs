@@ -352,7 +352,7 @@ impl Cluster {
     }
 
     fn proxies_of(&self, index: usize) -> impl Iterator<Item = &Proxy> {
-        let touches = move |(from, to, _): &&(usize, usize, Proxy)| *from == index || *to == index;
-        self.proxies.iter().filter(touches).map(|(_, _, proxy)| proxy)
+        let involves_node = move |(from, to, _): &&(usize, usize, Proxy)| *from == index || *to == index;
+        self.proxies.iter().filter(involves_node).map(|(_, _, proxy)| proxy)
     }
 }

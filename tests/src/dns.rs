@@ -40,7 +40,7 @@ impl DnsServer {
             query_count: Arc::default(),
             stop: Arc::default(),
         };
-        let (zone, away) = (server.zone.clone(), server.failing.clone());
+        let (zone, failing_flag) = (server.zone.clone(), server.failing.clone());
         let (query_count, stop) = (server.query_count.clone(), server.stop.clone());
         std::thread::spawn(move || {
             let mut query = [0; 512];
@@ -50,7 +50,7 @@ impl DnsServer {
                 }
                 query_count.fetch_add(1, Ordering::SeqCst);
                 let zone = zone.lock().map(|zone| zone.clone()).unwrap_or_default();
-                let failing = away.load(Ordering::SeqCst);
+                let failing = failing_flag.load(Ordering::SeqCst);
                 if let Some(response) = build_response(&query[..length], &zone, failing) {
                     let _ = socket.send_to(&response, from);
                 }
@@ -113,17 +113,17 @@ fn encode_name(name: &str) -> Vec<u8> {
 
 /// Returns the name, type and end offset of the question section.
 fn parse_question(message: &[u8]) -> Option<(String, u16, usize)> {
-    let (mut name, mut at) = (Vec::new(), 12);
+    let (mut name, mut offset) = (Vec::new(), 12);
     loop {
-        let length = usize::from(*message.get(at)?);
+        let length = usize::from(*message.get(offset)?);
         if length == 0 {
             break;
         }
-        name.push(String::from_utf8(message.get(at + 1..at + 1 + length)?.to_vec()).ok()?);
-        at += 1 + length;
+        name.push(String::from_utf8(message.get(offset + 1..offset + 1 + length)?.to_vec()).ok()?);
+        offset += 1 + length;
     }
-    let kind = message.get(at + 1..at + 3)?;
-    Some((name.join("."), u16::from_be_bytes([kind[0], kind[1]]), at + 5))
+    let kind = message.get(offset + 1..offset + 3)?;
+    Some((name.join("."), u16::from_be_bytes([kind[0], kind[1]]), offset + 5))
 }
 
 fn build_response(message: &[u8], zone: &Zone, failing: bool) -> Option<Vec<u8>> {

@@ -13,11 +13,11 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for a long poll: 30 s plus slack for a busy machine.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
 
-const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const ESCAPED_BYTES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// Percent-encodes one query or form value.
 pub fn encode(value: &str) -> String {
-    utf8_percent_encode(value, PLAIN).to_string()
+    utf8_percent_encode(value, ESCAPED_BYTES).to_string()
 }
 
 /// One request, sent exactly as written.

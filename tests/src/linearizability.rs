@@ -60,28 +60,30 @@ struct OrderSearch<'a> {
 impl OrderSearch<'_> {
     /// All operations before `first` are already linearized.
     fn search(&mut self, value: Option<u64>, first: usize) -> bool {
-        let first = (first..self.done.len()).find(|at| !self.done[*at]).unwrap_or(self.done.len());
+        let first = (first..self.done.len()).find(|index| !self.done[*index]).unwrap_or(self.done.len());
         self.best = self.best.max(first);
-        let pending = || (first..self.history.len()).filter(|at| !self.done[*at]);
+        let pending = || (first..self.history.len()).filter(|index| !self.done[*index]);
         // An operation that started after this cannot be next.
-        let Some(earliest_end) = pending().filter_map(|at| self.history[at].end).min() else { return true };
+        let Some(earliest_end) = pending().filter_map(|index| self.history[index].end).min() else {
+            return true;
+        };
         // Everything before `first` is done, so the suffix identifies the state.
         if !self.visited.insert((self.done[first..].to_vec(), value)) {
             return false;
         }
         let candidates: Vec<usize> =
-            pending().take_while(|at| self.history[*at].start <= earliest_end).collect();
-        for at in candidates {
-            let next = match self.history[at].action {
+            pending().take_while(|index| self.history[*index].start <= earliest_end).collect();
+        for index in candidates {
+            let next = match self.history[index].action {
                 RegisterAction::Write(new) => Some(new),
                 RegisterAction::Read(seen) if seen == value => value,
                 RegisterAction::Read(_) => continue,
             };
-            self.done[at] = true;
+            self.done[index] = true;
             if self.search(next, first) {
                 return true;
             }
-            self.done[at] = false;
+            self.done[index] = false;
         }
         false
     }

@@ -16,7 +16,7 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct MariaDb {
     process: Process,
-    folder: TempDir,
+    directory: TempDir,
     /// Its port on 127.0.0.1.
     pub port: u16,
 }
@@ -57,7 +57,7 @@ impl MariaDb {
         );
         let port = free_port();
         let process = launch(dir.path(), port, id, options);
-        let server = Self { process, folder: dir, port };
+        let server = Self { process, directory: dir, port };
         server.wait_ready();
         server
     }
@@ -89,7 +89,7 @@ impl MariaDb {
     /// # Errors
     /// Returns the client's error output if the connection or the statement fails.
     pub fn try_query(&self, sql: &str) -> Result<String, String> {
-        let socket = self.folder.path().join("socket");
+        let socket = self.directory.path().join("socket");
         let output = Command::new(program("mariadb"))
             .args(["--no-defaults", "--user=root", "--batch", "--connect-timeout=5"])
             .arg(format!("--socket={}", socket.display()))
@@ -134,8 +134,9 @@ impl MariaDb {
         self.query("start slave");
         eventually(Duration::from_secs(30), || {
             let status = self.query("show slave status\\G");
-            let runs = ["Slave_IO_Running: Yes", "Slave_SQL_Running: Yes"].iter().all(|s| status.contains(s));
-            if runs { Ok(()) } else { Err(status) }
+            let is_running =
+                ["Slave_IO_Running: Yes", "Slave_SQL_Running: Yes"].iter().all(|s| status.contains(s));
+            if is_running { Ok(()) } else { Err(status) }
         });
     }
 
@@ -170,14 +171,14 @@ mod tests {
 
     #[test]
     fn replica_follows_its_primary() {
-        let (one, two) = (MariaDb::start(1, &[]), MariaDb::start(2, &["--read-only=1"]));
-        one.query("create user 'repl'@'%' identified by 'repl-pass'");
-        one.query("grant replication slave on *.* to 'repl'@'%'");
-        two.reset_and_replicate_from(&one);
-        one.query("create database shop");
-        eventually(Duration::from_secs(10), || two.try_query("use shop"));
+        let (primary, replica) = (MariaDb::start(1, &[]), MariaDb::start(2, &["--read-only=1"]));
+        primary.query("create user 'repl'@'%' identified by 'repl-pass'");
+        primary.query("grant replication slave on *.* to 'repl'@'%'");
+        replica.reset_and_replicate_from(&primary);
+        primary.query("create database shop");
+        eventually(Duration::from_secs(10), || replica.try_query("use shop"));
         assert_eq!(
-            (one.value("select @@read_only"), two.value("select @@read_only")),
+            (primary.value("select @@read_only"), replica.value("select @@read_only")),
             ("0".into(), "1".into())
         );
     }

@@ -40,40 +40,40 @@ struct MetricFamily<'a> {
 /// Returns one line for each problem in `text`.
 pub fn lint(text: &str) -> Vec<String> {
     let mut metrics: BTreeMap<&str, MetricFamily<'_>> = BTreeMap::new();
-    let (mut current, mut lint) = ("", Vec::new());
+    let (mut current, mut problems) = ("", Vec::new());
     for line in text.lines() {
         if let Some((keyword, name, rest)) = parse_comment(line) {
             if name != current && metrics.contains_key(name) {
-                lint.push(format!("{name}: its lines are not together"));
+                problems.push(format!("{name}: its lines are not together"));
             }
             current = name;
             let metric = metrics.entry(name).or_default();
             let slot = if keyword == "HELP" { &mut metric.help } else { &mut metric.kind };
             if slot.replace(rest).is_some() {
-                lint.push(format!("{name}: a second {keyword}"));
+                problems.push(format!("{name}: a second {keyword}"));
             }
             continue;
         }
         match parse_sample(line) {
-            None => lint.push(format!("not understood: {line}")),
-            Some(parse_sample) => {
+            None => problems.push(format!("not understood: {line}")),
+            Some(sample) => {
                 let metric = metrics.entry(current).or_default();
                 let suffixes =
                     if metric.kind == Some("histogram") { &["_bucket", "_sum", "_count"][..] } else { &[""] };
-                if !suffixes.iter().any(|end| parse_sample.0.strip_prefix(current) == Some(end)) {
-                    lint.push(format!("{}: a sample among those of {current}", parse_sample.0));
+                if !suffixes.iter().any(|suffix| sample.0.strip_prefix(current) == Some(suffix)) {
+                    problems.push(format!("{}: a sample among those of {current}", sample.0));
                 }
-                metric.samples.push(parse_sample);
+                metric.samples.push(sample);
             }
         }
     }
     if !text.ends_with('\n') {
-        lint.push("the last line does not end".into());
+        problems.push("the last line does not end".into());
     }
     for (name, metric) in &metrics {
-        lint.extend(lint_metric(name, metric).into_iter().map(|problem| format!("{name}: {problem}")));
+        problems.extend(lint_metric(name, metric).into_iter().map(|problem| format!("{name}: {problem}")));
     }
-    lint
+    problems
 }
 
 /// `# HELP name text` or `# TYPE name kind`.
@@ -103,11 +103,11 @@ fn parse_sample(line: &str) -> Option<Sample<'_>> {
 
 /// Returns the unescaped text before the closing quote, and the remainder.
 fn parse_quoted(text: &str) -> Option<(String, &str)> {
-    let (mut value, mut all) = (String::new(), text.char_indices());
-    while let Some((at, one)) = all.next() {
-        match one {
-            '"' => return Some((value, &text[at + 1..])),
-            '\\' => value.push(match all.next()?.1 {
+    let (mut value, mut chars) = (String::new(), text.char_indices());
+    while let Some((offset, character)) = chars.next() {
+        match character {
+            '"' => return Some((value, &text[offset + 1..])),
+            '\\' => value.push(match chars.next()?.1 {
                 'n' => '\n',
                 same @ ('\\' | '"') => same,
                 _ => return None,
@@ -119,14 +119,14 @@ fn parse_quoted(text: &str) -> Option<(String, &str)> {
 }
 
 fn lint_metric(name: &str, metric: &MetricFamily<'_>) -> Vec<String> {
-    let mut lint = Vec::new();
-    let mut report_if = |condition: bool, text: &str| lint.extend(condition.then(|| text.to_owned()));
+    let mut problems = Vec::new();
+    let mut report_if = |condition: bool, text: &str| problems.extend(condition.then(|| text.to_owned()));
     let MetricFamily { help, kind, samples } = metric;
     report_if(help.is_none_or(|help| help.trim().is_empty()), "no help");
     let counter = *kind == Some("counter");
     report_if(!matches!(kind, Some("counter" | "gauge" | "histogram")), "no type");
     report_if(counter != name.ends_with("_total"), "a counter ends in _total, and nothing else does");
-    let reserved = ["_bucket", "_sum", "_count"].iter().any(|end| name.ends_with(end));
+    let reserved = ["_bucket", "_sum", "_count"].iter().any(|suffix| name.ends_with(suffix));
     report_if(reserved, "an ending of histograms");
     let plain = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_');
     report_if(!plain, "not in snake case");
@@ -135,19 +135,19 @@ fn lint_metric(name: &str, metric: &MetricFamily<'_>) -> Vec<String> {
         "not in a base unit, or a short word for one",
     );
     let mut seen = BTreeSet::new();
-    for (parse_sample, labels, number) in samples {
-        report_if(!seen.insert((parse_sample, labels)), "a series that is there twice");
+    for (sample_name, labels, number) in samples {
+        report_if(!seen.insert((sample_name, labels)), "a series that is there twice");
         report_if(!number.is_finite(), "no number");
         report_if(counter && *number < 0.0, "a counter below 0");
         report_if(
-            labels.iter().any(|(label, _)| label == "le") != parse_sample.ends_with("_bucket"),
+            labels.iter().any(|(label, _)| label == "le") != sample_name.ends_with("_bucket"),
             "le belongs to buckets",
         );
     }
     if *kind == Some("histogram") {
-        lint.extend(lint_histogram(samples));
+        problems.extend(lint_histogram(samples));
     }
-    lint
+    problems
 }
 
 /// The bucket and count values of one histogram, in order, and the name suffixes seen.
@@ -168,7 +168,7 @@ fn lint_histogram(samples: &[Sample<'_>]) -> Vec<String> {
         let same = matches!(counts[..], [.., all, count] if (all - count).abs() < 0.5);
         suffixes.len() == 3 && counts.is_sorted() && same
     };
-    let broken = all.values().filter(|one| !is_valid(one));
+    let broken = all.values().filter(|series| !is_valid(series));
     broken.map(|(counts, _)| format!("not a whole histogram: {counts:?}")).collect()
 }
 

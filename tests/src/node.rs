@@ -24,7 +24,7 @@ pub const STOP_DEADLINE: Duration = Duration::from_secs(30);
 pub struct Node {
     process: Process,
     http: Http,
-    folder: TempDir,
+    directory: TempDir,
     config: Config,
 }
 
@@ -76,7 +76,7 @@ impl Node {
         let config = config.with_port(free_port);
         prepare(&dir.path().join("data"));
         let (process, http) = launch(&config, dir.path());
-        Self { process, http, folder: dir, config }
+        Self { process, http, directory: dir, config }
     }
 
     /// Returns an HTTP client that can be moved to another thread.
@@ -85,13 +85,13 @@ impl Node {
     }
 
     /// Returns the directory that holds the settings file and the data.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Returns the data directory.
     pub fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.directory.path().join("data")
     }
 
     /// Deletes the data directory, even while the node is running.
@@ -254,7 +254,7 @@ impl Node {
     /// If it is not ready in time.
     #[track_caller]
     pub fn start_again(&mut self) {
-        let (process, http) = launch(&self.config, self.folder.path());
+        let (process, http) = launch(&self.config, self.directory.path());
         self.process = process;
         self.http = http;
     }
@@ -277,7 +277,7 @@ impl Node {
         let port = self.port();
         self.config = config.with_port(|| port);
         // The command is not run.
-        let _ = command(&self.config, self.folder.path());
+        let _ = command(&self.config, self.directory.path());
     }
 }
 

@@ -19,7 +19,7 @@ pub fn ports(node: &Node, service: &str) -> Vec<u64> {
 fn list_hosts(node: &Node, target: &str) -> Vec<Value> {
     let reply = node.get(target);
     if reply.status == 503 {
-        reply.has(503, "durable data of this node are not up to date");
+        reply.has(503, "durable data of this node is not up to date");
         return Vec::new();
     }
     reply.value()["hosts"].as_array().cloned().unwrap_or_default()
@@ -84,14 +84,14 @@ pub fn wait_all_up(cluster: &Cluster) {
     let count = cluster.all().count();
     eventually(SHORT_TIMEOUT, || {
         let seen: Vec<_> = cluster.all().map(member_states).collect();
-        ensure(seen.iter().all(|member_states| *member_states == vec!["UP"; count]), || format!("{seen:?}"))
+        ensure(seen.iter().all(|states| *states == vec!["UP"; count]), || format!("{seen:?}"))
     });
 }
 
 /// Returns the node's own `raftMetaData` for persistent instances.
 pub fn raft_metadata(node: &Node) -> Value {
-    let own = node.get("/nacos/v1/core/cluster/self").value();
-    own["data"]["extendInfo"]["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"].clone()
+    let this_node = node.get("/nacos/v1/core/cluster/self").value();
+    this_node["data"]["extendInfo"]["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"].clone()
 }
 
 /// Waits until all running nodes agree on the leader and the member count. Returns the leader's index.
@@ -100,14 +100,11 @@ pub fn wait_for_leader(cluster: &Cluster, members: usize) -> usize {
     eventually(ELECTION_TIMEOUT, || {
         let seen: Vec<(usize, Value)> =
             cluster.running().map(|index| (index, raft_metadata(cluster.node(index)))).collect();
-        let leader_address = seen
-            .first()
-            .and_then(|(_, raft_metadata)| raft_metadata["leader"].as_str())
-            .unwrap_or_default()
-            .to_owned();
-        let agree = seen.iter().all(|(_, raft_metadata)| {
-            raft_metadata["leader"] == *leader_address
-                && raft_metadata["raftGroupMember"].as_array().is_some_and(|all| all.len() == members)
+        let leader_address =
+            seen.first().and_then(|(_, metadata)| metadata["leader"].as_str()).unwrap_or_default().to_owned();
+        let agree = seen.iter().all(|(_, metadata)| {
+            metadata["leader"] == *leader_address
+                && metadata["raftGroupMember"].as_array().is_some_and(|all| all.len() == members)
         });
         let leader_index = cluster
             .running()

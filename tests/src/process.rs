@@ -305,7 +305,7 @@ mod tests {
     /// must be added here.
     #[test]
     fn every_node_launcher_restricts_targets_to_loopback() {
-        let mut starters = Vec::new();
+        let mut launchers = Vec::new();
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut dirs = vec![tests.to_path_buf()];
         while let Some(dir) = dirs.pop() {
@@ -313,11 +313,11 @@ mod tests {
                 let path = entry.path();
                 if path.is_dir() {
                     dirs.push(path);
-                } else if path.extension().is_some_and(|end| end == "rs") {
+                } else if path.extension().is_some_and(|extension| extension == "rs") {
                     let text = std::fs::read_to_string(&path).expect("a source");
                     if text.contains(concat!("\"ser", "ve\"")) {
                         let name = path.strip_prefix(tests).expect("in here").display().to_string();
-                        starters.push((
+                        launchers.push((
                             name,
                             text.contains("keep_to_loopback") || text.contains("Process::start"),
                         ));
@@ -325,7 +325,7 @@ mod tests {
                 }
             }
         }
-        starters.sort();
+        launchers.sort();
         // `distribution.rs` starts a plugin registry.
         let known = [
             "bench/src/node.rs",
@@ -333,6 +333,6 @@ mod tests {
             "tests/cli/distribution.rs",
             "tests/cluster/plugin_restarts.rs",
         ];
-        assert_eq!(starters, known.map(|name| (name.to_owned(), true)));
+        assert_eq!(launchers, known.map(|name| (name.to_owned(), true)));
     }
 }

@@ -175,7 +175,7 @@ mod tests {
     use super::*;
     use crate::Stopwatch;
 
-    fn echo_once(listener: TcpListener) {
+    fn spawn_echo_server(listener: TcpListener) {
         thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let mut byte = [0];
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn cut_closes_and_silence_stalls_connections_until_healed() {
         let node = free_port();
-        echo_once(TcpListener::bind(("127.0.0.1", node)).expect("free"));
+        spawn_echo_server(TcpListener::bind(("127.0.0.1", node)).expect("free"));
         let proxy = Proxy::for_clients(node);
         let echoes = |stream: &mut TcpStream| {
             let mut byte = [7];
@@ -212,9 +212,6 @@ mod tests {
         proxy.throttle(Some(10));
         let clock = Stopwatch::start();
         assert!(echoes(&mut third) && echoes(&mut third), "slowly");
-        assert!(
-            clock.elapsed() >= Duration::from_millis(100),
-            "the first echo delays the second"
-        );
+        assert!(clock.elapsed() >= Duration::from_millis(100), "the first echo delays the second");
     }
 }

@@ -41,7 +41,7 @@ fn start(node: &Node, class: &str, name: &str, settings: &[String]) -> Process {
     command
         .args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
         // Keep caches in the node's directory, so that an earlier run cannot affect this one.
-        .arg(format!("-Duser.home={}", node.folder().join(name).display()))
+        .arg(format!("-Duser.home={}", node.directory().join(name).display()))
         .arg(format!("-Ddubbo.application.name={name}"))
         .args(CENTRES.map(|centre| format!("-Ddubbo.{centre}.address=nacos://{}", node.addr)))
         // Dubbo rejects 127.0.0.1 as a configured host, but falls back to it if there is no other.
@@ -168,7 +168,7 @@ fn e200_e203_consumer_tracks_provider_changes_and_survives_a_node_restart() {
     wait_refused(&consumer);
 
     // Dubbo 2 style: registered by interface, without an application.
-    let _elder = start(&node, "muster.Provider", "elder", &provider_settings(third, BY_INTERFACE));
+    let _previous = start(&node, "muster.Provider", "elder", &provider_settings(third, BY_INTERFACE));
     wait_served_by(&consumer, START_TIMEOUT, &[third]);
     assert_eq!(single_instance(&node.get(instances(&format!("providers:{INTERFACE}::"))))["port"], third);
 }
@@ -198,8 +198,8 @@ fn e198_e199_e201_e202_applications_load_configuration_and_publish_metadata() {
     let metadata = single_instance(&admin.send("GET", &instances("greeting")))["metadata"].clone();
     assert_eq!(metadata["dubbo.endpoints"], format!("[{{\"port\":{port},\"protocol\":\"tri\"}}]"));
     let revision = metadata["dubbo.metadata.revision"].as_str().expect("a revision");
-    let described = admin.send("GET", &target("greeting", revision)).json();
-    assert_eq!(described["services"][format!("{INTERFACE}:tri")]["port"], port, "{described}");
+    let service_metadata = admin.send("GET", &target("greeting", revision)).json();
+    assert_eq!(service_metadata["services"][format!("{INTERFACE}:tri")]["port"], port, "{service_metadata}");
     let definition = target(&format!("{INTERFACE}:::provider:greeting"), "dubbo");
     // The definition is published asynchronously.
     eventually(NOTIFY_TIMEOUT, || {

@@ -57,13 +57,13 @@ fn java_and_the_node_agree_with_the_table() {
     let readable = READABLE.iter().map(|(kind, text)| (*kind, (*text).to_owned()));
     let unreadable = UNREADABLE.iter().map(|(kind, text, ..)| (*kind, (*text).to_owned()));
     let verdicts = java_verdicts(&readable.chain(unreadable).collect::<Vec<_>>());
-    let (of_readable, of_unreadable) = verdicts.split_at(READABLE.len());
+    let (readable_verdicts, unreadable_verdicts) = verdicts.split_at(READABLE.len());
     let node = strict_node();
-    for ((kind, text), verdict) in READABLE.iter().zip(of_readable) {
+    for ((kind, text), verdict) in READABLE.iter().zip(readable_verdicts) {
         assert_eq!(verdict, "ok", "{text:?}");
         publish(&node, kind, text).is(200, "true");
     }
-    for ((kind, text, line, _), verdict) in UNREADABLE.iter().zip(of_unreadable) {
+    for ((kind, text, line, _), verdict) in UNREADABLE.iter().zip(unreadable_verdicts) {
         assert_ne!(verdict, "ok", "{text:?}");
         publish(&node, kind, text).has(400, &format!("line {line}, column"));
     }
@@ -73,7 +73,7 @@ fn java_and_the_node_agree_with_the_table() {
 fn edited_content_that_java_reads_is_never_refused() {
     let mut state = SEED;
     // xorshift
-    let mut below = |limit: usize| {
+    let mut random_below = |limit: usize| {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
@@ -81,12 +81,15 @@ fn edited_content_that_java_reads_is_never_refused() {
     };
     let mut contents = Vec::new();
     for _ in 0..EDITED_CONTENTS {
-        let (kind, text) = READABLE[below(READABLE.len())];
+        let (kind, text) = READABLE[random_below(READABLE.len())];
         // Strip the byte order mark: the node rejects it before a properties key, although Java accepts it.
         let mut text: Vec<char> = text.trim_start_matches('\u{feff}').chars().collect();
-        for _ in 0..=below(2) {
-            let start = below(text.len() + 1);
-            text.splice(start..text.len().min(start + below(3)), INSERTIONS[below(INSERTIONS.len())].chars());
+        for _ in 0..=random_below(2) {
+            let start = random_below(text.len() + 1);
+            text.splice(
+                start..text.len().min(start + random_below(3)),
+                INSERTIONS[random_below(INSERTIONS.len())].chars(),
+            );
         }
         contents.push((kind, String::from_iter(text)));
     }

@@ -90,12 +90,12 @@ fn write_until_dead(
 fn read(node: &Node) -> BTreeMap<u16, u64> {
     let reply = node.get("/nacos/v3/admin/ns/instance/list?serviceName=db");
     let all = if reply.status == 404 { Value::Array(Vec::new()) } else { reply.data() };
-    let one = |h: &Value| {
+    let port_and_weight = |h: &Value| {
         let weight = h["weight"].as_f64().unwrap_or(-1.0);
         assert_eq!(h["metadata"]["w"], format!("{weight}"), "torn write: {h}");
         (u16::try_from(h["port"].as_u64().unwrap_or(0)).unwrap_or(0), weight as u64)
     };
-    all.as_array().into_iter().flatten().map(one).collect()
+    all.as_array().into_iter().flatten().map(port_and_weight).collect()
 }
 
 fn assert_nothing_lost(
@@ -104,10 +104,13 @@ fn assert_nothing_lost(
     context: &str,
 ) {
     for (port, expected) in expected.iter_mut() {
-        let now = seen.get(port).copied();
-        assert!(expected.allows(now), "{context}: port {port} is {now:?}, but {expected:?} was acknowledged");
+        let actual = seen.get(port).copied();
+        assert!(
+            expected.allows(actual),
+            "{context}: port {port} is {actual:?}, but {expected:?} was acknowledged"
+        );
         // Resolve ambiguous states.
-        *expected = now.map_or(ExpectedState::Absent, ExpectedState::Present);
+        *expected = actual.map_or(ExpectedState::Absent, ExpectedState::Present);
     }
     for port in seen.keys() {
         assert!(expected.contains_key(port), "{context}: port {port} was never registered");

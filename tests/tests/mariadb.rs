@@ -62,9 +62,9 @@ fn register(service: &str, port: u16, healthy: bool) {
 /// Returns the actual health of an instance.
 fn healthy(service: &str, port: u16) -> bool {
     let list = node().get(format!("/nacos/v3/admin/ns/instance/list?serviceName={service}")).data();
-    let one = list.as_array().and_then(|a| a.iter().find(|h| h["port"] == port)).cloned();
-    assert!(one.is_some(), "{list}");
-    one.unwrap_or_default()["healthy"] == true
+    let instance = list.as_array().and_then(|a| a.iter().find(|h| h["port"] == port)).cloned();
+    assert!(instance.is_some(), "{list}");
+    instance.unwrap_or_default()["healthy"] == true
 }
 
 fn wait_health(service: &str, port: u16, expected: bool, deadline: Duration) {
@@ -75,7 +75,9 @@ fn wait_health(service: &str, port: u16, expected: bool, deadline: Duration) {
 
 fn assert_health_stays(service: &str, port: u16, expected: bool, time: Duration) {
     never(time, || {
-        ensure(healthy(service, port) == expected, || format!("{service}:{port} changed to healthy={}", !expected))
+        ensure(healthy(service, port) == expected, || {
+            format!("{service}:{port} changed to healthy={}", !expected)
+        })
     });
 }
 
@@ -106,32 +108,32 @@ fn counter(server: &MariaDb, name: &str) -> u64 {
 
 #[test]
 fn the_check_follows_a_switch_over() {
-    let (one, two) = (server(11, &["--read-only=0"]), server(12, &["--read-only=1"]));
-    two.reset_and_replicate_from(&one);
-    one.query("create database shop");
-    eventually(secs(10), || two.try_query("use shop"));
+    let (first, second) = (server(11, &["--read-only=0"]), server(12, &["--read-only=1"]));
+    second.reset_and_replicate_from(&first);
+    first.query("create database shop");
+    eventually(secs(10), || second.try_query("use shop"));
     service("shop-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": ""}));
-    register("shop-db", one.port, false);
-    register("shop-db", two.port, true);
-    wait_health("shop-db", one.port, true, secs(25));
-    wait_health("shop-db", two.port, false, secs(25));
-    wait_role("shop-db", one.port, "primary");
-    wait_role("shop-db", two.port, "replica");
+    register("shop-db", first.port, false);
+    register("shop-db", second.port, true);
+    wait_health("shop-db", first.port, true, secs(25));
+    wait_health("shop-db", second.port, false, secs(25));
+    wait_role("shop-db", first.port, "primary");
+    wait_role("shop-db", second.port, "replica");
     // Switch over: the old primary becomes read-only first, then the replica is promoted.
-    one.query("set global read_only=1");
-    let position = one.value("select @@gtid_binlog_pos");
-    two.query(&format!("select master_gtid_wait('{position}', 10)"));
-    two.query("stop slave");
-    two.query("set global read_only=0");
-    one.replicate_from(&two);
-    wait_health("shop-db", one.port, false, secs(20));
-    wait_health("shop-db", two.port, true, secs(20));
-    wait_role("shop-db", one.port, "replica");
-    wait_role("shop-db", two.port, "primary");
-    assert_health_stays("shop-db", two.port, true, secs(5));
+    first.query("set global read_only=1");
+    let position = first.value("select @@gtid_binlog_pos");
+    second.query(&format!("select master_gtid_wait('{position}', 10)"));
+    second.query("stop slave");
+    second.query("set global read_only=0");
+    first.replicate_from(&second);
+    wait_health("shop-db", first.port, false, secs(20));
+    wait_health("shop-db", second.port, true, secs(20));
+    wait_role("shop-db", first.port, "replica");
+    wait_role("shop-db", second.port, "primary");
+    assert_health_stays("shop-db", second.port, true, secs(5));
     // Replication now follows the new primary.
-    two.query("create table shop.t (a int)");
-    eventually(secs(10), || one.try_query("select a from shop.t"));
+    second.query("create table shop.t (a int)");
+    eventually(secs(10), || first.try_query("select a from shop.t"));
 }
 
 #[test]
@@ -248,8 +250,8 @@ fn assert_session_is_reused(server: &MariaDb) {
     let query = "serviceName=kept-db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
     node.post("/nacos/v1/ns/service?serviceName=kept-db").ok();
     node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
-    let at = format!("serviceName=kept-db&ip=127.0.0.1&port={}&ephemeral=false", server.port);
-    node.post(format!("/nacos/v1/ns/instance?{at}&healthy=true")).ok();
+    let instance = format!("serviceName=kept-db&ip=127.0.0.1&port={}&ephemeral=false", server.port);
+    node.post(format!("/nacos/v1/ns/instance?{instance}&healthy=true")).ok();
     let status = |name: &str| counter(server, name);
     let sessions =
         "select coalesce(group_concat(id), '') from information_schema.processlist where user = 'probe'";
@@ -265,9 +267,9 @@ fn assert_session_is_reused(server: &MariaDb) {
     server.query(&format!("kill {first}"));
     wait_for_probes(2);
     assert!(!probe().is_empty() && probe() != first, "{first}");
-    let seen = node.get(format!("/nacos/v3/admin/muster/explain?{at}")).data();
-    assert_eq!(seen["probe"]["last"]["outcome"], "passed", "{seen}");
-    assert_eq!(seen["probe"]["last"]["facts"]["role"], "primary", "{seen}");
+    let explanation = node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).data();
+    assert_eq!(explanation["probe"]["last"]["outcome"], "passed", "{explanation}");
+    assert_eq!(explanation["probe"]["last"]["facts"]["role"], "primary", "{explanation}");
     let aborted = status("Aborted_clients");
     node.stop();
     eventually(secs(15), || ensure(probe().is_empty(), probe));
@@ -338,11 +340,11 @@ fn password_is_never_exposed() {
         let checker = encode(&json!({"type": "MYSQL", "user": "probe", "pwd": password}).to_string());
         let query = format!("serviceName={name}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
         node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
-        let at = format!(
+        let instance = format!(
             "serviceName={name}&ip=127.0.0.1&port={}&ephemeral=false&healthy=false",
             shared_server().port
         );
-        node.post(format!("/nacos/v1/ns/instance?{at}")).ok();
+        node.post(format!("/nacos/v1/ns/instance?{instance}")).ok();
     }
     let list = || node.get("/nacos/v3/admin/ns/instance/list?serviceName=right-db").data();
     eventually(secs(25), || ensure(list()[0]["healthy"] == true, || list().to_string()));

@@ -100,7 +100,8 @@ fn last_probe(service: &str, port: u16) -> Value {
 fn plugin(language: &str) -> Value {
     let all = node().get("/nacos/v3/admin/muster/plugins").data();
     let name = format!("LINE-{language}");
-    let found = all.as_array().and_then(|all| all.iter().find(|one| one["name"] == name.as_str())).cloned();
+    let found =
+        all.as_array().and_then(|all| all.iter().find(|entry| entry["name"] == name.as_str())).cloned();
     assert!(found.is_some(), "no {name}: {all}");
     found.unwrap_or_default()
 }
@@ -139,7 +140,7 @@ fn cases() -> Vec<ProbeCase> {
     let defaults = || json!({});
     let mismatch = |word: &str| json!({ "mismatch": word });
     let loading = || LineScript::respond("-LOADING\r\n");
-    let answered = "answered \"-LOADING\"";
+    let mismatch_message = "answered \"-LOADING\"";
     let chunked = LineScript::Respond(vec![b"+PO".to_vec(), b"NG so far\r".to_vec(), b"\nmore\r\n".to_vec()]);
     let long = format!("+PONG{}", "x".repeat(10_000));
     vec![
@@ -159,14 +160,19 @@ fn cases() -> Vec<ProbeCase> {
             LineScript::Greet(b"220 ready\r\n".to_vec()),
             passed("220 ready"),
         ),
-        case("wrong", defaults(), loading(), verdict("failed", "line.mismatch", answered)),
+        case("wrong", defaults(), loading(), verdict("failed", "line.mismatch", mismatch_message)),
         case(
             "wrong-now",
             mismatch("failed-now"),
             loading(),
-            verdict("failed-now", "line.mismatch", answered),
+            verdict("failed-now", "line.mismatch", mismatch_message),
         ),
-        case("wrong-well", mismatch("warning"), loading(), verdict("warning", "line.mismatch", answered)),
+        case(
+            "wrong-well",
+            mismatch("warning"),
+            loading(),
+            verdict("warning", "line.mismatch", mismatch_message),
+        ),
         case(
             "no-text",
             defaults(),

@@ -61,10 +61,10 @@ fn wait_registered(node: &Node, application: &mut Process, service: &str) -> Soc
     eventually(START_TIMEOUT, || {
         assert!(application.exit_status().is_none(), "{}", application.log.text());
         let listed = listed(node, service);
-        let [one] = listed.as_slice() else {
+        let [address] = listed.as_slice() else {
             return Err(format!("{service} at {listed:?}; {}", application.log.text()));
         };
-        one.parse().map_err(|error| format!("{one}: {error}"))
+        address.parse().map_err(|error| format!("{address}: {error}"))
     })
 }
 
@@ -89,7 +89,7 @@ fn wait_status(consumer: &Http, target: &str, expected: u16) {
 
 /// Waits until the consumer lists the provider and can call it.
 #[track_caller]
-fn wait_calls(consumer: &Http, provider: SocketAddr) {
+fn wait_can_call(consumer: &Http, provider: SocketAddr) {
     wait_response(consumer, "/providers/greeting", &format!("[\"{provider}\"]"));
     wait_response(consumer, "/call/greeting", &format!("hello from {}", provider.port()));
 }
@@ -104,7 +104,7 @@ fn consumer_tracks_its_provider_across_node_restart_and_provider_move() {
     let mut greeting = start(&node, "muster.provider.Provider", "greeting", "");
     let consumer = Http { addr: wait_registered(&node, &mut caller, "caller") };
     let first = wait_registered(&node, &mut greeting, "greeting");
-    wait_calls(&consumer, first);
+    wait_can_call(&consumer, first);
 
     // Both register and subscribe again, and no list lacks the provider meanwhile.
     node.stop();
@@ -118,7 +118,7 @@ fn consumer_tracks_its_provider_across_node_restart_and_provider_move() {
         ensure(last_known < 0.5, || format!("{last_known} last-known instances have not registered again"))
     });
     assert_eq!(wait_registered(&node, &mut caller, "caller"), consumer.addr);
-    wait_calls(&consumer, first);
+    wait_can_call(&consumer, first);
 
     greeting.kill();
     wait_response(&consumer, "/providers/greeting", "[]");
@@ -129,7 +129,7 @@ fn consumer_tracks_its_provider_across_node_restart_and_provider_move() {
     let mut greeting = start(&node, "muster.provider.Provider", "greeting", "");
     let second = wait_registered(&node, &mut greeting, "greeting");
     assert_ne!(first, second);
-    wait_calls(&consumer, second);
+    wait_can_call(&consumer, second);
 }
 
 /// The application starts without an optional configuration, and is notified of changes and of its later

@@ -42,7 +42,7 @@ pub(crate) struct ApiKeyEntry {
 
 impl ApiKeyEntry {
     pub(crate) fn is_expired(&self, date: Millis) -> bool {
-        self.key.expires_at.is_some_and(|until| until <= date)
+        self.key.expires_at.is_some_and(|expires_at| expires_at <= date)
     }
 }
 
@@ -66,7 +66,7 @@ pub struct AccountIndex {
     policy: AtomicU8,
     has_administrator: AtomicBool,
     /// Change counter, which invalidates the token cache.
-    changes: AtomicU64,
+    change_count: AtomicU64,
     /// Notified on every change.
     pub(crate) updated: Notify,
 }
@@ -91,8 +91,8 @@ impl RowObserver for AccountIndex {
                 (AccessKey::TokenSecret, Some(AccessRow::TokenSecret(RedactedString(text)))) => {
                     self.set_token_secret(&text)
                 }
-                (AccessKey::Policy, Some(AccessRow::Policy(AuthPolicy { login_required: login }))) => {
-                    self.policy.store(if login { LOGIN } else { OPEN }, Ordering::Release);
+                (AccessKey::Policy, Some(AccessRow::Policy(AuthPolicy { login_required }))) => {
+                    self.policy.store(if login_required { LOGIN } else { OPEN }, Ordering::Release);
                 }
                 // Neither is ever removed.
                 (AccessKey::TokenSecret | AccessKey::Policy, _) => {}
@@ -100,14 +100,14 @@ impl RowObserver for AccountIndex {
             self.updated.notify_one();
         }
         // Incremented last, so that concurrent lookups are invalidated.
-        self.changes.fetch_add(1, Ordering::Release);
+        self.change_count.fetch_add(1, Ordering::Release);
     }
 }
 
 impl AccountIndex {
     /// Returns the number of changes to users, roles and keys so far.
-    pub(crate) fn changes(&self) -> u64 {
-        self.changes.load(Ordering::Acquire)
+    pub(crate) fn change_count(&self) -> u64 {
+        self.change_count.load(Ordering::Acquire)
     }
 
     fn set_token_secret(&self, text: &str) {
@@ -229,15 +229,15 @@ mod tests {
     fn a040_role_permission_changes_apply_immediately() {
         let service = ServiceKey::new("dev", "", "orders");
         let permission = Permission::new("dev:*:*", "r").unwrap();
-        let allow = AccessCommand::Grant { role: "r".into(), permission: permission.clone() };
-        let can_read = |entry: &AccountIndex| {
-            entry.user("dana").unwrap().account.permissions.allows(Action::Read, &(&service).into())
+        let grant = AccessCommand::Grant { role: "r".into(), permission: permission.clone() };
+        let can_read = |index: &AccountIndex| {
+            index.user("dana").unwrap().account.permissions.allows(Action::Read, &(&service).into())
         };
         let assigned =
             || vec![create("dana", &[]), AccessCommand::AssignRole { role: "r".into(), user: "dana".into() }];
         assert!(!can_read(&index_after(assigned())));
         let mut commands = assigned();
-        commands.push(allow);
+        commands.push(grant);
         assert!(can_read(&index_after(commands.clone())));
         commands.push(AccessCommand::Revoke { role: "r".into(), permission });
         assert!(!can_read(&index_after(commands)));
@@ -246,14 +246,14 @@ mod tests {
     #[test]
     fn a038_index_tracks_whether_an_administrator_exists() {
         assert!(!index_after(vec![create("dana", &[])]).has_administrator());
-        let entry = index_after(vec![create("nacos", &[ADMINISTRATOR])]);
-        assert!(entry.has_administrator() && entry.user("nacos").unwrap().account.is_admin);
+        let index = index_after(vec![create("nacos", &[ADMINISTRATOR])]);
+        assert!(index.has_administrator() && index.user("nacos").unwrap().account.is_admin);
     }
 
     #[test]
     fn a041_deleted_users_and_keys_are_not_found() {
-        let entry = index_after(vec![create("dana", &[]), AccessCommand::DeleteUser { name: "dana".into() }]);
-        assert!(entry.user("dana").is_none());
+        let index = index_after(vec![create("dana", &[]), AccessCommand::DeleteUser { name: "dana".into() }]);
+        assert!(index.user("dana").is_none());
         let key = ApiKey {
             digest: "ab".into(),
             permissions: [Permission::new("node/*", "r").unwrap()].into(),
@@ -261,8 +261,8 @@ mod tests {
             created: Millis(1),
         };
         let create_key = AccessCommand::CreateKey { name: "ci".into(), key };
-        let entry = index_after(vec![create_key.clone()]);
-        let found = entry.key("ab").unwrap();
+        let index = index_after(vec![create_key.clone()]);
+        let found = index.key("ab").unwrap();
         assert!(!found.is_expired(Millis(9)) && found.is_expired(Millis(10)));
         assert!(
             index_after(vec![create_key, AccessCommand::DeleteKey { name: "ci".into() }]).key("ab").is_none()

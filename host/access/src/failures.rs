@@ -17,7 +17,7 @@ pub(crate) struct LoginFailures {
     sources: BTreeMap<(Box<str>, IpAddr), u64>,
     others: u64,
     /// When the burst is fully available again.
-    refilled: Millis,
+    refilled_at: Millis,
 }
 
 impl LoginFailures {
@@ -32,7 +32,7 @@ impl LoginFailures {
 
     /// Returns whether the rate limit allows a summary.
     pub(crate) fn is_due(&self, now: Millis) -> bool {
-        self.refilled.since(now).0 <= (SUMMARY_BURST - 1) * SUMMARY_INTERVAL.0
+        self.refilled_at.since(now).0 <= (SUMMARY_BURST - 1) * SUMMARY_INTERVAL.0
     }
 
     /// Returns a summary of the failures, if there were any, and resets the counts.
@@ -40,7 +40,7 @@ impl LoginFailures {
         if self.sources.is_empty() {
             return None;
         }
-        self.refilled = self.refilled.max(now) + SUMMARY_INTERVAL;
+        self.refilled_at = self.refilled_at.max(now) + SUMMARY_INTERVAL;
         let sources = std::mem::take(&mut self.sources).into_iter();
         let mut parts: Vec<String> =
             sources.map(|((user, address), count)| format!("{count} as {user:?} from {address}")).collect();

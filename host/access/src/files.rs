@@ -59,7 +59,7 @@ pub(crate) fn create_cli_key(dir: &Path) -> io::Result<hmac::Key> {
 ///
 /// # Errors
 /// Fails if the file is unreadable or is not a CLI key.
-pub fn key(path: &Path) -> io::Result<hmac::Key> {
+pub fn read_cli_key(path: &Path) -> io::Result<hmac::Key> {
     let invalid = || io::Error::other("not a Muster CLI key file");
     if path.file_name().is_none_or(|name| name != CLI_KEY_FILE) {
         return Err(invalid());
@@ -72,7 +72,7 @@ pub fn key(path: &Path) -> io::Result<hmac::Key> {
     Ok(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes()))
 }
 
-fn message(signed: &SignedRequest<'_>, date: u64) -> Vec<u8> {
+fn signing_input(signed: &SignedRequest<'_>, date: u64) -> Vec<u8> {
     let SignedRequest { method, target, body } = signed;
     let mut message = format!("{date}\n{method}\n{target}\n").into_bytes();
     message.extend_from_slice(digest(&SHA256, body).as_ref());
@@ -82,7 +82,7 @@ fn message(signed: &SignedRequest<'_>, date: u64) -> Vec<u8> {
 /// Returns the `Authorization` value for a request. An eavesdropper can replay only this request, and only
 /// for a minute.
 pub fn sign(key: &hmac::Key, signed: &SignedRequest<'_>, date: Millis) -> String {
-    let signature = URL_SAFE_NO_PAD.encode(hmac::sign(key, &message(signed, date.0)));
+    let signature = URL_SAFE_NO_PAD.encode(hmac::sign(key, &signing_input(signed, date.0)));
     format!("{SIGNATURE_SCHEME}{}.{signature}", date.0)
 }
 
@@ -92,13 +92,13 @@ pub(crate) fn verify(key: &hmac::Key, text: &str, signed: &SignedRequest<'_>, no
     });
     parts.is_some_and(|(date, signature)| {
         date.abs_diff(now.0) <= MAX_SIGNATURE_SKEW_MS
-            && hmac::verify(key, &message(signed, date), &signature).is_ok()
+            && hmac::verify(key, &signing_input(signed, date), &signature).is_ok()
     })
 }
 
 /// Derives the bootstrap token, which is the same on all members.
-pub(crate) fn bootstrap_token(tokens: &hmac::Key) -> String {
-    hex::encode(&hmac::sign(tokens, b"first administrator").as_ref()[..20])
+pub(crate) fn bootstrap_token(token_key: &hmac::Key) -> String {
+    hex::encode(&hmac::sign(token_key, b"first administrator").as_ref()[..20])
 }
 
 #[cfg(test)]
@@ -113,7 +113,7 @@ mod tests {
         let path = dir.path().join(CLI_KEY_FILE);
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         let signed = SignedRequest { method: "POST", target: "/nacos/x?a=b", body: b"text" };
-        let text = sign(&key(&path).unwrap(), &signed, Millis(1_000_000));
+        let text = sign(&read_cli_key(&path).unwrap(), &signed, Millis(1_000_000));
         let text = text.strip_prefix(SIGNATURE_SCHEME).unwrap();
         let is_valid = |signed: &SignedRequest<'_>, now| verify(&node_key, text, signed, Millis(now));
         assert!(is_valid(&signed, 1_000_000) && is_valid(&signed, 1_050_000));
@@ -129,10 +129,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let other = dir.path().join("id_rsa");
         std::fs::write(&other, format!("{CLI_KEY_PREFIX}x")).unwrap();
-        assert!(key(&other).is_err());
+        assert!(read_cli_key(&other).is_err());
         let same_name = dir.path().join(CLI_KEY_FILE);
         std::fs::write(&same_name, "something else").unwrap();
-        assert!(key(&same_name).is_err());
+        assert!(read_cli_key(&same_name).is_err());
     }
 
     #[test]

@@ -6,9 +6,9 @@
 
 mod accounts;
 mod authenticate;
+mod authenticator;
 mod failures;
 pub mod files;
-mod guard;
 pub mod http;
 mod monitor;
 mod passwords;
@@ -73,7 +73,7 @@ struct AccessControlInner {
     options: AccessOptions,
     passwords: PasswordVerifier,
     throttle: LoginThrottle,
-    monitor: monitor::Monitor,
+    monitor: monitor::LoginMonitor,
     renewals: Renewals,
     tokens: tokens::TokenCache,
     /// Key with which the local CLI signs requests.

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 /// Maximum stored length of the user name of a failed login. No valid name is longer.
 const MAX_NAME_CHARS: usize = 50;
 /// Maximum number of clients that the status of one node lists.
-const MAX_LISTED: usize = 100;
+const MAX_LISTED_CLIENTS: usize = 100;
 /// Maximum number of passwords waiting for verification in the background. Further ones are skipped; clients send them again.
 const MAX_UNVERIFIED: usize = 64;
 /// Number of slots in the filter that keeps repeated reports away from the table's lock.
@@ -28,19 +28,19 @@ const RECENT_SLOTS: u64 = 4_096;
 /// Minimum interval between refreshes of a client's entry.
 const REFRESH_INTERVAL: Millis = Millis::from_secs(10);
 /// Interval at which failed logins are summarized and old entries expire.
-const TICK: Duration = Duration::from_secs(2);
+const TICK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A user name, a password and the address that sent them.
-type Unverified = (String, String, IpAddr);
+type UnverifiedLogin = (String, String, IpAddr);
 
-pub(crate) struct Monitor {
+pub(crate) struct LoginMonitor {
     started: Millis,
     lockouts: Mutex<LockoutTable>,
     recent: Box<[AtomicU64]>,
     hasher: RandomState,
     failures: Mutex<LoginFailures>,
-    unverified: mpsc::Sender<Unverified>,
-    receiver: tokio::sync::Mutex<mpsc::Receiver<Unverified>>,
+    unverified: mpsc::Sender<UnverifiedLogin>,
+    receiver: tokio::sync::Mutex<mpsc::Receiver<UnverifiedLogin>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -48,11 +48,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Truncates a user name to [`MAX_NAME_CHARS`].
-pub(crate) fn shortened(name: &str) -> &str {
+pub(crate) fn truncate_name(name: &str) -> &str {
     name.char_indices().nth(MAX_NAME_CHARS).map_or(name, |(end, _)| &name[..end])
 }
 
-impl Monitor {
+impl LoginMonitor {
     pub(crate) fn new(now: Millis) -> Self {
         let (unverified, receiver) = mpsc::channel(MAX_UNVERIFIED);
         Self {
@@ -79,7 +79,7 @@ impl Monitor {
     }
 
     pub(crate) fn login_failed(&self, now: Millis, name: &str, address: IpAddr) {
-        let (name, address) = (shortened(name), address.to_canonical());
+        let (name, address) = (truncate_name(name), address.to_canonical());
         lock(&self.failures).add(name, address);
         lock(&self.lockouts).insert(now, address, "", &Lockout::FailedLogin(name.into()));
     }
@@ -89,7 +89,7 @@ impl Monitor {
     }
 
     pub(crate) fn verify_later(&self, now: Millis, name: &str, password: &str, address: IpAddr) {
-        if shortened(name) != name || password.len() > MAX_PASSWORD_BYTES {
+        if truncate_name(name) != name || password.len() > MAX_PASSWORD_BYTES {
             self.login_failed(now, name, address);
         } else if let Ok(slot) = self.unverified.try_reserve() {
             slot.send((name.to_owned(), password.to_owned(), address));
@@ -104,7 +104,7 @@ impl AccessControl {
             let mut receiver = self.0.monitor.receiver.lock().await;
             while let Some((name, password, address)) = receiver.recv().await {
                 // The result is recorded in the monitor.
-                let _ = self.user_of(&name, &password, address).await;
+                let _ = self.authenticate_password(&name, &password, address).await;
             }
         };
         stop.run_until_cancelled(verify).await;
@@ -115,7 +115,7 @@ impl AccessControl {
     pub(crate) async fn summarize_failures(self, stop: CancellationToken) -> TaskResult {
         let inner = &*self.0;
         loop {
-            let is_stopping = stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_none();
+            let is_stopping = stop.run_until_cancelled(tokio::time::sleep(TICK_INTERVAL)).await.is_none();
             let now = inner.clock.now();
             lock(&inner.monitor.lockouts).expire(now);
             let summary = {
@@ -124,12 +124,12 @@ impl AccessControl {
             };
             if let Some(summary) = summary {
                 tracing::warn!(target: "muster::audit", summary, "logins failed");
-                let behalf = AuditContext::new(
+                let audit_context = AuditContext::new(
                     AuditActor { name: Some("authentication".into()), from: "".into() },
                     inner.clock.date(),
                 );
                 if let Some(Err(error)) =
-                    stop.run_until_cancelled(inner.store.audit_note(behalf, &summary)).await
+                    stop.run_until_cancelled(inner.store.audit_note(audit_context, &summary)).await
                 {
                     tracing::warn!(%error, "failed to write failed logins to the audit log");
                 }
@@ -147,39 +147,39 @@ impl AccessControl {
             let table = lock(&monitor.lockouts);
             (table.entries(), table.is_incomplete())
         };
-        entries.retain(|entry| !self.is_granted_by_now(&entry.reason));
+        entries.retain(|entry| !self.is_now_granted(&entry.reason));
         json!({
             "clients": if self.requires_client_login() { "login" } else { "open" },
             "observedSeconds": now.since(monitor.started).min(LOCKOUT_RETENTION).0 / 1_000,
-            "lockedOut": entries.iter().take(MAX_LISTED).map(|entry| entry_json(entry, now)).collect::<Vec<_>>(),
+            "lockedOut": entries.iter().take(MAX_LISTED_CLIENTS).map(|entry| entry_json(entry, now)).collect::<Vec<_>>(),
             "lockedOutCount": entries.len(),
             "incomplete": is_incomplete,
         })
     }
 
-    fn is_granted_by_now(&self, reason: &Lockout) -> bool {
+    fn is_now_granted(&self, reason: &Lockout) -> bool {
         let Lockout::Forbidden(missing) = reason else { return false };
         let account = self.0.accounts.account(&missing.user, self.0.clock.date());
-        Principal { account, ..Principal::default() }.allows(missing.action, &missing.sort_key())
+        Principal { account, ..Principal::default() }.allows(missing.action, &missing.resource())
     }
 }
 
 fn entry_json(entry: &LockoutEntry, now: Millis) -> Value {
-    let mut shown = json!({"address": entry.address, "agent": entry.agent, "secondsAgo": now.since(entry.seen).0 / 1_000});
-    shown["reason"] = match &entry.reason {
+    let mut view = json!({"address": entry.address, "agent": entry.agent, "secondsAgo": now.since(entry.seen).0 / 1_000});
+    view["reason"] = match &entry.reason {
         Lockout::NoCredentials => "no-credentials",
         Lockout::InvalidToken => "invalid-token",
         Lockout::FailedLogin(user) => {
-            shown["user"] = json!(user);
+            view["user"] = json!(user);
             "failed-login"
         }
         Lockout::Forbidden(missing) => {
-            shown["user"] = json!(&*missing.user);
-            shown["action"] = missing.action.as_str().into();
-            shown["resource"] = missing.sort_key().to_string().into();
+            view["user"] = json!(&*missing.user);
+            view["action"] = missing.action.as_str().into();
+            view["resource"] = missing.resource().to_string().into();
             "no-permission"
         }
     }
     .into();
-    shown
+    view
 }

@@ -95,13 +95,13 @@ impl PasswordVerifier {
         admit: impl FnOnce() -> Result<T, E>,
     ) -> Result<(bool, T), E> {
         let cached = self.verified.get_value_or_guard_async(&digest).await;
-        let _turn = self.permits.acquire().await;
+        let _turn_guard = self.permits.acquire().await;
         let admitted = admit()?;
         let Err(placeholder) = cached else { return Ok((true, admitted)) };
         let is_valid = match hash {
             Some(hash) => compare(password, hash).await,
             None => {
-                compare(password, self.hash_of_nobody().await).await;
+                compare(password, self.dummy_hash().await).await;
                 false
             }
         };
@@ -112,7 +112,7 @@ impl PasswordVerifier {
         Ok((is_valid, admitted))
     }
 
-    async fn hash_of_nobody(&self) -> &str {
+    async fn dummy_hash(&self) -> &str {
         let hash_random = || bcrypt::hash(random::<[u8; 16]>(), BCRYPT_COST).unwrap_or_default();
         self.dummy_hash
             .get_or_init(async || tokio::task::spawn_blocking(hash_random).await.unwrap_or_default())
@@ -122,7 +122,7 @@ impl PasswordVerifier {
     /// Validates and hashes a new password.
     pub(crate) async fn hash(&self, name: &str, password: &str) -> Result<String, PasswordError> {
         check(name, password)?;
-        let Ok(_turn) = self.permits.acquire().await else { return Err(PasswordError::Hash) };
+        let Ok(_turn_guard) = self.permits.acquire().await else { return Err(PasswordError::Hash) };
         let password = password.to_owned();
         let hashed = tokio::task::spawn_blocking(move || bcrypt::hash(password, BCRYPT_COST)).await;
         hashed.ok().and_then(Result::ok).ok_or(PasswordError::Hash)

@@ -38,7 +38,7 @@ impl Renewals {
     }
 
     /// Records a token that this node issued.
-    pub(crate) fn issued(&self, renewal: Renewal) {
+    pub(crate) fn record_issued(&self, renewal: Renewal) {
         self.insert(&renewal);
         let mut unsent = self.unsent.lock().unwrap_or_else(PoisonError::into_inner);
         if unsent.len() < MAX_UNSENT {

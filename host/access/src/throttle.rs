@@ -22,15 +22,15 @@ const ADDRESS_BURST: u64 = 20;
 const USER_BURST: u64 = 50;
 /// Number of distinct passwords for one user from one address before even a previously accepted password is
 /// throttled.
-const BY_USER_AT_ADDRESS: u64 = 1_000;
+const USER_AT_ADDRESS_BURST: u64 = 1_000;
 
 /// Token buckets, each stored as the time at which it is full again.
-struct Budgets<K> {
+struct TokenBuckets<K> {
     full_at: Cache<K, u64>,
     burst: u64,
 }
 
-impl<K: Hash + Eq> Budgets<K> {
+impl<K: Hash + Eq> TokenBuckets<K> {
     fn new(burst: u64) -> Self {
         Self { full_at: Cache::new(MAX_ENTRIES), burst }
     }
@@ -47,7 +47,7 @@ impl<K: Hash + Eq> Budgets<K> {
 
 /// A password tried for a user from an address. Its size does not depend on what the client sent.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Attempt {
+pub(crate) struct LoginAttempt {
     user: u64,
     /// Keyed digest of name, password and epoch.
     pub(crate) digest: [u8; 32],
@@ -56,40 +56,40 @@ pub(crate) struct Attempt {
 
 pub(crate) struct LoginThrottle {
     hasher: RandomState,
-    users: Budgets<u64>,
-    addresses: Budgets<IpAddr>,
-    users_at_addresses: Budgets<(u64, IpAddr)>,
-    accepted: Cache<Attempt, ()>,
-    rejected: Cache<Attempt, ()>,
+    users: TokenBuckets<u64>,
+    addresses: TokenBuckets<IpAddr>,
+    users_at_addresses: TokenBuckets<(u64, IpAddr)>,
+    accepted: Cache<LoginAttempt, ()>,
+    rejected: Cache<LoginAttempt, ()>,
     /// Attempts already charged to `users_at_addresses`.
-    counted: Cache<Attempt, ()>,
+    counted: Cache<LoginAttempt, ()>,
 }
 
 impl LoginThrottle {
     pub(crate) fn new() -> Self {
         Self {
             hasher: RandomState::new(),
-            users: Budgets::new(USER_BURST),
-            addresses: Budgets::new(ADDRESS_BURST),
-            users_at_addresses: Budgets::new(BY_USER_AT_ADDRESS),
+            users: TokenBuckets::new(USER_BURST),
+            addresses: TokenBuckets::new(ADDRESS_BURST),
+            users_at_addresses: TokenBuckets::new(USER_AT_ADDRESS_BURST),
             accepted: Cache::new(MAX_ENTRIES),
             rejected: Cache::new(MAX_ENTRIES),
             counted: Cache::new(MAX_ENTRIES),
         }
     }
 
-    pub(crate) fn attempt(&self, name: &str, digest: [u8; 32], from: IpAddr) -> Attempt {
-        Attempt { user: self.hasher.hash_one(name), digest, network: address_key(from) }
+    pub(crate) fn attempt(&self, name: &str, digest: [u8; 32], from: IpAddr) -> LoginAttempt {
+        LoginAttempt { user: self.hasher.hash_one(name), digest, network: address_key(from) }
     }
 
     /// Returns whether this password was already rejected for this address.
-    pub(crate) fn was_rejected(&self, attempt: &Attempt) -> bool {
+    pub(crate) fn was_rejected(&self, attempt: &LoginAttempt) -> bool {
         self.rejected.get(attempt).is_some()
     }
 
     /// Returns whether the address has used this password before and may skip the throttle. For existing users only, so that
     /// made-up names cannot evict the budgets.
-    pub(crate) fn is_trusted(&self, attempt: &Attempt, now: Millis) -> bool {
+    pub(crate) fn is_trusted(&self, attempt: &LoginAttempt, now: Millis) -> bool {
         let source = (attempt.user, attempt.network);
         if self.users_at_addresses.wait_millis(&source, now) > 0 {
             return false;
@@ -103,21 +103,21 @@ impl LoginThrottle {
     }
 
     /// Returns how long the caller must wait before a password is verified, if at all.
-    pub(crate) fn retry_after(&self, attempt: &Attempt, now: Millis) -> Option<Duration> {
+    pub(crate) fn retry_after(&self, attempt: &LoginAttempt, now: Millis) -> Option<Duration> {
         let longest =
             self.users.wait_millis(&attempt.user, now).max(self.addresses.wait_millis(&attempt.network, now));
         (longest > 0).then(|| Duration::from_millis(longest))
     }
 
     /// Counts a verification that did not succeed.
-    pub(crate) fn charge(&self, attempt: &Attempt, now: Millis) {
+    pub(crate) fn charge(&self, attempt: &LoginAttempt, now: Millis) {
         self.users.charge(attempt.user, now);
         self.addresses.charge(attempt.network, now);
     }
 
     /// Caches the result of a verification.
-    pub(crate) fn verified(&self, attempt: Attempt, is_right: bool) {
-        if is_right { &self.accepted } else { &self.rejected }.insert(attempt, ());
+    pub(crate) fn record_result(&self, attempt: LoginAttempt, is_correct: bool) {
+        if is_correct { &self.accepted } else { &self.rejected }.insert(attempt, ());
     }
 }
 
@@ -127,7 +127,7 @@ mod tests {
 
     const NOW: Millis = Millis(1_000_000);
 
-    fn attempt(throttle: &LoginThrottle, name: &str, password: u64, host: u8) -> Attempt {
+    fn attempt(throttle: &LoginThrottle, name: &str, password: u64, host: u8) -> LoginAttempt {
         let mut digest = [0; 32];
         digest[..8].copy_from_slice(&password.to_be_bytes());
         throttle.attempt(name, digest, IpAddr::from([127, 0, 0, host]))
@@ -152,11 +152,11 @@ mod tests {
     }
 
     #[test]
-    fn a_used_password_is_trusted_from_its_address_until_that_guesses_too_much() {
+    fn accepted_password_is_trusted_until_its_address_exceeds_the_budget() {
         let throttle = LoginThrottle::new();
         let is_trusted =
             |password, host, now| throttle.is_trusted(&attempt(&throttle, "dana", password, host), now);
-        throttle.verified(attempt(&throttle, "dana", 0, 1), true);
+        throttle.record_result(attempt(&throttle, "dana", 0, 1), true);
         assert!(is_trusted(0, 1, NOW) && !is_trusted(0, 2, NOW));
         // Thousands of clients with the same outdated password.
         assert!((0..5_000).all(|_| !is_trusted(1, 1, NOW)) && is_trusted(0, 1, NOW));

@@ -35,7 +35,7 @@ pub(crate) fn issue(key: &hmac::Key, claims: &Claims) -> String {
 }
 
 /// Verifies the format, signature and expiry of a token, and returns its claims.
-pub(crate) fn verify(key: &hmac::Key, token: &str, seconds: u64) -> Result<Claims, AccessDenied> {
+pub(crate) fn verify(key: &hmac::Key, token: &str, now_seconds: u64) -> Result<Claims, AccessDenied> {
     let (signed, signature) = token.rsplit_once('.').ok_or(AccessDenied::InvalidToken)?;
     let payload = signed
         .strip_prefix(JWT_HEADER)
@@ -45,7 +45,7 @@ pub(crate) fn verify(key: &hmac::Key, token: &str, seconds: u64) -> Result<Claim
     hmac::verify(key, signed.as_bytes(), &signature).map_err(|_| AccessDenied::InvalidSignature)?;
     let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| AccessDenied::InvalidToken)?;
     let claims: Claims = serde_json::from_slice(&payload).map_err(|_| AccessDenied::InvalidToken)?;
-    if claims.exp <= seconds { Err(AccessDenied::Expired) } else { Ok(claims) }
+    if claims.exp <= now_seconds { Err(AccessDenied::Expired) } else { Ok(claims) }
 }
 
 /// The account that a token belongs to.
@@ -68,11 +68,11 @@ impl TokenCache {
         Self(Cache::new(MAX_CACHED_TOKENS))
     }
 
-    /// Returns the owner of `token` at `date`, after the given number of `changes`. Calls `look_up` on a
+    /// Returns the owner of `token` at `date`, after the given number of `changes`. Calls `look_up_token` on a
     /// cache miss.
     ///
     /// # Errors
-    /// Returns the error of `look_up`, or [`AccessDenied::Expired`].
+    /// Returns the error of `look_up_token`, or [`AccessDenied::Expired`].
     pub(crate) fn authenticate(
         &self,
         token: &str,

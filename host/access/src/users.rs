@@ -1,7 +1,7 @@
 //! Replicated changes to users, roles and API keys, and initialization of the group's access control state.
 
 use super::accounts::UserEntry;
-use super::monitor::Monitor;
+use super::monitor::LoginMonitor;
 use super::passwords::PasswordError;
 use super::renewals::{Renewal, Renewals};
 use super::{
@@ -67,7 +67,7 @@ pub struct NewApiKey {
     /// Permissions granted to the key.
     pub permissions: BTreeSet<Permission>,
     /// Expiry time since the Unix epoch; `None` for no expiry.
-    pub until: Option<muster_core::Millis>,
+    pub expires_at: Option<muster_core::Millis>,
 }
 
 fn validate_name(name: &str, field: &'static str) -> Result<String, AccessError> {
@@ -96,9 +96,9 @@ impl AccessControl {
         let cli_key = files::create_cli_key(&options.directory)?;
         let (passwords, throttle, tokens) =
             (PasswordVerifier::new(), LoginThrottle::new(), tokens::TokenCache::new());
-        let requests = OnceLock::new();
+        let grpc_requests = OnceLock::new();
         Ok(Self(Arc::new(AccessControlInner {
-            monitor: Monitor::new(clock.now()),
+            monitor: LoginMonitor::new(clock.now()),
             renewals: Renewals::new(),
             accounts,
             store,
@@ -108,7 +108,7 @@ impl AccessControl {
             throttle,
             tokens,
             cli_key,
-            grpc_requests: requests,
+            grpc_requests,
         })))
     }
 
@@ -146,18 +146,18 @@ impl AccessControl {
         let (mut is_announced, mut is_upgrade) = (false, false);
         loop {
             let inner = &*self.0;
-            let is_current = matches!(*inner.store.join_state().borrow(), JoinState::CaughtUp);
+            let is_caught_up = matches!(*inner.store.join_state().borrow(), JoinState::CaughtUp);
             let is_uninitialized = inner.accounts.policy().is_none() || inner.accounts.token_key().is_none();
-            if is_current && is_uninitialized && (inner.store.bootstrapped_group() || is_upgrade) {
+            if is_caught_up && is_uninitialized && (inner.store.bootstrapped_group() || is_upgrade) {
                 self.initialize().await;
             }
             if !is_uninitialized {
                 self.maintain_bootstrap(&mut is_announced).await;
             }
-            let delay = if is_current { RETRY_INTERVAL } else { Duration::from_millis(50) };
+            let delay = if is_caught_up { RETRY_INTERVAL } else { Duration::from_millis(50) };
             tokio::select! {
                 () = inner.accounts.updated.notified() => {}
-                () = tokio::time::sleep(delay) => is_upgrade = is_current && !is_new,
+                () = tokio::time::sleep(delay) => is_upgrade = is_caught_up && !is_new,
                 () = stop.cancelled() => return Ok(()),
             }
         }
@@ -165,11 +165,9 @@ impl AccessControl {
 
     /// Stores the token secret and the policy. Idempotent, so several members may call it.
     async fn initialize(&self) {
-        let tokens = RedactedString(STANDARD.encode(rand::random::<[u8; 32]>()));
+        let token_secret = RedactedString(STANDARD.encode(rand::random::<[u8; 32]>()));
         let policy = AuthPolicy { login_required: self.0.store.bootstrapped_group() };
-        if let Err(error) =
-            self.propose::<()>(AccessCommand::Initialize { token_secret: tokens, policy }).await
-        {
+        if let Err(error) = self.propose::<()>(AccessCommand::Initialize { token_secret, policy }).await {
             tracing::debug!(%error, "failed to initialize access control; logins are not possible yet");
         }
     }
@@ -203,11 +201,11 @@ impl AccessControl {
         if std::mem::replace(is_announced, true) {
             return;
         }
-        let Some(tokens) = inner.accounts.token_key() else { return };
+        let Some(token_key) = inner.accounts.token_key() else { return };
         match files::write(
             &inner.options.directory,
             files::BOOTSTRAP_TOKEN_FILE,
-            &files::bootstrap_token(&tokens),
+            &files::bootstrap_token(&token_key),
         ) {
             Ok(path) => tracing::info!(
                 token = %std::path::absolute(&path).unwrap_or(path).display(),
@@ -228,7 +226,7 @@ impl AccessControl {
 
     /// Returns whether `text` is the cluster's bootstrap token.
     pub fn is_bootstrap_token(&self, text: &str) -> bool {
-        let expected = self.0.accounts.token_key().map(|tokens| files::bootstrap_token(&tokens));
+        let expected = self.0.accounts.token_key().map(|token_key| files::bootstrap_token(&token_key));
         expected.is_some_and(|expected| {
             ring::digest::digest(&ring::digest::SHA256, expected.as_bytes()).as_ref()
                 == ring::digest::digest(&ring::digest::SHA256, text.trim().as_bytes()).as_ref()
@@ -239,7 +237,7 @@ impl AccessControl {
     ///
     /// # Errors
     /// Fails while the group cannot commit the token secret.
-    pub(crate) async fn issue(
+    pub(crate) async fn issue_token(
         &self,
         user: &UserEntry,
         address: IpAddr,
@@ -248,16 +246,16 @@ impl AccessControl {
         if inner.accounts.token_key().is_none() {
             self.initialize().await;
         }
-        let tokens = inner.accounts.token_key().ok_or(ProposeError::NoLeader)?;
+        let token_key = inner.accounts.token_key().ok_or(ProposeError::NoLeader)?;
         let ttl = inner.options.token_ttl.as_secs();
         let iat = inner.clock.date().0 / 1_000;
         let (sub, epoch) = (user.account.name.to_string(), user.user.epoch);
         let claims = tokens::Claims { sub, exp: iat + ttl, iat, epoch };
         if self.requires_client_login() {
             let expires = muster_core::Millis(claims.exp.saturating_mul(1_000));
-            inner.renewals.issued(Renewal { user: claims.sub.clone(), epoch, address, expires });
+            inner.renewals.record_issued(Renewal { user: claims.sub.clone(), epoch, address, expires });
         }
-        Ok((tokens::issue(&tokens, &claims), ttl))
+        Ok((tokens::issue(&token_key, &claims), ttl))
     }
 
     async fn propose<O: CommandOutcome>(&self, command: AccessCommand) -> Result<O, AccessError> {
@@ -394,11 +392,11 @@ impl AccessControl {
     /// # Errors
     /// See [`AccessError`].
     pub async fn create_key(&self, new: NewApiKey) -> Result<String, AccessError> {
-        let NewApiKey { name, permissions, until } = new;
+        let NewApiKey { name, permissions, expires_at } = new;
         let name = validate_name(&name, "name")?;
         permissions.iter().try_for_each(Permission::check_grantable)?;
         let (text, digest) = files::generate_api_key();
-        let key = ApiKey { digest, permissions, expires_at: until, created: self.0.clock.date() };
+        let key = ApiKey { digest, permissions, expires_at, created: self.0.clock.date() };
         match self.propose(AccessCommand::CreateKey { name: name.clone(), key }).await? {
             CreateOutcome::Exists => Err(AccessError::Rejected(format!("API key {name} already exists"))),
             CreateOutcome::Done => Ok(text),

@@ -146,14 +146,14 @@ impl Inner {
 
 fn system_time() -> Millis {
     #[allow(clippy::disallowed_methods, reason = "the clock is the only reader of system time")]
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Millis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Atomic maximum that returns the new value. Skips the write when possible to avoid cache line contention.
-fn store_max(cell: &AtomicU64, to: u64) -> u64 {
+fn store_max(cell: &AtomicU64, value: u64) -> u64 {
     let current = cell.load(Ordering::Acquire);
-    if current >= to { current } else { cell.fetch_max(to, Ordering::AcqRel).max(to) }
+    if current >= value { current } else { cell.fetch_max(value, Ordering::AcqRel).max(value) }
 }
 
 #[cfg(test)]

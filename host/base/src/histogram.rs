@@ -78,7 +78,8 @@ mod tests {
         let histogram = histogram(&[10, 11, 20_000]);
         let read = |unit| {
             let snapshot = histogram.snapshot(unit);
-            let buckets = snapshot.get_bucket().iter().map(|one| (one.upper_bound(), one.cumulative_count()));
+            let buckets =
+                snapshot.get_bucket().iter().map(|bucket| (bucket.upper_bound(), bucket.cumulative_count()));
             (buckets.collect::<Vec<_>>(), snapshot.get_sample_sum(), snapshot.get_sample_count())
         };
         assert_eq!(read(Duration::from_millis(1)), (vec![(10.0, 1), (600.0, 2)], 20_021.0, 3));

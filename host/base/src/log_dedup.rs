@@ -68,10 +68,10 @@ impl LogDedupLayer {
 
 impl<S: Subscriber> Layer<S> for LogDedupLayer {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        let data = event.metadata();
+        let metadata = event.metadata();
         if !ENABLED.load(Ordering::Relaxed)
-            || !data.target().starts_with(RAFT_TARGET)
-            || *data.level() > Level::WARN
+            || !metadata.target().starts_with(RAFT_TARGET)
+            || *metadata.level() > Level::WARN
         {
             return true;
         }
@@ -100,15 +100,15 @@ impl Visit for LogLine {
 /// Returns the deduplication key: one per unreachable member, otherwise the text with variable numbers
 /// masked.
 fn kind(line: &str) -> String {
-    for end in UNREACHABLE_SUFFIXES {
-        if let Some(at) = line.find(end) {
+    for suffix in UNREACHABLE_SUFFIXES {
+        if let Some(at) = line.find(suffix) {
             let digits = line[..at].bytes().rev().take_while(u8::is_ascii_digit).count();
-            return format!("member {}{end}", &line[at - digits..at]);
+            return format!("member {}{suffix}", &line[at - digits..at]);
         }
     }
     let mut kind = String::new();
     let mut rest = &line[..line.floor_char_boundary(MAX_COMPARED_BYTES)];
-    while let Some(at) = rest.find(|one: char| one.is_ascii_digit()) {
+    while let Some(at) = rest.find(|character: char| character.is_ascii_digit()) {
         let digits = rest[at..].bytes().take_while(u8::is_ascii_digit).count();
         kind.push_str(&rest[..at]);
         kind.push_str(if digits < MIN_ID_DIGITS { "#" } else { &rest[at..at + digits] });
@@ -171,11 +171,11 @@ mod tests {
 
     #[test]
     fn lines_about_one_unreachable_member_share_a_kind() {
-        let one = "error=RPCError: node 5123456789012: not connected message=error replication to target=5";
+        let line = "error=RPCError: node 5123456789012: not connected message=error replication to target=5";
         let other = "err=Unreachable: node 5123456789012: not connected message=RPCError";
-        assert_eq!(kind(one), kind(other));
-        assert_ne!(kind(one), kind(&one.replace("5123456789012", "77")));
-        assert_ne!(kind(one), kind(&one.replace("not connected", "no answer in time")));
+        assert_eq!(kind(line), kind(other));
+        assert_ne!(kind(line), kind(&line.replace("5123456789012", "77")));
+        assert_ne!(kind(line), kind(&line.replace("not connected", "no answer in time")));
         assert_eq!(kind(": not connected"), "member : not connected");
     }
 

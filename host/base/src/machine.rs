@@ -40,26 +40,27 @@ impl LoadSampler {
         let text = |path| fs::read_to_string(path).unwrap_or_default();
         // Accounts for both CPU quotas and CPU sets.
         let available = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let all = processors(&text("/proc/stat")).max(available);
-        let group = Cgroup::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
+        let total_cpus = processors(&text("/proc/stat")).max(available);
+        let cgroup = Cgroup::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
         let load = load_average(&text("/proc/loadavg"));
-        let cpu = match group.cpu_time() {
-            Some(time) if available < all => self.cpu_utilization(now, time, available),
-            _ => (load / to_f64(all)).min(1.0),
+        let cpu = match cgroup.cpu_time() {
+            Some(time) if available < total_cpus => self.cpu_utilization(now, time, available),
+            _ => (load / to_f64(total_cpus)).min(1.0),
         };
-        SystemLoad { cpu, load, memory: group.memory().unwrap_or_else(|| memory(&text("/proc/meminfo"))) }
+        SystemLoad { cpu, load, memory: cgroup.memory().unwrap_or_else(|| memory(&text("/proc/meminfo"))) }
     }
 
     fn cpu_utilization(&self, now: Millis, time: u64, processors: usize) -> f64 {
-        let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let elapsed = now.since(used.at);
+        let mut sample = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let elapsed = now.since(sample.at);
         if elapsed >= MIN_SAMPLE_INTERVAL {
-            let first = used.at == Millis::default();
-            let busy = to_f64(time.saturating_sub(used.time)) / 1_000.0;
-            let share = if first { 0.0 } else { (busy / to_f64(elapsed.0) / to_f64(processors)).min(1.0) };
-            *used = CpuSample { at: now, time, utilization: share };
+            let is_first = sample.at == Millis::default();
+            let busy = to_f64(time.saturating_sub(sample.time)) / 1_000.0;
+            let utilization =
+                if is_first { 0.0 } else { (busy / to_f64(elapsed.0) / to_f64(processors)).min(1.0) };
+            *sample = CpuSample { at: now, time, utilization };
         }
-        used.utilization
+        sample.utilization
     }
 }
 
@@ -74,13 +75,13 @@ struct Cgroup([PathBuf; 4]);
 impl Cgroup {
     /// `membership` is the content of `/proc/self/cgroup`.
     fn new(root: &Path, membership: &str) -> Self {
-        let of = |names: &str| {
+        let path_of = |controller: &str| {
             let mut groups = membership.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
-            let path = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == names));
+            let path = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == controller));
             path.map_or("", |(_, path)| path.trim_matches('/')).to_owned()
         };
-        let (new, old_cpu, old_memory) = (root.join(of("")), root.join("cpuacct"), root.join("memory"));
-        Self([new, root.to_owned(), old_cpu.join(of("cpuacct")), old_memory.join(of("memory"))])
+        let (new, v1_cpu, v1_memory) = (root.join(path_of("")), root.join("cpuacct"), root.join("memory"));
+        Self([new, root.to_owned(), v1_cpu.join(path_of("cpuacct")), v1_memory.join(path_of("memory"))])
     }
 
     fn read(&self, file: &str) -> Option<String> {
@@ -101,13 +102,14 @@ impl Cgroup {
     /// limit.
     fn memory(&self) -> Option<f64> {
         let max = self.number("memory.max").or_else(|| self.number("memory.limit_in_bytes"))?;
-        let used = self.number("memory.current").or_else(|| self.number("memory.usage_in_bytes"))?;
+        let used_bytes = self.number("memory.current").or_else(|| self.number("memory.usage_in_bytes"))?;
         let stat = self.read("memory.stat").unwrap_or_default();
         let reclaimable = field(&stat, "total_inactive_file").or_else(|| field(&stat, "inactive_file"));
         // cgroup v1 reports "unlimited" as a huge number.
         let is_limited = (1..1 << 60).contains(&max);
-        is_limited
-            .then(|| (to_f64(used.saturating_sub(reclaimable.unwrap_or_default())) / to_f64(max)).min(1.0))
+        is_limited.then(|| {
+            (to_f64(used_bytes.saturating_sub(reclaimable.unwrap_or_default())) / to_f64(max)).min(1.0)
+        })
     }
 }
 
@@ -153,17 +155,18 @@ pub struct ProcessStats {
 /// Returns the current resource usage. Lists all open descriptors, so avoid it on latency-sensitive threads.
 pub fn process() -> ProcessStats {
     let text = |path| fs::read_to_string(path).unwrap_or_default();
-    let used = used(&text("/proc/self/stat"), &text("/proc/stat"));
+    let stats = parse_process_stat(&text("/proc/self/stat"), &text("/proc/stat"));
     // Exclude the descriptor of the directory being read.
     let files = fs::read_dir("/proc/self/fd").ok().map(|files| files.count().saturating_sub(1));
-    ProcessStats { open_files: files, max_open_files: getrlimit(Resource::Nofile).current, ..used }
+    ProcessStats { open_files: files, max_open_files: getrlimit(Resource::Nofile).current, ..stats }
 }
 
 /// Parses proc_pid_stat(5). Fields are counted from the end of the command name, which may contain spaces.
-fn used(own: &str, machine: &str) -> ProcessStats {
-    let fields: Vec<&str> = own.rsplit_once(") ").map_or("", |(_, rest)| rest).split_whitespace().collect();
+fn parse_process_stat(process_stat: &str, system_stat: &str) -> ProcessStats {
+    let fields: Vec<&str> =
+        process_stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
-    let boot = machine.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<u64>().ok());
+    let boot = system_stat.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<u64>().ok());
     #[allow(clippy::cast_precision_loss, reason = "a process runs for less than 2^52 ticks")]
     let seconds = |ticks: u64| ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
     #[allow(clippy::cast_precision_loss, reason = "Unix time in seconds is below 2^52")]
@@ -183,8 +186,8 @@ mod tests {
 
     #[test]
     fn parses_proc_pid_stat() {
-        let own = "17 (a (b) c) S 1 17 17 0 -1 4194560 9 0 0 0 250 150 0 0 20 0 8 0 1000 8192000 3 18446744073709551615";
-        let stats = used(own, "cpu 1 2\nbtime 1700000000\n");
+        let process_stat = "17 (a (b) c) S 1 17 17 0 -1 4194560 9 0 0 0 250 150 0 0 20 0 8 0 1000 8192000 3 18446744073709551615";
+        let stats = parse_process_stat(process_stat, "cpu 1 2\nbtime 1700000000\n");
         let (ticks, page) =
             (rustix::param::clock_ticks_per_second() as f64, rustix::param::page_size() as u64);
         assert_eq!((stats.resident, stats.virtual_memory), (Some(3 * page), Some(8_192_000)));
@@ -192,7 +195,7 @@ mod tests {
             (stats.cpu, stats.start_time),
             (Some(400.0 / ticks), Some(1_700_000_000.0 + 1000.0 / ticks))
         );
-        assert_eq!(used("", ""), ProcessStats::default());
+        assert_eq!(parse_process_stat("", ""), ProcessStats::default());
     }
 
     #[test]
@@ -209,15 +212,15 @@ mod tests {
         assert_eq!(processors("cpu  9 9\ncpu0 4 4\ncpu1 5 5\nintr 1\n"), 2);
     }
 
-    fn group(membership: &str, files: &[(&str, &str)]) -> (Option<u64>, Option<f64>) {
+    fn read_cgroup(membership: &str, files: &[(&str, &str)]) -> (Option<u64>, Option<f64>) {
         let root = tempfile::tempdir().unwrap();
         for (name, text) in files {
             let path = root.path().join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let group = Cgroup::new(root.path(), membership);
-        (group.cpu_time(), group.memory())
+        let cgroup = Cgroup::new(root.path(), membership);
+        (cgroup.cpu_time(), cgroup.memory())
     }
 
     #[test]
@@ -229,27 +232,30 @@ mod tests {
             ("memory.stat", "anon 1\ninactive_file 100\n"),
         ];
         let expected = (Some(5_000), Some(0.5));
-        assert_eq!(group("0::/\n", &files), expected);
-        assert_eq!(group("0::/not/mounted\n", &files), expected);
+        assert_eq!(read_cgroup("0::/\n", &files), expected);
+        assert_eq!(read_cgroup("0::/not/mounted\n", &files), expected);
         let inner = files.map(|(name, text)| (format!("a/b/{name}"), text));
         let inner: Vec<_> = inner.iter().map(|(name, text)| (name.as_str(), *text)).collect();
-        assert_eq!(group("0::/a/b\n", &inner), expected);
-        let old = [
+        assert_eq!(read_cgroup("0::/a/b\n", &inner), expected);
+        let v1_files = [
             ("cpuacct/x/cpuacct.usage", "5000000\n"),
             ("memory/x/memory.limit_in_bytes", "1000\n"),
             ("memory/x/memory.usage_in_bytes", "500\n"),
         ];
-        assert_eq!(group("5:cpu,cpuacct:/x\n4:memory:/x\n0::/\n", &old), expected);
-        assert_eq!(group("0::/\n", &[("memory.max", "max\n"), ("memory.current", "5\n")]), (None, None));
+        assert_eq!(read_cgroup("5:cpu,cpuacct:/x\n4:memory:/x\n0::/\n", &v1_files), expected);
+        assert_eq!(
+            read_cgroup("0::/\n", &[("memory.max", "max\n"), ("memory.current", "5\n")]),
+            (None, None)
+        );
     }
 
     #[test]
     fn cpu_utilization_covers_the_time_since_the_last_sample() {
-        let machine = LoadSampler::default();
-        let share = |at, time| machine.cpu_utilization(Millis(at), time, 2);
-        assert_eq!(share(10_000, 50_000_000), 0.0);
-        assert_eq!(share(12_000, 51_000_000), 0.25);
-        assert_eq!(share(12_500, 51_900_000), 0.25, "too soon");
-        assert_eq!(share(14_000, 99_000_000), 1.0);
+        let sampler = LoadSampler::default();
+        let utilization = |at, time| sampler.cpu_utilization(Millis(at), time, 2);
+        assert_eq!(utilization(10_000, 50_000_000), 0.0);
+        assert_eq!(utilization(12_000, 51_000_000), 0.25);
+        assert_eq!(utilization(12_500, 51_900_000), 0.25, "too soon");
+        assert_eq!(utilization(14_000, 99_000_000), 1.0);
     }
 }

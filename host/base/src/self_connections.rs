@@ -34,7 +34,7 @@ pub fn watch(listener: SocketAddr) {
 }
 
 /// Returns whether a connection to `destination` would reach a watched listener over loopback.
-pub fn leads_here(destination: SocketAddr) -> bool {
+pub fn is_own_listener(destination: SocketAddr) -> bool {
     let ip = destination.ip().to_canonical();
     (ip.is_loopback() || ip.is_unspecified()) && matches_listener(destination)
 }
@@ -83,9 +83,9 @@ mod tests {
             let (_, peer) = listener.accept().await.unwrap();
             assert_eq!((take(peer), take(peer)), (is_watched, false));
             for ip in ["127.0.0.1", "::ffff:127.0.0.1", "0.0.0.0"] {
-                assert_eq!(leads_here(SocketAddr::new(ip.parse().unwrap(), address.port())), is_watched);
+                assert_eq!(is_own_listener(SocketAddr::new(ip.parse().unwrap(), address.port())), is_watched);
             }
         }
-        assert!(!leads_here(SocketAddr::from(([127, 0, 0, 2], address.port()))));
+        assert!(!is_own_listener(SocketAddr::from(([127, 0, 0, 2], address.port()))));
     }
 }

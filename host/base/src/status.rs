@@ -95,7 +95,7 @@ pub struct NodeStatus {
 impl NodeStatus {
     /// Sets the computed status, with the `reason` for not serving.
     pub fn set(&self, status: ServerStatus, reason: Option<String>) {
-        let index = ALL.iter().position(|one| *one == status).unwrap_or_default();
+        let index = ALL.iter().position(|candidate| *candidate == status).unwrap_or_default();
         self.reason.store(reason.map(Arc::new));
         self.computed.store(u8::try_from(index).unwrap_or_default(), Ordering::Release);
     }
@@ -127,22 +127,23 @@ impl NodeStatus {
     /// Returns the error for requests that need durable data, or `None` if the data are loaded.
     pub fn not_loaded_error(&self) -> Option<String> {
         let reason = self.data_loaded.failure()?;
-        Some(format!("the durable data of this node are not loaded: {reason}. Ask another member"))
+        Some(format!("the durable data of this node is not loaded: {reason}. Ask another member"))
     }
 
     /// Returns the status for operators, with each condition as `{"ok":BOOL,"reason":TEXT}`.
     pub fn to_json(&self) -> Value {
         let condition = |failure: Option<&str>| json!({"ok": failure.is_none(), "reason": failure});
-        let of = |one: &StatusCondition| condition(one.failure().as_deref().map(String::as_str));
+        let condition_json =
+            |state: &StatusCondition| condition(state.failure().as_deref().map(String::as_str));
         let (readiness_error, reason) = (self.readiness_error(), self.reason());
         let readiness_error =
             readiness_error.as_deref().map(|text| reason.as_deref().map_or(text, String::as_str));
         json!({
             "status": self.computed().as_str(),
             "ready": condition(readiness_error),
-            "dataLoaded": of(&self.data_loaded),
-            "dataCurrent": of(&self.data_current),
-            "writesPossible": of(&self.writes_possible),
+            "dataLoaded": condition_json(&self.data_loaded),
+            "dataCurrent": condition_json(&self.data_current),
+            "writesPossible": condition_json(&self.writes_possible),
         })
     }
 }
@@ -169,13 +170,16 @@ mod tests {
         let status = NodeStatus::default();
         let (yes, no) =
             (json!({"ok": true, "reason": null}), |reason: &str| json!({"ok": false, "reason": reason}));
-        let shown = status.to_json();
-        assert_eq!((&shown["status"], &shown["ready"]), (&"STARTING".into(), &no("naming not in readiness")));
-        assert_eq!((&shown["dataCurrent"], &shown["writesPossible"]), (&yes, &yes));
+        let report = status.to_json();
+        assert_eq!(
+            (&report["status"], &report["ready"]),
+            (&"STARTING".into(), &no("naming not in readiness"))
+        );
+        assert_eq!((&report["dataCurrent"], &report["writesPossible"]), (&yes, &yes));
         status.set(ServerStatus::Up, None);
         status.writes_possible.set_failed("nobody leads");
-        let shown = status.to_json();
-        assert_eq!((&shown["ready"], &shown["writesPossible"]), (&yes, &no("nobody leads")));
+        let report = status.to_json();
+        assert_eq!((&report["ready"], &report["writesPossible"]), (&yes, &no("nobody leads")));
         status.writes_possible.set_ok();
         status.set(ServerStatus::Down, Some("no data".into()));
         assert_eq!(status.to_json()["ready"], no("no data"));

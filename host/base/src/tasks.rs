@@ -42,7 +42,7 @@ pub struct Tasks {
     stop: CancellationToken,
     abort: CancellationToken,
     running: Arc<Mutex<BTreeMap<&'static str, usize>>>,
-    node: Arc<FailureState>,
+    failure_state: Arc<FailureState>,
 }
 
 /// State shared by all stages.
@@ -67,21 +67,21 @@ impl Default for Tasks {
 impl Tasks {
     /// Creates the first stage of a node.
     pub fn new() -> Self {
-        Self::with(Arc::default())
+        Self::with_failure_state(Arc::default())
     }
 
     /// Creates another stage. It is stopped separately, but its failures shut down the same node.
     pub fn stage(&self) -> Self {
-        Self::with(Arc::clone(&self.node))
+        Self::with_failure_state(Arc::clone(&self.failure_state))
     }
 
-    fn with(node: Arc<FailureState>) -> Self {
+    fn with_failure_state(failure_state: Arc<FailureState>) -> Self {
         Self {
             tracker: TaskTracker::new(),
             stop: CancellationToken::new(),
             abort: CancellationToken::new(),
             running: Arc::default(),
-            node,
+            failure_state,
         }
     }
 
@@ -106,16 +106,16 @@ impl Tasks {
     /// Not generic, so that tokio's task machinery is compiled once instead of per task.
     fn spawn_boxed(&self, name: &'static str, runtime: &Handle, task: BoxFuture<'static, TaskResult>) {
         let future = AssertUnwindSafe(task).catch_unwind();
-        let (abort, node) = (self.abort.clone(), Arc::clone(&self.node));
+        let (abort, failure_state) = (self.abort.clone(), Arc::clone(&self.failure_state));
         let guard = RunningGuard::new(name, &self.running);
         let run = async move {
             let _counted = guard;
             let result = tokio::select! {
-                result = future => result.unwrap_or_else(|panic| Err(panic_text(&*panic).into())),
+                result = future => result.unwrap_or_else(|panic| Err(panic_message(&*panic).into())),
                 () = abort.cancelled() => Ok(()),
             };
             if let Err(source) = result {
-                node.fail(TaskFailure { name, source });
+                failure_state.fail(TaskFailure { name, source });
             }
         };
         let span = tracing::info_span!(parent: None, "task", name);
@@ -129,12 +129,12 @@ impl Tasks {
 
     /// Waits until any task of the node has failed.
     pub async fn failed(&self) {
-        self.node.failed.cancelled().await;
+        self.failure_state.failed.cancelled().await;
     }
 
     /// Takes the first failure.
     pub fn take_failure(&self) -> Option<TaskFailure> {
-        lock(&self.node.first_failure).take()
+        lock(&self.failure_state.first_failure).take()
     }
 
     /// Stops the tasks of this stage, waits for them until `deadline`, then aborts the rest.
@@ -160,9 +160,9 @@ impl Tasks {
 }
 
 impl FailureState {
-    fn fail(&self, failed: TaskFailure) {
-        tracing::error!(task = failed.name, error = %failed.source, "task failed; shutting down");
-        lock(&self.first_failure).get_or_insert(failed);
+    fn fail(&self, failure: TaskFailure) {
+        tracing::error!(task = failure.name, error = %failure.source, "task failed; shutting down");
+        lock(&self.first_failure).get_or_insert(failure);
         self.failed.cancel();
     }
 }
@@ -193,7 +193,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn panic_text(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
     format!("panicked: {}", text.unwrap_or_default())

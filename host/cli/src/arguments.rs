@@ -11,7 +11,7 @@ pub(super) fn deadline(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "expected a duration such as 500ms or 3s".into())
 }
 
-pub(super) fn target(text: &str) -> Option<(String, u16)> {
+pub(super) fn parse_host_port(text: &str) -> Option<(String, u16)> {
     let (address, port) = text.rsplit_once(':')?;
     let address = address.trim_start_matches('[').trim_end_matches(']');
     let port = port.parse().ok().filter(|port| *port > 0)?;
@@ -36,11 +36,11 @@ mod tests {
 
     #[test]
     fn target_requires_host_and_port() {
-        assert_eq!(target("10.0.0.1:3306"), Some(("10.0.0.1".into(), 3306)));
-        assert_eq!(target("[::1]:80"), Some(("::1".into(), 80)));
-        assert_eq!(target("db.example:80"), Some(("db.example".into(), 80)));
+        assert_eq!(parse_host_port("10.0.0.1:3306"), Some(("10.0.0.1".into(), 3306)));
+        assert_eq!(parse_host_port("[::1]:80"), Some(("::1".into(), 80)));
+        assert_eq!(parse_host_port("db.example:80"), Some(("db.example".into(), 80)));
         for bad in ["10.0.0.1", ":80", "a:0", "a:x", ""] {
-            assert_eq!(target(bad), None, "{bad}");
+            assert_eq!(parse_host_port(bad), None, "{bad}");
         }
     }
 

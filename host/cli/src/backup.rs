@@ -25,7 +25,7 @@ pub(super) struct BackupArgs {
 
 pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
     let failed = |reason: String| Failure::new(exit::FAILED, reason);
-    let proof = match &backup.out {
+    let verified = match &backup.out {
         None if io::stdout().is_terminal() => {
             return Err(Failure::new(
                 exit::USAGE,
@@ -34,15 +34,15 @@ pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
         }
         Some(path) if path != Path::new("-") => {
             let mut out =
-                create(path).map_err(|error| Failure::new(exit::USAGE, path_error(path, &error)))?;
-            let proof = download(&backup.server, &mut out).map_err(failed)?;
+                create_output(path).map_err(|error| Failure::new(exit::USAGE, path_error(path, &error)))?;
+            let verified = download(&backup.server, &mut out).map_err(failed)?;
             out.commit(Fsync::FileAndDirectory).map_err(|error| failed(path_error(path, &error)))?;
-            proof
+            verified
         }
         _ => download(&backup.server, &mut io::stdout().lock()).map_err(failed)?,
     };
-    let VerifiedBackup { head, rows, bytes } = proof;
-    eprint_line(&format!("{rows} rows, {bytes} bytes, {}", describe_backup(&head)));
+    let VerifiedBackup { header, rows, bytes } = verified;
+    eprint_line(&format!("{rows} rows, {bytes} bytes, {}", describe_backup(&header)));
     Ok(exit::OK)
 }
 
@@ -65,10 +65,10 @@ fn download(server: &NodeClient, out: &mut dyn Write) -> Result<VerifiedBackup, 
 }
 
 /// Starts the file that replaces `path`. A symbolic link is followed, and a device is never replaced.
-fn create(path: &Path) -> io::Result<AtomicFile> {
+fn create_output(path: &Path) -> io::Result<AtomicFile> {
     match fs::canonicalize(path) {
-        Ok(found) if !found.is_file() => Err(io::Error::other("exists and is not a regular file")),
-        Ok(found) => AtomicFile::create(&found, PRIVATE),
+        Ok(resolved) if !resolved.is_file() => Err(io::Error::other("exists and is not a regular file")),
+        Ok(resolved) => AtomicFile::create(&resolved, PRIVATE),
         Err(_) => AtomicFile::create(path, PRIVATE),
     }
 }
@@ -78,12 +78,12 @@ pub(super) fn path_error(path: &Path, error: &io::Error) -> String {
 }
 
 /// Describes the log position and origin of a backup.
-pub(super) fn describe_backup(head: &BackupHeader) -> String {
-    let BackupHeader { created_at: taken, node, group, index, .. } = head;
+pub(super) fn describe_backup(header: &BackupHeader) -> String {
+    let BackupHeader { created_at, node, group, index, .. } = header;
     let index = index
         .map_or_else(|| "without log entries".into(), |index| format!("with all log entries up to {index}"));
     let group = group.as_deref().unwrap_or("none");
-    format!("{index} of group {group}, taken on {} from node {node}", date(*taken))
+    format!("{index} of group {group}, taken on {} from node {node}", date(*created_at))
 }
 
 /// Formats milliseconds since the Unix epoch as `2026-01-31 23:59:59 UTC`.
@@ -105,15 +105,15 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("backup");
         fs::write(&path, "old").unwrap();
-        drop(create(&path).unwrap());
+        drop(create_output(&path).unwrap());
         assert_eq!(fs::read(&path).unwrap(), b"old");
-        let mut target = create(&path).unwrap();
+        let mut target = create_output(&path).unwrap();
         target.write_all(b"new").unwrap();
         target.commit(Fsync::FileAndDirectory).unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"new");
         let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&path).unwrap().permissions());
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
-        assert!(create(Path::new("/dev/null")).is_err());
+        assert!(create_output(Path::new("/dev/null")).is_err());
     }
 }

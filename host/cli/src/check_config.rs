@@ -53,12 +53,12 @@ async fn validate_plugins(
     // Compile without a cache: this command must not write to the node's.
     let options = PluginHostOptions { cache_dir: None, ..plugins::host_options(settings) };
     let Some(host) = errors.record(PluginHost::new(options)) else { return };
-    let Some(PluginSelection { components, skipped: passed_over, .. }) =
+    let Some(PluginSelection { components, skipped: skipped_files, .. }) =
         errors.record(PluginSelection::from_settings(settings))
     else {
         return;
     };
-    for skipped in passed_over {
+    for skipped in skipped_files {
         print_line(&format!("{}: warning: the node will skip this file: {}", file.display(), skipped.error));
     }
     let granted = LookupGrants::from_components(&components, &settings.lookup.kind);

@@ -24,7 +24,7 @@ pub(super) enum CliIdentity {
     /// A login token or API key.
     Token(Secret),
     /// The node's local key, used to sign each request.
-    File(hmac::Key),
+    KeyFile(hmac::Key),
 }
 
 impl CliIdentity {
@@ -38,14 +38,14 @@ impl CliIdentity {
     /// Reads the key file named in the node's response.
     pub(super) fn from_key_file(response: &Value) -> Result<Self, String> {
         let path = Path::new(response["key"].as_str().ok_or("the node returned no key file path")?);
-        let key = files::key(path);
+        let key = files::read_cli_key(path);
         let reason = |error: io::Error| {
             format!(
                 "{}: {error}; run this command as the user that runs the node, or use `muster login`",
                 path.display()
             )
         };
-        key.map(Self::File).map_err(reason)
+        key.map(Self::KeyFile).map_err(reason)
     }
 
     pub(super) const fn has_credentials(&self) -> bool {
@@ -57,7 +57,7 @@ impl CliIdentity {
         match self {
             Self::Anonymous => None,
             Self::Token(token) => Some(format!("Bearer {}", token.reveal())),
-            Self::File(key) => {
+            Self::KeyFile(key) => {
                 let signed = SignedRequest { method: method.as_str(), target, body };
                 Some(files::sign(key, &signed, Clock::system().date()))
             }

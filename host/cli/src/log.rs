@@ -27,22 +27,22 @@ impl LogControl {
         let invalid = |error| Failure::new(exit::USAGE, format!("log.level: {error}"));
         let (filter, handle) = reload::Layer::new(filter(&settings.level).map_err(invalid)?);
         // If the reader has gone away, drop the lines and keep running.
-        let lines =
+        let layer =
             fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal()).log_internal_errors(false);
-        let lines = match settings.format {
-            LogFormat::Text => lines.fmt_fields(EscapedFields).boxed(),
-            LogFormat::Json => lines.json().flatten_event(true).with_writer(|| EscapedJson(stderr())).boxed(),
+        let layer = match settings.format {
+            LogFormat::Text => layer.fmt_fields(EscapedFields).boxed(),
+            LogFormat::Json => layer.json().flatten_event(true).with_writer(|| EscapedJson(stderr())).boxed(),
         };
-        let set = tracing_subscriber::registry().with(filter).with(LogDedupLayer).with(lines).try_init();
-        set.map_err(|error| Failure::new(exit::FAILED, format!("cannot initialize logging: {error}")))?;
+        let result = tracing_subscriber::registry().with(filter).with(LogDedupLayer).with(layer).try_init();
+        result.map_err(|error| Failure::new(exit::FAILED, format!("cannot initialize logging: {error}")))?;
         Ok(Self { filter: handle, format: settings.format })
     }
 
     /// Applies a new level. A new format needs a restart.
     pub(super) fn set(&self, settings: &LogSettings) {
-        let set = filter(&settings.level).map_err(|error| error.to_string());
-        let set = set.and_then(|filter| self.filter.reload(filter).map_err(|error| error.to_string()));
-        if let Err(error) = set {
+        let result = filter(&settings.level).map_err(|error| error.to_string());
+        let result = result.and_then(|filter| self.filter.reload(filter).map_err(|error| error.to_string()));
+        if let Err(error) = result {
             tracing::error!(error, "failed to change the log level; keeping the previous one");
         }
         if settings.format != self.format {

@@ -211,7 +211,7 @@ async fn exchange<T>(
 ) -> Result<T, String> {
     let context = match server.url.path().trim_end_matches('/') {
         "" => DEFAULT_CONTEXT_PATH,
-        given => given,
+        context_path => context_path,
     };
     let request = AdminRequest { method, target: format!("{context}{path}"), payload };
     let identity = CliIdentity::for_server(&server.url);
@@ -222,15 +222,15 @@ async fn exchange<T>(
         return read_response(response, connection, read).await;
     }
     drop(connection);
-    let refused = read_envelope(response).await.err().unwrap_or_default();
+    let auth_error = read_envelope(response).await.err().unwrap_or_default();
     let file = AdminRequest {
         method: Method::GET,
         target: format!("{context}{}", identity::KEY_FILE_PATH),
         payload: RequestPayload::default(),
     };
     let (response, connection) = send(server, &file, &identity).await?;
-    let file = read_response(response, connection, read_envelope).await.map_err(|_| refused.clone())?;
-    let identity = CliIdentity::from_key_file(&file).map_err(|reason| format!("{refused} ({reason})"))?;
+    let file = read_response(response, connection, read_envelope).await.map_err(|_| auth_error.clone())?;
+    let identity = CliIdentity::from_key_file(&file).map_err(|reason| format!("{auth_error} ({reason})"))?;
     let (response, connection) = send(server, &request, &identity).await?;
     read_response(response, connection, read).await
 }

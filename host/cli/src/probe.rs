@@ -1,6 +1,6 @@
 //! `muster probe run`: runs one probe from this machine.
 
-use super::arguments::{deadline, parse_plugin_settings, target};
+use super::arguments::{deadline, parse_host_port, parse_plugin_settings};
 use super::plugin::{load, pretty};
 use super::{Failure, exit, print_line, runtime};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
@@ -44,7 +44,7 @@ pub(super) struct ProbeRunArgs {
 
 pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
     let usage = |error: &dyn std::fmt::Display| Failure::new(exit::USAGE, error);
-    let (address, port) = target(&run.target).ok_or_else(|| usage(&"--target must be HOST:PORT"))?;
+    let (address, port) = parse_host_port(&run.target).ok_or_else(|| usage(&"--target must be HOST:PORT"))?;
     let plugin_settings = parse_plugin_settings(&run.settings).map_err(|error| usage(&error))?;
     let secrets = match &run.config {
         None => SecretStore::default(),
@@ -84,8 +84,8 @@ async fn probe_once(
     settings: plugin::Settings,
     deadline: Duration,
 ) -> CheckRun {
-    let reach = match muster_registry::probe::resolve_target(address, port, deadline, None).await {
-        Ok(reach) => reach,
+    let resolved = match muster_registry::probe::resolve_target(address, port, deadline, None).await {
+        Ok(resolved) => resolved,
         Err(verdict) => return CheckRun { result: Ok(verdict), took: Duration::ZERO, trace: Vec::new() },
     };
     let target = Target {
@@ -100,7 +100,7 @@ async fn probe_once(
     check
         .check(CheckCall {
             target: Arc::new(target),
-            address: reach,
+            address: resolved,
             settings: Arc::new(settings),
             deadline,
             trace: true,

@@ -1,7 +1,7 @@
 //! `muster restore`.
 
 use super::backup::{describe_backup, path_error};
-use super::raft::{DataDirArgs, in_use};
+use super::raft::{DataDirArgs, lock_failure};
 use super::{Failure, eprint_line, exit, print_line};
 use muster_raft::backup::{BackupReader, FileChunk};
 use muster_raft::offline::{self, RestoreObserver, RestoreSummary};
@@ -23,11 +23,11 @@ pub(super) struct RestoreArgs {
     #[arg(value_name = "BACKUP")]
     backup: PathBuf,
     #[command(flatten)]
-    place: DataDirArgs,
+    data_dir: DataDirArgs,
 }
 
 pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
-    let (data_dir, node) = restore.place.settings()?;
+    let (data_dir, node) = restore.data_dir.settings()?;
     let usage =
         |path: &Path, error: &io::Error| Failure::new(exit::USAGE, format!("{}: {error}", path.display()));
     let input: Box<dyn BufRead> = if restore.backup == Path::new("-") {
@@ -36,7 +36,7 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
         let file = File::open(&restore.backup).map_err(|error| usage(&restore.backup, &error))?;
         Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, file))
     };
-    let lock = DataDir::open(&data_dir).map_err(in_use)?;
+    let lock = DataDir::open(&data_dir).map_err(lock_failure)?;
     let target = RestoreDirectory { data_dir: &data_dir };
     target.begin()?;
     let mut progress = RestoreProgress { plugins: PluginRestore::new(&data_dir), reported_intervals: 0 };
@@ -54,9 +54,9 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
 }
 
 fn as_text(data_dir: &Path, restored: &RestoreSummary, files: u64) -> String {
-    let RestoreSummary { node, group, rows, from } = restored;
+    let RestoreSummary { node, group, rows, header: from } = restored;
     let from = match from {
-        Some(head) => describe_backup(head),
+        Some(header) => describe_backup(header),
         None => "from an export, which has no end marker: completeness cannot be verified".into(),
     };
     let plugins = if files == 0 { "" } else { "\ninstalled plugins were restored too" };
@@ -75,8 +75,8 @@ struct RestoreProgress {
 }
 
 impl RestoreObserver for RestoreProgress {
-    fn file(&mut self, piece: &FileChunk) -> io::Result<()> {
-        self.plugins.write_chunk(piece)
+    fn file(&mut self, chunk: &FileChunk) -> io::Result<()> {
+        self.plugins.write_chunk(chunk)
     }
 
     fn rows(&mut self, count: u64) {
@@ -115,14 +115,14 @@ impl RestoreDirectory<'_> {
 
     /// Returns whether a non-empty data file exists.
     fn has_data(&self) -> bool {
-        fs::metadata(self.data_dir.join(DATA_FILE)).is_ok_and(|found| found.len() > 0)
+        fs::metadata(self.data_dir.join(DATA_FILE)).is_ok_and(|metadata| metadata.len() > 0)
     }
 
     /// Returns the name of an entry that prevents the restore. `lost+found` is allowed, for a dedicated
     /// volume.
     fn find_unexpected_entry(&self) -> io::Result<Option<String>> {
-        for found in fs::read_dir(self.data_dir)? {
-            let name = found?.file_name();
+        for entry in fs::read_dir(self.data_dir)? {
+            let name = entry?.file_name();
             let is_allowed =
                 name == LOCK_FILE || name == "lost+found" || (name == DATA_FILE && !self.has_data());
             if !is_allowed {

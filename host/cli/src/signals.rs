@@ -57,8 +57,8 @@ impl Signals {
     /// Like [`Signals::stop`], but calls `hangup` for every SIGHUP.
     pub(super) async fn stop_or(&mut self, mut hangup: impl FnMut()) {
         loop {
-            let [quit, first, second] = &mut self.ignored;
-            let other = tokio::select! {
+            let [quit, user1, user2] = &mut self.ignored;
+            let name = tokio::select! {
                 _ = self.terminate.recv() => return,
                 _ = self.interrupt.recv() => return,
                 _ = self.hangup.recv() => {
@@ -66,11 +66,11 @@ impl Signals {
                     continue;
                 }
                 _ = quit.1.recv() => quit.0,
-                _ = first.1.recv() => first.0,
-                _ = second.1.recv() => second.0,
+                _ = user1.1.recv() => user1.0,
+                _ = user2.1.recv() => user2.0,
             };
             tracing::info!(
-                signal = other,
+                signal = name,
                 "ignoring signal; SIGTERM stops the node, SIGHUP reloads certificates, secrets and log settings"
             );
         }

@@ -85,7 +85,8 @@ struct RaftReport {
 
 #[derive(Debug, Deserialize)]
 struct CorruptionReport {
-    what: String,
+    #[serde(rename = "what")]
+    problem: String,
     remedy: String,
 }
 
@@ -121,8 +122,8 @@ struct StatusFinding {
 }
 
 impl StatusFinding {
-    fn new(what: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { problem: what.into(), advice: advice.into() }
+    fn new(problem: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self { problem: problem.into(), advice: advice.into() }
     }
 }
 
@@ -141,20 +142,20 @@ pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
 
 fn as_json(findings: &[StatusFinding], members: &Value) -> Value {
     let shown =
-        findings.iter().map(|StatusFinding { problem: what, advice }| json!({"what": what, "do": advice}));
+        findings.iter().map(|StatusFinding { problem, advice }| json!({"what": problem, "do": advice}));
     json!({"well": findings.is_empty(), "findings": shown.collect::<Vec<_>>(), "members": members})
 }
 
 /// Returns all problems, most severe first.
 fn findings(members: &[MemberReport]) -> Vec<StatusFinding> {
-    let mut all = group_findings(members);
+    let mut result = group_findings(members);
     for member in members {
         match &member.status {
-            Some(report) => all.extend(member_findings(&member.member, report)),
+            Some(report) => result.extend(member_findings(&member.member, report)),
             None if member.older && member.state == "UP" => {}
             None => {
                 let reason = member.error.as_deref().unwrap_or("no response");
-                all.push(StatusFinding::new(
+                result.push(StatusFinding::new(
                     format!("{} is {}: {reason}", member.member, member.state),
                     "check its log and start it, with its data directory if that still exists; if it \
                      is permanently lost, remove it from the member list and run `muster raft remove`",
@@ -162,16 +163,16 @@ fn findings(members: &[MemberReport]) -> Vec<StatusFinding> {
             }
         }
     }
-    all
+    result
 }
 
 /// Returns the problems of the Raft group.
 fn group_findings(members: &[MemberReport]) -> Vec<StatusFinding> {
     let reports = || members.iter().filter_map(|member| Some((member, member.status.as_ref()?)));
-    let mut all = Vec::new();
+    let mut findings = Vec::new();
     let groups: BTreeSet<&String> = reports().filter_map(|(_, report)| report.raft.group.as_ref()).collect();
     if groups.len() > 1 {
-        all.push(StatusFinding::new(
+        findings.push(StatusFinding::new(
             format!("the members belong to {} different Raft groups", groups.len()),
             "save the data of each group with `muster backup` or `muster raft export`; only then keep one group, and start the \
              members of the others with empty data directories",
@@ -183,41 +184,44 @@ fn group_findings(members: &[MemberReport]) -> Vec<StatusFinding> {
             unwritable.entry(reason).or_default().push(&member.member);
         }
     }
-    all.extend(unwritable.into_iter().map(|(reason, through)| {
-        let what = format!("durable writes fail through {}: {reason}", through.join(", "));
-        StatusFinding::new(what, advice_for_writes(reason))
+    findings.extend(unwritable.into_iter().map(|(reason, addresses)| {
+        let problem = format!("durable writes fail through {}: {reason}", addresses.join(", "));
+        StatusFinding::new(problem, advice_for_writes(reason))
     }));
     // The leader has the authoritative membership.
-    let Some((_, leader)) = reports().find(|(_, report)| report.raft.role == "leader") else { return all };
+    let Some((_, leader)) = reports().find(|(_, report)| report.raft.role == "leader") else {
+        return findings;
+    };
     let listed: BTreeSet<u64> = members.iter().filter_map(|member| member.id).collect();
     if listed.len() == members.len() {
-        let unlisted = leader.raft.members.iter().filter(|one| !listed.contains(&one.id));
-        all.extend(unlisted.map(|one| {
+        let unlisted = leader.raft.members.iter().filter(|raft_member| !listed.contains(&raft_member.id));
+        findings.extend(unlisted.map(|raft_member| {
             StatusFinding::new(
                 format!(
                     "{} at {} belongs to the Raft group but is not in the member list",
-                    one.id, one.address
+                    raft_member.id, raft_member.address
                 ),
-                format!("if it is permanently lost, remove it: muster raft remove {}", one.id),
+                format!("if it is permanently lost, remove it: muster raft remove {}", raft_member.id),
             )
         }));
     }
     for (member, id) in members.iter().filter_map(|member| Some((member, member.id?))) {
-        let is_voter = leader.raft.members.iter().any(|one| one.id == id && one.voter);
+        let is_voter =
+            leader.raft.members.iter().any(|raft_member| raft_member.id == id && raft_member.voter);
         let lag = leader.raft.lag.get(&id).copied().unwrap_or_default();
         if !is_voter && member.status.is_some() {
-            all.push(StatusFinding::new(
+            findings.push(StatusFinding::new(
                 format!("{} is not a voter yet", member.member),
                 "wait for it to catch up; if that takes more than a minute, check the leader's log",
             ));
         } else if lag > MAX_LAG_ENTRIES && member.status.is_some() {
-            all.push(StatusFinding::new(
+            findings.push(StatusFinding::new(
                 format!("{} is {lag} log entries behind", member.member),
                 "wait; if the lag does not shrink, check its disk and network",
             ));
         }
     }
-    all
+    findings
 }
 
 /// Returns advice for a durable write failure. Members of every release report the reason as text.
@@ -234,48 +238,48 @@ fn advice_for_writes(reason: &str) -> &'static str {
 }
 
 fn member_findings(name: &str, report: &NodeReport) -> Vec<StatusFinding> {
-    if let Some(CorruptionReport { what, remedy }) = &report.raft.corruption {
+    if let Some(CorruptionReport { problem, remedy }) = &report.raft.corruption {
         // All its other problems follow from the corruption.
-        return vec![StatusFinding::new(format!("{name} serves no durable data: {what}"), remedy)];
+        return vec![StatusFinding::new(format!("{name} serves no durable data: {problem}"), remedy)];
     }
-    let mut all = Vec::new();
+    let mut findings = Vec::new();
     if let Some(reason) = report.ready.failure() {
-        all.push(StatusFinding::new(format!("{name} is not ready: {reason}"), "wait, or check its log"));
+        findings.push(StatusFinding::new(format!("{name} is not ready: {reason}"), "wait, or check its log"));
     }
     if let Some(reason) = report.data_loaded.as_ref().and_then(ReportedCondition::failure) {
-        let what = format!("{name} refuses requests for durable data: {reason}");
-        all.push(StatusFinding::new(
-            what,
+        let problem = format!("{name} refuses requests for durable data: {reason}");
+        findings.push(StatusFinding::new(
+            problem,
             "clients use the other members meanwhile; its log shows the progress or the cause",
         ));
     } else if let Some(reason) = report.data_current.failure() {
-        let what = format!("{name} may serve stale persistent instances from before it started: {reason}");
-        all.push(StatusFinding::new(what, "make sure that it can reach a leader"));
+        let problem = format!("{name} may serve stale persistent instances from before it started: {reason}");
+        findings.push(StatusFinding::new(problem, "make sure that it can reach a leader"));
     }
     if report.raft.quarantined > 0 {
-        all.push(StatusFinding::new(
+        findings.push(StatusFinding::new(
             format!("{name} could not apply {} committed commands", report.raft.quarantined),
             "list them with `muster raft status`, and see host/docs/operations/troubleshooting.md",
         ));
     }
     match report.disk {
-        DiskReport { file_bytes: None, .. } => all.push(StatusFinding::new(
+        DiskReport { file_bytes: None, .. } => findings.push(StatusFinding::new(
             format!("the data file of {name} was deleted; its data is lost when the process exits"),
             "restart it: it replicates all data from the others if they have a quorum; otherwise restore a backup",
         )),
-        DiskReport { free_bytes: Some(free), .. } if free < MIN_FREE_BYTES => all.push(StatusFinding::new(
+        DiskReport { free_bytes: Some(free), .. } if free < MIN_FREE_BYTES => findings.push(StatusFinding::new(
             format!("{name} has {} left on its data volume", size(free)),
             "free disk space: a node with a full disk rejects new durable data",
         )),
         DiskReport { .. } => {}
     }
-    all.extend(report.quarantined_plugins.iter().map(|plugin| {
+    findings.extend(report.quarantined_plugins.iter().map(|plugin| {
         StatusFinding::new(
             format!("{name} has quarantined the plugin {plugin}, after repeated faults or at an operator's request"),
             format!("see `muster plugin status {plugin}` for the reason; its instances keep their current health"),
         )
     }));
-    all
+    findings
 }
 
 const HEADERS: [&str; 12] = [
@@ -312,7 +316,7 @@ fn as_text(members: &[MemberReport], findings: &[StatusFinding]) -> String {
     } else {
         lines.push("Problems:".into());
         lines.extend(
-            findings.iter().map(|StatusFinding { problem: what, advice }| format!("- {what}\n  -> {advice}")),
+            findings.iter().map(|StatusFinding { problem, advice }| format!("- {problem}\n  -> {advice}")),
         );
     }
     lines.extend(warnings(members));
@@ -323,14 +327,14 @@ fn as_text(members: &[MemberReport], findings: &[StatusFinding]) -> String {
 
 /// Lists services whose checks pass with a warning. These are not cluster problems.
 fn warnings(members: &[MemberReport]) -> Vec<String> {
-    let mut all: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     let registries = members.iter().filter_map(|member| member.status.as_ref()?.registry.as_ref());
     for (service, count) in registries.flat_map(|registry| &registry.warnings) {
-        *all.entry(service).or_default() += count;
+        *counts.entry(service).or_default() += count;
     }
     let line = |(service, count)| format!("- {count} of {service}");
-    let more = all.len().saturating_sub(MAX_LISTED_WARNINGS);
-    let mut lines: Vec<String> = all.into_iter().take(MAX_LISTED_WARNINGS).map(line).collect();
+    let more = counts.len().saturating_sub(MAX_LISTED_WARNINGS);
+    let mut lines: Vec<String> = counts.into_iter().take(MAX_LISTED_WARNINGS).map(line).collect();
     if more > 0 {
         lines.push(format!("- and {more} more services"));
     }
@@ -359,18 +363,18 @@ fn row(member: &MemberReport, lag: Option<&BTreeMap<u64, u64>>) -> [String; 12] 
     let or_none = |number: Option<u64>| number.map_or_else(none, |number| number.to_string());
     let sized = |bytes: Option<u64>| bytes.map_or_else(none, size);
     let report = member.status.as_ref();
-    let yes = |fact: fn(&NodeReport) -> &ReportedCondition| {
-        report.map_or_else(none, |report| if fact(report).ok { "yes".into() } else { "no".into() })
+    let yes_or_no = |condition: fn(&NodeReport) -> &ReportedCondition| {
+        report.map_or_else(none, |report| if condition(report).ok { "yes".into() } else { "no".into() })
     };
     let registry = report.and_then(|report| report.registry.as_ref());
     [
         member.member.clone(),
         member.state.clone(),
-        yes(|report| &report.ready),
+        yes_or_no(|report| &report.ready),
         report.map_or_else(none, |report| report.raft.role.clone()),
         or_none(report.map(|report| report.raft.term)),
         or_none(lag.and_then(|lag| lag.get(&member.id?).copied())),
-        yes(|report| &report.writes_possible),
+        yes_or_no(|report| &report.writes_possible),
         or_none(registry.map(|registry| registry.instances)),
         or_none(registry.map(|registry| registry.clients)),
         sized(report.and_then(|report| report.disk.file_bytes)),
@@ -397,7 +401,7 @@ mod tests {
     use super::*;
 
     fn member(id: u64, change: impl FnOnce(&mut Value)) -> Value {
-        let yes = json!({"ok": true, "reason": null});
+        let ok = json!({"ok": true, "reason": null});
         let voter = |id: u64| json!({"id": id, "address": format!("127.0.0.{id}:7848"), "voter": true});
         let role = if id == 1 { "leader" } else { "follower" };
         let lag = if id == 1 { json!({"2": 0, "3": 7}) } else { json!({}) };
@@ -405,7 +409,7 @@ mod tests {
             "member": format!("127.0.0.{id}:8848"), "id": id, "state": "UP", "version": "muster-0.1.0",
             "older": false, "error": null,
             "status": {
-                "status": "UP", "ready": yes, "dataCurrent": yes, "writesPossible": yes,
+                "status": "UP", "ready": ok, "dataCurrent": ok, "writesPossible": ok,
                 "raft": {
                     "id": id, "group": "00ab", "role": role, "term": 4, "elections": 1, "lag": lag, "quarantined": 0,
                     "members": [voter(1), voter(2), voter(3)], "lastLog": 12, "committed": 12,
@@ -435,8 +439,8 @@ mod tests {
         let found = findings(members);
         let problems: Vec<&str> = found.iter().map(|finding| &*finding.problem).collect();
         assert_eq!(problems.len(), expected.len(), "{problems:?}");
-        for (what, expected) in problems.iter().zip(expected) {
-            assert!(what.contains(expected), "{problems:?}");
+        for (problem, expected) in problems.iter().zip(expected) {
+            assert!(problem.contains(expected), "{problems:?}");
         }
         assert!(found.iter().all(|finding| !finding.advice.is_empty()));
     }
@@ -491,54 +495,64 @@ mod tests {
 
     #[test]
     fn member_problems_are_reported_with_advice() {
-        let no = || json!({"ok": false, "reason": "because"});
-        let of = |change: fn(&mut Value, Value)| cluster(|member| change(&mut member["status"], no()));
-        assert_findings(&of(|status, no| status["ready"] = no), &["not ready: because"]);
+        let failing = || json!({"ok": false, "reason": "because"});
+        let with_status =
+            |change: fn(&mut Value, Value)| cluster(|member| change(&mut member["status"], failing()));
+        assert_findings(&with_status(|status, failing| status["ready"] = failing), &["not ready: because"]);
         assert_findings(
-            &of(|status, no| status["dataLoaded"] = no),
+            &with_status(|status, failing| status["dataLoaded"] = failing),
             &["refuses requests for durable data: because"],
         );
-        assert_findings(&of(|status, no| status["dataCurrent"] = no), &["before it started: because"]);
         assert_findings(
-            &of(|status, no| status["writesPossible"] = no),
+            &with_status(|status, failing| status["dataCurrent"] = failing),
+            &["before it started: because"],
+        );
+        assert_findings(
+            &with_status(|status, failing| status["writesPossible"] = failing),
             &["through 127.0.0.3:8848: because"],
         );
-        assert_findings(&of(|status, _| status["raft"]["quarantined"] = 2.into()), &["could not apply 2"]);
-        let corrupt = of(|status, no| {
+        assert_findings(
+            &with_status(|status, _| status["raft"]["quarantined"] = 2.into()),
+            &["could not apply 2"],
+        );
+        let corrupt = with_status(|status, failing| {
             status["raft"]["corruption"] = json!({"what": "muster.redb is damaged", "remedy": "rebuild it"});
-            (status["ready"], status["writesPossible"]) = (no.clone(), no);
+            (status["ready"], status["writesPossible"]) = (failing.clone(), failing);
         });
         assert_findings(&corrupt, &["127.0.0.3:8848 serves no durable data: muster.redb is damaged"]);
-        assert_findings(&of(|status, _| status["disk"]["fileBytes"] = Value::Null), &["data file"]);
-        assert_findings(&of(|status, _| status["disk"]["freeBytes"] = 1024.into()), &["1.0 KB left"]);
+        assert_findings(&with_status(|status, _| status["disk"]["fileBytes"] = Value::Null), &["data file"]);
         assert_findings(
-            &of(|status, _| status["quarantinedPlugins"] = json!(["HTTP"])),
+            &with_status(|status, _| status["disk"]["freeBytes"] = 1024.into()),
+            &["1.0 KB left"],
+        );
+        assert_findings(
+            &with_status(|status, _| status["quarantinedPlugins"] = json!(["HTTP"])),
             &["the plugin HTTP"],
         );
         assert_findings(
-            &of(|status, _| status["raft"]["group"] = "other".into()),
+            &with_status(|status, _| status["raft"]["group"] = "other".into()),
             &["2 different Raft groups"],
         );
     }
 
     #[test]
     fn learners_lagging_and_unlisted_members_are_reported() {
-        let of = |change: fn(&mut Value)| {
+        let with_leader = |change: fn(&mut Value)| {
             let mut leader = member(1, |_| ());
             change(&mut leader["status"]["raft"]);
             serde_json::from_value::<Vec<MemberReport>>(json!([leader, member(2, |_| ()), member(3, |_| ())]))
                 .unwrap()
         };
         assert_findings(
-            &of(|raft| raft["lag"]["3"] = 1_001.into()),
+            &with_leader(|raft| raft["lag"]["3"] = 1_001.into()),
             &["127.0.0.3:8848 is 1001 log entries behind"],
         );
         assert_findings(
-            &of(|raft| raft["members"][2]["voter"] = false.into()),
+            &with_leader(|raft| raft["members"][2]["voter"] = false.into()),
             &["127.0.0.3:8848 is not a voter"],
         );
         let replaced = |raft: &mut Value| raft["members"][2]["id"] = 9.into();
-        assert_findings(&of(replaced), &["9 at 127.0.0.3:7848", "127.0.0.3:8848 is not a voter"]);
+        assert_findings(&with_leader(replaced), &["9 at 127.0.0.3:7848", "127.0.0.3:8848 is not a voter"]);
     }
 
     #[test]
@@ -556,16 +570,19 @@ mod tests {
 
     #[test]
     fn lost_quorum_is_reported_once() {
-        let no = json!({"ok": false, "reason": "nobody leads"});
-        let left = |id| {
+        let failing = json!({"ok": false, "reason": "nobody leads"});
+        let survivor = |id| {
             member(id, |member| {
-                member["status"]["writesPossible"] = no.clone();
+                member["status"]["writesPossible"] = failing.clone();
                 member["status"]["raft"]["role"] = "candidate".into();
             })
         };
-        let members =
-            serde_json::from_value::<Vec<MemberReport>>(json!([left(1), left(2), member(3, mark_down)]))
-                .unwrap();
+        let members = serde_json::from_value::<Vec<MemberReport>>(json!([
+            survivor(1),
+            survivor(2),
+            member(3, mark_down)
+        ]))
+        .unwrap();
         assert_findings(
             &members,
             &["through 127.0.0.1:8848, 127.0.0.2:8848: nobody leads", "127.0.0.3:8848 is DOWN"],

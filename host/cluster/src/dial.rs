@@ -33,9 +33,9 @@ impl ClusterHub {
         let addresses: Vec<String> = state.members.peers().keys().cloned().collect();
         for address in addresses {
             let attempt = state.attempts.entry(address.clone()).or_default();
-            let linked = attempt.id.is_some_and(|id| self.options().links.get(id).is_some());
+            let is_connected = attempt.id.is_some_and(|id| self.options().links.get(id).is_some());
             let backing_off = attempt.not_before.is_some_and(|at| at > now);
-            if linked || backing_off || !state.dialing.insert(address.clone()) {
+            if is_connected || backing_off || !state.dialing.insert(address.clone()) {
                 continue;
             }
             let hub = self.clone();
@@ -110,10 +110,10 @@ impl ClusterHub {
             tracing::info!(member = address, error, "failed to connect to member");
         }
         attempt.error = Some(error.to_owned());
-        let state_now = state.members.peers().get(address).map(|peer| peer.state);
+        let member_state = state.members.peers().get(address).map(|peer| peer.state);
         drop(state);
         let refused = error.to_ascii_lowercase().contains("connection refused");
-        if refused && state_now != Some(MemberState::Down) {
+        if refused && member_state != Some(MemberState::Down) {
             self.mark_failed(address, error);
         }
     }
@@ -176,23 +176,23 @@ impl ClusterHub {
             Some(claim) => self.store().verify_peer(claim).await.map(Some),
             None => Ok(None),
         };
-        let first = match &verified {
-            Err(IdentityError::Refused(refusal)) => MemberFrame::Refused(refusal.clone()),
+        let first_frame = match &verified {
+            Err(IdentityError::Refused(rejection)) => MemberFrame::Refused(rejection.clone()),
             Ok(_) => MemberFrame::KeepAlive,
             Err(error) => return Err(error.to_string()),
         };
-        let first = serde_json::to_vec(&first).map_err(|error| error.to_string())?;
-        writer.write(&first).await.map_err(|error| error.to_string())?;
-        let presence = verified.map_err(|error| format!("peer is refused: {error}"))?;
+        let first_frame = serde_json::to_vec(&first_frame).map_err(|error| error.to_string())?;
+        writer.write(&first_frame).await.map_err(|error| error.to_string())?;
+        let peer_guard = verified.map_err(|error| format!("peer is refused: {error}"))?;
         // Older releases send no claim and wait for the other side to send first.
         if initiator != self.options().id || hello.claim.is_some() {
             let message = timeout(VERIFY_TIMEOUT, reader.read())
                 .await
                 .map_err(|_| "timed out waiting for the peer's first message")?;
             let message = message.map_err(|error| error.to_string())?;
-            if let Ok(MemberFrame::Refused(refusal)) = serde_json::from_slice(&message) {
-                let reason = refusal.to_string();
-                self.store().on_rejected(hello.id, refusal);
+            if let Ok(MemberFrame::Refused(rejection)) = serde_json::from_slice(&message) {
+                let reason = rejection.to_string();
+                self.store().on_rejected(hello.id, rejection);
                 // Only a new connection can clear the refusal, and none is opened while one exists.
                 if let Some(link) = self.links().get(NodeId(hello.id)) {
                     self.links().remove(&link);
@@ -201,7 +201,7 @@ impl ClusterHub {
             }
             self.store().on_accepted(hello.id);
         }
-        self.register_link(&hello, initiator, presence, reader, writer);
+        self.register_link(&hello, initiator, peer_guard, reader, writer);
         Ok(NodeId(hello.id))
     }
 
@@ -210,13 +210,13 @@ impl ClusterHub {
         self: &Arc<Self>,
         hello: &PeerHello,
         initiator: NodeId,
-        presence: Option<PeerGuard>,
+        peer_guard: Option<PeerGuard>,
         reader: SessionReader,
         writer: SessionWriter,
     ) {
-        let (id, own) = (NodeId(hello.id), self.options().id);
+        let (id, own_id) = (NodeId(hello.id), self.options().id);
         let Some((link, outbound)) =
-            self.options().links.admit(own, id, hello.incarnation, initiator, presence)
+            self.options().links.admit(own_id, id, hello.incarnation, initiator, peer_guard)
         else {
             return;
         };

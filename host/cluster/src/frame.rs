@@ -1,6 +1,6 @@
 //! Frames exchanged between members.
 
-use super::subject::CallBody;
+use super::request_handlers::CallBody;
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_raft::{IdentityRejection, RaftGroupId};
 use serde::{Deserialize, Serialize};

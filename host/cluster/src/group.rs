@@ -68,7 +68,7 @@ struct PeerObservation {
 
 /// This node's view of the group.
 struct MembershipSnapshot<'a> {
-    this: NodeId,
+    own_id: NodeId,
     address: String,
     group: Option<RaftGroupId>,
     reached_members: BTreeSet<NodeId>,
@@ -94,16 +94,20 @@ impl MembershipSnapshot<'_> {
         let agrees = |peer: &PeerObservation| {
             peer.linked && peer.report.group.is_none() && peer.report.reached_members == self.reached_members
         };
-        let mut members = BTreeMap::from([(self.this.0, self.address.clone())]);
+        let mut members = BTreeMap::from([(self.own_id.0, self.address.clone())]);
         for other in &self.others {
             let Some(peer) = other.as_ref().filter(|peer| agrees(peer)) else {
                 return MembershipAction::Nothing;
             };
             members.insert(peer.id.0, to_raft_address(&peer.report.address));
         }
-        let all = self.reached_members.iter().map(|id| id.0).eq(members.keys().copied());
-        let lowest = members.keys().next() == Some(&self.this.0);
-        if enough && all && lowest { MembershipAction::Bootstrap(members) } else { MembershipAction::Nothing }
+        let all_reached = self.reached_members.iter().map(|id| id.0).eq(members.keys().copied());
+        let has_lowest_id = members.keys().next() == Some(&self.own_id.0);
+        if enough && all_reached && has_lowest_id {
+            MembershipAction::Bootstrap(members)
+        } else {
+            MembershipAction::Nothing
+        }
     }
 
     fn admission_action(&self, group: RaftGroupId) -> MembershipAction {
@@ -146,12 +150,12 @@ fn to_raft_address(address: &str) -> String {
 impl ClusterHub {
     /// Bootstraps the group and admits members until shutdown.
     pub(super) async fn maintain_group(self: &Arc<Self>) {
-        let mut last = MembershipAction::Nothing;
+        let mut last_action = MembershipAction::Nothing;
         loop {
             let status = self.store().status();
             self.options().members.set_info("raftMetaData", raft_info(&status));
-            let step = self.membership_snapshot(&status).next_action();
-            match &step {
+            let action = self.membership_snapshot(&status).next_action();
+            match &action {
                 MembershipAction::Nothing => {}
                 MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {
                     Ok(group) => tracing::info!(%group, ?members, "bootstrapped raft group"),
@@ -178,7 +182,7 @@ impl ClusterHub {
                         tracing::warn!(member = id.0, %error, "failed to add member as a voter; retrying")
                     }
                 },
-                MembershipAction::ForeignGroup(id, group) if step != last => {
+                MembershipAction::ForeignGroup(id, group) if action != last_action => {
                     tracing::error!(
                         member = id.0, theirs = %group, ours = ?self.store().group(),
                         "a listed member belongs to another raft group: it holds different durable \
@@ -188,7 +192,7 @@ impl ClusterHub {
                 }
                 MembershipAction::ForeignGroup(..) => {}
             }
-            last = step;
+            last_action = action;
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -209,7 +213,7 @@ impl ClusterHub {
             })
         });
         MembershipSnapshot {
-            this: options.id,
+            own_id: options.id,
             address: to_raft_address(&options.address),
             group: self.store().group(),
             reached_members: reached,
@@ -263,7 +267,7 @@ mod tests {
         let known = others.iter().flatten().map(|peer| peer.id);
         let reached = known.chain([NodeId(1)]).collect();
         MembershipSnapshot {
-            this: NodeId(1),
+            own_id: NodeId(1),
             address: "10.0.0.1:7848".into(),
             group,
             reached_members: reached,
@@ -282,14 +286,17 @@ mod tests {
         let MembershipAction::Bootstrap(members) = all else { panic!("{all:?}") };
         assert_eq!(members.into_keys().collect::<Vec<_>>(), [1, 2, 3]);
 
-        let higher = MembershipSnapshot { this: NodeId(9), ..membership_snapshot(None, three(), &status) };
+        let higher = MembershipSnapshot { own_id: NodeId(9), ..membership_snapshot(None, three(), &status) };
         assert_eq!(higher.next_action(), MembershipAction::Nothing);
         let missing = vec![peer(2, None, &[1, 2]), None];
         assert_eq!(membership_snapshot(None, missing, &status).next_action(), MembershipAction::Nothing);
         let other_list = vec![peer(2, None, &[1, 2]), peer(3, None, &[1, 2, 3])];
         assert_eq!(membership_snapshot(None, other_list, &status).next_action(), MembershipAction::Nothing);
-        let of_a_group = vec![peer(2, RaftGroupId::new(7), &[1, 2])];
-        assert_eq!(membership_snapshot(None, of_a_group, &status).next_action(), MembershipAction::Nothing);
+        let already_in_group = vec![peer(2, RaftGroupId::new(7), &[1, 2])];
+        assert_eq!(
+            membership_snapshot(None, already_in_group, &status).next_action(),
+            MembershipAction::Nothing
+        );
     }
 
     #[test]
@@ -336,19 +343,19 @@ mod tests {
         let ours = RaftGroupId::new(5);
         let leader_status = status(RaftRole::Leader, &[1, 2, 3]);
         let fresh = || {
-            let mut seen = peer(9, None, &[]);
-            seen.as_mut().unwrap().report.address = "10.0.0.3:8848".into();
-            vec![seen]
+            let mut observation = peer(9, None, &[]);
+            observation.as_mut().unwrap().report.address = "10.0.0.3:8848".into();
+            vec![observation]
         };
         assert_eq!(
             membership_snapshot(ours, fresh(), &leader_status).next_action(),
             MembershipAction::Admit(NodeId(9), "10.0.0.3:7848".into())
         );
-        let still_there = MembershipSnapshot {
+        let still_connected = MembershipSnapshot {
             linked: BTreeSet::from([3]),
             ..membership_snapshot(ours, fresh(), &leader_status)
         };
-        assert_eq!(still_there.next_action(), MembershipAction::Nothing);
+        assert_eq!(still_connected.next_action(), MembershipAction::Nothing);
         // An interrupted replacement: both nodes are in the group.
         let mut both = status(RaftRole::Leader, &[1, 2, 3, 9]);
         both.members[3].address = "10.0.0.3:7848".into();

@@ -5,8 +5,8 @@ use super::frame::{MemberFrame, StatusReport, own};
 use super::links::{MemberLink, MemberLinks};
 use super::list;
 use super::replication::{DeliveryError, ReplicationHandler};
+use super::request_handlers::{CallBody, RequestHandlers};
 use super::secure::{PeerHello, Psk};
-use super::subject::{CallBody, RequestHandlers};
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_core::cluster::{MemberList, MemberView, NodeId};
@@ -105,7 +105,7 @@ pub(super) struct HubState {
 
 impl std::fmt::Debug for ClusterHub {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Hub").field("id", &self.options.id).finish_non_exhaustive()
+        f.debug_struct("ClusterHub").field("id", &self.options.id).finish_non_exhaustive()
     }
 }
 
@@ -175,12 +175,12 @@ impl ClusterHub {
     /// Waits until the durable data has caught up with the group. Gives up if no group is reachable; the node
     /// then serves what does not need one.
     pub async fn wait_until_current(&self) {
-        let mut sync_state = self.options.store.join_state();
+        let mut join_state = self.options.store.join_state();
         let started = Instant::now();
         while started.elapsed() < JOIN_TIMEOUT && self.can_join() {
-            let settled =
-                |sync_state: &JoinState| matches!(sync_state, JoinState::CaughtUp | JoinState::Refused(_));
-            if timeout(POLL_INTERVAL, sync_state.wait_for(settled)).await.is_ok() {
+            let is_final =
+                |join_state: &JoinState| matches!(join_state, JoinState::CaughtUp | JoinState::Refused(_));
+            if timeout(POLL_INTERVAL, join_state.wait_for(is_final)).await.is_ok() {
                 return;
             }
         }
@@ -212,8 +212,8 @@ impl ClusterHub {
     }
 
     fn report_to_all(self: &Arc<Self>) {
-        let all: Vec<String> = self.state().members.peers().keys().cloned().collect();
-        all.into_iter().for_each(|address| self.report(address));
+        let addresses: Vec<String> = self.state().members.peers().keys().cloned().collect();
+        addresses.into_iter().for_each(|address| self.report(address));
     }
 
     pub(super) fn links(&self) -> &MemberLinks {
@@ -427,12 +427,12 @@ impl ClusterHub {
     fn mark_reached(&self, address: &str, id: NodeId, report: StatusReport) {
         let mut state = self.state();
         let changed = state.members.record_success(address, id, report.starting);
-        let new = state.reports.get(address) != Some(&report);
+        let is_new_report = state.reports.get(address) != Some(&report);
         state.reports.insert(address.to_owned(), report);
         state.attempts.entry(address.to_owned()).or_default().id = Some(id);
         drop(state);
         self.options.members.record_report(address, self.clock.date());
-        if changed || new {
+        if changed || is_new_report {
             self.changed.notify_one();
         }
     }

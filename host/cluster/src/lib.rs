@@ -14,9 +14,9 @@ mod links;
 mod list;
 mod peers;
 mod replication;
+mod request_handlers;
 mod roster;
 mod secure;
-mod subject;
 
 pub use group::{raft_address, raft_info};
 pub use hub::{ClusterHub, HubError, HubOptions};
@@ -24,6 +24,6 @@ pub use links::{LinkCounters, MemberLinks, PeerRequestError};
 pub use list::MemberList;
 pub use peers::{Aggregated, BoundedList, MemberClient, MissingMember, PeerResponse, fits_in_response};
 pub use replication::{DeliveryError, DeliveryFuture, ReplicationHandler};
+pub use request_handlers::{RequestHandlers, RequestKind};
 pub use roster::MemberRoster;
 pub use secure::{Psk, WeakSecret};
-pub use subject::{RequestHandlers, RequestKind};

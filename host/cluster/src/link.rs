@@ -4,8 +4,8 @@ use super::frame::{MemberFrame, StatusReport, own};
 use super::hub::ClusterHub;
 use super::links::{MemberLink, MemberLinks, SEND_QUEUE_CAPACITY};
 use super::replication::DeliveryError;
+use super::request_handlers::CallBody;
 use super::secure::{SessionReader, SessionWriter};
-use super::subject::CallBody;
 use muster_base::tasks::Tasks;
 use muster_core::cluster::{DistroMessage, NodeId};
 use std::io;
@@ -91,15 +91,15 @@ async fn read_loop(
         let frame = MemberFrame::decode(&message).map_err(io::Error::other)?;
         match frame {
             MemberFrame::KeepAlive => {}
-            MemberFrame::Refused(refusal) => {
-                hub.store().on_rejected(link.id.0, refusal);
+            MemberFrame::Refused(rejection) => {
+                hub.store().on_rejected(link.id.0, rejection);
                 return Err(io::Error::other("the peer rejected this node's identity claim"));
             }
             // Dropped if the naming loop is behind; the sender retransmits what is needed.
             MemberFrame::Distro(message) => drop(data.try_send(message)),
             MemberFrame::Call { call, body } if body.name == own::REPORT => {
                 let report: StatusReport = body.read().map_err(io::Error::other)?;
-                link.presence.iter().for_each(|presence| presence.record_applied(report.applied));
+                link.presence.iter().for_each(|peer_guard| peer_guard.record_applied(report.applied));
                 link.record_capabilities(&report);
                 let response = CallBody::new(own::REPORT, &hub.own_report()).map_err(io::Error::other)?;
                 hub.on_report(link.id, report);
@@ -120,7 +120,7 @@ fn spawn_call_handler(hub: &Arc<ClusterHub>, link: &MemberLink, call: u64, reque
     };
     let (task_hub, link) = (hub.clone(), link.clone());
     hub.tasks().spawn("member call", |stop| async move {
-        let _room = permit;
+        let _capacity = permit;
         let response = tokio::select! {
             response = handle_call(&task_hub, &link, request) => response,
             () = link.closed.cancelled() => return Ok(()),

@@ -1,7 +1,7 @@
 //! The open connections, by member.
 
 use super::frame::{MemberFrame, StatusReport, own};
-use super::subject::{CallBody, RequestKind};
+use super::request_handlers::{CallBody, RequestKind};
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_raft::{CallError, CallFuture, PeerGuard, Transport};
 use serde::Serialize;
@@ -112,7 +112,7 @@ impl MemberLinks {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let LinksInner { dropped, sent, received, .. } = &*self.0;
         LinkCounters {
-            connected: self.map().len(),
+            connected: self.lock_links().len(),
             sent_bytes: read(sent),
             received_bytes: read(received),
             dropped: read(dropped),
@@ -142,7 +142,7 @@ impl MemberLinks {
         &self,
         to: NodeId,
         body: CallBody,
-        time_limit: Duration,
+        call_timeout: Duration,
     ) -> Result<CallBody, CallError> {
         let link = self.get(to).filter(|link| body.attachment.is_empty() || link.accepts_attachments());
         let link = link.ok_or(CallError::NotSent)?;
@@ -151,7 +151,7 @@ impl MemberLinks {
         self.pending().insert(call, (to, sender));
         let _waits = PendingCallGuard { links: self, call };
         link.frames.try_send(MemberFrame::Call { call, body }).map_err(|_| CallError::NotSent)?;
-        match timeout(time_limit, response).await {
+        match timeout(call_timeout, response).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(_)) | Err(_) => Err(CallError::NoResponse),
         }
@@ -164,32 +164,32 @@ impl MemberLinks {
     pub async fn request<A: DeserializeOwned>(
         &self,
         to: NodeId,
-        subject: RequestKind,
+        kind: RequestKind,
         request: &impl Serialize,
-        time_limit: Duration,
+        call_timeout: Duration,
     ) -> Result<A, PeerRequestError> {
         let link = self.get(to).ok_or(PeerRequestError::NoResponse)?;
-        if !subject.supported_by_all {
+        if !kind.supported_by_all {
             match link.accepts_unknown_calls.get() {
                 Some(true) => {}
                 Some(false) => return Err(PeerRequestError::Unsupported),
                 None => return Err(PeerRequestError::NoResponse),
             }
         }
-        let mut body = CallBody::new(subject.name, request).map_err(|_| PeerRequestError::NoResponse)?;
+        let mut body = CallBody::new(kind.name, request).map_err(|_| PeerRequestError::NoResponse)?;
         // A request without content is encoded as its name alone.
         body.content = body.content.filter(|content| content.get() != "null");
-        let response = self.call(to, body, time_limit).await.map_err(|_| PeerRequestError::NoResponse)?;
+        let response = self.call(to, body, call_timeout).await.map_err(|_| PeerRequestError::NoResponse)?;
         match response.name.as_str() {
             own::UNKNOWN => Err(PeerRequestError::Unsupported),
-            name if name == subject.name => response.read().map_err(|_| PeerRequestError::NoResponse),
+            name if name == kind.name => response.read().map_err(|_| PeerRequestError::NoResponse),
             _ => Err(PeerRequestError::NoResponse),
         }
     }
 
     /// Returns the connected members.
     pub fn connected(&self) -> BTreeSet<u64> {
-        self.map().keys().map(|id| id.0).collect()
+        self.lock_links().keys().map(|id| id.0).collect()
     }
 
     /// Delivers a response to its caller.
@@ -209,7 +209,7 @@ impl MemberLinks {
     }
 
     pub(super) fn get(&self, id: NodeId) -> Option<MemberLink> {
-        self.map().get(&id).cloned()
+        self.lock_links().get(&id).cloned()
     }
 
     /// Registers a new connection unless a preferred one exists.
@@ -218,18 +218,18 @@ impl MemberLinks {
     /// connection to a previous incarnation is always replaced.
     pub(super) fn admit(
         &self,
-        this: NodeId,
+        own_id: NodeId,
         id: NodeId,
         incarnation: u64,
         initiator: NodeId,
-        presence: Option<PeerGuard>,
+        peer_guard: Option<PeerGuard>,
     ) -> Option<(MemberLink, mpsc::Receiver<MemberFrame>)> {
-        let mut links = self.map();
+        let mut links = self.lock_links();
         if let Some(existing) = links.get(&id) {
-            let better = existing.incarnation == incarnation
-                && existing.initiator == this.min(id)
+            let is_preferred = existing.incarnation == incarnation
+                && existing.initiator == own_id.min(id)
                 && !existing.closed.is_cancelled();
-            if better && existing.initiator != initiator {
+            if is_preferred && existing.initiator != initiator {
                 return None;
             }
             existing.closed.cancel();
@@ -245,7 +245,7 @@ impl MemberLinks {
             frames,
             closed,
             calls,
-            presence,
+            presence: peer_guard,
             accepts_unknown_calls,
             accepts_attachments,
         };
@@ -258,7 +258,7 @@ impl MemberLinks {
     /// Closes and unregisters a connection.
     pub(super) fn remove(&self, link: &MemberLink) {
         link.closed.cancel();
-        let mut links = self.map();
+        let mut links = self.lock_links();
         if links.get(&link.id).is_some_and(|existing| existing.closed.is_cancelled()) {
             links.remove(&link.id);
         }
@@ -272,14 +272,14 @@ impl MemberLinks {
         self.0.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn map(&self) -> std::sync::MutexGuard<'_, HashMap<NodeId, MemberLink>> {
+    fn lock_links(&self) -> std::sync::MutexGuard<'_, HashMap<NodeId, MemberLink>> {
         self.0.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Transport for MemberLinks {
-    fn call(&self, target: u64, request: Box<RawValue>, time_limit: Duration) -> CallFuture {
-        self.call_attached(target, request, Vec::new(), time_limit)
+    fn call(&self, target: u64, request: Box<RawValue>, call_timeout: Duration) -> CallFuture {
+        self.call_attached(target, request, Vec::new(), call_timeout)
     }
 
     fn supports_attachments(&self, target: u64) -> bool {
@@ -291,12 +291,12 @@ impl Transport for MemberLinks {
         target: u64,
         request: Box<RawValue>,
         attachment: Vec<u8>,
-        time_limit: Duration,
+        call_timeout: Duration,
     ) -> CallFuture {
         let links = self.clone();
         Box::pin(async move {
-            let question = CallBody { attachment, ..CallBody::raw(own::RAFT, request) };
-            let response = links.call(NodeId(target), question, time_limit).await?;
+            let body = CallBody { attachment, ..CallBody::raw(own::RAFT, request) };
+            let response = links.call(NodeId(target), body, call_timeout).await?;
             response.content.filter(|_| response.name == own::RAFT).ok_or(CallError::NoResponse)
         })
     }
@@ -319,35 +319,35 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
-    const THIS: NodeId = NodeId(5);
+    const OWN_ID: NodeId = NodeId(5);
 
     #[test]
     fn connection_opened_by_lower_id_wins() {
         let links = MemberLinks::default();
-        let (theirs, _) = links.admit(THIS, NodeId(3), 1, NodeId(3), None).unwrap();
-        assert!(links.admit(THIS, NodeId(3), 1, THIS, None).is_none());
+        let (theirs, _) = links.admit(OWN_ID, NodeId(3), 1, NodeId(3), None).unwrap();
+        assert!(links.admit(OWN_ID, NodeId(3), 1, OWN_ID, None).is_none());
         assert!(!theirs.closed.is_cancelled());
-        let (ours, _) = links.admit(THIS, NodeId(9), 1, NodeId(9), None).unwrap();
-        let (better, _) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
-        assert!(ours.closed.is_cancelled() && !better.closed.is_cancelled());
+        let (ours, _) = links.admit(OWN_ID, NodeId(9), 1, NodeId(9), None).unwrap();
+        let (preferred, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        assert!(ours.closed.is_cancelled() && !preferred.closed.is_cancelled());
         links.remove(&ours);
         assert!(links.get(NodeId(9)).is_some(), "removing the replaced link keeps the new one");
-        links.remove(&better);
+        links.remove(&preferred);
         assert!(links.get(NodeId(9)).is_none());
     }
 
     #[test]
     fn new_incarnation_replaces_existing_connection() {
         let links = MemberLinks::default();
-        let (previous, _) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
-        assert!(links.admit(THIS, NodeId(9), 2, NodeId(9), None).is_some());
+        let (previous, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        assert!(links.admit(OWN_ID, NodeId(9), 2, NodeId(9), None).is_some());
         assert!(previous.closed.is_cancelled());
     }
 
     #[test]
     fn full_queue_drops_and_counts_messages() {
         let links = MemberLinks::default();
-        let _queue = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
+        let _queue = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
         for seq in 0..=SEND_QUEUE_CAPACITY as u64 {
             links.send(NodeId(9), Box::new(DistroMessage::Ack { seq }));
         }
@@ -359,18 +359,18 @@ mod tests {
     async fn only_the_target_can_complete_a_call() {
         let links = MemberLinks::default();
         let raw = || RawValue::from_string("1".into()).unwrap();
-        let time_limit = Duration::from_secs(30);
-        assert_eq!(Transport::call(&links, 9, raw(), time_limit).await.unwrap_err(), CallError::NotSent);
-        let (link, mut queue) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
-        let response = |call, from| links.complete_call(NodeId(from), call, CallBody::raw(own::RAFT, raw()));
-        let (answered, ()) = tokio::join!(Transport::call(&links, 9, raw(), time_limit), async {
+        let call_timeout = Duration::from_secs(30);
+        assert_eq!(Transport::call(&links, 9, raw(), call_timeout).await.unwrap_err(), CallError::NotSent);
+        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        let respond = |call, from| links.complete_call(NodeId(from), call, CallBody::raw(own::RAFT, raw()));
+        let (completed, ()) = tokio::join!(Transport::call(&links, 9, raw(), call_timeout), async {
             let Some(MemberFrame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
-            response(call, 8);
-            response(call, 9);
+            respond(call, 8);
+            respond(call, 9);
         });
-        assert_eq!(answered.unwrap().get(), "1");
+        assert_eq!(completed.unwrap().get(), "1");
         // Closing the connection fails the call before its timeout.
-        let (lost, ()) = tokio::join!(Transport::call(&links, 9, raw(), time_limit), async {
+        let (lost, ()) = tokio::join!(Transport::call(&links, 9, raw(), call_timeout), async {
             queue.recv().await.unwrap();
             links.remove(&link);
         });
@@ -382,14 +382,14 @@ mod tests {
     async fn unsupported_calls_are_not_sent_to_older_releases() {
         const STATUS: RequestKind = RequestKind { name: "status", supported_by_all: false };
         let links = MemberLinks::default();
-        let time_limit = Duration::from_secs(30);
+        let call_timeout = Duration::from_secs(30);
         assert_eq!(
-            links.request::<String>(NodeId(9), STATUS, &(), time_limit).await,
+            links.request::<String>(NodeId(9), STATUS, &(), call_timeout).await,
             Err(PeerRequestError::NoResponse)
         );
-        let (link, mut queue) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
+        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
         assert_eq!(
-            links.request::<String>(NodeId(9), STATUS, &(), time_limit).await,
+            links.request::<String>(NodeId(9), STATUS, &(), call_timeout).await,
             Err(PeerRequestError::NoResponse),
             "it has not reported yet"
         );
@@ -405,16 +405,16 @@ mod tests {
         };
         link.record_capabilities(&report(false));
         assert_eq!(
-            links.request::<String>(NodeId(9), STATUS, &(), time_limit).await,
+            links.request::<String>(NodeId(9), STATUS, &(), call_timeout).await,
             Err(PeerRequestError::Unsupported)
         );
-        let attached = links.call_attached(9, RawValue::NULL.to_owned(), vec![1], time_limit).await;
+        let attached = links.call_attached(9, RawValue::NULL.to_owned(), vec![1], call_timeout).await;
         assert_eq!(attached.unwrap_err(), CallError::NotSent);
         assert!(queue.try_recv().is_err(), "nothing was sent");
 
-        let (link, mut queue) = links.admit(THIS, NodeId(9), 2, THIS, None).unwrap();
+        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, None).unwrap();
         link.record_capabilities(&report(true));
-        let (status, ()) = tokio::join!(links.request(NodeId(9), STATUS, &(), time_limit), async {
+        let (status, ()) = tokio::join!(links.request(NodeId(9), STATUS, &(), call_timeout), async {
             let Some(MemberFrame::Call { call, body }) = queue.recv().await else { panic!("a call") };
             assert_eq!(serde_json::to_string(&body).unwrap(), r#""status""#, "as earlier releases read it");
             links.complete_call(NodeId(9), call, CallBody::new("status", &"well").unwrap());

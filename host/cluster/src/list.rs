@@ -16,7 +16,7 @@ pub(super) const LAST_REFRESH_TIME: &str = "lastRefreshTime";
 #[derive(Clone, Debug)]
 pub struct MemberList {
     list: Arc<ArcSwap<Vec<Member>>>,
-    writer: Arc<Mutex<Member>>,
+    own_member: Arc<Mutex<Member>>,
     /// Other addresses under which this node has been listed.
     aliases: Arc<Mutex<BTreeSet<String>>>,
 }
@@ -26,7 +26,7 @@ impl MemberList {
     pub fn new(host: &str, port: u16) -> Self {
         let this = Member::new(host, port, MemberState::Starting);
         let list = Arc::new(ArcSwap::from_pointee(vec![this.clone()]));
-        Self { list, writer: Arc::new(Mutex::new(this)), aliases: Arc::default() }
+        Self { list, own_member: Arc::new(Mutex::new(this)), aliases: Arc::default() }
     }
 
     /// Returns the shared list for readers.
@@ -36,7 +36,7 @@ impl MemberList {
 
     /// Marks this node as serving.
     pub fn mark_ready(&self) {
-        let mut this = self.this();
+        let mut this = self.lock_own_member();
         this.state = MemberState::Up;
         let mut members = Vec::clone(&self.list.load());
         members[0] = this.clone();
@@ -45,7 +45,7 @@ impl MemberList {
 
     /// Sets an `extendInfo` entry of this node.
     pub fn set_info(&self, key: &str, value: serde_json::Value) {
-        let mut this = self.this();
+        let mut this = self.lock_own_member();
         if this.extend_info.get(key) == Some(&value) {
             return;
         }
@@ -57,7 +57,7 @@ impl MemberList {
 
     /// Sets the id of this node.
     pub fn set_id(&self, id: NodeId) {
-        let mut this = self.this();
+        let mut this = self.lock_own_member();
         this.id = Some(id);
         let mut members = Vec::clone(&self.list.load());
         members[0] = this.clone();
@@ -66,7 +66,7 @@ impl MemberList {
 
     /// Records that `address` refers to this node, and removes it from the other members.
     pub fn add_alias(&self, address: &str) {
-        let _writing = self.this();
+        let _writing = self.lock_own_member();
         self.aliases().insert(address.to_owned());
         let mut members = Vec::clone(&self.list.load());
         let this = members.remove(0);
@@ -79,17 +79,17 @@ impl MemberList {
     ///
     /// Returns whether the result included this node, which stays a member either way.
     pub fn replace_from_lookup(&self, found: &[FoundMember]) -> bool {
-        let this = self.this();
+        let this = self.lock_own_member();
         let known: BTreeMap<String, Member> =
             self.list.load().iter().map(|member| (member.address.clone(), member.clone())).collect();
         let mut seen = self.aliases().clone();
         seen.insert(this.address.clone());
-        let own = seen.clone();
+        let own_addresses = seen.clone();
         let mut members = vec![this.clone()];
         let mut includes_self = false;
         for item in found {
             let member = to_member(item, this.port);
-            includes_self |= own.contains(&member.address);
+            includes_self |= own_addresses.contains(&member.address);
             if seen.insert(member.address.clone()) {
                 let known = known.get(&member.address);
                 members.push(known.cloned().unwrap_or(member));
@@ -104,13 +104,13 @@ impl MemberList {
 
     /// Returns the number of members in `found` other than this node.
     pub fn count_others(&self, found: &[FoundMember]) -> usize {
-        let (own, port) = {
-            let this = self.this();
+        let (own_address, port) = {
+            let this = self.lock_own_member();
             (this.address.clone(), this.port)
         };
-        let named: BTreeSet<String> = found.iter().map(|item| to_member(item, port).address).collect();
+        let listed: BTreeSet<String> = found.iter().map(|item| to_member(item, port).address).collect();
         let aliases = self.aliases();
-        named.iter().filter(|address| **address != own && !aliases.contains(*address)).count()
+        listed.iter().filter(|address| **address != own_address && !aliases.contains(*address)).count()
     }
 
     /// Publishes the other members' states and reported metadata.
@@ -119,7 +119,7 @@ impl MemberList {
         peers: &BTreeMap<String, Peer>,
         info: &BTreeMap<&str, &BTreeMap<String, serde_json::Value>>,
     ) {
-        let _writing = self.this();
+        let _writing = self.lock_own_member();
         let list = self.list.load();
         let mut members = Vec::clone(&list);
         for member in &mut members[1..] {
@@ -138,7 +138,7 @@ impl MemberList {
 
     /// Records that a report of the member at `address` arrived at `date`.
     pub(super) fn record_report(&self, address: &str, date: Millis) {
-        let _writing = self.this();
+        let _writing = self.lock_own_member();
         let mut members = Vec::clone(&self.list.load());
         if let Some(member) = members[1..].iter_mut().find(|member| member.address == address) {
             member.extend_info.insert(LAST_REFRESH_TIME.into(), date.0.into());
@@ -150,8 +150,8 @@ impl MemberList {
         self.aliases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn this(&self) -> std::sync::MutexGuard<'_, Member> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_own_member(&self) -> std::sync::MutexGuard<'_, Member> {
+        self.own_member.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -166,7 +166,7 @@ fn to_member(found: &FoundMember, main_port: u16) -> Member {
 mod tests {
     use super::*;
 
-    fn one(address: &str, port: Option<u16>) -> FoundMember {
+    fn found_member(address: &str, port: Option<u16>) -> FoundMember {
         FoundMember { address: address.into(), port, metadata: vec![("site".into(), "a".into())] }
     }
 
@@ -178,31 +178,31 @@ mod tests {
     fn this_node_is_always_listed_first() {
         let members = MemberList::new("10.0.0.2", 8848);
         assert!(!members.replace_from_lookup(&[
-            one("10.0.0.3", None),
-            one("10.0.0.1", Some(9000)),
-            one("10.0.0.3", None)
+            found_member("10.0.0.3", None),
+            found_member("10.0.0.1", Some(9000)),
+            found_member("10.0.0.3", None)
         ]));
         assert_eq!(addresses(&members), ["10.0.0.2:8848", "10.0.0.1:9000", "10.0.0.3:8848"]);
-        assert!(members.replace_from_lookup(&[one("10.0.0.2", None)]));
+        assert!(members.replace_from_lookup(&[found_member("10.0.0.2", None)]));
         assert_eq!(addresses(&members), ["10.0.0.2:8848"]);
     }
 
     #[test]
     fn alias_is_not_listed_as_another_member() {
         let members = MemberList::new("127.0.0.1", 8848);
-        let named = [one("localhost", Some(8848)), one("localhost", Some(8849))];
-        assert!(!members.replace_from_lookup(&named));
+        let listed = [found_member("localhost", Some(8848)), found_member("localhost", Some(8849))];
+        assert!(!members.replace_from_lookup(&listed));
         assert_eq!(addresses(&members).len(), 3);
         members.add_alias("localhost:8848");
         assert_eq!(addresses(&members), ["127.0.0.1:8848", "localhost:8849"]);
-        assert!(members.replace_from_lookup(&named));
-        assert_eq!((addresses(&members).len(), members.count_others(&named)), (2, 1));
+        assert!(members.replace_from_lookup(&listed));
+        assert_eq!((addresses(&members).len(), members.count_others(&listed)), (2, 1));
     }
 
     #[test]
     fn this_node_is_starting_until_marked_ready() {
         let members = MemberList::new("10.0.0.2", 8848);
-        members.replace_from_lookup(&[one("10.0.0.3", None)]);
+        members.replace_from_lookup(&[found_member("10.0.0.3", None)]);
         let states = || members.list().load().iter().map(|member| member.state).collect::<Vec<_>>();
         assert_eq!(states(), [MemberState::Starting, MemberState::Up]);
         members.mark_ready();

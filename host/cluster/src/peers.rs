@@ -1,8 +1,8 @@
 //! Requests to the other members on behalf of an operator, with a record of those that did not respond.
 
 use crate::links::{MemberLinks, PeerRequestError};
+use crate::request_handlers::RequestKind;
 use crate::roster::MemberRoster;
-use crate::subject::RequestKind;
 use futures_util::future::join_all;
 use muster_core::cluster::NodeId;
 use serde::de::DeserializeOwned;
@@ -80,9 +80,9 @@ pub struct BoundedList<T> {
 }
 
 impl<T: Serialize> FromIterator<T> for BoundedList<T> {
-    fn from_iter<I: IntoIterator<Item = T>>(all: I) -> Self {
+    fn from_iter<I: IntoIterator<Item = T>>(iter: I) -> Self {
         let (mut items, mut bytes) = (Vec::new(), 0_usize);
-        for item in all {
+        for item in iter {
             bytes = bytes.saturating_add(encoded_len(&item)).saturating_add(1);
             if bytes > MAX_RESPONSE_BYTES {
                 return Self { items, truncated: true };
@@ -142,17 +142,17 @@ impl MemberClient {
     pub async fn request_one<A: DeserializeOwned>(
         &self,
         id: NodeId,
-        subject: RequestKind,
+        kind: RequestKind,
         request: &impl Serialize,
     ) -> Result<A, MissingMember> {
         let _permit = self.permits.acquire().await;
-        self.send(id, subject, request).await.map_err(|error| MissingMember::new(&self.address_of(id), error))
+        self.send(id, kind, request).await.map_err(|error| MissingMember::new(&self.address_of(id), error))
     }
 
     /// Sends a request to all other members at once. Each of them is either among the responses or missing.
     pub async fn request_all<A: DeserializeOwned>(
         &self,
-        subject: RequestKind,
+        kind: RequestKind,
         request: &impl Serialize,
     ) -> Aggregated<Vec<PeerResponse<A>>> {
         let _permit = self.permits.acquire().await;
@@ -163,29 +163,29 @@ impl MemberClient {
         let requests = members.into_iter().map(|member| async move {
             let missing = |error| MissingMember::new(&member.address, error);
             let id = member.id.ok_or(PeerRequestError::NeverReached).map_err(missing)?;
-            let value = self.send(id, subject, request).await.map_err(missing)?;
+            let value = self.send(id, kind, request).await.map_err(missing)?;
             Ok(PeerResponse { id, member: member.address, value })
         });
-        let mut all = Aggregated::complete(Vec::new());
+        let mut aggregated = Aggregated::complete(Vec::new());
         for result in join_all(requests).await {
             match result {
-                Ok(response) => all.value.push(response),
-                Err(missing) => all.missing.push(missing),
+                Ok(response) => aggregated.value.push(response),
+                Err(missing) => aggregated.missing.push(missing),
             }
         }
-        all
+        aggregated
     }
 
     async fn send<A: DeserializeOwned>(
         &self,
         id: NodeId,
-        subject: RequestKind,
+        kind: RequestKind,
         request: &impl Serialize,
     ) -> Result<A, PeerRequestError> {
         self.links
             .as_ref()
             .ok_or(PeerRequestError::NeverReached)?
-            .request(id, subject, request, REQUEST_TIMEOUT)
+            .request(id, kind, request, REQUEST_TIMEOUT)
             .await
     }
 }
@@ -194,7 +194,7 @@ impl MemberClient {
 mod tests {
     use super::*;
     use crate::frame::{MemberFrame, own};
-    use crate::subject::CallBody;
+    use crate::request_handlers::CallBody;
     use arc_swap::ArcSwap;
     use muster_base::clock::Clock;
     use muster_base::member::{Member, MemberState};
@@ -220,8 +220,8 @@ mod tests {
                 links.complete_call(NodeId(id), call, body);
             }
         };
-        let subject = RequestKind { name: "count", supported_by_all: true };
-        let (all, ()) = tokio::join!(peers.request_all::<u32>(subject, &()), respond);
+        let kind = RequestKind { name: "count", supported_by_all: true };
+        let (all, ()) = tokio::join!(peers.request_all::<u32>(kind, &()), respond);
 
         let responses: Vec<_> = all.value.iter().map(|item| (item.member.as_str(), item.value)).collect();
         assert_eq!(responses, [("127.0.0.1:2", 7)]);

@@ -18,7 +18,7 @@ pub struct MemberRoster {
 
 impl std::fmt::Debug for MemberRoster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Roster").field("list", &self.list).finish_non_exhaustive()
+        f.debug_struct("MemberRoster").field("list", &self.list).finish_non_exhaustive()
     }
 }
 
@@ -44,7 +44,7 @@ impl MemberRoster {
     }
 
     /// Returns the entry of this node.
-    pub fn own(&self) -> Option<Member> {
+    pub fn own_member(&self) -> Option<Member> {
         self.list.load().first().cloned().map(|member| self.with_current_status(member))
     }
 

@@ -106,11 +106,11 @@ pub(super) enum HandshakeError {
 pub(super) async fn initiate(
     mut stream: TcpStream,
     psk: &Psk,
-    own: &PeerHello,
+    own_hello: &PeerHello,
 ) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
     let mut noise = handshake_state(psk, true)?;
     let mut buffer = vec![0; MAX_CHUNK_BYTES];
-    let hello = serde_json::to_vec(own).map_err(HandshakeError::PeerHello)?;
+    let hello = serde_json::to_vec(own_hello).map_err(HandshakeError::PeerHello)?;
     let length = noise.write_message(&hello, &mut buffer).map_err(HandshakeError::Noise)?;
     stream.write_all(&PREAMBLE).await?;
     write_chunk(&mut stream, &buffer[..length]).await?;
@@ -127,7 +127,7 @@ pub(super) async fn initiate(
 pub(super) async fn respond(
     mut stream: TcpStream,
     psk: &Psk,
-    own: &PeerHello,
+    own_hello: &PeerHello,
 ) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
     let mut noise = handshake_state(psk, false)?;
     let mut buffer = vec![0; MAX_CHUNK_BYTES];
@@ -137,8 +137,8 @@ pub(super) async fn respond(
     let mut payload = vec![0; MAX_CHUNK_BYTES];
     let length = noise.read_message(&first, &mut payload).map_err(|_| HandshakeError::Secret)?;
     let hello: PeerHello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
-    let own = serde_json::to_vec(own).map_err(HandshakeError::PeerHello)?;
-    let length = noise.write_message(&own, &mut buffer).map_err(HandshakeError::Noise)?;
+    let own_hello = serde_json::to_vec(own_hello).map_err(HandshakeError::PeerHello)?;
+    let length = noise.write_message(&own_hello, &mut buffer).map_err(HandshakeError::Noise)?;
     write_chunk(&mut stream, &buffer[..length]).await?;
     let (reader, writer) = split_session(stream, noise)?;
     Ok((hello, reader, writer))
@@ -275,10 +275,10 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (first, other) = (psk(first), psk(other));
-        let (own, theirs) = (hello(1), hello(2));
+        let (own_hello, peer_hello) = (hello(1), hello(2));
         tokio::join!(
-            async { initiate(TcpStream::connect(address).await.unwrap(), &first, &own).await },
-            async { respond(listener.accept().await.unwrap().0, &other, &theirs).await },
+            async { initiate(TcpStream::connect(address).await.unwrap(), &first, &own_hello).await },
+            async { respond(listener.accept().await.unwrap().0, &other, &peer_hello).await },
         )
     }
 

@@ -63,12 +63,12 @@ impl CachedContent {
         if self.text.len() < COPY_THRESHOLD_BYTES {
             return Bytes::copy_from_slice(self.text.as_bytes());
         }
-        Bytes::from_owner(SharedBytes(self.clone(), |text| text.text.as_bytes()))
+        Bytes::from_owner(SharedBytes(self.clone(), |content| content.text.as_bytes()))
     }
 
     /// Returns large content as a JSON string, without copying.
     pub(super) fn json(self: &Arc<Self>) -> Option<Bytes> {
-        let shared = || SharedBytes(self.clone(), |text| text.json.as_deref().unwrap_or_default());
+        let shared = || SharedBytes(self.clone(), |content| content.json.as_deref().unwrap_or_default());
         self.json.is_some().then(|| Bytes::from_owner(shared()))
     }
 
@@ -92,8 +92,8 @@ fn ascii(text: &str) -> HeaderValue {
 struct SizeWeighter;
 
 impl Weighter<CacheKey, Arc<CachedContent>> for SizeWeighter {
-    fn weight(&self, _: &CacheKey, text: &Arc<CachedContent>) -> u64 {
-        (text.text.len() + text.json.as_deref().map_or(0, <[u8]>::len)) as u64 + ENTRY_OVERHEAD_BYTES
+    fn weight(&self, _: &CacheKey, content: &Arc<CachedContent>) -> u64 {
+        (content.text.len() + content.json.as_deref().map_or(0, <[u8]>::len)) as u64 + ENTRY_OVERHEAD_BYTES
     }
 }
 
@@ -128,13 +128,13 @@ impl ContentCache {
         self.entries.get(&key).or_else(|| self.large().get(&key)?.upgrade())
     }
 
-    pub(super) fn put(&self, key: &ConfigKey, md5: Md5, text: &Arc<CachedContent>) {
-        if text.text.len() > LARGE_CONTENT_BYTES {
+    pub(super) fn put(&self, key: &ConfigKey, md5: Md5, content: &Arc<CachedContent>) {
+        if content.text.len() > LARGE_CONTENT_BYTES {
             let mut large = self.large();
-            large.retain(|_, text| text.strong_count() > 0);
-            large.insert((key.clone(), md5), Arc::downgrade(text));
+            large.retain(|_, content| content.strong_count() > 0);
+            large.insert((key.clone(), md5), Arc::downgrade(content));
         }
-        self.entries.insert((key.clone(), md5), text.clone());
+        self.entries.insert((key.clone(), md5), content.clone());
     }
 
     fn large(&self) -> MutexGuard<'_, HashMap<CacheKey, Weak<CachedContent>>> {
@@ -146,7 +146,7 @@ impl ContentCache {
 mod tests {
     use super::*;
 
-    fn checked(text: String) -> Arc<CachedContent> {
+    fn cached_content(text: String) -> Arc<CachedContent> {
         let md5 = md5_of(&text);
         CachedContent::verified(text, md5, Millis(0)).unwrap()
     }
@@ -155,7 +155,7 @@ mod tests {
     fn oversized_content_is_shared_while_it_is_being_sent() {
         let (cache, key, md5) = (ContentCache::new(1_000), ConfigKey::new("", "G", "long"), Md5([0; 16]));
         for encode in [CachedContent::bytes, |text: &Arc<CachedContent>| text.json().unwrap()] {
-            let text = checked("\n".repeat(LARGE_CONTENT_BYTES + 1));
+            let text = cached_content("\n".repeat(LARGE_CONTENT_BYTES + 1));
             cache.put(&key, md5, &text);
             let sent = encode(&text);
             drop(text);
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn cache_stays_within_its_capacity() {
         let cache = ContentCache::new(100_000);
-        let text = checked("x".repeat(10_000));
+        let text = cached_content("x".repeat(10_000));
         let key = |number: u8| (ConfigKey::new("", "G", &number.to_string()), Md5([number; 16]));
         for number in 0..100 {
             let (key, md5) = key(number);

@@ -11,28 +11,28 @@ pub enum PublishError {
     #[error(transparent)]
     Invalid(#[from] InvalidConfig),
     /// The content has a syntax error, and the settings reject such content.
-    #[error("the content is not valid {}: {mistake}", kind.as_str())]
+    #[error("the content is not valid {}: {syntax_error}", kind.as_str())]
     Syntax {
         /// The expected type.
         kind: ConfigType,
         /// The syntax error.
-        mistake: ContentSyntaxError,
+        syntax_error: ContentSyntaxError,
     },
     /// The blocking task that checks or hashes the content failed.
     #[error("failed to check the content's syntax")]
-    Judge,
+    TaskFailed,
     /// The current MD5 differs from the expected one.
     #[error("Cas publish fail, server md5 may have changed.")]
     Conflict,
     /// The configuration has the maximum number of gray versions.
     #[error("gray config version is over max count :{}", muster_core::config::MAX_GRAY_VERSIONS)]
-    TooMany,
+    TooManyGrayVersions,
     /// A quota would be exceeded.
     #[error(transparent)]
     Quota(#[from] QuotaExceeded),
     /// A chunk of the content was lost during upload.
     #[error("the content upload was incomplete: publish it again")]
-    Torn,
+    IncompleteUpload,
     /// The change could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
@@ -49,7 +49,7 @@ pub enum ReadError {
     Busy,
     /// The configuration was not found, but this node may have missed its publication.
     #[error(
-        "the durable data of this node are not up to date, so the configuration may exist: try another member"
+        "the durable data of this node is not up to date, so the configuration may exist: try another member"
     )]
-    NotCurrent,
+    NotCaughtUp,
 }

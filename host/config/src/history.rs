@@ -24,17 +24,17 @@ impl ConfigService {
         key: &ConfigKey,
         number: u64,
     ) -> Result<Option<(HistoryRecord, String)>, ReadError> {
-        let Some(past) = self.past_record(key, number).await? else { return Ok(None) };
-        integrity::verify_history(&self.store, number, &past).await?;
+        let Some(record) = self.history_record(key, number).await? else { return Ok(None) };
+        integrity::verify_history(&self.store, number, &record).await?;
         let text = self.store.get(&RowKey::HistoryContent(number)).await?;
         Ok(match text {
-            Some(Row::Text(text)) => Some((past, text)),
+            Some(Row::Text(text)) => Some((record, text)),
             _ => None,
         })
     }
 
     /// Returns the history record `number` of `key` without its content.
-    pub(crate) async fn past_record(
+    pub(crate) async fn history_record(
         &self,
         key: &ConfigKey,
         number: u64,
@@ -42,7 +42,7 @@ impl ConfigService {
         Ok(match self.store.get(&RowKey::HistoryLocator(number)).await? {
             Some(Row::Appended(record)) if record.key == *key => Some(record.record),
             _ => match self.store.get(&RowKey::History(key.clone(), number)).await? {
-                Some(Row::History(past)) => Some(*past),
+                Some(Row::History(stored)) => Some(*stored),
                 _ => None,
             },
         })

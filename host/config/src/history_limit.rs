@@ -16,7 +16,7 @@ const CHECKS_PER_LIMIT: u64 = 64;
 /// A trim frees 1/8 of the limit, which amortizes its scans.
 const FREED_FRACTION: u64 = 8;
 /// Number of records read at a time.
-const SCAN_PAGE: usize = 4_096;
+const SCAN_PAGE_SIZE: usize = 4_096;
 
 #[derive(Debug, thiserror::Error)]
 enum TrimError {
@@ -30,7 +30,7 @@ pub(crate) struct HistoryLimit {
     store: Store,
     max_bytes: u64,
     /// Bytes written through this node since the last check.
-    unchecked: AtomicU64,
+    unchecked_bytes: AtomicU64,
     /// See [`HistoryLimit::fallback_bytes`]. Depends on how the last trim ended.
     fallback: AtomicU64,
     trimming: Arc<Mutex<()>>,
@@ -39,8 +39,14 @@ pub(crate) struct HistoryLimit {
 impl HistoryLimit {
     pub(crate) fn new(store: Store, max_bytes: u64) -> Self {
         // Makes the first write trigger a check.
-        let unchecked = AtomicU64::new(max_bytes);
-        Self { store, max_bytes, unchecked, fallback: AtomicU64::new(u64::MAX), trimming: Arc::default() }
+        let unchecked_bytes = AtomicU64::new(max_bytes);
+        Self {
+            store,
+            max_bytes,
+            unchecked_bytes,
+            fallback: AtomicU64::new(u64::MAX),
+            trimming: Arc::default(),
+        }
     }
 
     /// Returns the size above which the state machine removes the oldest records by itself.
@@ -51,10 +57,10 @@ impl HistoryLimit {
     /// Call before a write that adds at most `bytes` to the history. Only the write that triggers a check
     /// waits for it, which applies backpressure in proportion to the bytes written.
     pub(crate) async fn before_write(self: &Arc<Self>, bytes: u64) {
-        if self.unchecked.fetch_add(bytes, Relaxed) + bytes < self.max_bytes / CHECKS_PER_LIMIT {
+        if self.unchecked_bytes.fetch_add(bytes, Relaxed) + bytes < self.max_bytes / CHECKS_PER_LIMIT {
             return;
         }
-        self.unchecked.store(0, Relaxed);
+        self.unchecked_bytes.store(0, Relaxed);
         let (limit, trimming) = (Arc::clone(self), Arc::clone(&self.trimming).lock_owned().await);
         #[allow(
             clippy::disallowed_methods,
@@ -96,8 +102,8 @@ impl HistoryLimit {
         while !plan.is_done()
             && let Some(page) = self.next_page(&mut from).await?
         {
-            let taken = page.into_iter().filter(|(_, key, bytes)| plan.takes(key, *bytes));
-            let trims: Vec<_> = taken.map(|(through, key, _)| HistoryTrim { key, through }).collect();
+            let selected = page.into_iter().filter(|(_, key, bytes)| plan.should_remove(key, *bytes));
+            let trims: Vec<_> = selected.map(|(through, key, _)| HistoryTrim { key, through }).collect();
             for batch in trims.chunks(HistoryTrim::MAX_RECORDS) {
                 self.store.execute::<()>(Command::TrimHistory(batch.to_vec())).await?;
             }
@@ -106,7 +112,7 @@ impl HistoryLimit {
     }
 
     async fn next_page(&self, from: &mut u64) -> Result<Option<Vec<(u64, ConfigKey, u64)>>, GetError> {
-        let page = self.store.history_sizes(*from, SCAN_PAGE).await?;
+        let page = self.store.history_sizes(*from, SCAN_PAGE_SIZE).await?;
         let Some((last, ..)) = page.last() else { return Ok(None) };
         *from = last + 1;
         Ok(Some(page))

@@ -48,12 +48,12 @@ type ListenerMap = HashMap<u64, Arc<dyn ConfigListener>>;
 type Listing = BTreeMap<(u64, ConfigKey), Arc<Config>>;
 
 /// Quota reserved for a new configuration while it is being written.
-pub(crate) struct Reservation<'a> {
+pub(crate) struct QuotaReservation<'a> {
     index: &'a ConfigIndex,
     key: ConfigKey,
 }
 
-impl Drop for Reservation<'_> {
+impl Drop for QuotaReservation<'_> {
     fn drop(&mut self) {
         self.index.quotas_mut().release(&self.key);
     }
@@ -120,9 +120,9 @@ impl ConfigIndex {
         };
         let exists = |config: Option<&Arc<Config>>| config.is_some_and(|config| config.formal.is_some());
         let (existed, now_exists) = (exists(before.as_ref()), exists(new.as_ref()));
-        self.relist(key, before.as_deref(), new.as_ref().filter(|_| now_exists));
+        self.update_listing(key, before.as_deref(), new.as_ref().filter(|_| now_exists));
         if before.is_some() != new.is_some() {
-            self.quotas_mut().count(key, new.is_some());
+            self.quotas_mut().update_usage(key, new.is_some());
         }
         if existed != now_exists
             && let Some(callback) = self.existence_callback.get()
@@ -137,7 +137,7 @@ impl ConfigIndex {
         }
     }
 
-    fn relist(&self, key: &ConfigKey, before: Option<&Config>, listed: Option<&Arc<Config>>) {
+    fn update_listing(&self, key: &ConfigKey, before: Option<&Config>, listed: Option<&Arc<Config>>) {
         let mut listing = self.listings.entry(key.namespace().to_owned()).or_default();
         if let Some(before) = before {
             listing.remove(&(before.id, key.clone()));
@@ -199,7 +199,7 @@ impl ConfigIndex {
         &self,
         key: &ConfigKey,
         bytes: usize,
-    ) -> Result<Option<Reservation<'_>>, QuotaExceeded> {
+    ) -> Result<Option<QuotaReservation<'_>>, QuotaExceeded> {
         if !self.quotas().is_enforced() {
             return Ok(None);
         }
@@ -208,7 +208,7 @@ impl ConfigIndex {
         quotas.check(key, is_new, bytes as u64)?;
         Ok(is_new.then(|| {
             quotas.reserve(key);
-            Reservation { index: self, key: key.clone() }
+            QuotaReservation { index: self, key: key.clone() }
         }))
     }
 
@@ -291,13 +291,13 @@ impl ConfigIndex {
     ) -> Vec<ListenerInfo> {
         // The map is locked for one configuration at a time, because clients register meanwhile.
         let keys: Vec<ConfigKey> = self.listeners.iter().map(|all| all.key().clone()).collect();
-        let heard = keys.iter().filter(|key| predicate(key)).flat_map(|key| {
+        let found = keys.iter().filter(|key| predicate(key)).flat_map(|key| {
             let (config, all) = (self.get(key), self.listeners.get(key));
             let at_ip = all.iter().flat_map(|all| all.values()).filter(|listener| listener.has_ip(ip));
             let at_ip: Vec<_> = at_ip.cloned().collect();
             at_ip.into_iter().filter_map(move |listener| listener.describe(key, config.as_deref()))
         });
-        heard.take(max).collect()
+        found.take(max).collect()
     }
 
     /// Releases all long polls, for shutdown.

@@ -49,31 +49,31 @@ mod tests {
     /// Stores content with a mismatching MD5, as an earlier release did when it copied corrupt data.
     async fn publish_with_wrong_md5(configs: &ConfigService) -> ConfigKey {
         let (key, md5) = (ConfigKey::new("", "G", "app"), md5_of("a: 1"));
-        let act = ConfigOp::Publish {
+        let op = ConfigOp::Publish {
             content: "a: 3".into(),
             md5,
             metadata: Box::default(),
             gray: None,
             expected_md5: None,
         };
-        configs.store.propose(configs.edit(key.clone(), act, Author::default())).await.unwrap();
+        configs.store.propose(configs.edit(key.clone(), op, Author::default())).await.unwrap();
         key
     }
 
     #[tokio::test]
-    async fn a_content_with_a_wrong_md5_is_corruption() {
-        let (_folder, configs) = test_service().await;
+    async fn content_with_a_wrong_md5_is_corruption() {
+        let (_dir, configs) = test_service().await;
         let key = publish_with_wrong_md5(&configs).await;
         assert!(matches!(configs.read(&key, ConfigReader::default()).await, Err(ReadError::Get(_))));
-        assert!(configs.store.corruption().unwrap().what.contains("does not match its MD5"));
+        assert!(configs.store.corruption().unwrap().description.contains("does not match its MD5"));
     }
 
     #[tokio::test]
     async fn a_history_record_with_a_wrong_md5_is_corruption() {
-        let (_folder, configs) = test_service().await;
+        let (_dir, configs) = test_service().await;
         let key = publish_with_wrong_md5(&configs).await;
         let (number, _) = configs.history(&key, 0, 1).await.unwrap().records[0];
         assert!(matches!(configs.history_content(&key, number).await, Err(ReadError::Get(_))));
-        assert!(configs.store.corruption().unwrap().what.contains("history record"));
+        assert!(configs.store.corruption().unwrap().description.contains("history record"));
     }
 }

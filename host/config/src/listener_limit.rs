@@ -26,9 +26,9 @@ impl ListenerLimit {
         count: usize,
     ) -> Result<ListenerLease, TooManyListeners> {
         let mut by_address = self.by_address();
-        let known = by_address.get_key_value(address);
+        let existing = by_address.get_key_value(address);
         let (address, used) =
-            known.map_or_else(|| (address.into(), 0), |(known, used)| (known.clone(), *used));
+            existing.map_or_else(|| (address.into(), 0), |(existing, used)| (existing.clone(), *used));
         if used + count > self.max {
             return Err(TooManyListeners(self.max));
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::task::{JoinError, spawn_blocking};
 
 /// The member request for a node's listeners.
-pub const LISTENING: RequestKind = RequestKind { name: "config-listening", supported_by_all: false };
+pub const LISTENER_QUERY: RequestKind = RequestKind { name: "config-listening", supported_by_all: false };
 
 /// Maximum number of listeners in one response to another member.
 const MAX_LISTENERS: usize = 20_000;
@@ -24,7 +24,7 @@ pub enum ListenerQuery {
 }
 
 impl ConfigIndex {
-    /// Handles a [`LISTENING`] request. Returns this node's listeners, up to the limit.
+    /// Handles a [`LISTENER_QUERY`] request. Returns this node's listeners, up to the limit.
     pub async fn serve_listener_query(self: Arc<Self>, query: ListenerQuery) -> Option<Vec<ListenerInfo>> {
         spawn_blocking(move || self.find_listeners(&query, MAX_LISTENERS, |_| true)).await.ok()
     }
@@ -33,11 +33,11 @@ impl ConfigIndex {
         &self,
         query: &ListenerQuery,
         max: usize,
-        wants: impl Fn(&ConfigKey) -> bool,
+        predicate: impl Fn(&ConfigKey) -> bool,
     ) -> Vec<ListenerInfo> {
         match query {
             ListenerQuery::Config(key) => self.listeners_of(key).into_iter().take(max).collect(),
-            ListenerQuery::Client(ip) => self.listeners_at(ip, max, wants),
+            ListenerQuery::Client(ip) => self.listeners_at(ip, max, predicate),
         }
     }
 
@@ -49,14 +49,14 @@ impl ConfigIndex {
         principal: &Principal,
     ) -> Result<Aggregated<Vec<ListenerInfo>>, JoinError> {
         let Aggregated { value: responses, mut missing } = match peers {
-            Some(peers) => peers.request_all::<Vec<ListenerInfo>>(LISTENING, &query).await,
+            Some(peers) => peers.request_all::<Vec<ListenerInfo>>(LISTENER_QUERY, &query).await,
             None => Aggregated::complete(Vec::new()),
         };
         let principal = principal.clone();
-        let sees = move |key: &ConfigKey| principal.allows(Action::Read, &key.into());
-        let local_sees = sees.clone();
+        let may_read = move |key: &ConfigKey| principal.allows(Action::Read, &key.into());
+        let may_read_local = may_read.clone();
         let mut listeners =
-            spawn_blocking(move || self.find_listeners(&query, usize::MAX, local_sees)).await?;
+            spawn_blocking(move || self.find_listeners(&query, usize::MAX, may_read_local)).await?;
         for response in responses {
             if response.value.len() >= MAX_LISTENERS {
                 let reason = format!(
@@ -64,9 +64,7 @@ impl ConfigIndex {
                 );
                 missing.push(MissingMember::new(&response.member, reason));
             }
-            listeners.extend(
-                response.value.into_iter().filter(|serve_listener_query| sees(&serve_listener_query.key)),
-            );
+            listeners.extend(response.value.into_iter().filter(|listener| may_read(&listener.key)));
         }
         Ok(Aggregated { value: listeners, missing })
     }

@@ -107,7 +107,7 @@ impl ConfigService {
         let Some(config) = self.index.get(key) else { return Ok(None) };
         let Some((gray, md5)) = choose(&config) else { return Ok(None) };
         match self.cache.get(key, md5) {
-            Some(text) => Ok(Some(LoadedVersion { config, gray, content: text })),
+            Some(content) => Ok(Some(LoadedVersion { config, gray, content })),
             None => Err((config, gray)),
         }
     }
@@ -119,13 +119,13 @@ impl ConfigService {
     ) -> Result<Option<LoadedVersion>, ReadError> {
         for _ in 0..MAX_READ_ATTEMPTS {
             let (config, gray) = match self.lookup(key, &choose) {
-                Ok(None) if !self.is_caught_up() => return Err(ReadError::NotCurrent),
+                Ok(None) if !self.is_caught_up() => return Err(ReadError::NotCaughtUp),
                 Ok(found) => return Ok(found),
                 Err(stored) => stored,
             };
             let Some(version) = version_of(&config, &gray) else { return Ok(None) };
-            if let Some(text) = Box::pin(self.load(key, &gray, version)).await? {
-                return Ok(Some(LoadedVersion { config, gray, content: text }));
+            if let Some(content) = Box::pin(self.load(key, &gray, version)).await? {
+                return Ok(Some(LoadedVersion { config, gray, content }));
             }
             tokio::time::sleep(READ_RETRY_DELAY).await;
         }
@@ -141,7 +141,7 @@ impl ConfigService {
     ) -> Result<Option<Arc<CachedContent>>, ReadError> {
         let (&ConfigVersion { md5, modified, .. }, is_large) =
             (version, version.size > LARGE_CONTENT_BYTES as u64);
-        let _turn = if is_large { Some(self.cache.load_lock.lock().await) } else { None };
+        let _turn_guard = if is_large { Some(self.cache.load_lock.lock().await) } else { None };
         if is_large {
             if let Some(text) = self.cache.get(key, md5) {
                 return Ok(Some(text));
@@ -174,8 +174,8 @@ impl ConfigService {
         let is_match = Arc::new(move |row: &Row| matches!(row, Row::Text(text) if pattern.matches(text)));
         let mut found = Vec::new();
         for batch in configs.chunks(SEARCH_BATCH_SIZE) {
-            let texts = batch.iter().map(|(key, _)| RowKey::ConfigContent(key.clone(), String::new()));
-            let positions = self.store.positions(texts.collect(), is_match.clone()).await?;
+            let row_keys = batch.iter().map(|(key, _)| RowKey::ConfigContent(key.clone(), String::new()));
+            let positions = self.store.positions(row_keys.collect(), is_match.clone()).await?;
             found.extend(positions.into_iter().map(|index| batch[index].clone()));
         }
         Ok(found)

@@ -60,10 +60,10 @@ mod tests {
 
     #[test]
     fn content_that_java_rejects_is_reported_with_its_line() {
-        for (kind, text, line, words) in cases::UNREADABLE {
+        for (kind, text, line, fragment) in cases::UNREADABLE {
             let found = find_error(ConfigType::from_name(kind).unwrap(), text);
             let is_expected =
-                |found: &ContentSyntaxError| found.line == *line && found.message.contains(words);
+                |found: &ContentSyntaxError| found.line == *line && found.message.contains(fragment);
             assert!(found.as_ref().is_some_and(is_expected), "{text:?}: {found:?}");
         }
     }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn names_beyond_the_tracked_ones_are_never_a_mistake() {
+    fn names_beyond_the_tracking_limit_are_never_an_error() {
         let numbered = |piece: fn(usize) -> String| (0..=MAX_TRACKED_NAMES).map(piece).collect::<String>();
         let entities = numbered(|n| format!("<!ENTITY e{n} ''>"));
         assert_eq!(

@@ -12,7 +12,7 @@ pub(super) async fn test_service() -> (TempDir, ConfigService) {
     let dir = tempfile::tempdir().unwrap();
     let index = Arc::new(ConfigIndex::default());
     let options = RaftOptions { path: dir.path().join("muster.redb"), ..RaftOptions::default() };
-    let feed = ChangeFeed { naming: mpsc::channel(16).0, configurations: Some(index.clone()) };
+    let feed = ChangeFeed { naming: mpsc::channel(16).0, observer: Some(index.clone()) };
     let (store, rows) = Store::open(options, feed).await.unwrap();
     assert!(rows.all().await.unwrap().is_empty());
     (dir, ConfigService::new(index, store, Clock::system(), ConfigOptions::default()))
@@ -22,10 +22,10 @@ fn key() -> ConfigKey {
     ConfigKey::new("", "G", "app.yaml")
 }
 
-fn text(text: &str) -> Publication {
+fn publication(content: &str) -> Publication {
     Publication {
         key: key(),
-        content: text.into(),
+        content: content.into(),
         metadata: PublishMetadata::default(),
         gray: None,
         cas_md5: None,
@@ -38,10 +38,10 @@ fn watched(md5: &str) -> Vec<WatchedConfig> {
 
 #[tokio::test]
 async fn c108_published_content_is_readable_immediately() {
-    let (_folder, configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     for round in 0..50 {
         let new = format!("round: {round}\r\n\u{1F600}\n");
-        configs.publish(text(&new), Author::default()).await.unwrap();
+        configs.publish(publication(&new), Author::default()).await.unwrap();
         let found = configs.read(&key(), ConfigReader::default()).await.unwrap().unwrap();
         assert_eq!((&**found.content(), found.version().unwrap().md5), (&*new, md5_of(&new)));
         assert_eq!(found.version().unwrap().kind, ConfigType::Text);
@@ -57,11 +57,11 @@ async fn c108_published_content_is_readable_immediately() {
 
 #[tokio::test]
 async fn appended_record_is_not_returned_for_another_key() {
-    let (_folder, configs) = test_service().await;
-    configs.publish(text("one"), Author::default()).await.unwrap();
-    let (number, history) = configs.history(&key(), 0, 1).await.unwrap().records.remove(0);
+    let (_dir, configs) = test_service().await;
+    configs.publish(publication("one"), Author::default()).await.unwrap();
+    let (number, record) = configs.history(&key(), 0, 1).await.unwrap().records.remove(0);
     assert!(matches!(configs.store.get(&RowKey::HistoryLocator(number)).await, Ok(Some(Row::Appended(_)))));
-    assert_eq!(configs.history_content(&key(), number).await.unwrap(), Some((history, "one".into())));
+    assert_eq!(configs.history_content(&key(), number).await.unwrap(), Some((record, "one".into())));
     assert_eq!(
         configs.history_content(&ConfigKey::new("other", "G", "app.yaml"), number).await.unwrap(),
         None
@@ -71,10 +71,10 @@ async fn appended_record_is_not_returned_for_another_key() {
 
 #[tokio::test]
 async fn syntax_error_is_reported_or_rejected() {
-    let (_folder, mut configs) = test_service().await;
+    let (_dir, mut configs) = test_service().await;
     let json = || Publication {
         metadata: PublishMetadata { kind: Some(ConfigType::Json), ..PublishMetadata::default() },
-        ..text("{\n  a}")
+        ..publication("{\n  a}")
     };
     let syntax_error = configs.publish(json(), Author::default()).await.unwrap().unwrap();
     assert_eq!((syntax_error.line, syntax_error.column), (2, 3));
@@ -100,33 +100,37 @@ async fn syntax_error_is_reported_or_rejected() {
 
 #[tokio::test]
 async fn c035_only_one_of_two_concurrent_cas_publishes_succeeds() {
-    let (_folder, configs) = test_service().await;
-    configs.publish(text("a"), Author::default()).await.unwrap();
+    let (_dir, configs) = test_service().await;
+    configs.publish(publication("a"), Author::default()).await.unwrap();
     let cas_md5 = Some(md5_of("a").to_string());
-    let both = ["b", "c"]
-        .map(|new| configs.publish(Publication { cas_md5: cas_md5.clone(), ..text(new) }, Author::default()));
-    let [one, other] = both;
-    let (one, other) = tokio::join!(one, other);
-    assert!(one.is_ok() != other.is_ok(), "{one:?} {other:?}");
+    let both = ["b", "c"].map(|new| {
+        configs.publish(Publication { cas_md5: cas_md5.clone(), ..publication(new) }, Author::default())
+    });
+    let [first, second] = both;
+    let (first, second) = tokio::join!(first, second);
+    assert!(first.is_ok() != second.is_ok(), "{first:?} {second:?}");
 }
 
 #[tokio::test]
 async fn c063_c064_c066_long_poll_wakes_only_on_changes() {
-    let (_folder, configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     let index = configs.index().clone();
-    let wait = |md5: String, max| {
+    let wait = |md5: String, timeout| {
         let index = index.clone();
         #[allow(clippy::disallowed_methods, reason = "awaited by the test")]
-        tokio::spawn(async move { index.wait(PollClient::default(), watched(&md5), max).await })
+        tokio::spawn(async move { index.wait(PollClient::default(), watched(&md5), timeout).await })
     };
     let short = Duration::from_millis(50);
-    assert!(wait(String::new(), short).await.unwrap().is_empty(), "neither the server nor the client has content");
+    assert!(
+        wait(String::new(), short).await.unwrap().is_empty(),
+        "neither the server nor the client has content"
+    );
 
     let waiting = wait(String::new(), Duration::from_secs(60));
     while index.listeners_of(&key()).is_empty() {
         tokio::task::yield_now().await;
     }
-    configs.publish(text("a"), Author::default()).await.unwrap();
+    configs.publish(publication("a"), Author::default()).await.unwrap();
     assert_eq!(waiting.await.unwrap(), [0]);
     assert!(index.listeners_of(&key()).is_empty());
 
@@ -134,13 +138,13 @@ async fn c063_c064_c066_long_poll_wakes_only_on_changes() {
     while index.listeners_of(&key()).is_empty() {
         tokio::task::yield_now().await;
     }
-    configs.publish(text("a"), Author::default()).await.unwrap();
+    configs.publish(publication("a"), Author::default()).await.unwrap();
     assert!(same.await.unwrap().is_empty(), "the content is unchanged");
 }
 
 #[tokio::test]
 async fn shutdown_releases_long_polls() {
-    let (_folder, configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     configs.index().close();
     let hour = Duration::from_secs(3600);
     assert!(configs.index().wait(PollClient::default(), watched(""), hour).await.is_empty());

@@ -104,15 +104,15 @@ fn validate_item(item: &ArchiveItem) -> Result<(), String> {
 
 /// Returns the metadata needed to publish a copy of `version`.
 fn metadata_of(version: &ConfigVersion) -> PublishMetadata {
-    let notes = version.annotations.as_deref().cloned().unwrap_or_default();
+    let annotations = version.annotations.as_deref().cloned().unwrap_or_default();
     PublishMetadata {
         kind: Some(version.kind),
         app: Some(version.app.clone()),
-        tags: Some(notes.tags),
-        description: notes.description,
-        usage: notes.usage,
-        effect: notes.effect,
-        schema: notes.schema,
+        tags: Some(annotations.tags),
+        description: annotations.description,
+        usage: annotations.usage,
+        effect: annotations.effect,
+        schema: annotations.schema,
         encrypted_key: version.encrypted_key.clone(),
     }
 }
@@ -163,18 +163,18 @@ impl ConfigService {
             return Ok(outcome);
         }
         // No content has this MD5, so a concurrently created configuration is not overwritten.
-        let only_new = (policy != ConflictPolicy::Overwrite).then(|| "0".to_owned());
+        let create_only_md5 = (policy != ConflictPolicy::Overwrite).then(|| "0".to_owned());
         let total = pending.len();
         let mut pending = pending.into_iter().peekable();
         while pending.peek().is_some() {
             let batch = pending.by_ref().take(IMPORT_BATCH_SIZE).map(
-                |(key, ArchiveItem { content: text, metadata, .. })| {
+                |(key, ArchiveItem { content, metadata, .. })| {
                     let publication = Publication {
                         key: key.clone(),
-                        content: text,
+                        content,
                         metadata,
                         gray: None,
-                        cas_md5: only_new.clone(),
+                        cas_md5: create_only_md5.clone(),
                     };
                     async { (key, self.publish(publication, author.clone()).await) }
                 },
@@ -209,9 +209,9 @@ impl ConfigService {
         // Short contents are parsed on this thread, and an archive can have thousands.
         tokio::task::yield_now().await;
         self.index().check_quota(key, item.content.len())?;
-        let (text, syntax_error) =
+        let (content, syntax_error) =
             self.check_syntax(key, std::mem::take(&mut item.content), &item.metadata).await?;
-        item.content = text;
+        item.content = content;
         Ok(syntax_error)
     }
 

@@ -55,22 +55,22 @@ impl ChunkUploader {
     pub(crate) async fn upload(
         &self,
         store: &Store,
-        text: &str,
+        content: &str,
     ) -> Result<Option<UploadedContent<'_>>, ProposeError> {
-        if text.len() <= MAX_INLINE {
+        if content.len() <= MAX_INLINE {
             return Ok(None);
         }
         let id: u64 = rand::random();
         let index = usize::try_from(id % UPLOAD_SLOTS as u64).unwrap_or_default();
         let slot = self.0[index].lock().await;
-        let chunks = split(text);
+        let chunks = split(content);
         let count = u32::try_from(chunks.len()).unwrap_or(u32::MAX);
         // The leader refuses this unless all chunks fit.
-        let begin = Command::Upload(UploadOp::Begin { id, chunks: count, bytes: text.len() as u64 });
+        let begin = Command::Upload(UploadOp::Begin { id, chunks: count, bytes: content.len() as u64 });
         let (format, commands) = match store.execute::<UploadOutcome>(begin).await {
             Ok(_) => {
-                let chunk = |(number, text): (u32, &str)| {
-                    Command::Upload(UploadOp::Chunk { id, number, text: text.to_owned() })
+                let chunk = |(number, content): (u32, &str)| {
+                    Command::Upload(UploadOp::Chunk { id, number, text: content.to_owned() })
                 };
                 (UploadFormat::Chunks(id), (0..).zip(chunks).map(chunk).collect())
             }

@@ -6,7 +6,7 @@ use crate::syntax::{self, ContentSyntaxError};
 use crate::{ConfigService, md5_of, offload_if};
 use muster_core::config::{
     ConfigEdit, ConfigKey, ConfigOp, GrayRule, HistoryRetention, NamespaceOp, PublishMetadata, Quota,
-    QuotaScope, SyntaxCheck, check, check_notes,
+    QuotaScope, SyntaxCheck, check, check_metadata,
 };
 use muster_core::persist::Command;
 use muster_core::persist::outcome::{CreateOutcome, DeleteOutcome, PublishOutcome, UpdateOutcome};
@@ -62,31 +62,32 @@ impl ConfigService {
         publication: Publication,
         author: Author,
     ) -> Result<Option<ContentSyntaxError>, PublishError> {
-        let Publication { key, content: text, metadata, gray, cas_md5 } = publication;
-        check(&text, &metadata, gray.as_ref())?;
-        let _reservation = self.index.reserve(&key, text.len())?;
-        let (text, syntax_error) = self.check_syntax(&key, text, &metadata).await?;
+        let Publication { key, content, metadata, gray, cas_md5 } = publication;
+        check(&content, &metadata, gray.as_ref())?;
+        let _reservation = self.index.reserve(&key, content.len())?;
+        let (content, syntax_error) = self.check_syntax(&key, content, &metadata).await?;
         if let Some(syntax_error) = &syntax_error {
             tracing::warn!(%key, %syntax_error, "publishing content with a syntax error");
         }
-        let hashed = offload_if(text.len() > LARGE_CONTENT_BYTES, move || (md5_of(&text), text)).await;
-        let ((md5, text), metadata) = (hashed.map_err(|_| PublishError::Judge)?, Box::new(metadata));
-        self.history_limit.before_write(self.largest_version(&key).max(text.len() as u64)).await;
+        let hashed =
+            offload_if(content.len() > LARGE_CONTENT_BYTES, move || (md5_of(&content), content)).await;
+        let ((md5, content), metadata) = (hashed.map_err(|_| PublishError::TaskFailed)?, Box::new(metadata));
+        self.history_limit.before_write(self.largest_version(&key).max(content.len() as u64)).await;
         self.enable_history_append().await?;
-        let reply = match self.uploader.upload(&self.store, &text).await? {
+        let outcome = match self.uploader.upload(&self.store, &content).await? {
             Some(uploaded) => {
                 let op = uploaded.publish_op(md5, metadata, gray, cas_md5);
                 self.store.execute(self.edit(key, op, author)).await?
             }
             None => {
-                let op = ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5: cas_md5 };
+                let op = ConfigOp::Publish { content, md5, metadata, gray, expected_md5: cas_md5 };
                 self.store.execute(self.edit(key, op, author)).await?
             }
         };
-        match reply {
+        match outcome {
             PublishOutcome::Conflict => Err(PublishError::Conflict),
-            PublishOutcome::TooMany => Err(PublishError::TooMany),
-            PublishOutcome::IncompleteUpload => Err(PublishError::Torn),
+            PublishOutcome::TooMany => Err(PublishError::TooManyGrayVersions),
+            PublishOutcome::IncompleteUpload => Err(PublishError::IncompleteUpload),
             PublishOutcome::Done => Ok(syntax_error),
         }
     }
@@ -103,9 +104,9 @@ impl ConfigService {
         author: Author,
     ) -> Result<bool, PublishError> {
         let metadata = PublishMetadata { description, tags, ..PublishMetadata::default() };
-        check_notes(&metadata)?;
-        let act = ConfigOp::Annotate { description: metadata.description, tags: metadata.tags };
-        Ok(self.store.execute::<UpdateOutcome>(self.edit(key, act, author)).await? == UpdateOutcome::Done)
+        check_metadata(&metadata)?;
+        let op = ConfigOp::Annotate { description: metadata.description, tags: metadata.tags };
+        Ok(self.store.execute::<UpdateOutcome>(self.edit(key, op, author)).await? == UpdateOutcome::Done)
     }
 
     /// Returns the size of the largest content that a change of `key` may move to the history.
@@ -131,27 +132,27 @@ impl ConfigService {
     pub(crate) async fn check_syntax(
         &self,
         key: &ConfigKey,
-        text: String,
+        content: String,
         metadata: &PublishMetadata,
     ) -> Result<(String, Option<ContentSyntaxError>), PublishError> {
         let mode = self.options.syntax.resolve(key);
         if mode == SyntaxCheck::Off || !metadata.encrypted_key.is_empty() {
-            return Ok((text, None));
+            return Ok((content, None));
         }
         let current_kind = || Some(self.index.get(key)?.formal.as_ref()?.kind);
         let kind = metadata.kind.or_else(current_kind).unwrap_or_default();
-        let is_large = text.len() > MAX_INLINE_CHECK_BYTES;
+        let is_large = content.len() > MAX_INLINE_CHECK_BYTES;
         let permit = if is_large { Arc::clone(&self.syntax_checks).acquire_owned().await.ok() } else { None };
         let checked = offload_if(is_large, move || {
             let _permit = permit;
-            (syntax::find_error(kind, &text), text)
+            (syntax::find_error(kind, &content), content)
         });
-        let (syntax_error, text) = checked.await.map_err(|_| PublishError::Judge)?;
+        let (syntax_error, content) = checked.await.map_err(|_| PublishError::TaskFailed)?;
         match syntax_error {
             Some(syntax_error) if mode == SyntaxCheck::Reject => {
-                Err(PublishError::Syntax { kind, mistake: syntax_error })
+                Err(PublishError::Syntax { kind, syntax_error })
             }
-            syntax_error => Ok((text, syntax_error)),
+            syntax_error => Ok((content, syntax_error)),
         }
     }
 
@@ -190,9 +191,10 @@ impl ConfigService {
         let retention = muster_core::Millis(
             u64::try_from(self.options.history_retention.as_millis()).unwrap_or(u64::MAX),
         );
-        let keep =
+        let history_retention =
             HistoryRetention { since: now - retention, max_bytes: self.history_limit.fallback_bytes() };
-        ConfigEdit { key, op, at: now, user: author.user, ip: author.ip, retention: keep }.command()
+        ConfigEdit { key, op, at: now, user: author.user, ip: author.ip, retention: history_retention }
+            .command()
     }
 
     /// Creates, updates or deletes a namespace. Returns `true` if a namespace to create already existed.
@@ -200,8 +202,7 @@ impl ConfigService {
     /// # Errors
     /// See [`PublishError`].
     pub async fn change_namespace(&self, id: String, op: NamespaceOp) -> Result<bool, PublishError> {
-        Ok(self.store.execute::<CreateOutcome>(Command::Namespace { id, act: op }).await?
-            == CreateOutcome::Exists)
+        Ok(self.store.execute::<CreateOutcome>(Command::Namespace { id, op }).await? == CreateOutcome::Exists)
     }
 
     /// Sets the quota of `scope`, or removes it with `None`.

@@ -194,15 +194,25 @@ impl CheckRules {
             self.0.iter().rev().filter(|rule| rule.scope.matches(service, cluster)).collect();
         let mut origins = Vec::new();
         let params = interval_params(switches, kind);
-        let on = "switches";
+        let from_switches = "switches";
         let (nacos, muster) = ("Nacos default", "Muster default");
         let mut resolver = ParamResolver { layers: &layers, origins: &mut origins };
         let profile = CheckProfile {
-            rise: resolver.resolve("rise", |l| l.rise, switches.check_times, on),
-            fall: resolver.resolve("fall", |l| l.fall, switches.check_times, on),
-            min_interval: resolver.resolve("minInterval", |l| l.min_interval, Millis(params.min), on),
-            max_interval: resolver.resolve("maxInterval", |l| l.max_interval, Millis(params.max), on),
-            factor: resolver.resolve("factor", |l| l.factor, params.factor, on),
+            rise: resolver.resolve("rise", |l| l.rise, switches.check_times, from_switches),
+            fall: resolver.resolve("fall", |l| l.fall, switches.check_times, from_switches),
+            min_interval: resolver.resolve(
+                "minInterval",
+                |l| l.min_interval,
+                Millis(params.min),
+                from_switches,
+            ),
+            max_interval: resolver.resolve(
+                "maxInterval",
+                |l| l.max_interval,
+                Millis(params.max),
+                from_switches,
+            ),
+            factor: resolver.resolve("factor", |l| l.factor, params.factor, from_switches),
             timeout: resolver.resolve("timeout", |l| l.timeout, CHECK_TIMEOUT, nacos),
             first_delay: resolver.resolve("firstDelay", |l| l.first_delay, FIRST_CHECK_DELAY, nacos),
             first_spread: resolver.resolve("firstSpread", |l| l.first_spread, FIRST_CHECK_SPREAD, nacos),
@@ -307,7 +317,7 @@ impl VerdictCounts {
 /// Returns whether a local failure wins a majority with the other members' verdicts, ignoring inconclusive
 /// ones. A tie does not confirm it: a false positive is worse than late detection.
 pub fn is_failure_confirmed(others: &[Outcome]) -> bool {
-    let count = |of: &[Outcome]| others.iter().filter(|outcome| of.contains(outcome)).count();
+    let count = |kinds: &[Outcome]| others.iter().filter(|outcome| kinds.contains(outcome)).count();
     let failed = 1 + count(&[Outcome::Failed, Outcome::FailedNow]);
     failed > count(&[Outcome::Passed, Outcome::Warning])
 }
@@ -342,15 +352,15 @@ mod tests {
     }
 
     fn run(healthy: bool, outcomes: &[Outcome]) -> Vec<bool> {
-        let mut now = healthy;
+        let mut current = healthy;
         let mut counts = VerdictCounts::default();
-        let turn = |outcome: &Outcome| {
-            if let Some(transition) = counts.record(now, *outcome, &profile()) {
-                now = transition;
+        let record = |outcome: &Outcome| {
+            if let Some(transition) = counts.record(current, *outcome, &profile()) {
+                current = transition;
             }
-            now
+            current
         };
-        outcomes.iter().map(turn).collect()
+        outcomes.iter().map(record).collect()
     }
 
     #[test]
@@ -422,7 +432,7 @@ mod tests {
 
     #[test]
     fn most_specific_rule_wins_per_field_and_is_reported() {
-        let rule = |scope: ServiceScope, layer: CheckOverrides| CheckRule { scope, overrides: layer };
+        let rule = |scope: ServiceScope, overrides: CheckOverrides| CheckRule { scope, overrides };
         let some = |text: &str| Some(text.to_owned());
         let rules = CheckRules::new(vec![
             rule(

@@ -108,8 +108,9 @@ fn parse_network(text: &str) -> Option<Result<HostPattern, &'static str>> {
 fn is_hostname(text: &str) -> bool {
     let name = text.strip_suffix('.').unwrap_or(text);
     let label = |label: &str| {
-        let inside = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
-        (1..=63).contains(&label.len()) && inside
+        let has_valid_chars =
+            label.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
+        (1..=63).contains(&label.len()) && has_valid_chars
     };
     let has_alphabetic_tld =
         name.rsplit('.').next().is_some_and(|last| last.starts_with(|c: char| c.is_ascii_alphabetic()));
@@ -125,8 +126,8 @@ impl fmt::Display for HostRule {
         match &self.host {
             HostPattern::Name(name) => f.write_str(name)?,
             HostPattern::Network(net) => {
-                let whole = net.prefix_len() == net.max_prefix_len();
-                let text = if whole { net.addr().to_string() } else { net.to_string() };
+                let is_single_address = net.prefix_len() == net.max_prefix_len();
+                let text = if is_single_address { net.addr().to_string() } else { net.to_string() };
                 if net.addr().is_ipv6() { write!(f, "[{text}]")? } else { f.write_str(&text)? }
             }
         }
@@ -167,10 +168,10 @@ mod tests {
         ] {
             assert_eq!(text.parse::<HostRule>().unwrap().to_string(), text);
         }
-        let same = |text: &str| text.parse::<HostRule>().unwrap().to_string();
-        assert_eq!(same("Auth.Example.:443"), "auth.example:443");
-        assert_eq!(same("[::ffff:10.0.0.0/104]:443"), "10.0.0.0/8:443");
-        assert_eq!(same("[::ffff:10.1.2.3]:443-443"), "10.1.2.3:443");
+        let normalized = |text: &str| text.parse::<HostRule>().unwrap().to_string();
+        assert_eq!(normalized("Auth.Example.:443"), "auth.example:443");
+        assert_eq!(normalized("[::ffff:10.0.0.0/104]:443"), "10.0.0.0/8:443");
+        assert_eq!(normalized("[::ffff:10.1.2.3]:443-443"), "10.1.2.3:443");
     }
 
     #[test]

@@ -177,7 +177,7 @@ impl fmt::Debug for ServiceKey {
 pub fn split_grouped(name: &str) -> Option<(&str, &str)> {
     // Hot path: setting up a substring search costs more than scanning a short name.
     let at =
-        name.as_bytes().windows(GROUP_SEPARATOR.len()).position(|two| two == GROUP_SEPARATOR.as_bytes())?;
+        name.as_bytes().windows(GROUP_SEPARATOR.len()).position(|pair| pair == GROUP_SEPARATOR.as_bytes())?;
     Some((&name[..at], &name[at + GROUP_SEPARATOR.len()..]))
 }
 
@@ -307,7 +307,7 @@ mod tests {
     fn keys_compare_by_part() {
         let keys = [("a", "b", "c@@d"), ("a", "b@@c", "d"), ("a", "bz", "d"), ("ab", "z", "d")];
         let keys = keys.map(|(namespace, group, name)| ServiceKey::new(namespace, group, name));
-        assert!(keys.windows(2).all(|two| two[0] != two[1] && two[0].cmp(&two[1]).is_lt()));
+        assert!(keys.windows(2).all(|pair| pair[0] != pair[1] && pair[0].cmp(&pair[1]).is_lt()));
         let stored = r#"{"namespace":"a","group":"b@@c","name":"d"}"#;
         assert_eq!(serde_json::to_string(&keys[1]).unwrap(), stored);
         assert_eq!(serde_json::from_str::<ServiceKey>(stored).unwrap(), keys[1]);

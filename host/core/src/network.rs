@@ -58,12 +58,12 @@ pub fn restricted_network(address: IpAddr) -> Option<IpNet> {
 /// IPv4-compatible (RFC 4291).
 pub fn embedded_ipv4(address: IpAddr) -> Option<Ipv4Addr> {
     let IpAddr::V6(outer) = address else { return None };
-    let of = |high: u16, low: u16| Ipv4Addr::from((u32::from(high) << 16) | u32::from(low));
+    let to_ipv4 = |high: u16, low: u16| Ipv4Addr::from((u32::from(high) << 16) | u32::from(low));
     match outer.segments() {
         [0x64, 0xff9b, 0, 0, 0, 0, high, low]
         | [0x64, 0xff9b, 1, _, _, _, high, low]
-        | [0, 0, 0, 0, 0, 0, high, low] => Some(of(high, low)),
-        [0x2002, high, low, ..] => Some(of(high, low)),
+        | [0, 0, 0, 0, 0, 0, high, low] => Some(to_ipv4(high, low)),
+        [0x2002, high, low, ..] => Some(to_ipv4(high, low)),
         _ => None,
     }
 }
@@ -71,8 +71,7 @@ pub fn embedded_ipv4(address: IpAddr) -> Option<Ipv4Addr> {
 /// Returns whether a rule for `net` allows `address`. A restricted address requires `net` to lie within its
 /// range. `address` must be canonical ([`IpAddr::to_canonical`]), like the results of [`parse_network`].
 pub fn network_allows(net: &IpNet, address: IpAddr) -> bool {
-    net.contains(&address)
-        && restricted_network(address).is_none_or(|restricted_network| restricted_network.contains(net))
+    net.contains(&address) && restricted_network(address).is_none_or(|restricted| restricted.contains(net))
 }
 
 /// Parses an IP literal, ignoring brackets and a zone as in `fe80::1%eth0`. Returns `None` for a name.

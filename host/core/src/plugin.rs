@@ -288,7 +288,7 @@ impl SettingKind {
             Self::Boolean => {
                 (!matches!(text, "true" | "false")).then(|| format!("must be true or false, is {text:?}"))
             }
-            Self::Choice(choices) => (!choices.iter().any(|as_str| as_str == text))
+            Self::Choice(choices) => (!choices.iter().any(|choice| choice == text))
                 .then(|| format!("must be one of {}, is {text:?}", choices.join(", "))),
         }
     }

@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn n175_n176_n177_n178_values_below_their_bounds_are_refused() {
+    fn n175_n176_n177_n178_values_below_their_bounds_are_rejected() {
         assert!(is_rejected("pushCacheMillis", "9999") && !is_rejected("pushCacheMillis", "10001"));
         assert!(is_rejected("defaultCacheMillis", "999") && !is_rejected("defaultCacheMillis", "1000"));
         assert!(is_rejected("serviceStatusSynchronizationPeriodMillis", "4999"));

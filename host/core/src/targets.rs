@@ -168,7 +168,7 @@ impl FromStr for TargetRule {
     fn from_str(text: &str) -> Result<Self, InvalidTargetRule> {
         let bare = text.strip_prefix('!');
         let (excludes, name) = (bare.is_some(), bare.unwrap_or(text));
-        if let Some((_, addresses)) = KEYWORDS.into_iter().find(|(word, _)| *word == name) {
+        if let Some((_, addresses)) = KEYWORDS.into_iter().find(|(keyword, _)| *keyword == name) {
             return Ok(Self { excludes, addresses });
         }
         let net = network::parse_network(name).ok_or_else(|| InvalidTargetRule::Unknown(text.to_owned()))?;
@@ -185,9 +185,9 @@ impl fmt::Display for TargetRule {
                 write!(f, "{}", net.addr())
             }
             AddressSet::Network(net) => write!(f, "{net}"),
-            word => {
-                let known = KEYWORDS.iter().find(|(_, addresses)| addresses == word);
-                f.write_str(known.map_or("", |(word, _)| word))
+            keyword => {
+                let known = KEYWORDS.iter().find(|(_, addresses)| addresses == keyword);
+                f.write_str(known.map_or("", |(keyword, _)| keyword))
             }
         }
     }
@@ -291,8 +291,8 @@ mod tests {
         for rules in [["any", "!10.1.0.0/16"], ["!10.1.0.0/16", "any"], ["10.1.2.3", "!10.1.0.0/16"]] {
             let targets = targets(&rules);
             for address in ["10.1.2.3", "::ffff:10.1.2.3", "64:ff9b::a01:203", "2002:a01:203::1"] {
-                let refused = targets.check_host(address).unwrap_err();
-                assert!(refused.excluded, "{rules:?} and {address}");
+                let denied = targets.check_host(address).unwrap_err();
+                assert!(denied.excluded, "{rules:?} and {address}");
             }
         }
         assert!(allowed(&targets(&["any", "!10.1.0.0/16"]), "10.2.0.1"));
@@ -309,9 +309,9 @@ mod tests {
     #[test]
     fn denial_names_the_setting() {
         let message = |rules: &[&str]| targets(rules).check_host("10.0.0.1").unwrap_err().to_string();
-        let refused = "this node may not dial 10.0.0.1 for health checks: the setting health.targets ";
-        assert_eq!(message(&["loopback"]), format!("{refused}does not name it"));
-        assert_eq!(message(&["any", "!private"]), format!("{refused}excludes it"));
+        let prefix = "this node may not dial 10.0.0.1 for health checks: the setting health.targets ";
+        assert_eq!(message(&["loopback"]), format!("{prefix}does not name it"));
+        assert_eq!(message(&["any", "!private"]), format!("{prefix}excludes it"));
     }
 
     #[test]
@@ -331,8 +331,8 @@ mod tests {
         #[test]
         fn any_never_allows_a_restricted_address(bits: u128, v4: bool) {
             let address = if v4 { IpAddr::V4((bits as u32).into()) } else { IpAddr::V6(bits.into()) };
-            let is_special = network::restricted_network(address.to_canonical()).is_some();
-            prop_assert_eq!(targets(&["any"]).check(address).is_err(), is_special);
+            let is_restricted = network::restricted_network(address.to_canonical()).is_some();
+            prop_assert_eq!(targets(&["any"]).check(address).is_err(), is_restricted);
         }
     }
 }

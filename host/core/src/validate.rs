@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn n048_a_host_name_is_an_address_and_a_blank_is_not() {
+    fn n048_address_may_be_a_host_name_but_has_no_white_space() {
         for good in ["10.0.0.5", "db-1.example", "fe80::1%eth0"] {
             assert_eq!(ip(good), Ok(()), "{good}");
         }
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn n034_n035_timeouts_below_the_interval_are_refused() {
+    fn n034_n035_timeouts_below_the_interval_are_rejected() {
         let text =
             "Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete timeout'.";
         for bad in [&[(KEY_BEAT_TIMEOUT, "4999")], &[(KEY_DELETE_TIMEOUT, "4999")]] {

@@ -19,9 +19,9 @@ enum Op {
     Unsubscribe { service: u8, port: u16 },
     Persist { service: u8, port: u16, weight: u8 },
     Unpersist { service: u8, port: u16 },
-    Flip { service: u8, port: u16, healthy: bool },
+    SetHealth { service: u8, port: u16, healthy: bool },
     SetOverlay { service: u8, port: u16, enabled: bool, present: bool },
-    Describe { service: u8, threshold: u8 },
+    UpdateService { service: u8, threshold: u8 },
     DeleteService { service: u8 },
     Wait { millis: u32 },
 }
@@ -42,10 +42,10 @@ fn op() -> impl Strategy<Value = Op> {
             .prop_map(|(service, port, weight)| Op::Persist { service, port, weight }),
         2 => (s.clone(), p.clone()).prop_map(|(service, port)| Op::Unpersist { service, port }),
         2 => (s.clone(), p.clone(), any::<bool>())
-            .prop_map(|(service, port, healthy)| Op::Flip { service, port, healthy }),
+            .prop_map(|(service, port, healthy)| Op::SetHealth { service, port, healthy }),
         2 => (s.clone(), p, any::<bool>(), any::<bool>())
             .prop_map(|(service, port, enabled, present)| Op::SetOverlay { service, port, enabled, present }),
-        1 => (s.clone(), 0u8..10).prop_map(|(service, threshold)| Op::Describe { service, threshold }),
+        1 => (s.clone(), 0u8..10).prop_map(|(service, threshold)| Op::UpdateService { service, threshold }),
         1 => s.prop_map(|service| Op::DeleteService { service }),
         3 => (1u32..70_000).prop_map(|millis| Op::Wait { millis }),
     ]
@@ -162,17 +162,17 @@ impl TestNode {
                 let address = format!("{IP}:{port}");
                 self.commit(&Command::DeregisterInstance { service: key(service), address });
             }
-            Op::Flip { service, port, healthy } => {
-                let flip =
+            Op::SetHealth { service, port, healthy } => {
+                let transition =
                     HealthTransition { service: key(service), address: format!("{IP}:{port}"), healthy };
-                self.commit(&Command::SetHealth { transitions: vec![flip] });
+                self.commit(&Command::SetHealth { transitions: vec![transition] });
             }
             Op::SetOverlay { service, port, enabled, present } => {
                 let overlay = present.then(|| Overlay { enabled: Some(enabled), ..Overlay::default() });
                 let metadata_id = instance(port, 1, true).metadata_id();
                 self.commit(&Command::SetOverlay { service: key(service), metadata_id, overlay });
             }
-            Op::Describe { service, threshold } => self.commit(&Command::UpdateService {
+            Op::UpdateService { service, threshold } => self.commit(&Command::UpdateService {
                 service: key(service),
                 ephemeral: false,
                 protect_threshold: f32::from(threshold) / 10.0,
@@ -209,12 +209,13 @@ impl TestNode {
             }
             assert_eq!(self.published.contains_key(&key), self.naming.service_exists(&key), "{key}");
             for view in publishers {
-                let own = self.naming.published_by(&view.client).expect("a publisher is a client");
-                assert!(own.contains(&view), "{view:?}");
+                let indexed = self.naming.published_by(&view.client).expect("a publisher is a client");
+                assert!(indexed.contains(&view), "{view:?}");
             }
             for subscription in self.naming.subscribers(&key) {
-                let own = self.naming.subscribed_by(&subscription.client).expect("a subscriber is a client");
-                assert!(own.contains(&subscription));
+                let indexed =
+                    self.naming.subscribed_by(&subscription.client).expect("a subscriber is a client");
+                assert!(indexed.contains(&subscription));
             }
         }
         let counters = self.naming.counters();
@@ -255,7 +256,7 @@ proptest! {
     }
 
     #[test]
-    fn n346_n347_n348_a_restart_shows_what_was_stored(ops in proptest::collection::vec(op(), 1..60)) {
+    fn n346_n347_n348_restart_restores_the_stored_state(ops in proptest::collection::vec(op(), 1..60)) {
         let mut node = TestNode::default();
         for op in ops {
             node.run(op);

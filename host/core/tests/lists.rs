@@ -12,14 +12,14 @@ fn snapshot() -> impl Strategy<Value = ServiceSnapshot> {
     let instance = (0_usize..3, any::<bool>(), any::<bool>());
     let threshold = prop::option::of(-0.5_f32..1.5);
     (prop::collection::vec(instance, 0..24), threshold).prop_map(|(instances, threshold)| {
-        let made = instances.into_iter().zip(1..).map(|((cluster, healthy, enabled), port)| {
+        let generated = instances.into_iter().zip(1..).map(|((cluster, healthy, enabled), port)| {
             let cluster = CLUSTERS[cluster].into();
             Arc::new(Instance { cluster, healthy, enabled, ..Instance::new("10.0.0.5", port) })
         });
         let metadata = threshold.map(|protect_threshold| {
             Arc::new(ServiceMetadata { protect_threshold, ..ServiceMetadata::default() })
         });
-        let instances = made.collect();
+        let instances = generated.collect();
         ServiceSnapshot {
             key: ServiceKey::new("", "", "s"),
             ephemeral: true,
@@ -50,13 +50,13 @@ proptest! {
         let trace = snapshot.trace(&query);
         prop_assert_eq!(trace.exclusions.len(), snapshot.instances.len());
         let each = snapshot.instances.iter().zip(&trace.exclusions);
-        let included: Vec<_> = each.clone().filter(|(_, out)| out.is_none()).map(|(i, _)| i.clone()).collect();
+        let included: Vec<_> = each.clone().filter(|(_, exclusion)| exclusion.is_none()).map(|(i, _)| i.clone()).collect();
         prop_assert_eq!(&included, &selected.instances);
         prop_assert_eq!(trace.threshold.is_some_and(|threshold| threshold.reached), selected.protected);
-        for (instance, out) in each {
+        for (instance, exclusion) in each {
             let in_clusters = query.clusters.trim().is_empty()
                 || query.clusters.split(',').any(|name| name.trim() == &*instance.cluster);
-            match out {
+            match exclusion {
                 Some(ExclusionStep::ClusterFilter) => prop_assert!(!in_clusters),
                 Some(ExclusionStep::Disabled) => prop_assert!(in_clusters && query.enabled_only && !instance.enabled),
                 Some(ExclusionStep::Unhealthy) => {

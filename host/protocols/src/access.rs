@@ -128,9 +128,9 @@ pub trait Authenticator: Send + Sync {
     fn resume(&self, login: &Login, address: IpAddr) -> Result<Principal, LoginEnded>;
 
     /// Returns whether a client that subscribed with `login` may still be notified about `resource`.
-    fn may_receive(&self, login: Option<&Login>, address: IpAddr, place: &ResourceRef<'_>) -> bool {
+    fn may_receive(&self, login: Option<&Login>, address: IpAddr, resource: &ResourceRef<'_>) -> bool {
         let Some(login) = login.filter(|_| !self.anonymous_access(false).clients) else { return true };
-        self.resume(login, address).is_ok_and(|principal| principal.allows(Action::Read, place))
+        self.resume(login, address).is_ok_and(|principal| principal.allows(Action::Read, resource))
     }
 
     /// Records a client that would be refused if clients had to log in.
@@ -184,9 +184,9 @@ fn lockout(
     authenticator: &dyn Authenticator,
     requirement: AccessRequirement,
     credentials: &Credentials<'_>,
-    try_authorize: Option<&Result<Principal, AccessDenied>>,
+    result: Option<&Result<Principal, AccessDenied>>,
 ) -> Option<Lockout> {
-    match (try_authorize, requirement) {
+    match (result, requirement) {
         (None, _) if credentials.is_empty() => Some(Lockout::NoCredentials),
         (None, _) => {
             authenticator.verify_later(credentials);
@@ -208,7 +208,7 @@ fn lockout(
 ///
 /// # Errors
 /// See [`AccessDenied`].
-pub(crate) async fn admit(
+pub(crate) async fn authorize_request(
     authenticator: &dyn Authenticator,
     requirement: AccessRequirement,
     credentials: Credentials<'_>,

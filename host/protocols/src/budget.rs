@@ -67,14 +67,14 @@ mod tests {
     #[test]
     fn reservations_are_limited_and_released() {
         let budget = Arc::new(BufferBudget::new(10));
-        let (one, two) = (BufferReservation::new(&budget), BufferReservation::new(&budget));
-        assert!(one.reserve(6) && two.reserve(4) && !two.reserve(1));
-        drop(two);
+        let (first, second) = (BufferReservation::new(&budget), BufferReservation::new(&budget));
+        assert!(first.reserve(6) && second.reserve(4) && !second.reserve(1));
+        drop(second);
         assert_eq!(budget.bytes(), 6);
-        let clone = one.clone();
-        one.release();
+        let clone = first.clone();
+        first.release();
         assert!(clone.reserve(10));
-        drop((one, clone));
+        drop((first, clone));
         assert_eq!(budget.bytes(), 0);
     }
 }

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 
-/// Identifies a connection in a [`ByAddress`].
+/// Identifies a connection in a [`ConnectionsByAddress`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Ticket {
+pub(crate) struct ConnectionTicket {
     address: IpAddr,
     serial: u64,
 }
 
 /// Connections of type `T`, grouped by address and ordered by age.
 #[derive(Debug)]
-pub(crate) struct ByAddress<T> {
+pub(crate) struct ConnectionsByAddress<T> {
     groups: HashMap<IpAddr, BTreeMap<u64, T>>,
     /// Size and address of each group.
     ranking: BTreeSet<(usize, IpAddr)>,
@@ -20,13 +20,13 @@ pub(crate) struct ByAddress<T> {
     next_serial: u64,
 }
 
-impl<T> Default for ByAddress<T> {
+impl<T> Default for ConnectionsByAddress<T> {
     fn default() -> Self {
         Self { groups: HashMap::new(), ranking: BTreeSet::new(), len: 0, next_serial: 0 }
     }
 }
 
-impl<T> ByAddress<T> {
+impl<T> ConnectionsByAddress<T> {
     pub(crate) fn len(&self) -> usize {
         self.len
     }
@@ -35,7 +35,7 @@ impl<T> ByAddress<T> {
         self.groups.get(&address.to_canonical()).map_or(0, BTreeMap::len)
     }
 
-    pub(crate) fn insert(&mut self, address: IpAddr, connection: T) -> Ticket {
+    pub(crate) fn insert(&mut self, address: IpAddr, connection: T) -> ConnectionTicket {
         let (address, serial) = (address.to_canonical(), self.next_serial);
         let group = self.groups.entry(address).or_default();
         self.ranking.remove(&(group.len(), address));
@@ -43,11 +43,11 @@ impl<T> ByAddress<T> {
         self.ranking.insert((group.len(), address));
         self.next_serial += 1;
         self.len += 1;
-        Ticket { address, serial }
+        ConnectionTicket { address, serial }
     }
 
     /// Removes a connection, unless it was removed before.
-    pub(crate) fn remove(&mut self, Ticket { address, serial }: Ticket) -> Option<T> {
+    pub(crate) fn remove(&mut self, ConnectionTicket { address, serial }: ConnectionTicket) -> Option<T> {
         let group = self.groups.get_mut(&address)?;
         let connection = group.remove(&serial)?;
         self.ranking.remove(&(group.len() + 1, address));
@@ -61,10 +61,10 @@ impl<T> ByAddress<T> {
     }
 
     /// Returns the connections of the address that has the most, oldest first.
-    pub(crate) fn heaviest(&self) -> impl DoubleEndedIterator<Item = (Ticket, &T)> {
+    pub(crate) fn heaviest(&self) -> impl DoubleEndedIterator<Item = (ConnectionTicket, &T)> {
         let group = self.ranking.last().and_then(|(_, address)| self.groups.get_key_value(address));
         group.into_iter().flat_map(|(&address, group)| {
-            group.iter().map(move |(&serial, connection)| (Ticket { address, serial }, connection))
+            group.iter().map(move |(&serial, connection)| (ConnectionTicket { address, serial }, connection))
         })
     }
 
@@ -81,9 +81,10 @@ mod tests {
     #[test]
     fn the_heaviest_address_follows_insertions_and_removals() {
         let [a, mapped_a, b] = ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.2"].map(|ip| ip.parse().unwrap());
-        let mut all = ByAddress::default();
+        let mut all = ConnectionsByAddress::default();
         let tickets = [(a, 1), (b, 2), (mapped_a, 3), (a, 4)].map(|(ip, item)| all.insert(ip, item));
-        let heaviest = |all: &ByAddress<u8>| all.heaviest().map(|(_, item)| *item).collect::<Vec<_>>();
+        let heaviest =
+            |all: &ConnectionsByAddress<u8>| all.heaviest().map(|(_, item)| *item).collect::<Vec<_>>();
         assert_eq!(heaviest(&all), [1, 3, 4]);
         assert!(all.is_below_share(b) && !all.is_below_share(a));
         assert_eq!((all.remove(tickets[0]), all.remove(tickets[0])), (Some(1), None));

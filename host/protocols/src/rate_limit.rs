@@ -110,8 +110,8 @@ mod tests {
 
     #[test]
     fn ipv6_network_counts_as_one_address() {
-        let (one, other) = ("2001:db8::1".parse().unwrap(), "2001:db8::2".parse().unwrap());
-        assert_eq!(address_key(one), address_key(other));
+        let (first, second) = ("2001:db8::1".parse().unwrap(), "2001:db8::2".parse().unwrap());
+        assert_eq!(address_key(first), address_key(second));
         assert_eq!(address_key("::ffff:10.0.0.1".parse().unwrap()), IpAddr::from([10, 0, 0, 1]));
     }
 

@@ -141,33 +141,33 @@ impl TlsTerminator {
         let chain = certificates(setting("certificate"), file)?;
         let key_file = options.key.as_deref().ok_or(TlsError::Missing(section, "key"))?;
         let key = private_key(setting("key"), key_file)?;
-        let pair = |source: rustls::Error| {
+        let key_mismatch = |source: rustls::Error| {
             let (key, certificate, source) = (key_file.into(), file.into(), Box::new(source));
             TlsError::KeyMismatch { section, key, certificate, source }
         };
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone());
-        let builder = builder.with_protocol_versions(options.versions).map_err(pair)?;
+        let builder = builder.with_protocol_versions(options.versions).map_err(key_mismatch)?;
         if options.mutual && options.plaintext {
             return Err(TlsError::MutualWithPlaintext(section));
         }
         let builder = if options.mutual {
             let file = options.client_ca.as_deref().ok_or(TlsError::Missing(section, "client-ca"))?;
-            let bad = |reason: String| TlsError::BadCertificate {
+            let bad_certificate = |reason: String| TlsError::BadCertificate {
                 key: setting("client-ca"),
                 path: file.into(),
                 reason,
             };
             let mut roots = RootCertStore::empty();
             for certificate in certificates(setting("client-ca"), file)? {
-                roots.add(certificate).map_err(|error| bad(error.to_string()))?;
+                roots.add(certificate).map_err(|error| bad_certificate(error.to_string()))?;
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build();
-            builder.with_client_cert_verifier(verifier.map_err(|error| bad(error.to_string()))?)
+            builder.with_client_cert_verifier(verifier.map_err(|error| bad_certificate(error.to_string()))?)
         } else {
             builder.with_no_client_auth()
         };
-        let mut config = builder.with_single_cert(chain, key).map_err(pair)?;
+        let mut config = builder.with_single_cert(chain, key).map_err(key_mismatch)?;
         config.alpn_protocols = options.protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
         Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)), plaintext: options.plaintext })
     }
@@ -224,12 +224,12 @@ fn read(key: &str, path: &Path) -> Result<Vec<u8>, TlsError> {
 
 fn certificates(key: String, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let pem = read(&key, path)?;
-    let bad = |error: pem::Error| TlsError::BadCertificate {
+    let bad_certificate = |error: pem::Error| TlsError::BadCertificate {
         key: key.clone(),
         path: path.into(),
         reason: error.to_string(),
     };
-    let all = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().map_err(bad)?;
+    let all = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().map_err(bad_certificate)?;
     if all.is_empty() {
         return Err(TlsError::NoCertificate { key, path: path.into() });
     }

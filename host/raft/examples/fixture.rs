@@ -29,11 +29,11 @@ async fn main() -> anyhow::Result<()> {
     std::fs::write(directory.join("rows.json"), serde_json::to_string_pretty(&rows)? + "\n")?;
     // The state after a kill: the last entries are in the log but not applied.
     std::fs::copy(&path, directory.join("killed.redb"))?;
-    let moment = node.store.backup_view(1_700_000_000_000).await?;
-    let mut backup = BackupWriter::new(File::create(directory.join("backup.jsonl"))?, moment.head())?;
-    moment.write(&mut backup)?;
+    let view = node.store.backup_view(1_700_000_000_000).await?;
+    let mut backup = BackupWriter::new(File::create(directory.join("backup.jsonl"))?, view.header())?;
+    view.write(&mut backup)?;
     backup.finish()?;
-    drop(moment);
+    drop(view);
     node.shutdown().await;
     offline::export(&path, &mut File::create(directory.join("export.jsonl"))?)?;
     Ok(())

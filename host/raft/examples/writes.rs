@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 use support::{options, register};
 use tokio::sync::mpsc;
 
-const RUN: Duration = Duration::from_secs(2);
+const RUN_DURATION: Duration = Duration::from_secs(2);
 
-fn fsyncs(directory: &Path) -> anyhow::Result<f64> {
+fn measure_fsyncs(directory: &Path) -> anyhow::Result<f64> {
     let mut file = tempfile::tempfile_in(directory)?;
     let start = Instant::now();
     let mut count = 0.0;
-    while start.elapsed() < RUN {
+    while start.elapsed() < RUN_DURATION {
         file.write_all(&[7; 4096])?;
         file.sync_data()?;
         count += 1.0;
@@ -28,7 +28,7 @@ fn fsyncs(directory: &Path) -> anyhow::Result<f64> {
     Ok(count / start.elapsed().as_secs_f64())
 }
 
-async fn writes(directory: &Path, writers: u16) -> anyhow::Result<()> {
+async fn measure_writes(directory: &Path, writers: u16) -> anyhow::Result<()> {
     let path = directory.join(format!("writes-{writers}.redb"));
     let (sender, mut committed) = mpsc::channel(1_024);
     tokio::spawn(async move { while committed.recv().await.is_some() {} });
@@ -39,9 +39,9 @@ async fn writes(directory: &Path, writers: u16) -> anyhow::Result<()> {
         (0..writers).map(|writer| tokio::spawn(run_writer(store.clone(), writer, start))).collect();
     let (mut count, mut slowest) = (0, Duration::ZERO);
     for task in tasks {
-        let (done, took) = task.await??;
+        let (done, latency) = task.await??;
         count += done;
-        slowest = slowest.max(took);
+        slowest = slowest.max(latency);
     }
     let seconds = start.elapsed().as_secs_f64();
     let entries = store.status().last_log.unwrap_or(0) - before.unwrap_or(0);
@@ -56,17 +56,17 @@ async fn writes(directory: &Path, writers: u16) -> anyhow::Result<()> {
 
 async fn run_writer(store: Store, writer: u16, start: Instant) -> anyhow::Result<(u32, Duration)> {
     let (mut count, mut slowest) = (0, Duration::ZERO);
-    while start.elapsed() < RUN {
-        let began = Instant::now();
+    while start.elapsed() < RUN_DURATION {
+        let started_at = Instant::now();
         store.propose(register("orders", &format!("10.0.{}.{}", writer / 250, writer % 250), 3306)).await?;
-        slowest = slowest.max(began.elapsed());
+        slowest = slowest.max(started_at.elapsed());
         count += 1;
     }
     Ok((count, slowest))
 }
 
 /// Measures the time to open a full store after a clean shutdown and after a kill.
-async fn open(directory: &Path, instances: u32) -> anyhow::Result<()> {
+async fn measure_open(directory: &Path, instances: u32) -> anyhow::Result<()> {
     let path = directory.join("open.redb");
     let (sender, mut committed) = mpsc::channel(1_024);
     tokio::spawn(async move { while committed.recv().await.is_some() {} });
@@ -84,13 +84,13 @@ async fn open(directory: &Path, instances: u32) -> anyhow::Result<()> {
     let killed = directory.join("killed.redb");
     std::fs::copy(&path, &killed)?;
     store.shutdown().await?;
-    for (how, path) in [("closed", &path), ("killed", &killed)] {
+    for (label, path) in [("closed", &path), ("killed", &killed)] {
         let start = Instant::now();
         let (sender, _committed) = mpsc::channel(1);
         let (store, rows) = Store::open(options(path), sender).await?;
         let rows = rows.all().await?;
         let size = std::fs::metadata(path)?.len() >> 20;
-        println!("{} rows, {size} MiB, {how}: opened in {:.1?}", rows.len(), start.elapsed());
+        println!("{} rows, {size} MiB, {label}: opened in {:.1?}", rows.len(), start.elapsed());
         store.shutdown().await?;
     }
     Ok(())
@@ -100,9 +100,9 @@ async fn open(directory: &Path, instances: u32) -> anyhow::Result<()> {
 async fn main() -> anyhow::Result<()> {
     let base = std::env::args().nth(1).map_or_else(std::env::temp_dir, PathBuf::from);
     let directory = tempfile::tempdir_in(base)?;
-    println!("{:.0} fsyncs/s of 4 KiB", fsyncs(directory.path())?);
+    println!("{:.0} fsyncs/s of 4 KiB", measure_fsyncs(directory.path())?);
     for writers in [1, 8, 64, 512, 2_000] {
-        writes(directory.path(), writers).await?;
+        measure_writes(directory.path(), writers).await?;
     }
-    open(directory.path(), 50_000).await
+    measure_open(directory.path(), 50_000).await
 }

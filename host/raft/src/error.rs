@@ -44,7 +44,7 @@ pub enum OpenError {
     },
     /// The file belongs to a node with another id.
     #[error(
-        "{path} belongs to node {found}, this is node {wanted}: give the node its own data directory, or \
+        "{path} belongs to node {found}, this is node {expected}: give the node its own data directory, or \
          correct its id"
     )]
     OtherNode {
@@ -53,7 +53,7 @@ pub enum OpenError {
         /// Id in the file.
         found: u64,
         /// Id of this node.
-        wanted: u64,
+        expected: u64,
     },
     /// The file was deleted or replaced while it was open.
     #[error(

@@ -90,7 +90,7 @@ pub use error::{
     MembershipError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError, StoreFailure,
 };
 pub use membership::group::RaftGroupId;
-pub use membership::identity::{IdentityClaim, IdentityError, IdentityRejection, Life, PeerGuard};
+pub use membership::identity::{IdentityClaim, IdentityError, IdentityRejection, Incarnation, PeerGuard};
 pub use schema::records::Member;
 pub use state::change_feed::{ChangeFeed, CommittedChanges, RowObserver};
 pub use state::initial_rows::InitialRows;

@@ -149,7 +149,10 @@ impl Store {
                 return Err(error);
             }
             store.update_join_state().await;
-            #[allow(clippy::disallowed_methods, reason = "stopped by `shutdown`, or when the last handle is dropped")]
+            #[allow(
+                clippy::disallowed_methods,
+                reason = "stopped by `shutdown`, or when the last handle is dropped"
+            )]
             let tasks = vec![
                 tokio::spawn(supervisor::supervise(Arc::downgrade(&store.0))),
                 tokio::spawn(supervisor::maintain(Arc::downgrade(&store.0))),
@@ -182,18 +185,18 @@ impl Store {
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
         Box::pin(async move {
             self.ensure_intact()?;
-            let (recorded, plain) = self.encode_command(&command).await?;
-            if let Some(refusal) = self.0.context.node_state.refusal() {
-                return Err(ProposeError::Refused { reason: refusal.to_string() });
+            let (audited, plain) = self.encode_command(&command).await?;
+            if let Some(rejection) = self.0.context.node_state.rejection() {
+                return Err(ProposeError::Refused { reason: rejection.to_string() });
             }
-            let began = Instant::now();
-            let written = match recorded {
+            let started_at = Instant::now();
+            let written = match audited {
                 // While an older release votes, write the change without its audit entry.
-                Some(recorded) => match self.write_with_retry(&recorded, began).await {
-                    Err(ProposeError::Unstorable { .. }) => self.write_with_retry(&plain, began).await,
+                Some(audited) => match self.write_with_retry(&audited, started_at).await {
+                    Err(ProposeError::Unstorable { .. }) => self.write_with_retry(&plain, started_at).await,
                     written => written,
                 },
-                None => self.write_with_retry(&plain, began).await,
+                None => self.write_with_retry(&plain, started_at).await,
             }?;
             self.wait_for_applied(written.index).await;
             Ok(written.reply)
@@ -204,29 +207,30 @@ impl Store {
     async fn write_with_retry(
         &self,
         command: &EncodedCommand,
-        began: Instant,
+        started_at: Instant,
     ) -> Result<CommittedWrite, ProposeError> {
         let after = self.0.context.options.propose_timeout;
-        let deadline = began + LEADER_WAIT_TIMEOUT.min(after);
+        let deadline = started_at + LEADER_WAIT_TIMEOUT.min(after);
         // Set between attempts: a timeout then means that nothing was written.
-        let mut rejected = None;
+        let mut last_error = None;
         let attempts = async {
             loop {
                 match self.write_via_leader(command).await {
                     Err(ProposeError::NoLeader) if Instant::now() < deadline => {
-                        rejected = Some(ProposeError::NoLeader);
+                        last_error = Some(ProposeError::NoLeader);
                         tokio::time::sleep(RETRY_DELAY).await;
-                        rejected = None;
+                        last_error = None;
                     }
                     response => return response,
                 }
             }
         };
-        let response = timeout_at(began + after, attempts).await;
-        let response = response.unwrap_or_else(|_| Err(rejected.unwrap_or(ProposeError::Timeout { after })));
+        let response = timeout_at(started_at + after, attempts).await;
+        let response =
+            response.unwrap_or_else(|_| Err(last_error.unwrap_or(ProposeError::Timeout { after })));
         response.map_err(|error| match error {
             // Report the caller's timeout rather than the leader's.
-            ProposeError::Timeout { .. } => ProposeError::Timeout { after: round_up(began.elapsed()) },
+            ProposeError::Timeout { .. } => ProposeError::Timeout { after: round_up(started_at.elapsed()) },
             error => error,
         })
     }
@@ -257,15 +261,15 @@ impl Store {
         Box::pin(async move {
             let after = Duration::from_secs(60);
             let stopped = |reason: String| SnapshotError::Stopped { reason };
-            let wanted = self.status().last_applied;
+            let target_index = self.status().last_applied;
             let engine = self.0.engine.load_full();
             let mut metrics = engine.metrics.clone();
-            let made = async {
+            let built = async {
                 loop {
                     // A snapshot already in progress may cover less, so another may be needed.
                     engine.raft.trigger().snapshot().await.map_err(|error| stopped(error.to_string()))?;
                     let covered = metrics.wait_for(|metrics| {
-                        metrics.running_state.is_err() || metrics.snapshot.map(|id| id.index) >= wanted
+                        metrics.running_state.is_err() || metrics.snapshot.map(|id| id.index) >= target_index
                     });
                     match timeout(SNAPSHOT_RETRY_INTERVAL, covered).await {
                         Ok(Ok(metrics)) => {
@@ -276,7 +280,7 @@ impl Store {
                     }
                 }
             };
-            timeout(after, made).await.unwrap_or(Err(SnapshotError::Timeout { after }))
+            timeout(after, built).await.unwrap_or(Err(SnapshotError::Timeout { after }))
         })
     }
 
@@ -303,10 +307,10 @@ impl Store {
             }
             let engine = self.0.engine.load_full();
             // Without a quorum, queued writes cannot finish, so do not wait for them.
-            let led = !member_state::has_lost_quorum(&engine.metrics.borrow());
-            let stopped = engine.stop(if led { after } else { after.min(RETRY_DELAY) }, after).await;
+            let has_quorum = !member_state::has_lost_quorum(&engine.metrics.borrow());
+            let stopped = engine.stop(if has_quorum { after } else { after.min(RETRY_DELAY) }, after).await;
             let closed = blocking(&self.0.context.db, |db| db.close()).await;
-            if (led && !stopped.drained) || !stopped.ended {
+            if (has_quorum && !stopped.drained) || !stopped.exited {
                 return Err(ShutdownError::Timeout { after });
             }
             closed.map_err(|error| ShutdownError::Storage { message: error.to_string() })
@@ -357,7 +361,7 @@ impl Store {
     /// Checks that every voter supports commands of `level`; one that does not would diverge. Waits for
     /// voters that have not reported yet.
     async fn ensure_voters_support(&self, level: u32, timeout: Duration) -> Result<(), ProposeError> {
-        let lacking = || {
+        let find_incompatible = || {
             let engine = self.0.engine.load();
             let metrics = engine.metrics.borrow();
             let voters =
@@ -366,7 +370,7 @@ impl Store {
         };
         let timeout = Instant::now() + timeout;
         loop {
-            let reason = match lacking() {
+            let reason = match find_incompatible() {
                 None => return Ok(()),
                 Some((member, true)) => {
                     format!("member {member} runs an older release that cannot read it: upgrade it")
@@ -386,10 +390,10 @@ impl Store {
     fn quorum_is_low_on_space(&self) -> bool {
         let engine = self.0.engine.load();
         let metrics = engine.metrics.borrow();
-        let short =
+        let is_low =
             |id: &u64| self.0.context.node_state.recent_report(*id).is_some_and(|report| report.low_on_space);
         let voters = metrics.membership_config.membership().get_joint_config();
-        voters.iter().any(|voters| voters.iter().filter(|id| short(id)).count() * 2 >= voters.len().max(1))
+        voters.iter().any(|voters| voters.iter().filter(|id| is_low(id)).count() * 2 >= voters.len().max(1))
     }
 
     fn tasks(&self) -> std::sync::MutexGuard<'_, Vec<JoinHandle<()>>> {
@@ -398,38 +402,39 @@ impl Store {
 
     /// If this node is the only voter, waits until it leads and updates its address.
     pub(crate) async fn await_sole_leadership(&self) -> Result<(), OpenError> {
-        let RaftOptions { path, shutdown_timeout: grace, .. } = &self.0.context.options;
+        let RaftOptions { path, shutdown_timeout, .. } = &self.0.context.options;
         let node_id = self.node_id();
         if !self.is_only_voter().await? {
             return Ok(());
         }
         let engine = self.0.engine.load_full();
-        let leads = |metrics: &Metrics| {
+        let is_leader = |metrics: &Metrics| {
             let applied = metrics.last_applied.map(|id| id.index);
             metrics.current_leader == Some(node_id) && applied.is_some() && applied == metrics.last_log_index
         };
-        let waited = engine.raft.wait(Some(*grace)).metrics(leads, "the only voter leads").await;
+        let waited =
+            engine.raft.wait(Some(*shutdown_timeout)).metrics(is_leader, "the only voter leads").await;
         waited.map_err(|error| match engine.metrics.borrow().running_state.clone() {
             Err(fatal) => OpenError::Raft { path: path.clone(), reason: fatal.to_string() },
             Ok(()) => {
                 tracing::error!(%error, "the only voter failed to become leader");
-                OpenError::NoLeader { path: path.clone(), waited: *grace }
+                OpenError::NoLeader { path: path.clone(), waited: *shutdown_timeout }
             }
         })?;
-        self.correct_address().await
+        self.update_own_address().await
     }
 
     /// Queries Raft directly: its metrics lag.
     async fn is_only_voter(&self) -> Result<bool, OpenError> {
         let (node_id, path) = (self.node_id(), self.0.context.options.path.clone());
-        let only = move |state: &State| state.membership_state.effective().voter_ids().eq([node_id]);
-        let response = self.0.engine.load().raft.with_raft_state(only).await;
+        let is_only_voter = move |state: &State| state.membership_state.effective().voter_ids().eq([node_id]);
+        let response = self.0.engine.load().raft.with_raft_state(is_only_voter).await;
         response.map_err(|error| OpenError::Raft { path, reason: error.to_string() })
     }
 
     /// Updates this node's address in the membership if it has changed.
-    async fn correct_address(&self) -> Result<(), OpenError> {
-        let RaftOptions { address, path, shutdown_timeout: grace, .. } = &self.0.context.options;
+    async fn update_own_address(&self) -> Result<(), OpenError> {
+        let RaftOptions { address, path, shutdown_timeout, .. } = &self.0.context.options;
         let node_id = self.node_id();
         let known = self.status().members.into_iter().find(|member| member.id == node_id);
         if known.is_some_and(|member| member.address == *address) {
@@ -438,11 +443,13 @@ impl Store {
         let nodes = BTreeMap::from([(node_id, Node::new(address))]);
         let engine = self.0.engine.load_full();
         let change = engine.raft.change_membership(ChangeMembers::SetNodes(nodes), true);
-        let rejected = |reason: String| OpenError::Raft { path: path.clone(), reason };
-        match timeout(*grace, change).await {
+        let raft_error = |reason: String| OpenError::Raft { path: path.clone(), reason };
+        match timeout(*shutdown_timeout, change).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(rejected(error.to_string())),
-            Err(_) => Err(rejected(format!("the new address was not committed within {grace:?}"))),
+            Ok(Err(error)) => Err(raft_error(error.to_string())),
+            Err(_) => {
+                Err(raft_error(format!("the new address was not committed within {shutdown_timeout:?}")))
+            }
         }
     }
 }
@@ -458,7 +465,7 @@ type OpenedFile = (Arc<Db>, u64, InitialRows, Option<u64>);
 async fn open_file(options: &RaftOptions, feed: &ChangeFeed) -> Result<OpenedFile, OpenError> {
     let RaftOptions { path, node_id, .. } = options.clone();
     let feed = feed.clone();
-    let name = path.clone();
+    let error_path = path.clone();
     let opened = tokio::task::spawn_blocking(move || {
         let (db, node) = Db::open(&path, node_id)?;
         if let Err(error) = db.migrate() {
@@ -482,7 +489,7 @@ async fn open_file(options: &RaftOptions, feed: &ChangeFeed) -> Result<OpenedFil
         }
         Ok((db, node, rows, applied))
     });
-    let damaged =
-        |error: tokio::task::JoinError| OpenError::Corrupt { path: name, reason: error.to_string() };
-    opened.await.map_err(damaged)?
+    let corrupt_error =
+        |error: tokio::task::JoinError| OpenError::Corrupt { path: error_path, reason: error.to_string() };
+    opened.await.map_err(corrupt_error)?
 }

@@ -46,7 +46,7 @@ pub(crate) struct BatchReplies {
 /// Unwraps an audited command. Returns `None` if only an audit entry is written.
 pub(crate) fn inner_command(command: &Command) -> Option<&Command> {
     match command {
-        Command::Audited(recorded) | Command::AuditedHealth(recorded) => recorded.command.as_ref(),
+        Command::Audited(audited) | Command::AuditedHealth(audited) => audited.command.as_ref(),
         command => Some(command),
     }
 }
@@ -75,7 +75,7 @@ pub(crate) enum EncodeError {
     #[error("{0}")]
     Json(#[from] serde_json::Error),
     #[error("a value cannot be represented in JSON (a number that is not finite?)")]
-    Changed,
+    NotRoundTrip,
 }
 
 impl EncodedCommand {
@@ -89,7 +89,7 @@ impl EncodedCommand {
         }
         match encoded.decode() {
             Ok(decoded) if decoded == *command => Ok(encoded),
-            _ => Err(EncodeError::Changed),
+            _ => Err(EncodeError::NotRoundTrip),
         }
     }
 
@@ -112,9 +112,9 @@ impl EncodedCommand {
     pub(crate) fn level(&self) -> u32 {
         let kind = self.kind();
         // No string contains this, because its quotes would be escaped.
-        let recorded =
+        let audited =
             (kind == Some("Recorded")).then(|| self.text().split_once(r#","command":{""#)).flatten();
-        level_of(kind).max(level_of(recorded.and_then(|(_, command)| command.split('"').next())))
+        level_of(kind).max(level_of(audited.and_then(|(_, command)| command.split('"').next())))
     }
 
     /// Returns whether it is sized to fill one page of the log.
@@ -158,43 +158,47 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_json_cannot_hold_is_refused_before_it_is_logged() {
+    fn non_finite_number_is_rejected_before_it_reaches_the_log() {
         for weight in [f64::NAN, f64::INFINITY] {
-            let recorded = AuditedCommand { entry: entry(), command: Some(register(weight)) };
-            for command in [register(weight), Command::Audited(Box::new(recorded))] {
-                assert!(matches!(EncodedCommand::new(&command), Err(EncodeError::Changed)));
+            let audited = AuditedCommand { entry: entry(), command: Some(register(weight)) };
+            for command in [register(weight), Command::Audited(Box::new(audited))] {
+                assert!(matches!(EncodedCommand::new(&command), Err(EncodeError::NotRoundTrip)));
             }
         }
     }
 
     #[test]
-    fn every_bit_of_a_weight_is_kept() {
+    fn weight_round_trips_exactly() {
         for weight in [0.1 + 0.2, 1.0 / 3.0, f64::MIN_POSITIVE, 10_000.0] {
             assert_eq!(EncodedCommand::new(&register(weight)).unwrap().decode().unwrap(), register(weight));
         }
     }
 
     #[test]
-    fn the_level_is_seen_without_decoding() {
+    fn level_is_read_without_decoding() {
         use muster_core::config::NamespaceOp;
-        let namespace = Command::Namespace { id: "Config".into(), act: NamespaceOp::Delete };
+        let namespace = Command::Namespace { id: "Config".into(), op: NamespaceOp::Delete };
         let piece = Command::Piece { slot: "1".into(), number: 0, text: "x".into() };
-        let recorded =
+        let audited =
             Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(register(1.0)) }));
-        let turned =
+        let audited_health =
             Command::AuditedHealth(Box::new(AuditedCommand { entry: entry(), command: Some(register(1.0)) }));
         let upload = Command::Upload(muster_core::persist::UploadOp::Abort { id: 1 });
         let wrapped =
             Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(upload.clone()) }));
-        assert_eq!(EncodedCommand::new(&wrapped).unwrap().level(), 6, "an audited command has the level of the inner one");
+        assert_eq!(
+            EncodedCommand::new(&wrapped).unwrap().level(),
+            6,
+            "an audited command has the level of the inner one"
+        );
         let trim = AuditTrim { log: muster_core::audit::AuditLogKind::Changes, numbers: vec![1], first: 1 };
         assert_eq!(EncodedCommand::new(&Command::TrimAudit(trim)).unwrap().level(), 6);
         for command in [
             register(1.0),
             namespace,
             piece,
-            recorded,
-            turned,
+            audited,
+            audited_health,
             Command::EnableHistoryAppend,
             upload,
             Command::TrimHistory(Vec::new()),

@@ -8,7 +8,10 @@
 //! `MUSTER_KILL_ROUNDS` (220) and `MUSTER_KILL_SEED` (random, printed) may be set. The seed determines the
 //! commands and delays, but not the scheduling.
 #![allow(clippy::print_stdout, reason = "the test prints its seed and statistics")]
-#![allow(clippy::disallowed_methods, reason = "the test spawns tasks and reads its own environment variables")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the test spawns tasks and reads its own environment variables"
+)]
 
 mod support;
 
@@ -27,14 +30,14 @@ use tokio::process::{Child, ChildStderr};
 use tokio::sync::mpsc;
 
 /// Environment variable that makes this program a writer: `SEED FIRST_NUMBERS PATH`.
-const WRITER: &str = "MUSTER_KILL_WRITER";
+const WRITER_ENV: &str = "MUSTER_KILL_WRITER";
 const WRITERS: usize = 8;
 const LANES: u64 = 2;
 
 /// A small seeded random number generator.
-struct Random(u64);
+struct SplitMix(u64);
 
-impl Random {
+impl SplitMix {
     fn from_parts(parts: [u64; 3]) -> Self {
         let mut random = Self(0);
         for part in parts {
@@ -56,7 +59,7 @@ impl Random {
 
 /// Returns command `number` of `writer`. Deterministic, so that the writing and the checking process agree.
 fn command(seed: u64, writer: usize, number: u64) -> Command {
-    let mut random = Random::from_parts([seed, writer as u64, number]);
+    let mut random = SplitMix::from_parts([seed, writer as u64, number]);
     let service = service(&format!("writer-{writer}"));
     let port = u16::try_from(random.below(20)).unwrap_or_default();
     let address = format!("10.0.0.1:{port}");
@@ -107,9 +110,9 @@ async fn write(path: PathBuf, seed: u64, from: Vec<u64>) -> anyhow::Result<()> {
 struct Lane {
     directory: tempfile::TempDir,
     seed: u64,
-    random: Random,
+    random: SplitMix,
     /// Per writer: commands known to be in the rows.
-    done: Vec<u64>,
+    applied: Vec<u64>,
     model: MemoryRows,
     stats: KillStats,
 }
@@ -119,9 +122,9 @@ struct KillStats {
     rounds: u64,
     acknowledged: u64,
     /// Kills before the first acknowledgement, while the store was opening.
-    before_any: u64,
+    before_first_ack: u64,
     /// Writes found though their acknowledgement was never seen.
-    unseen: u64,
+    unacknowledged: u64,
     /// Rounds that ended with a newer snapshot.
     with_snapshot: u64,
     snapshot: Option<u64>,
@@ -132,8 +135,8 @@ impl Lane {
         Ok(Self {
             directory: tempfile::tempdir()?,
             seed,
-            random: Random::from_parts([seed, 1, 2]),
-            done: vec![0; WRITERS],
+            random: SplitMix::from_parts([seed, 1, 2]),
+            applied: vec![0; WRITERS],
             model: MemoryRows::default(),
             stats: KillStats::default(),
         })
@@ -149,22 +152,22 @@ impl Lane {
             0 => KillPoint::AfterStart(Duration::from_micros(self.random.below(20_000))),
             _ => KillPoint::AfterFirst(Duration::from_micros(self.random.below(150_000))),
         };
-        let seen = acknowledgements(&mut child, lines, kill_point).await?;
+        let acknowledged = acknowledgements(&mut child, lines, kill_point).await?;
         self.stats.rounds += 1;
-        self.stats.acknowledged += seen.len() as u64;
-        self.stats.before_any += u64::from(seen.is_empty());
-        for (writer, number) in seen {
-            anyhow::ensure!(number == self.done[writer], "writer {writer} skipped to {number}");
+        self.stats.acknowledged += acknowledged.len() as u64;
+        self.stats.before_first_ack += u64::from(acknowledged.is_empty());
+        for (writer, number) in acknowledged {
+            anyhow::ensure!(number == self.applied[writer], "writer {writer} skipped to {number}");
             self.advance_model(writer);
         }
         self.check().await
     }
 
     fn spawn(&self) -> anyhow::Result<(Child, Lines<BufReader<ChildStderr>>)> {
-        let from: Vec<String> = self.done.iter().map(u64::to_string).collect();
+        let from: Vec<String> = self.applied.iter().map(u64::to_string).collect();
         let mut child = tokio::process::Command::new(std::env::current_exe()?)
             .arg("--nocapture")
-            .env(WRITER, format!("{} {} {}", self.seed, from.join(","), self.path().display()))
+            .env(WRITER_ENV, format!("{} {} {}", self.seed, from.join(","), self.path().display()))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -176,8 +179,8 @@ impl Lane {
 
     /// Applies the next command of `writer` to the model.
     fn advance_model(&mut self, writer: usize) {
-        self.model.run(&command(self.seed, writer, self.done[writer]));
-        self.done[writer] += 1;
+        self.model.run(&command(self.seed, writer, self.applied[writer]));
+        self.applied[writer] += 1;
     }
 
     /// Opens a copy of the killed writer's file and compares it with the model.
@@ -193,9 +196,9 @@ impl Lane {
         node.shutdown().await;
         std::fs::remove_file(&copy)?;
         for writer in 0..WRITERS {
-            if writer_commands(&found, writer) != writer_commands(&self.model.0, writer) {
+            if writer_rows(&found, writer) != writer_rows(&self.model.0, writer) {
                 self.advance_model(writer);
-                self.stats.unseen += 1;
+                self.stats.unacknowledged += 1;
             }
         }
         anyhow::ensure!(found == self.model.0, "rows differ\nfound {found:#?}\nexpected {:#?}", self.model.0);
@@ -205,14 +208,14 @@ impl Lane {
     }
 }
 
-fn writer_commands(rows: &RowMap, writer: usize) -> RowMap {
+fn writer_rows(rows: &RowMap, writer: usize) -> RowMap {
     use muster_core::persist::RowKey;
     let service = service(&format!("writer-{writer}"));
-    let mine = |key: &RowKey| match key {
-        RowKey::Service(of) | RowKey::Instance(of, _) | RowKey::Overlay(of, _) => *of == service,
+    let is_of_writer = |key: &RowKey| match key {
+        RowKey::Service(owner) | RowKey::Instance(owner, _) | RowKey::Overlay(owner, _) => *owner == service,
         _ => false,
     };
-    rows.iter().filter(|(key, _)| mine(key)).map(|(key, row)| (key.clone(), row.clone())).collect()
+    rows.iter().filter(|(key, _)| is_of_writer(key)).map(|(key, row)| (key.clone(), row.clone())).collect()
 }
 
 /// When a writer is killed.
@@ -231,28 +234,28 @@ async fn acknowledgements(
     mut lines: Lines<BufReader<ChildStderr>>,
     kill_point: KillPoint,
 ) -> anyhow::Result<Vec<(usize, u64)>> {
-    let mut seen = Vec::new();
+    let mut acknowledged = Vec::new();
     let delay = match kill_point {
         KillPoint::AfterStart(delay) => delay,
         KillPoint::AfterFirst(delay) => {
             let first = tokio::time::timeout(Duration::from_secs(30), lines.next_line()).await??;
-            seen.push(parse(&first.context("the writer exited unexpectedly")?)?);
+            acknowledged.push(parse(&first.context("the writer exited unexpectedly")?)?);
             delay
         }
     };
     let deadline = tokio::time::Instant::now() + delay;
     while let Ok(line) = tokio::time::timeout_at(deadline, lines.next_line()).await {
         match line? {
-            Some(line) => seen.push(parse(&line)?),
+            Some(line) => acknowledged.push(parse(&line)?),
             None => anyhow::bail!("the writer exited unexpectedly: {:?}", child.wait().await?),
         }
     }
     child.kill().await?;
     // Drain what was printed before the kill.
     while let Some(line) = tokio::time::timeout(Duration::from_secs(10), lines.next_line()).await?? {
-        seen.push(parse(&line)?);
+        acknowledged.push(parse(&line)?);
     }
-    Ok(seen)
+    Ok(acknowledged)
 }
 
 fn parse(line: &str) -> anyhow::Result<(usize, u64)> {
@@ -261,7 +264,7 @@ fn parse(line: &str) -> anyhow::Result<(usize, u64)> {
     parsed.ok_or_else(|| anyhow::anyhow!("unexpected writer output: {line}"))
 }
 
-fn setting(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
@@ -278,9 +281,9 @@ async fn lane(seed: u64, rounds: u64) -> anyhow::Result<KillStats> {
 }
 
 async fn rounds() -> anyhow::Result<()> {
-    let rounds = setting("MUSTER_KILL_ROUNDS").unwrap_or(220);
+    let rounds = env_number("MUSTER_KILL_ROUNDS").unwrap_or(220);
     let seed =
-        setting("MUSTER_KILL_SEED").unwrap_or_else(|| RandomState::new().build_hasher().finish() >> 16);
+        env_number("MUSTER_KILL_SEED").unwrap_or_else(|| RandomState::new().build_hasher().finish() >> 16);
     println!("kill: {rounds} rounds, MUSTER_KILL_SEED={seed}");
     let lanes: Vec<_> =
         (0..LANES).map(|number| tokio::spawn(lane(seed + number, rounds.div_ceil(LANES)))).collect();
@@ -293,9 +296,9 @@ async fn rounds() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_kill_at_any_moment_loses_no_acknowledged_write() -> anyhow::Result<()> {
-    let Ok(writer) = std::env::var(WRITER) else { return rounds().await };
+    let Ok(writer) = std::env::var(WRITER_ENV) else { return rounds().await };
     let [seed, from, path] = writer.splitn(3, ' ').collect::<Vec<_>>()[..] else {
-        anyhow::bail!("invalid {WRITER}: {writer}");
+        anyhow::bail!("invalid {WRITER_ENV}: {writer}");
     };
     let from = from.split(',').map(str::parse).collect::<Result<_, _>>()?;
     write(path.into(), seed.parse()?, from).await

@@ -65,9 +65,9 @@ impl EncodedLists {
             return self.default_list(snapshot, query);
         }
         for slot in &variants.lists {
-            let (cached_key, cached_indices, hosts) =
+            let (cache, cached_indices, hosts) =
                 slot.get_or_init(|| (key, indices.clone(), self.encode_variant(snapshot, query, indices)));
-            if *cached_key == key && cached_indices == indices {
+            if *cache == key && cached_indices == indices {
                 return hosts.clone();
             }
         }
@@ -75,8 +75,8 @@ impl EncodedLists {
     }
 
     fn default_list(&self, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> EncodedHosts {
-        let all = InstanceQuery { clusters: "", healthy_only: false, ..*query };
-        self.default_list.get_or_init(|| encode_uncached(snapshot, &all, &None)).clone()
+        let default_query = InstanceQuery { clusters: "", healthy_only: false, ..*query };
+        self.default_list.get_or_init(|| encode_uncached(snapshot, &default_query, &None)).clone()
     }
 
     /// Encodes a new variant, or reuses the default list if the variant excludes nothing.
@@ -87,8 +87,9 @@ impl EncodedLists {
         indices: &InstanceIndices,
     ) -> EncodedHosts {
         let found = apply_selection(snapshot.select(query), indices);
-        let all = snapshot.instances.iter().filter(|item| item.enabled || !query.enabled_only).count();
-        if indices.is_none() && found.instances.len() == all {
+        let default_count =
+            snapshot.instances.iter().filter(|item| item.enabled || !query.enabled_only).count();
+        if indices.is_none() && found.instances.len() == default_count {
             return self.default_list(snapshot, query);
         }
         encode(snapshot, &found)
@@ -132,20 +133,21 @@ impl ListVariants {
     fn key_for(&self, query: &InstanceQuery<'_>) -> Option<VariantKey> {
         let clusters = self.clusters.as_deref()?;
         let bit = |name: &str| clusters.iter().position(|item| **item == *name).map_or(0, |index| 1 << index);
-        let named = match query.clusters.trim() {
-            "" => all(clusters),
+        let mask = match query.clusters.trim() {
+            "" => all_clusters_mask(clusters),
             list => list.split(',').map(|name| bit(name.trim())).fold(0, |key, bit| key | bit),
         };
-        Some(VariantKey { clusters: named, healthy_only: query.healthy_only })
+        Some(VariantKey { clusters: mask, healthy_only: query.healthy_only })
     }
 
     fn is_all(&self, key: VariantKey) -> bool {
-        !key.healthy_only && self.clusters.as_deref().is_some_and(|clusters| key.clusters == all(clusters))
+        !key.healthy_only
+            && self.clusters.as_deref().is_some_and(|clusters| key.clusters == all_clusters_mask(clusters))
     }
 }
 
 /// Returns the bit mask of all clusters.
-fn all(clusters: &[ArcStr]) -> u64 {
+fn all_clusters_mask(clusters: &[ArcStr]) -> u64 {
     clusters.iter().enumerate().fold(0, |bits, (index, _)| bits | 1 << index)
 }
 
@@ -182,8 +184,8 @@ mod tests {
         InstanceQuery { clusters, healthy_only, enabled_only: true, protection: Protection::Nacos }
     }
 
-    fn list(cached_key: &EncodedLists, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> Bytes {
-        cached_key.list(snapshot, query, &None).0
+    fn list(cache: &EncodedLists, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> Bytes {
+        cache.list(snapshot, query, &None).0
     }
 
     #[test]

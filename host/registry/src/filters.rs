@@ -46,7 +46,7 @@ struct FiltersInner {
     /// Bindings from this node's settings.
     local_bindings: Vec<Arc<ActiveBinding>>,
     /// Longest prefix first; for equal prefixes, cluster-wide labels first.
-    subscribers: ArcSwap<Vec<LabelledNetwork>>,
+    networks: ArcSwap<Vec<LabelledNetwork>>,
     /// Networks from this node's settings.
     local_networks: Vec<LabelledNetwork>,
     cache: Mutex<HashMap<ListKey, Arc<CachedList>>>,
@@ -56,7 +56,7 @@ struct FiltersInner {
 
 impl std::fmt::Debug for PushFilters {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Filters").field("bindings", &self.0.bindings.load().len()).finish_non_exhaustive()
+        f.debug_struct("PushFilters").field("bindings", &self.0.bindings.load().len()).finish_non_exhaustive()
     }
 }
 

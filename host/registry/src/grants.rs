@@ -71,7 +71,7 @@ struct GrantsInner {
 
 impl std::fmt::Debug for PluginGrants {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Grants").finish_non_exhaustive()
+        f.debug_struct("PluginGrants").finish_non_exhaustive()
     }
 }
 
@@ -200,10 +200,14 @@ impl PluginGrants {
 /// Returns the secrets referenced by the node's settings: the cluster secret and those of lookups and
 /// filters. API callers must not be able to send these to their own services.
 fn reserved_secrets(settings: &settings::Settings) -> BTreeSet<String> {
-    let key = settings.cluster.secret.as_ref().map(|secret| secret.reveal().to_owned());
+    let cluster_secret = settings.cluster.secret.as_ref().map(|secret| secret.reveal().to_owned());
     let filters = settings.filters.iter().flat_map(|filter| filter.settings.values());
     let values = settings.lookup.settings.values().chain(filters).cloned();
-    key.into_iter().chain(values).filter_map(|text| parse_reference(&text).map(str::to_owned)).collect()
+    cluster_secret
+        .into_iter()
+        .chain(values)
+        .filter_map(|text| parse_reference(&text).map(str::to_owned))
+        .collect()
 }
 
 #[cfg(test)]
@@ -285,30 +289,31 @@ mod tests {
     #[test]
     fn invalid_hosts_and_secrets_are_rejected() {
         let grants = with_cluster_grants();
-        let refused = |requested: ClusterGrants| grants.validate("PING", &requested).unwrap_err().to_string();
+        let rejection =
+            |requested: ClusterGrants| grants.validate("PING", &requested).unwrap_err().to_string();
         assert!(
-            refused(granted(&["a.example"], &[]))
+            rejection(granted(&["a.example"], &[]))
                 .starts_with("hosts: \"a.example\" is not a host with ports")
         );
-        assert!(refused(granted(&[], &["none"])).contains("there is no secret named \"none\""));
-        assert!(refused(granted(&[], &["members"])).contains("is used by this node's own settings"));
-        let admitted = grants.validate("PING", &granted(&["A.example.:443"], &["probe"])).unwrap();
-        assert_eq!(admitted, granted(&["a.example:443"], &["probe"]));
+        assert!(rejection(granted(&[], &["none"])).contains("there is no secret named \"none\""));
+        assert!(rejection(granted(&[], &["members"])).contains("is used by this node's own settings"));
+        let validated = grants.validate("PING", &granted(&["A.example.:443"], &["probe"])).unwrap();
+        assert_eq!(validated, granted(&["a.example:443"], &["probe"]));
         assert_eq!(
             PluginGrants::normalize(&granted(&["A.example.:443", "?"], &[])),
             granted(&["a.example:443", "?"], &[])
         );
         let many: Vec<String> = (1..=129).map(|n| format!("a.example:{n}")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
-        assert!(refused(granted(&many, &[])).contains("more than 128 hosts"));
+        assert!(rejection(granted(&many, &[])).contains("more than 128 hosts"));
     }
 
     #[test]
     fn cluster_grants_are_ignored_by_default() {
         let grants = grants(SETTINGS);
         let row = granted(&["10.0.0.0/8:443"], &["probe"]);
-        let refused = grants.validate("PING", &row).unwrap_err().to_string();
-        assert!(refused.contains("plugins.cluster-grants = true"), "{refused}");
+        let rejection = grants.validate("PING", &row).unwrap_err().to_string();
+        assert!(rejection.contains("plugins.cluster-grants = true"), "{rejection}");
         grants.apply_cluster_grants(PluginKind::HealthCheck, "PING", &row);
         assert!(password(&grants, "probe").is_err() && password(&grants, "file").is_ok());
         assert_eq!((grants.effective("PING").hosts.len(), grants.cluster_wide("PING")), (1, row));

@@ -11,19 +11,19 @@ use std::fmt;
 /// Parses an object into a struct. The last duplicate key wins, because the 3.x Java SDKs write a selector's
 /// `type` twice.
 pub(crate) fn object<'a, T: Deserialize<'a>>(text: &'a str) -> serde_json::Result<T> {
-    T::deserialize(Object(text))
+    T::deserialize(ObjectDeserializer(text))
 }
 
 /// Returns the first `limit` elements of an array, unparsed, and the total count.
 pub(crate) fn elements(text: &str, limit: usize) -> serde_json::Result<(Vec<&RawValue>, usize)> {
     let mut json = serde_json::Deserializer::from_str(text);
-    let elements = json.deserialize_seq(Elements { limit })?;
+    let elements = json.deserialize_seq(ElementsVisitor { limit })?;
     json.end().map(|()| elements)
 }
 
-struct Object<'a>(&'a str);
+struct ObjectDeserializer<'a>(&'a str);
 
-impl<'de> Deserializer<'de> for Object<'de> {
+impl<'de> Deserializer<'de> for ObjectDeserializer<'de> {
     type Error = serde_json::Error;
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -33,7 +33,7 @@ impl<'de> Deserializer<'de> for Object<'de> {
         visitor: V,
     ) -> serde_json::Result<V::Value> {
         let mut json = serde_json::Deserializer::from_str(self.0);
-        let values = json.deserialize_map(LastValues(fields))?;
+        let values = json.deserialize_map(LastValuesVisitor(fields))?;
         json.end()?;
         visitor.visit_map(MapDeserializer::new(values.into_iter()))
     }
@@ -49,9 +49,9 @@ impl<'de> Deserializer<'de> for Object<'de> {
 }
 
 /// Collects the last value of each of these keys, and skips all others.
-struct LastValues(&'static [&'static str]);
+struct LastValuesVisitor(&'static [&'static str]);
 
-impl<'de> Visitor<'de> for LastValues {
+impl<'de> Visitor<'de> for LastValuesVisitor {
     type Value = BTreeMap<&'static str, &'de RawValue>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -70,11 +70,11 @@ impl<'de> Visitor<'de> for LastValues {
     }
 }
 
-struct Elements {
+struct ElementsVisitor {
     limit: usize,
 }
 
-impl<'de> Visitor<'de> for Elements {
+impl<'de> Visitor<'de> for ElementsVisitor {
     type Value = (Vec<&'de RawValue>, usize);
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_of_two_equal_keys_counts() {
+    fn last_duplicate_key_wins() {
         let read = object::<Pair>(r#" {"a":"x","other":[{}],"b":"x","\u0061":2,"b":null} "#);
         assert_eq!(read.unwrap(), Pair { a: 2, b: None });
         for bad in ["[1]", "{}", r#"{"a":1} x"#, r#"{"a":1,"a":"x"}"#] {

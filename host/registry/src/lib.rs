@@ -19,5 +19,5 @@ pub mod shutdown;
 pub mod udp;
 pub mod wire;
 
-pub use muster_rollout::{self as rollout, desired_state as agreed, plugins};
+pub use muster_rollout::{self as rollout, desired_state, plugins};
 pub use muster_settings::plugin_secrets as secrets;

@@ -1,7 +1,7 @@
 //! Builds the instance list for a reader: query, push filter, encoding. HTTP, UDP and gRPC all use it, so
 //! they agree.
 
-use crate::catalog::Catalog;
+use crate::catalog::ServiceCatalog;
 use crate::encoded::{EncodedHosts, EncodedLists, InstanceIndices, apply_selection};
 use crate::filters::{FilterExplanation, PushFilters, SubscriberInfo};
 use crate::naming::PublishedServices;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct ListBuilder {
     published: Arc<PublishedServices>,
-    catalog: Arc<Catalog>,
+    catalog: Arc<ServiceCatalog>,
     filters: PushFilters,
     protection: Protection,
     status: Arc<NodeStatus>,
@@ -24,18 +24,18 @@ pub struct ListBuilder {
 /// The list depends on durable data that is not up to date on this node. The client keeps its list or tries
 /// another member.
 #[derive(Debug, thiserror::Error)]
-#[error("the durable data of this node are not up to date: {0}")]
+#[error("the durable data of this node is not up to date: {0}")]
 pub struct NotCurrent(Arc<String>);
 
 impl ListBuilder {
     /// Creates a builder over the published snapshots.
     pub fn new(published: Arc<PublishedServices>, filters: PushFilters, protection: Protection) -> Self {
-        let catalog = Arc::new(Catalog::new(published.clone()));
+        let catalog = Arc::new(ServiceCatalog::new(published.clone()));
         Self { published, catalog, filters, protection, status: Arc::default() }
     }
 
     /// Returns the service catalog.
-    pub(crate) fn catalog(&self) -> &Catalog {
+    pub(crate) fn catalog(&self) -> &ServiceCatalog {
         &self.catalog
     }
 
@@ -53,8 +53,8 @@ impl ListBuilder {
     pub fn ensure_current(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
         let Some(reason) = self.status.data_current.failure() else { return Ok(()) };
         let is_live = |found: &ServiceSnapshot| found.ephemeral && !found.instances.is_empty();
-        let known = self.published.get(key).is_some_and(|found| is_live(&found.snapshot));
-        if known { Ok(()) } else { Err(NotCurrent(reason)) }
+        let is_served = self.published.get(key).is_some_and(|found| is_live(&found.snapshot));
+        if is_served { Ok(()) } else { Err(NotCurrent(reason)) }
     }
 
     /// Returns the query for the enabled instances of some service clusters.
@@ -99,17 +99,17 @@ impl ListBuilder {
         let selected = snapshot.select(query);
         let filter = self.filters.explain(snapshot, query, subscriber).await;
         let selection = filter.as_ref().and_then(|filter| filter.result.indices.clone());
-        let view = apply_selection(selected, &selection);
-        ListExplanation { trace: snapshot.trace(query), result: view, filter }
+        let result = apply_selection(selected, &selection);
+        ListExplanation { trace: snapshot.trace(query), result, filter }
     }
 
     /// Returns the filter's selection for each subscriber, without building their lists.
     pub async fn select_for(
         &self,
         snapshot: &Arc<ServiceSnapshot>,
-        to: &[(&str, SubscriberInfo<'_>)],
+        subscribers: &[(&str, SubscriberInfo<'_>)],
     ) -> Vec<InstanceIndices> {
-        self.filters.apply(snapshot, &self.query("", false), to).await
+        self.filters.apply(snapshot, &self.query("", false), subscribers).await
     }
 
     /// Encodes a selection once for all subscribers that share it.

@@ -87,7 +87,7 @@ pub struct SecondOpinionProber {
 
 impl std::fmt::Debug for SecondOpinionProber {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Observer").finish_non_exhaustive()
+        f.debug_struct("SecondOpinionProber").finish_non_exhaustive()
     }
 }
 
@@ -99,7 +99,7 @@ impl SecondOpinionProber {
 
     /// Runs the probe, unless the concurrency limit is reached.
     pub async fn probe(&self, request: SecondOpinionRequest) -> Outcome {
-        let Ok(_room) = self.permits.try_acquire() else { return Outcome::Inconclusive };
+        let Ok(_capacity) = self.permits.try_acquire() else { return Outcome::Inconclusive };
         let mut runner = ProbeRunner::new(self.plugins.clone(), self.secrets.clone(), self.targets.clone());
         let SecondOpinionRequest { target, checker, timeout } = request;
         let report = runner.probe(target, Arc::new(checker), timeout);

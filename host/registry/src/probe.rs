@@ -48,7 +48,7 @@ pub struct ProbeContext {
 
 impl std::fmt::Debug for ProbeContext {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Prober").finish_non_exhaustive()
+        f.debug_struct("ProbeContext").finish_non_exhaustive()
     }
 }
 
@@ -59,8 +59,8 @@ pub fn start(
     naming: NamingHandle,
     mut jobs: mpsc::Receiver<Box<ProbeJob>>,
 ) {
-    let guests = context.plugins.guest_runtime();
-    tasks.spawn_on("probes", &guests, |stop| async move {
+    let guest_runtime = context.plugins.guest_runtime();
+    tasks.spawn_on("probes", &guest_runtime, |stop| async move {
         let mut runner = ProbeRunner::from_context(context);
         let mut running = JoinSet::new();
         loop {
@@ -105,8 +105,8 @@ pub fn start_proposals(
                         tracing::warn!(error = &error as &dyn std::error::Error, "durable write failed");
                     }
                 }
-                Some(Proposal { command, transitions: turned }) = proposals.recv(), if running.len() < MAX_CONCURRENT_PROPOSALS => {
-                    let (naming, audit) = (naming.clone(), AuditContext::for_health_checks(turned, clock.date()));
+                Some(Proposal { command, transitions }) = proposals.recv(), if running.len() < MAX_CONCURRENT_PROPOSALS => {
+                    let (naming, audit) = (naming.clone(), AuditContext::for_health_checks(transitions, clock.date()));
                     running.push(async move {
                         let written = naming.propose_raw::<DeleteOutcome>(command);
                         match audit {
@@ -283,7 +283,7 @@ impl PendingProbe {
             let result = candidate.check(&shadow_job.target, shadow_job.timeout).await;
             if result.has_passed()
                 && trial.needs_fault_test()
-                && let Ok(call) = candidate.call(&shadow_job.target, shadow_job.timeout).await
+                && let Ok(call) = candidate.build_call(&shadow_job.target, shadow_job.timeout).await
             {
                 trial.run_fault_test(call).await;
             }
@@ -417,15 +417,15 @@ impl CheckVersion {
     ///
     /// # Errors
     /// Returns the verdict for a target without a usable address.
-    async fn call(&self, target: &Arc<Target>, timeout: Millis) -> Result<CheckCall, Verdict> {
+    async fn build_call(&self, target: &Arc<Target>, timeout: Millis) -> Result<CheckCall, Verdict> {
         let deadline = Duration::from_millis(timeout.0);
-        let reach = resolve_target(&target.address, target.port, deadline, Some(&self.targets)).await?;
+        let address = resolve_target(&target.address, target.port, deadline, Some(&self.targets)).await?;
         let (target, settings) = (Arc::clone(target), self.settings.clone());
-        Ok(CheckCall { target, address: reach, settings, deadline, trace: false })
+        Ok(CheckCall { target, address, settings, deadline, trace: false })
     }
 
     async fn check(&self, target: &Arc<Target>, timeout: Millis) -> CheckAttempt {
-        match self.call(target, timeout).await {
+        match self.build_call(target, timeout).await {
             Ok(call) => {
                 let run = self.check.check_inline(call).await;
                 CheckAttempt::Called(run.result, run.took)
@@ -468,9 +468,9 @@ pub async fn resolve_target(
 fn first_allowed(found: &[IpAddr], targets: Option<&TargetAllowList>) -> Result<IpAddr, Verdict> {
     let check_allowed = |ip: &IpAddr| targets.map_or(Ok(()), |targets| targets.check(*ip));
     let allowed = found.iter().find(|ip| check_allowed(ip).is_ok());
-    let refused = || found.iter().find_map(|ip| check_allowed(ip).err());
+    let first_denial = || found.iter().find_map(|ip| check_allowed(ip).err());
     allowed.copied().ok_or_else(|| {
-        let reason = refused()
+        let reason = first_denial()
             .map_or_else(|| "the name has no address".to_owned(), |reason: TargetDenied| reason.to_string());
         Verdict::from_host(Outcome::Inconclusive, "host.off-limits", reason)
     })
@@ -487,9 +487,9 @@ mod tests {
     #[tokio::test]
     async fn literal_addresses_are_not_resolved() {
         let timeout = Duration::from_millis(100);
-        for (address, reached) in [("127.0.0.1", "127.0.0.1:80"), ("::1", "[::1]:80"), ("[::1]", "[::1]:80")]
+        for (address, expected) in [("127.0.0.1", "127.0.0.1:80"), ("::1", "[::1]:80"), ("[::1]", "[::1]:80")]
         {
-            assert_eq!(resolve_target(address, 80, timeout, None).await.unwrap(), reached.parse().unwrap());
+            assert_eq!(resolve_target(address, 80, timeout, None).await.unwrap(), expected.parse().unwrap());
         }
     }
 

@@ -6,12 +6,12 @@ use futures_util::future::BoxFuture;
 use muster_core::health::ServiceScope;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::Settings;
-use muster_rollout::Registry;
+use muster_rollout::RolloutRegistry;
 use muster_rollout::plugins::PluginIdentity;
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
 
-/// The [`Registry`] of a running node.
+/// The [`RolloutRegistry`] of a running node.
 #[derive(Debug)]
 pub struct RolloutTarget {
     /// The current snapshots of all services.
@@ -20,7 +20,7 @@ pub struct RolloutTarget {
     pub binder: FilterBinder,
 }
 
-impl Registry for RolloutTarget {
+impl RolloutRegistry for RolloutTarget {
     fn sync(&self) -> BoxFuture<'_, bool> {
         Box::pin(async { self.binder.naming.step(|_, _| ()).await.is_ok() })
     }

@@ -16,22 +16,22 @@ const SHUTDOWN: RequestKind = RequestKind { name: "shutdown", supported_by_all: 
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Announces this node's shutdown when `tasks` are stopped. The links must outlive them.
-pub fn announce_on_stop(tasks: &Tasks, this: NodeId, links: MemberLinks, naming: NamingHandle) {
+pub fn announce_on_stop(tasks: &Tasks, own_id: NodeId, links: MemberLinks, naming: NamingHandle) {
     tasks.spawn("shutdown announcement", |stop| async move {
         stop.cancelled().await;
-        if tokio::time::timeout(ANNOUNCE_TIMEOUT, announce(this, &links, &naming)).await.is_err() {
+        if tokio::time::timeout(ANNOUNCE_TIMEOUT, announce(own_id, &links, &naming)).await.is_err() {
             tracing::info!("not all members confirmed the shutdown in time");
         }
         Ok(())
     });
 }
 
-async fn announce(this: NodeId, links: &MemberLinks, naming: &NamingHandle) {
+async fn announce(own_id: NodeId, links: &MemberLinks, naming: &NamingHandle) {
     if let Err(error) = naming.step(|naming, _| naming.begin_shutdown()).await {
         tracing::debug!(%error, "failed to release the connections before the shutdown");
     }
     let notify = |member| async move {
-        if let Err(error) = links.request::<()>(NodeId(member), SHUTDOWN, &this, ANNOUNCE_TIMEOUT).await {
+        if let Err(error) = links.request::<()>(NodeId(member), SHUTDOWN, &own_id, ANNOUNCE_TIMEOUT).await {
             tracing::debug!(member, ?error, "a member did not confirm the shutdown");
         }
     };

@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn n012_n013_n014_n015_n017_n018_n020_a_list_has_every_field_and_no_null() {
-        let seen = encoded(Instance::new("10.0.0.5", 8080), false);
+        let actual = encoded(Instance::new("10.0.0.5", 8080), false);
         let expected = json!({
             "name": "DEFAULT_GROUP@@orders", "dom": "DEFAULT_GROUP@@orders", "groupName": "DEFAULT_GROUP",
             "clusters": "", "cacheMillis": 10000, "lastRefTime": 1_700_000_000_000_u64, "checksum": "",
@@ -230,11 +230,11 @@ mod tests {
                 "instanceIdGenerator": "simple", "valid": true, "marked": false,
             }],
         });
-        assert_eq!(seen, expected);
+        assert_eq!(actual, expected);
     }
 
     #[test]
-    fn n108_protection_shows_the_unhealthy_as_healthy() {
+    fn n108_protection_reports_unhealthy_instances_as_healthy() {
         let unhealthy = Instance { healthy: false, ..Instance::new("10.0.0.5", 8080) };
         let host = |all_healthy| encoded(unhealthy.clone(), all_healthy)["hosts"][0].clone();
         assert_eq!((&host(false)["healthy"], &host(false)["valid"]), (&json!(false), &json!(false)));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn the_id_generator_is_left_out_when_metadata_names_none() {
+    fn id_generator_is_omitted_when_metadata_names_none() {
         let metadata = |key: &str| Metadata::from_iter([(key, "snowflake")]);
         let with = |key| Instance { metadata: metadata(key), ..Instance::new("10.0.0.5", 8080) };
         assert_eq!(encoded(with("zone"), false)["hosts"][0].get("instanceIdGenerator"), None);

@@ -2,7 +2,7 @@
 
 use crate::file_transfer::digest_from_name;
 use crate::plugins::PluginStoreError;
-use crate::version_store::{Files, INDEX_FILE, PluginStore, STORE_DIRECTORY, file_names};
+use crate::version_store::{INDEX_FILE, PluginFiles, PluginStore, STORE_DIRECTORY, file_names};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use muster_raft::backup::FileChunk;
@@ -28,7 +28,7 @@ pub enum PluginBackupError {
     Write(#[from] io::Error),
 }
 
-impl Files {
+impl PluginFiles {
     /// Passes the files that a node needs at startup to `sink`. Blocks on the disk and on `sink`.
     ///
     /// # Errors
@@ -215,9 +215,9 @@ mod tests {
     }
 
     fn restore(data: &Path, chunks: &[FileChunk]) -> io::Result<()> {
-        let mut copied = PluginRestore::new(data);
-        chunks.iter().try_for_each(|chunk| copied.write_chunk(chunk))?;
-        copied.finish()
+        let mut restore = PluginRestore::new(data);
+        chunks.iter().try_for_each(|chunk| restore.write_chunk(chunk))?;
+        restore.finish()
     }
 
     fn content(data: &Path) -> Vec<(std::ffi::OsString, Vec<u8>)> {
@@ -254,16 +254,16 @@ mod tests {
     fn inconsistent_chunks_and_unknown_names_are_rejected() {
         let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let chunks = installed(old.path());
-        let refused = |chunks: &[FileChunk]| restore(new.path(), chunks).unwrap_err().to_string();
-        assert!(refused(&chunks[..2]).contains("file is truncated"));
-        assert!(refused(&[chunks[0].clone(), chunks[2].clone()]).contains("a chunk is missing"));
-        assert!(refused(&chunks[1..]).contains("a chunk is missing"));
+        let rejection = |chunks: &[FileChunk]| restore(new.path(), chunks).unwrap_err().to_string();
+        assert!(rejection(&chunks[..2]).contains("file is truncated"));
+        assert!(rejection(&[chunks[0].clone(), chunks[2].clone()]).contains("a chunk is missing"));
+        assert!(rejection(&chunks[1..]).contains("a chunk is missing"));
         for name in ["muster.redb", "plugins/../muster.redb", "plugins/x.wasm", "/etc/passwd"] {
             let other = FileChunk { name: name.into(), ..chunks[4].clone() };
-            assert!(refused(&[other]).contains("does not know this file"), "{name}");
+            assert!(rejection(&[other]).contains("does not know this file"), "{name}");
         }
         let mut changed = chunks[3].clone();
         changed.base64 = BASE64_STANDARD.encode(vec![b'x'; changed.size as usize]);
-        assert!(refused(&[changed]).contains("does not match the digest"));
+        assert!(rejection(&[changed]).contains("does not match the digest"));
     }
 }

@@ -32,10 +32,10 @@ pub(crate) struct PluginRollouts {
 
 impl PluginRollouts {
     /// Records a rollback, replacing any earlier one of the same version.
-    pub(crate) fn record_rollback(&mut self, date: Millis, failed: RollbackRecord) {
-        self.clear_rollback(&failed.digests);
-        self.history.record(&failed.digests, date, HistoryEvent::from(&failed));
-        self.rolled_back.push(failed);
+    pub(crate) fn record_rollback(&mut self, date: Millis, record: RollbackRecord) {
+        self.clear_rollback(&record.digests);
+        self.history.record(&record.digests, date, HistoryEvent::from(&record));
+        self.rolled_back.push(record);
         if self.rolled_back.len() > MAX_ROLLED_BACK {
             self.rolled_back.remove(0);
         }
@@ -55,7 +55,7 @@ impl PluginRollouts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RolloutScope {
     /// Decided by this node alone.
-    Own,
+    Local,
     /// Decided by all members. Holds the rollout's serial.
     Cluster(u64),
     /// The cluster decided while this node was offline. Holds the rollout's serial.
@@ -71,7 +71,7 @@ pub(crate) struct LocalCandidate {
     pub(crate) origin: VersionOrigin,
     pub(crate) scope: RolloutScope,
     /// The stage to which an operator has promoted it.
-    pub(crate) pushed: Promotion,
+    pub(crate) promotion: Promotion,
     /// Whether no reachable member has its files.
     pub(crate) files_missing: bool,
     pub(crate) rollout: Rollout,
@@ -121,7 +121,7 @@ fn stats_since(kind: PluginKind, before: &PluginCounters, now: &PluginCounters) 
         let faults = |counters: &PluginCounters| counters.faults.get(code).copied().unwrap_or(0);
         faults(now).saturating_sub(faults(before))
     };
-    let own = if kind == PluginKind::MemberLookup {
+    let reported_faults = if kind == PluginKind::MemberLookup {
         0
     } else {
         count("plugin.fault.internal") + count("plugin.fault.unsupported")
@@ -129,7 +129,7 @@ fn stats_since(kind: PluginKind, before: &PluginCounters, now: &PluginCounters) 
     let stats = RolloutStats {
         traps: count("plugin.trap"),
         timeouts: count("plugin.deadline") + count("plugin.cpu"),
-        faults: own + count("plugin.output-too-large") + count("plugin.wrong-answer"),
+        faults: reported_faults + count("plugin.output-too-large") + count("plugin.wrong-answer"),
         ..RolloutStats::default()
     };
     let calls = now.calls.saturating_sub(before.calls);

@@ -96,10 +96,10 @@ pub struct VersionTrial {
     agreed: AtomicU64,
     disagreed: AtomicU64,
     traps: AtomicU64,
-    deadlines: AtomicU64,
+    timeouts: AtomicU64,
     faults: AtomicU64,
-    times: PluginMeter,
-    active_times: PluginMeter,
+    latency: PluginMeter,
+    active_latency: PluginMeter,
     example: OnceLock<String>,
     /// Whether a fault-injection test is running.
     injecting_faults: AtomicBool,
@@ -110,7 +110,7 @@ pub struct VersionTrial {
 
 impl std::fmt::Debug for VersionTrial {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Trial")
+        f.debug_struct("VersionTrial")
             .field("stage", &self.stage)
             .field("seen", &self.stats())
             .finish_non_exhaustive()
@@ -131,10 +131,10 @@ impl VersionTrial {
             agreed: zero(),
             disagreed: zero(),
             traps: zero(),
-            deadlines: zero(),
+            timeouts: zero(),
             faults: zero(),
-            times: PluginMeter::default(),
-            active_times: PluginMeter::default(),
+            latency: PluginMeter::default(),
+            active_latency: PluginMeter::default(),
             example: OnceLock::new(),
             injecting_faults: AtomicBool::new(false),
             has_passed: AtomicBool::new(false),
@@ -227,14 +227,14 @@ impl VersionTrial {
         match candidate.result {
             Ok(outcome) => {
                 self.has_passed.fetch_or(outcome == Outcome::Passed, Ordering::Relaxed);
-                self.times.record_call(candidate.elapsed);
+                self.latency.record_call(candidate.elapsed);
                 increment(&self.verdicts);
             }
             Err(error) if !is_version_fault(error) || other.is_some_and(TrialCall::has_failed) => {}
             Err(error) => {
                 increment(match error {
                     PluginError::Trap { .. } => &self.traps,
-                    PluginError::Deadline { .. } | PluginError::Cpu { .. } => &self.deadlines,
+                    PluginError::Deadline { .. } | PluginError::Cpu { .. } => &self.timeouts,
                     _ => &self.faults,
                 });
                 let _ = self.example.set(error.to_string());
@@ -258,8 +258,8 @@ impl VersionTrial {
                 let label = |outcome: Option<Outcome>| outcome.map_or("nothing", Outcome::as_str);
                 let (new, old) = (label(candidate.outcome()), label(active.outcome()));
                 let (address, port) = (&target.address, target.port);
-                let which = if self.stage == RolloutStage::Probation { "former" } else { "active" };
-                let _ = self.example.set(format!("{address}:{port}: {new}, the {which} version says {old}"));
+                let role = if self.stage == RolloutStage::Probation { "former" } else { "active" };
+                let _ = self.example.set(format!("{address}:{port}: {new}, the {role} version says {old}"));
             }
             None => {}
         }
@@ -268,7 +268,7 @@ impl VersionTrial {
     /// Records the active version's latency as the baseline for the candidate.
     pub fn record_active_latency(&self, active: &TrialCall<'_>) {
         if active.result.is_ok() {
-            self.active_times.record_call(active.elapsed);
+            self.active_latency.record_call(active.elapsed);
         }
     }
 
@@ -280,12 +280,12 @@ impl VersionTrial {
             agreed: load(&self.agreed),
             disagreed: load(&self.disagreed),
             traps: load(&self.traps),
-            timeouts: load(&self.deadlines),
+            timeouts: load(&self.timeouts),
             faults: load(&self.faults),
             missed_fault: self.fault_test_failed.load(Ordering::Relaxed),
             fault_injection_pending: self.has_passed.load(Ordering::Relaxed) && self.needs_fault_test(),
-            p99_us: self.times.snapshot().p99_us,
-            active_p99_us: self.active_times.snapshot().p99_us,
+            p99_us: self.latency.snapshot().p99_us,
+            active_p99_us: self.active_latency.snapshot().p99_us,
         }
     }
 

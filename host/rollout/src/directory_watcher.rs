@@ -19,21 +19,21 @@ type FileStamps = [Option<(u64, Option<SystemTime>)>; 3];
 #[derive(Debug)]
 pub(crate) struct DirectoryWatcher {
     path: PathBuf,
-    seen: BTreeMap<PathBuf, WatchedFile>,
+    files: BTreeMap<PathBuf, WatchedFile>,
 }
 
 #[derive(Debug)]
 struct WatchedFile {
-    stamp: FileStamps,
+    stamps: FileStamps,
     /// Whether the file has been read since it last changed.
-    read: bool,
+    is_read: bool,
     /// The version it contained, if it was usable.
     version: Option<(PluginIdentity, PluginDigests)>,
 }
 
 impl DirectoryWatcher {
     pub(crate) fn new(path: &Path) -> Self {
-        Self { path: path.to_owned(), seen: BTreeMap::new() }
+        Self { path: path.to_owned(), files: BTreeMap::new() }
     }
 
     /// Reads the complete files that are new or changed. Blocks on the disk.
@@ -43,26 +43,24 @@ impl DirectoryWatcher {
         for path in entries.flatten().map(|entry| entry.path()) {
             if path.extension().is_some_and(|extension| extension == "wasm") {
                 let (manifest, signature_file) = (path.with_extension("toml"), path.with_extension("sig"));
-                let signature = [&path, &manifest, &signature_file].map(|file| stamp(file));
-                current.insert(path, signature);
+                let stamps = [&path, &manifest, &signature_file].map(|file| stamp(file));
+                current.insert(path, stamps);
             }
         }
-        self.seen.retain(|path, _| current.contains_key(path));
+        self.files.retain(|path, _| current.contains_key(path));
         let mut found = Vec::new();
-        for (path, signature) in current {
-            match self.seen.get_mut(&path) {
-                Some(seen) if seen.stamp == signature => {
-                    if !std::mem::replace(&mut seen.read, true) {
+        for (path, stamps) in current {
+            match self.files.get_mut(&path) {
+                Some(watched) if watched.stamps == stamps => {
+                    if !std::mem::replace(&mut watched.is_read, true) {
                         let package = PluginPackage::read(&path);
                         let version =
                             |package: &PluginPackage| (package.component.identity(), package.digests());
-                        seen.version = package.as_ref().ok().map(version);
+                        watched.version = package.as_ref().ok().map(version);
                         found.push(package);
                     }
                 }
-                _ => {
-                    drop(self.seen.insert(path, WatchedFile { stamp: signature, read: false, version: None }))
-                }
+                _ => drop(self.files.insert(path, WatchedFile { stamps, is_read: false, version: None })),
             }
         }
         found
@@ -75,10 +73,13 @@ impl DirectoryWatcher {
         identity: &PluginIdentity,
         version: &PluginDigests,
     ) -> Option<&Path> {
-        let matches = |seen: &WatchedFile| {
-            seen.version.as_ref().is_some_and(|(name, digests)| (name, digests) == (identity, version))
+        let matches = |watched: &WatchedFile| {
+            watched.version.as_ref().is_some_and(|(name, digests)| (name, digests) == (identity, version))
         };
-        self.seen.iter().find(|(file, seen)| *file != path && matches(seen)).map(|(file, _)| file.as_path())
+        self.files
+            .iter()
+            .find(|(file, watched)| *file != path && matches(watched))
+            .map(|(file, _)| file.as_path())
     }
 }
 

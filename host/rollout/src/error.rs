@@ -31,7 +31,7 @@ pub enum RolloutError {
     },
     /// The candidate cannot be promoted in its current stage.
     #[error("{name}: {source}")]
-    NotNow {
+    NotPromotable {
         /// Plugin name.
         name: String,
         /// The cause.
@@ -46,7 +46,7 @@ pub enum RolloutError {
     },
     /// The version is already active.
     #[error("this version of {name} is already active")]
-    IsActive {
+    AlreadyActive {
         /// Plugin name.
         name: String,
     },
@@ -67,7 +67,7 @@ pub enum RolloutError {
     },
     /// The previous version cannot be loaded.
     #[error("{name}: the previous version cannot be loaded: {reason}")]
-    Previous {
+    PreviousUnloadable {
         /// Plugin name.
         name: String,
         /// The cause.
@@ -97,15 +97,15 @@ impl From<RolloutError> for ApiError {
             RolloutError::Unknown { .. } => Self::not_found(codes::RESOURCE_NOT_FOUND, error.to_string()),
             RolloutError::Ambiguous { .. }
             | RolloutError::NoCandidate { .. }
-            | RolloutError::NotNow {
+            | RolloutError::NotPromotable {
                 source: PromoteError::NotValidated | PromoteError::AlreadyActive | PromoteError::RolledBack,
                 ..
             }
             | RolloutError::NoPrevious { .. }
-            | RolloutError::IsActive { .. }
+            | RolloutError::AlreadyActive { .. }
             | RolloutError::NotTrusted { .. }
             | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
-            RolloutError::Previous { .. } => Self::server_error(&error),
+            RolloutError::PreviousUnloadable { .. } => Self::server_error(&error),
             RolloutError::Store(_) => Self::internal(&error),
             RolloutError::Busy | RolloutError::Stopping | RolloutError::Propose(_) => {
                 Self::unavailable(&error)

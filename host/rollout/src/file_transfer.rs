@@ -2,7 +2,7 @@
 //! fetched from elsewhere, and neither startup nor probes wait for a transfer.
 
 use crate::plugins::PluginStoreError;
-use crate::version_store::{Files, file_names};
+use crate::version_store::{PluginFiles, file_names};
 use crate::{PluginPackage, PluginStore};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -44,7 +44,7 @@ pub struct PluginFileChunk {
     bytes: String,
 }
 
-impl Files {
+impl PluginFiles {
     /// Reads the requested chunk, or returns `None` if the file is not here. Blocks on the disk.
     pub fn read_chunk(&self, request: &PluginChunkRequest) -> Option<PluginFileChunk> {
         let PluginChunkRequest { name, from } = request;
@@ -128,26 +128,26 @@ async fn fetch_package(
 
 /// Downloads a file from a member and verifies its digest.
 async fn fetch_file(links: &MemberLinks, member: NodeId, name: &str) -> Option<Bytes> {
-    let mut all = Vec::new();
+    let mut content = Vec::new();
     loop {
-        let from = all.len() as u64;
+        let from = content.len() as u64;
         let request = PluginChunkRequest { name: name.to_owned(), from };
         let chunk: Option<PluginFileChunk> =
             links.request(member, FETCH_FILE, &request, CHUNK_TIMEOUT).await.ok()?;
         let PluginFileChunk { total, bytes } = chunk?;
         let bytes = BASE64_STANDARD.decode(bytes).ok()?;
-        let received = all.len() + bytes.len();
+        let received = content.len() + bytes.len();
         if total > MAX_COMPONENT_BYTES as u64 || received as u64 > total || (bytes.is_empty() && from < total)
         {
             return None;
         }
-        all.extend(bytes);
+        content.extend(bytes);
         if received as u64 == total {
             break;
         }
     }
     let (digest, _) = name.split_once('.')?;
-    (sha256(&all) == digest).then(|| all.into())
+    (sha256(&content) == digest).then(|| content.into())
 }
 
 #[cfg(test)]
@@ -161,7 +161,7 @@ mod tests {
         let name = format!("{}.wasm", sha256(&content));
         std::fs::write(directory.path().join(&name), &content).unwrap();
         std::fs::write(directory.path().join("wanted.json"), "{}").unwrap();
-        let files = Files(directory.path().to_owned());
+        let files = PluginFiles(directory.path().to_owned());
         let chunk = |from| {
             let chunk = files.read_chunk(&PluginChunkRequest { name: name.clone(), from }).unwrap();
             (chunk.total, BASE64_STANDARD.decode(chunk.bytes).unwrap().len() as u64)

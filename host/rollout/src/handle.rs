@@ -32,7 +32,7 @@ pub enum RolloutRequest {
     /// Advance the candidate by one stage, or activate it immediately.
     Promote {
         /// Skip the remaining stages.
-        to_the_end: bool,
+        to_active: bool,
     },
     /// Withdraw the candidate, or restore the previous version.
     RollBack,
@@ -45,7 +45,7 @@ pub enum RolloutRequest {
 /// Channel for the result of a command.
 pub(crate) type ReplySender = oneshot::Sender<Result<(), RolloutError>>;
 
-pub(crate) struct SwitchCommand {
+pub(crate) struct RolloutCommand {
     pub(crate) identity: PluginIdentity,
     pub(crate) request: RolloutRequest,
     /// The requesting principal, if any.
@@ -55,18 +55,18 @@ pub(crate) struct SwitchCommand {
 
 /// Handle to the rollout task. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Rollouts(pub(crate) Arc<RolloutShared>);
+pub struct RolloutHandle(pub(crate) Arc<RolloutShared>);
 
-impl Default for Rollouts {
+impl Default for RolloutHandle {
     /// Returns a handle without a task. Commands fail as if the node were stopping.
     fn default() -> Self {
         Self::new().0
     }
 }
 
-impl Rollouts {
+impl RolloutHandle {
     /// Creates a handle and the inbox for its task.
-    pub fn new() -> (Self, Inbox) {
+    pub fn new() -> (Self, RolloutInbox) {
         let (commands, inbox) = mpsc::channel(QUEUE_CAPACITY);
         let shared = RolloutShared {
             commands,
@@ -74,7 +74,7 @@ impl Rollouts {
             trials: ActiveTrials::default(),
             counts: RolloutCounts::default(),
         };
-        (Self(Arc::new(shared)), Inbox(inbox))
+        (Self(Arc::new(shared)), RolloutInbox(inbox))
     }
 
     /// Returns the status of every plugin with an installed version.
@@ -106,8 +106,8 @@ impl Rollouts {
         request: RolloutRequest,
     ) -> Result<(), RolloutError> {
         let (reply, response) = oneshot::channel();
-        let actor = AuditContext::current().map(|audit| audit.by().clone());
-        self.0.commands.try_send(SwitchCommand { identity, request, actor, reply }).map_err(|error| {
+        let actor = AuditContext::current().map(|audit| audit.actor().clone());
+        self.0.commands.try_send(RolloutCommand { identity, request, actor, reply }).map_err(|error| {
             match error {
                 mpsc::error::TrySendError::Full(_) => RolloutError::Busy,
                 mpsc::error::TrySendError::Closed(_) => RolloutError::Stopping,
@@ -122,7 +122,7 @@ impl Rollouts {
 
 #[derive(Debug)]
 pub(crate) struct RolloutShared {
-    commands: mpsc::Sender<SwitchCommand>,
+    commands: mpsc::Sender<RolloutCommand>,
     pub(crate) views: ArcSwap<Vec<RolloutView>>,
     pub(crate) trials: ActiveTrials,
     pub(crate) counts: RolloutCounts,
@@ -136,9 +136,9 @@ pub(crate) struct RolloutCounts {
 }
 
 /// The task's end of the command queue, returned by [`RolloutHandle::new`].
-pub struct Inbox(pub(crate) mpsc::Receiver<SwitchCommand>);
+pub struct RolloutInbox(pub(crate) mpsc::Receiver<RolloutCommand>);
 
-impl std::fmt::Debug for Inbox {
+impl std::fmt::Debug for RolloutInbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Inbox")
     }

@@ -98,8 +98,9 @@ impl RolloutHistory {
     }
 
     pub(crate) fn record(&mut self, digests: &PluginDigests, date: Millis, event: HistoryEvent) {
-        let all = Arc::make_mut(&mut self.0);
-        let existing = all.iter().position(|item| item.digests == *digests).map(|at| all.remove(at));
+        let versions = Arc::make_mut(&mut self.0);
+        let existing =
+            versions.iter().position(|item| item.digests == *digests).map(|at| versions.remove(at));
         let mut history = existing.unwrap_or_else(|| VersionHistory {
             digests: digests.clone(),
             version: None,
@@ -109,9 +110,9 @@ impl RolloutHistory {
             history.entries.remove(1);
         }
         history.entries.push(HistoryEntry::new(date, event));
-        all.push(history);
-        if all.len() > MAX_VERSIONS {
-            all.remove(0);
+        versions.push(history);
+        if versions.len() > MAX_VERSIONS {
+            versions.remove(0);
         }
     }
 
@@ -133,17 +134,17 @@ impl RolloutHistory {
 impl VersionHistory {
     /// Returns the time and text of each entry. `member` maps a member id to its name.
     pub(crate) fn lines(&self, member: impl Fn(u64) -> String) -> impl Iterator<Item = (Millis, String)> {
-        self.entries.iter().map(move |step| {
-            let prefix = step.member.map(|id| format!("member {}: ", member(id))).unwrap_or_default();
-            (step.at, format!("{}{prefix}{}", step.text, step.reason))
+        self.entries.iter().map(move |entry| {
+            let prefix = entry.member.map(|id| format!("member {}: ", member(id))).unwrap_or_default();
+            (entry.at, format!("{}{prefix}{}", entry.text, entry.reason))
         })
     }
 }
 
 impl HistoryEntry {
     fn new(at: Millis, event: HistoryEvent) -> Self {
-        let step = |text: String| Self { at, text, member: None, reason: String::new() };
-        step(match event {
+        let entry = |text: String| Self { at, text, member: None, reason: String::new() };
+        entry(match event {
             HistoryEvent::Installed(by) => format!("installed {}", describe_actor(&by)),
             HistoryEvent::Found => "found in plugins.directory".into(),
             HistoryEvent::Loaded => "activated at startup, from plugins.directory".into(),
@@ -178,7 +179,7 @@ impl HistoryEntry {
                 let example = example.map(|text| format!(" ({text})")).unwrap_or_default();
                 let (member, reason_text) = match reason {
                     RollbackReason::Member { node, reason: reason_text } => (Some(node), reason_text),
-                    own => (None, own.to_string()),
+                    other => (None, other.to_string()),
                 };
                 let text = format!("rolled back in {}: ", stage.as_str());
                 return Self {
@@ -198,7 +199,7 @@ impl HistoryEntry {
 pub(crate) fn describe_reason(reason: &RollbackReason, member: impl Fn(u64) -> String) -> String {
     match reason {
         RollbackReason::Member { node, reason: detail } => format!("member {}: {detail}", member(*node)),
-        own => own.to_string(),
+        other => other.to_string(),
     }
 }
 
@@ -212,8 +213,10 @@ fn describe_actor(actor: &AuditActor) -> String {
 fn describe_comparison(stats: RolloutStats) -> String {
     match (stats.compared(), stats.disagreed) {
         (0, _) => String::new(),
-        (all, 0) => format!("agreed with the active version {all} times; "),
-        (all, other) => format!("disagreed with the active version {other} of {all} times; "),
+        (compared, 0) => format!("agreed with the active version {compared} times; "),
+        (compared, disagreed) => {
+            format!("disagreed with the active version {disagreed} of {compared} times; ")
+        }
     }
 }
 
@@ -291,14 +294,14 @@ mod tests {
             node: 2,
             reason: "trapped in 1 of 3 calls (x.py, line 3: NameError)".into(),
         };
-        for step in [
+        for event in [
             HistoryEvent::Validated(true),
             HistoryEvent::Entered(RolloutStage::Shadow, RolloutStats::default()),
             HistoryEvent::Entered(RolloutStage::Canary { share: 55 }, stats),
             HistoryEvent::Activated(Some(version_label(Some("1.0.0"), None))),
             HistoryEvent::Failed(RolloutStage::Probation, reason, None),
         ] {
-            history.record(&version("one"), Millis(2), step);
+            history.record(&version("one"), Millis(2), event);
         }
         assert_eq!(
             entry_texts(&history, "one"),
@@ -322,12 +325,12 @@ mod tests {
         for _ in 0..3 * MAX_ENTRIES {
             history.record(&version("long"), Millis(2), HistoryEvent::Restored);
         }
-        let endless = HistoryEvent::Failed(
+        let long_reason = HistoryEvent::Failed(
             RolloutStage::Validated,
             RollbackReason::Rejected("é".repeat(3 * MAX_REASON_CHARS)),
             None,
         );
-        history.record(&version("long"), Millis(2), endless);
+        history.record(&version("long"), Millis(2), long_reason);
         let last = entry_texts(&history, "long").pop().unwrap();
         assert_eq!(last.matches('é').count(), MAX_REASON_CHARS);
         let lines = entry_texts(&history, "long");

@@ -56,7 +56,7 @@ pub(crate) fn check_trust(
     origin: VersionOrigin,
 ) -> Result<(), TrustError> {
     let source = match origin {
-        VersionOrigin::Folder => PluginOrigin::Directory,
+        VersionOrigin::Directory => PluginOrigin::Directory,
         VersionOrigin::Installed => PluginOrigin::Installed,
     };
     if let TrustStatus::Tolerated { signers, warn: true } = trust.admit(&package.files, source)? {
@@ -97,7 +97,8 @@ pub(crate) fn verify(
 #[serde(rename_all = "lowercase")]
 pub(crate) enum VersionOrigin {
     /// `plugins.directory`. The version is removed with its file.
-    Folder,
+    #[serde(rename = "folder")]
+    Directory,
     /// The API.
     Installed,
 }

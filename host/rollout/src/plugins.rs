@@ -188,7 +188,7 @@ pub fn host_options(settings: &settings::Settings) -> PluginHostOptions {
         guest_threads: plugins.guest_threads.map_or(cores.div_ceil(2), NonZeroUsize::get),
         max_in_flight: plugins.max_in_flight.get(),
         hosts: plugins.granted_hosts(),
-        bounds: plugins.bounds(),
+        limit_caps: plugins.bounds(),
         name_server: settings.lookup.name_server,
     }
 }

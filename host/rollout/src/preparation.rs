@@ -3,7 +3,7 @@
 use crate::file_transfer::{FetchError, fetch};
 use crate::package::{PluginPackage, VersionOrigin, verify};
 use crate::plugins::{PluginIdentity, PluginStoreError};
-use crate::registry::Registry;
+use crate::registry::RolloutRegistry;
 use crate::validation::{PluginUsers, validate_health_check, validate_lookup};
 use crate::version_store::PluginStore;
 use muster_cluster::MemberLinks;
@@ -28,11 +28,11 @@ pub(crate) enum PreparationStep {
 }
 
 impl PreparationStep {
-    async fn take(
+    async fn run(
         self,
         host: PluginHost,
         secrets: SecretStore,
-        registry: &dyn Registry,
+        registry: &dyn RolloutRegistry,
     ) -> Result<StepOutput, String> {
         match self {
             Self::Fetch(store, links, digests) => match fetch(store, links.as_ref(), &digests).await {
@@ -82,10 +82,10 @@ impl PendingStep {
         self,
         host: PluginHost,
         secrets: SecretStore,
-        registry: &dyn Registry,
+        registry: &dyn RolloutRegistry,
     ) -> FinishedStep {
         let Self { identity, serial, step } = self;
-        FinishedStep { identity, serial, result: step.take(host, secrets, registry).await }
+        FinishedStep { identity, serial, result: step.run(host, secrets, registry).await }
     }
 }
 

@@ -9,7 +9,7 @@ use muster_wasm::PluginVersion;
 use std::sync::Arc;
 
 /// The services and push filters that use plugins.
-pub trait Registry: Send + Sync {
+pub trait RolloutRegistry: Send + Sync {
     /// Waits until the registry has processed the changes committed so far. Returns `false` if it has stopped.
     fn sync(&self) -> BoxFuture<'_, bool>;
 

@@ -1,6 +1,6 @@
 //! Status of plugin versions as JSON, for the HTTP API and for other members.
 
-use crate::Rollouts;
+use crate::RolloutHandle;
 use crate::history::{VersionHistory, describe_reason};
 use crate::status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 use arc_swap::ArcSwap;
@@ -28,7 +28,7 @@ pub struct VersionsRequest {
 #[derive(Clone)]
 pub struct VersionReporter {
     plugins: PluginHost,
-    rollouts: Rollouts,
+    rollouts: RolloutHandle,
     /// The member list, this node first.
     members: Arc<ArcSwap<Vec<Member>>>,
     clock: Clock,
@@ -36,7 +36,7 @@ pub struct VersionReporter {
 
 impl std::fmt::Debug for VersionReporter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Lives").finish_non_exhaustive()
+        f.debug_struct("VersionReporter").finish_non_exhaustive()
     }
 }
 
@@ -44,7 +44,7 @@ impl VersionReporter {
     /// Creates the reporter.
     pub fn new(
         plugins: PluginHost,
-        rollouts: Rollouts,
+        rollouts: RolloutHandle,
         members: Arc<ArcSwap<Vec<Member>>>,
         clock: Clock,
     ) -> Self {
@@ -92,9 +92,9 @@ impl VersionReporter {
             versions.push(version(state, Some(&candidate.digests), candidate.info().as_ref()));
         }
         let rolled_back = view.map(|view| view.rolled_back.as_slice()).unwrap_or_default();
-        for failed in rolled_back.iter().rev() {
-            let mut item = version("failed", Some(&failed.digests), None);
-            (item["version"], item["failed"]) = (failed.version.clone().into(), self.failure_json(failed));
+        for record in rolled_back.iter().rev() {
+            let mut item = version("failed", Some(&record.digests), None);
+            (item["version"], item["failed"]) = (record.version.clone().into(), self.failure_json(record));
             versions.push(item);
         }
         let mut past_versions = Vec::new();
@@ -114,7 +114,7 @@ impl VersionReporter {
             "versions": versions,
             "former": past_versions,
             "rollout": candidate.map(|candidate| self.rollout_json(name, candidate, members.as_ref())),
-            "failed": rolled_back.last().map(|failed| self.failure_json(failed)),
+            "failed": rolled_back.last().map(|record| self.failure_json(record)),
             "hasPrevious": view.is_some_and(|view| view.has_previous),
             "previous": view.and_then(|view| view.previous.as_ref()).map(|item| &item.component),
         });
@@ -155,16 +155,16 @@ impl VersionReporter {
         })
     }
 
-    fn failure_json(&self, failed: &RollbackRecord) -> Value {
+    fn failure_json(&self, record: &RollbackRecord) -> Value {
         json!({
-            "sha256": failed.digests.component,
-            "manifestSha256": failed.digests.manifest,
-            "version": failed.version,
-            "stage": failed.stage.as_str(),
-            "reason": failed.reason.as_str(),
-            "message": describe_reason(&failed.reason, |id| self.member_name(id)),
-            "example": failed.example,
-            "time": self.clock.date_of(failed.at),
+            "sha256": record.digests.component,
+            "manifestSha256": record.digests.manifest,
+            "version": record.version,
+            "stage": record.stage.as_str(),
+            "reason": record.reason.as_str(),
+            "message": describe_reason(&record.reason, |id| self.member_name(id)),
+            "example": record.example,
+            "time": self.clock.date_of(record.at),
         })
     }
 

@@ -28,7 +28,7 @@ pub struct PluginSelection {
     /// The files of `plugins.directory` that are not used.
     pub skipped: Vec<SkippedFile>,
     /// Selected files that the data directory does not have yet.
-    new: BTreeMap<PluginIdentity, PluginPackage>,
+    new_files: BTreeMap<PluginIdentity, PluginPackage>,
     store: PluginStore,
 }
 
@@ -63,7 +63,8 @@ impl PluginSelection {
     pub fn from_settings(settings: &Settings) -> Result<Self, PluginsError> {
         let (store, trust) =
             (PluginStore::load(&settings.node.data_dir)?, TrustPolicy::from_settings(settings));
-        let mut selection = Self { components: Vec::new(), skipped: Vec::new(), new: BTreeMap::new(), store };
+        let mut selection =
+            Self { components: Vec::new(), skipped: Vec::new(), new_files: BTreeMap::new(), store };
         let files = selection.read_directory(settings)?;
         let files = selection.admit_files(files, &trust)?;
         selection.forget_removed(&files, settings);
@@ -76,9 +77,9 @@ impl PluginSelection {
             let is_named = named_plugins(settings).any(|(_, named)| named == identity);
             let is_needed = is_named && !active.contains_key(&identity);
             if is_needed || selection.is_unseen(&package, bundled.contains(&identity)) {
-                selection.store.entry(&identity, VersionOrigin::Folder).activate_file(package.digests());
+                selection.store.entry(&identity, VersionOrigin::Directory).activate_file(package.digests());
                 active.insert(identity.clone(), package.component.clone());
-                selection.new.insert(identity, package);
+                selection.new_files.insert(identity, package);
             } else if !active.contains_key(&identity) && selection.was_rolled_back(&package) {
                 let error = PluginsError::RolledBack { path: package.component.origin.clone() };
                 selection.skipped.push(SkippedFile::new(&package, error));
@@ -86,7 +87,7 @@ impl PluginSelection {
         }
 
         for (setting, identity) in named_plugins(settings).filter(|(_, named)| !active.contains_key(named)) {
-            if let Some(error) = selection.take_refusal(setting, &identity) {
+            if let Some(error) = selection.take_skip_error(setting, &identity) {
                 return Err(error);
             }
         }
@@ -116,7 +117,7 @@ impl PluginSelection {
     }
 
     fn store_new_files(self) -> Result<PluginStore, PluginsError> {
-        for package in self.new.values() {
+        for package in self.new_files.values() {
             self.store.store(package)?;
         }
         Ok(self.store)
@@ -124,7 +125,7 @@ impl PluginSelection {
 
     /// Removes and returns the file of a plugin, if it is selected and not recorded as active yet.
     pub fn take_new(&mut self, identity: &PluginIdentity) -> Option<PluginPackage> {
-        self.new.remove(identity)
+        self.new_files.remove(identity)
     }
 
     /// Returns whether `plugins.directory` has a file of this plugin, even a skipped one.
@@ -134,7 +135,7 @@ impl PluginSelection {
     }
 
     /// Returns the error for a `setting` that names a plugin whose file was skipped.
-    fn take_refusal(&mut self, setting: &'static str, identity: &PluginIdentity) -> Option<PluginsError> {
+    fn take_skip_error(&mut self, setting: &'static str, identity: &PluginIdentity) -> Option<PluginsError> {
         let index = self.skipped.iter().position(|file| file.contains(identity))?;
         let source = Box::new(self.skipped.remove(index).error);
         Some(PluginsError::Skipped { setting, name: identity.1.clone(), source })
@@ -184,7 +185,7 @@ impl PluginSelection {
     ) -> Result<BTreeMap<PluginIdentity, PluginPackage>, PluginsError> {
         let mut admitted = BTreeMap::new();
         for (identity, package) in files {
-            let Err(source) = check_trust(&package, trust, VersionOrigin::Folder) else {
+            let Err(source) = check_trust(&package, trust, VersionOrigin::Directory) else {
                 admitted.insert(identity, package);
                 continue;
             };
@@ -201,8 +202,9 @@ impl PluginSelection {
     /// copied update of any of them, so none is removed while one exists.
     fn forget_removed(&mut self, files: &BTreeMap<PluginIdentity, PluginPackage>, settings: &Settings) {
         let has_file = |identity: &PluginIdentity| {
-            let may_hold = |file: &SkippedFile| file.plugin.as_ref().is_none_or(|plugin| plugin == identity);
-            files.contains_key(identity) || self.skipped.iter().any(may_hold)
+            let may_contain =
+                |file: &SkippedFile| file.plugin.as_ref().is_none_or(|plugin| plugin == identity);
+            files.contains_key(identity) || self.skipped.iter().any(may_contain)
         };
         self.store.retain(|identity, entry| {
             entry.origin == VersionOrigin::Installed
@@ -235,7 +237,7 @@ impl PluginSelection {
             }
             self.store.retain(|other, _| *other != identity);
             if !files.contains_key(&identity) {
-                let new_entry = self.store.entry(&identity, VersionOrigin::Folder);
+                let new_entry = self.store.entry(&identity, VersionOrigin::Directory);
                 (new_entry.directory_file, new_entry.retry) = (entry.directory_file, true);
                 self.skipped.push(SkippedFile::new(package, error));
             }

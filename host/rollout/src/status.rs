@@ -137,7 +137,7 @@ fn with_override_hint(subject: &str, name: &str) -> String {
 }
 
 impl From<&RollbackRecord> for HistoryEvent {
-    fn from(failed: &RollbackRecord) -> Self {
-        Self::Failed(failed.stage, failed.reason.clone(), failed.example.clone())
+    fn from(record: &RollbackRecord) -> Self {
+        Self::Failed(record.stage, record.reason.clone(), record.example.clone())
     }
 }

@@ -8,10 +8,10 @@ use crate::history::{HistoryEvent, HistorySnapshot};
 use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::PendingStep;
-use crate::registry::Registry;
+use crate::registry::RolloutRegistry;
 use crate::status::RolloutView;
 use crate::version_store::{PluginEntry, PluginStore, STORE_DIRECTORY};
-use crate::{Inbox, Rollouts};
+use crate::{RolloutHandle, RolloutInbox};
 use cluster::RolloutProposal;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -47,23 +47,23 @@ pub struct RolloutContext {
     /// Connections to the other members; `None` on a standalone node.
     pub links: Option<MemberLinks>,
     /// The services and push filters that use the plugins.
-    pub registry: Arc<dyn Registry>,
+    pub registry: Arc<dyn RolloutRegistry>,
     /// The clock.
     pub clock: Clock,
 }
 
 impl std::fmt::Debug for RolloutContext {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Parts").finish_non_exhaustive()
+        f.debug_struct("RolloutContext").finish_non_exhaustive()
     }
 }
 
-impl Rollouts {
+impl RolloutHandle {
     /// Starts the rollout task with the installed plugins.
     pub fn start(
         &self,
         tasks: &Tasks,
-        inbox: Inbox,
+        inbox: RolloutInbox,
         context: RolloutContext,
         store: PluginStore,
         settings: &Settings,
@@ -73,7 +73,7 @@ impl Rollouts {
             context,
             shared: self.clone(),
             store,
-            check_limits: settings.plugins.rollout.clone(),
+            limits: settings.plugins.rollout.clone(),
             trust: TrustPolicy::from_settings(settings),
             filters: settings.filters.clone(),
             lookup: settings.lookup.clone(),
@@ -88,9 +88,9 @@ impl Rollouts {
             history_directory: settings.node.data_dir.join(STORE_DIRECTORY),
             serial: 0,
         };
-        let Inbox(mut commands) = inbox;
+        let RolloutInbox(mut commands) = inbox;
         tasks.spawn("plugin-versions", |stop| async move {
-            let (agreed, registry) = (task.context.desired.clone(), task.context.registry.clone());
+            let (desired, registry) = (task.context.desired.clone(), task.context.registry.clone());
             let store = task.context.store.clone();
             let (mut steps, mut finished_proposals) = (FuturesUnordered::new(), FuturesUnordered::new());
             let mut ticks = tokio::time::interval(SCAN_INTERVAL);
@@ -99,21 +99,21 @@ impl Rollouts {
             loop {
                 let (host, secrets) = (task.context.plugins.clone(), task.context.secrets.clone());
                 steps.extend(
-                    task.pending_steps.drain(..).map(|begun| begun.run(host.clone(), secrets.clone(), &*registry)),
+                    task.pending_steps.drain(..).map(|step| step.run(host.clone(), secrets.clone(), &*registry)),
                 );
                 finished_proposals.extend(
                     task.proposals
                         .drain(..)
-                        .map(|saying| saying.run(&store, &*registry, task.context.clock.date())),
+                        .map(|proposal| proposal.run(&store, &*registry, task.context.clock.date())),
                 );
                 task.publish();
-                let is_watched = task.is_watched();
+                let needs_observation = task.needs_observation();
                 tokio::select! {
                     Some(finished) = steps.next() => task.finish_step(finished).await,
                     Some(finished_proposals) = finished_proposals.next() => task.finish_proposal(finished_proposals).await,
                     Some(command) = commands.recv() => task.handle_command(command).await,
-                    () = agreed.changed() => task.reconcile_all().await,
-                    () = tokio::time::sleep(OBSERVE_INTERVAL), if is_watched => task.observe().await,
+                    () = desired.changed() => task.reconcile_all().await,
+                    () = tokio::time::sleep(OBSERVE_INTERVAL), if needs_observation => task.observe().await,
                     _ = ticks.tick(), if task.watcher.is_some() => task.scan_directory().await,
                     () = stop.cancelled() => return Ok(()),
                 }
@@ -124,9 +124,9 @@ impl Rollouts {
 
 pub(crate) struct RolloutTask {
     pub(crate) context: RolloutContext,
-    pub(crate) shared: Rollouts,
+    pub(crate) shared: RolloutHandle,
     pub(crate) store: PluginStore,
-    check_limits: RolloutLimits,
+    limits: RolloutLimits,
     pub(crate) trust: TrustPolicy,
     filters: Vec<settings::FilterSettings>,
     lookup: settings::LookupSettings,
@@ -160,7 +160,7 @@ impl RolloutTask {
             if let Some(history) = histories.remove(&identity) {
                 self.plugins.entry(identity.clone()).or_default().history = history;
             }
-            if let Some(active) = entry.active.as_ref().filter(|_| entry.origin == VersionOrigin::Folder) {
+            if let Some(active) = entry.active.as_ref().filter(|_| entry.origin == VersionOrigin::Directory) {
                 let date = self.context.clock.date();
                 let plugin = self.plugins.entry(identity.clone()).or_default();
                 if !plugin.history.contains(active) {
@@ -201,12 +201,12 @@ impl RolloutTask {
         self.context.plugins.active(identity.0, &identity.1)
     }
 
-    fn is_watched(&self) -> bool {
+    fn needs_observation(&self) -> bool {
         self.plugins.values().any(|plugin| {
-            let watched = |item: &LocalCandidate| {
+            let is_observed = |item: &LocalCandidate| {
                 item.cluster_serial().is_some() || item.rollout.stage().is_monitored()
             };
-            plugin.refused.is_some() || plugin.candidate.as_ref().is_some_and(watched)
+            plugin.refused.is_some() || plugin.candidate.as_ref().is_some_and(is_observed)
         })
     }
 
@@ -227,7 +227,7 @@ impl RolloutTask {
     pub(crate) fn publish(&self) {
         let mut all: BTreeSet<&PluginIdentity> = self.plugins.keys().collect();
         all.extend(self.store.all().map(|(identity, _)| identity));
-        let group = self.voter_set();
+        let voter_set = self.voter_set();
         let empty = PluginRollouts::default();
         let view = |identity: &PluginIdentity| {
             let plugin = self.plugins.get(identity).unwrap_or(&empty);
@@ -242,7 +242,7 @@ impl RolloutTask {
                 candidate: plugin.candidate.as_ref().map(LocalCandidate::view),
                 rolled_back: plugin.rolled_back().to_vec(),
                 history: plugin.history.all(),
-                members: self.members(identity, &group),
+                members: self.members(identity, &voter_set),
             }
         };
         self.shared.0.views.store(Arc::new(all.into_iter().map(view).collect()));

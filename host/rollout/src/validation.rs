@@ -1,6 +1,6 @@
 //! Validates a candidate against the plugin's current users and their settings.
 
-use crate::registry::Registry;
+use crate::registry::RolloutRegistry;
 use muster_core::health::ServiceScope;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::naming::ServiceSnapshot;
@@ -36,7 +36,7 @@ impl PluginUsers {
     pub(crate) fn collect(
         kind: PluginKind,
         name: &str,
-        registry: &dyn Registry,
+        registry: &dyn RolloutRegistry,
         filters: &[settings::FilterSettings],
         lookup: &settings::LookupSettings,
     ) -> Self {
@@ -63,7 +63,7 @@ impl PluginUsers {
         }
     }
 
-    fn collect_for_check(name: &str, registry: &dyn Registry) -> Self {
+    fn collect_for_check(name: &str, registry: &dyn RolloutRegistry) -> Self {
         let mut users = Self::default();
         for service in registry.services(&ServiceScope::default()) {
             let snapshot = &*service;
@@ -88,7 +88,7 @@ impl PluginUsers {
         version: &PluginVersion,
         active: Option<&PluginVersion>,
         secrets: &SecretStore,
-        registry: &dyn Registry,
+        registry: &dyn RolloutRegistry,
     ) -> Result<(), String> {
         let Some(active) = active else { return Ok(()) };
         for (settings, snapshot) in &self.lists {
@@ -178,10 +178,10 @@ pub(crate) async fn validate_health_check(version: &PluginVersion) -> Result<(),
     let Some(check) = version.health_check() else { return Ok(()) };
     let settings = version.descriptor().with_samples(Settings::new(), "made-up");
     // No connection is made: the host simulates the target.
-    let reach = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let target = Target {
-        address: reach.ip().to_string(),
-        port: reach.port(),
+        address: address.ip().to_string(),
+        port: address.port(),
         namespace: PUBLIC.into(),
         group: DEFAULT_GROUP.into(),
         service: "made-up".into(),
@@ -189,7 +189,7 @@ pub(crate) async fn validate_health_check(version: &PluginVersion) -> Result<(),
         metadata: Vec::new(),
     };
     let (target, settings) = (Arc::new(target), Arc::new(settings));
-    let call = CheckCall { target, address: reach, settings, deadline: FAULT_TEST_TIMEOUT, trace: false };
+    let call = CheckCall { target, address, settings, deadline: FAULT_TEST_TIMEOUT, trace: false };
     check.test_synthetic_faults(call).await.map_err(|failure| failure.to_string())
 }
 

@@ -91,7 +91,7 @@ impl PluginEntry {
     /// Records that a file of `plugins.directory` became active without a rollout.
     pub(crate) fn activate_file(&mut self, file: PluginDigests) {
         self.candidate.take_if(|candidate| *candidate == file);
-        (self.origin, self.retry) = (VersionOrigin::Folder, false);
+        (self.origin, self.retry) = (VersionOrigin::Directory, false);
         (self.active, self.directory_file) = (Some(file.clone()), Some(file));
     }
 
@@ -144,8 +144,8 @@ impl PluginStore {
     }
 
     /// Returns a handle for serving the files to other members.
-    pub fn files(&self) -> Files {
-        Files(self.directory.clone())
+    pub fn files(&self) -> PluginFiles {
+        PluginFiles(self.directory.clone())
     }
 
     pub(crate) fn get(&self, identity: &PluginIdentity) -> Option<&PluginEntry> {
@@ -257,4 +257,4 @@ impl PluginStore {
 
 /// Serves this node's stored plugin files to other members. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Files(pub(crate) PathBuf);
+pub struct PluginFiles(pub(crate) PathBuf);

@@ -41,7 +41,7 @@ pub(crate) struct OverviewSources {
 pub(crate) struct NodeOverview(Arc<OverviewInner>);
 
 struct OverviewInner {
-    parts: OverviewSources,
+    sources: OverviewSources,
     /// The Raft term at startup.
     first_term: u64,
     log: Mutex<CachedLogSize>,
@@ -49,7 +49,7 @@ struct OverviewInner {
 
 #[derive(Clone, Copy, Default)]
 struct CachedLogSize {
-    at: Option<Instant>,
+    measured_at: Option<Instant>,
     bytes: Option<u64>,
 }
 
@@ -77,18 +77,18 @@ pub(crate) struct DiskUsage {
 
 impl std::fmt::Debug for NodeOverview {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Overview").finish_non_exhaustive()
+        f.debug_struct("NodeOverview").finish_non_exhaustive()
     }
 }
 
 impl NodeOverview {
-    pub(crate) fn new(parts: OverviewSources) -> Self {
-        let first_term = parts.store.status().term;
-        Self(Arc::new(OverviewInner { parts, first_term, log: Mutex::default() }))
+    pub(crate) fn new(sources: OverviewSources) -> Self {
+        let first_term = sources.store.status().term;
+        Self(Arc::new(OverviewInner { sources, first_term, log: Mutex::default() }))
     }
 
     pub(crate) async fn durable(&self) -> RaftOverview {
-        let OverviewSources { status, store, .. } = &self.0.parts;
+        let OverviewSources { status, store, .. } = &self.0.sources;
         let (progress, disk) = tokio::join!(store.progress(), self.disk());
         let raft = store.status();
         RaftOverview {
@@ -102,14 +102,14 @@ impl NodeOverview {
 
     /// Returns the naming statistics, or `None` on a timeout.
     pub(crate) async fn counters(&self) -> Option<NamingCounters> {
-        let requested = self.0.parts.naming.step(|naming, _| naming.counters());
-        timeout(NAMING_TIMEOUT, requested).await.ok()?.ok()
+        let request = self.0.sources.naming.step(|naming, _| naming.counters());
+        timeout(NAMING_TIMEOUT, request).await.ok()?.ok()
     }
 
     /// Returns the status as the API shows it.
     pub(crate) async fn to_json(&self) -> Value {
         let (durable, counters) = tokio::join!(self.durable(), self.counters());
-        let OverviewSources { status, store, plugins, members, .. } = &self.0.parts;
+        let OverviewSources { status, store, plugins, members, .. } = &self.0.sources;
         let mut json = status.to_json();
         let quarantined = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
         let members = members.load();
@@ -129,21 +129,21 @@ impl NodeOverview {
                 "clients": counters.clients, "subscriptions": counters.subscriptions,
             })
         });
-        json["access"] = self.0.parts.access.status();
+        json["access"] = self.0.sources.access.status();
         json["quarantinedPlugins"] = quarantined.map(|info| info.name).collect();
         json
     }
 
     async fn disk(&self) -> DiskUsage {
-        let file = &self.0.parts.data_file;
+        let file = &self.0.sources.data_file;
         let size = tokio::fs::metadata(file).await.ok().map(|data| data.len());
-        let system = file.parent().and_then(|directory| rustix::fs::statvfs(directory).ok());
+        let stats = file.parent().and_then(|directory| rustix::fs::statvfs(directory).ok());
         let blocks = |count: u64, size: u64| count.saturating_mul(size);
         DiskUsage {
             file: size,
             log: self.log_bytes().await,
-            free: system.as_ref().map(|system| blocks(system.f_bavail, system.f_frsize)),
-            total: system.as_ref().map(|system| blocks(system.f_blocks, system.f_frsize)),
+            free: stats.as_ref().map(|stats| blocks(stats.f_bavail, stats.f_frsize)),
+            total: stats.as_ref().map(|stats| blocks(stats.f_blocks, stats.f_frsize)),
         }
     }
 
@@ -152,12 +152,12 @@ impl NodeOverview {
         let now = Instant::now();
         {
             let mut log = self.log();
-            if log.at.is_some_and(|at| now.duration_since(at) < LOG_SIZE_TTL) {
+            if log.measured_at.is_some_and(|measured_at| now.duration_since(measured_at) < LOG_SIZE_TTL) {
                 return log.bytes;
             }
-            log.at = Some(now);
+            log.measured_at = Some(now);
         }
-        match self.0.parts.store.log_bytes().await {
+        match self.0.sources.store.log_bytes().await {
             Ok(bytes) => self.log().bytes = Some(bytes),
             Err(error) => tracing::warn!(%error, "failed to measure the Raft log"),
         }

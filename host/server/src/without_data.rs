@@ -50,7 +50,7 @@ const INSTANCE_ROUTES: &[&str] = &[
 ];
 
 /// The gRPC counterparts of both lists.
-pub(crate) const REQUESTS: &[&str] = &[
+pub(crate) const GRPC_REQUESTS: &[&str] = &[
     "HealthCheckRequest",
     "InstanceRequest",
     "BatchInstanceRequest",

@@ -120,7 +120,7 @@ fn directive(part: &str) -> Result<String, String> {
         _ => (None, part),
     };
     let level = level(word).ok_or_else(|| match nearest(word, &LEVELS) {
-        Some(near) => format!(" (did you mean \"{near}\"?)"),
+        Some(suggestion) => format!(" (did you mean \"{suggestion}\"?)"),
         None if target.is_none() => format!(" (for the module {word} alone, write \"{word}=debug\")"),
         None => String::new(),
     })?;

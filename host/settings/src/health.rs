@@ -39,9 +39,13 @@ impl Default for HealthSettings {
 impl HealthSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let mut rules = vec![CheckRule { scope: ServiceScope::default(), overrides: layer(section) }];
+        let mut rules =
+            vec![CheckRule { scope: ServiceScope::default(), overrides: read_overrides(section) }];
         rules.extend(
-            section.list("rule", |section| CheckRule { scope: scope(section), overrides: layer(section) }),
+            section.list("rule", |section| CheckRule {
+                scope: scope(section),
+                overrides: read_overrides(section),
+            }),
         );
         Self {
             rules: CheckRules::new(rules),
@@ -101,8 +105,8 @@ const DELAY_RANGE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_se
 const PENALTY_RANGE: RangeInclusive<f64> = 0.1..=100.0;
 const SHARE_RANGE: RangeInclusive<f64> = 0.0..=1.0;
 
-fn layer(section: &mut SectionReader<'_>) -> CheckOverrides {
-    let layer = CheckOverrides {
+fn read_overrides(section: &mut SectionReader<'_>) -> CheckOverrides {
+    let overrides = CheckOverrides {
         rise: section.optional_within("rise", &COUNT_RANGE),
         fall: section.optional_within("fall", &COUNT_RANGE),
         min_interval: section.optional_within("min-interval", &INTERVAL_RANGE).map(millis),
@@ -117,17 +121,17 @@ fn layer(section: &mut SectionReader<'_>) -> CheckOverrides {
         flap_suppress: section.optional_within("flap-suppress", &PENALTY_RANGE),
         flap_reuse: section.optional_within("flap-reuse", &PENALTY_RANGE),
     };
-    if let (Some(suppress), Some(reuse)) = (layer.flap_suppress, layer.flap_reuse)
+    if let (Some(suppress), Some(reuse)) = (overrides.flap_suppress, overrides.flap_reuse)
         && reuse >= suppress
     {
         section.problem("flap-reuse", "must be lower than flap-suppress");
     }
-    if let (Some(min), Some(max)) = (layer.min_interval, layer.max_interval)
+    if let (Some(min), Some(max)) = (overrides.min_interval, overrides.max_interval)
         && min > max
     {
         section.problem("min-interval", "must not be longer than max-interval");
     }
-    layer
+    overrides
 }
 
 /// Converts a duration to [`Millis`], saturating.

@@ -54,7 +54,7 @@ impl Default for HttpSettings {
 impl HttpSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let mut read = Self {
+        let mut settings = Self {
             bind: section.get("bind", default.bind),
             context_path: section.get("context-path", default.context_path),
             proxies: section.get("proxies", default.proxies),
@@ -69,15 +69,15 @@ impl HttpSettings {
             ),
             tls: section.section("tls", PortTls::read),
         };
-        if read.context_path == "/" {
-            read.context_path.clear();
+        if settings.context_path == "/" {
+            settings.context_path.clear();
         }
-        let path = &read.context_path;
+        let path = &settings.context_path;
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.');
         if !path.is_empty() && (!path.starts_with('/') || path.ends_with('/') || !path.chars().all(plain)) {
             section.problem("context-path", "must be a path such as \"/nacos\", or \"\" for none");
         }
-        read
+        settings
     }
 }
 

@@ -6,8 +6,8 @@ use super::tree::{SettingEntry, SettingLocation, SettingValue};
 pub(super) fn hint(name: &str) -> Option<String> {
     let exact = RENAMED.iter().find(|(nacos, _)| *nacos == name).map(|(_, hint)| (*hint).to_owned());
     exact.or_else(|| {
-        let foreign = PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-        foreign.then(|| "there is no such setting; remove it".to_owned())
+        let has_nacos_prefix = PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+        has_nacos_prefix.then(|| "there is no such setting; remove it".to_owned())
     })
 }
 
@@ -88,7 +88,7 @@ const PREFIXES: &[&str] = &["nacos.", "server.", "spring.", "management.", "db."
 /// Calls `visit` with the dotted name and location of every value below `entry`.
 pub(super) fn visit_leaves(path: &str, entry: &SettingEntry, visit: &mut dyn FnMut(&str, &SettingLocation)) {
     match &entry.node {
-        SettingValue::SettingTable(table) => {
+        SettingValue::Table(table) => {
             for (key, inner) in table {
                 visit_leaves(&format!("{path}.{key}"), inner, visit);
             }

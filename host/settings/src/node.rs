@@ -28,21 +28,21 @@ impl Default for NodeSettings {
 impl NodeSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let read = Self {
+        let settings = Self {
             data_dir: section.get("data-dir", default.data_dir),
             address: section.optional("address"),
             id: section.optional("id"),
         };
-        if read.address.as_deref().is_some_and(|address| !is_host(address)) {
+        if settings.address.as_deref().is_some_and(|address| !is_host(address)) {
             section.problem("address", "must be an IP address or a host name, without a port");
         }
-        read
+        settings
     }
 }
 
 fn is_host(text: &str) -> bool {
-    let name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    text.parse::<std::net::IpAddr>().is_ok() || (!text.is_empty() && text.chars().all(name))
+    let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    text.parse::<std::net::IpAddr>().is_ok() || (!text.is_empty() && text.chars().all(is_name_char))
 }
 
 /// `[raft]`.

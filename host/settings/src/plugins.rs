@@ -98,7 +98,7 @@ impl PluginSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         let max_pool = NonZeroUsize::MIN.saturating_add(4095); // Beyond this, the kernel runs out of memory mappings.
-        let read = Self {
+        let settings = Self {
             directory: section.optional("directory"),
             replace_bundled: section.get("replace-bundled", default.replace_bundled),
             trust_keys: section.get("trust-keys", default.trust_keys),
@@ -116,13 +116,13 @@ impl PluginSettings {
                 bounds: bounds(grants),
             }),
         };
-        if read.max_in_flight > read.pool {
+        if settings.max_in_flight > settings.pool {
             section.problem(
                 "max-in-flight",
                 "must not be larger than pool: every running call needs an instance",
             );
         }
-        read
+        settings
     }
 }
 
@@ -220,8 +220,8 @@ fn rollout(section: &mut SectionReader<'_>) -> RolloutLimits {
 fn share(section: &mut SectionReader<'_>, key: &'static str, default: u16) -> u16 {
     let value = section.within(key, f64::from(default) / 1000.0, &(0.0..=1.0));
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "from 0 to 1000")]
-    let parts = (value * 1000.0).round() as u16;
-    parts
+    let thousandths = (value * 1000.0).round() as u16;
+    thousandths
 }
 
 fn time(section: &mut SectionReader<'_>, key: &'static str, default: Millis) -> Millis {
@@ -268,18 +268,18 @@ const TIMEOUT_RANGE: RangeInclusive<Duration> = Duration::from_millis(100)..=Dur
 impl LookupSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let read = Self {
+        let settings = Self {
             kind: section.get("type", default.kind),
             min_interval: section.within("min-interval", default.min_interval, &INTERVAL_RANGE),
             max_interval: section.within("max-interval", default.max_interval, &INTERVAL_RANGE),
             timeout: section.within("timeout", default.timeout, &TIMEOUT_RANGE),
             name_server: section.optional("name-server"),
-            settings: free_settings(section),
+            settings: free_form_settings(section),
         };
-        if read.min_interval > read.max_interval {
+        if settings.min_interval > settings.max_interval {
             section.problem("min-interval", "must not be longer than max-interval");
         }
-        read
+        settings
     }
 }
 
@@ -344,7 +344,7 @@ impl FilterSettings {
             },
             on_fault: section.optional("on-fault"),
             timeout: section.within("timeout", FILTER_TIMEOUT, &FILTER_TIMEOUT_RANGE),
-            settings: free_settings(section),
+            settings: free_form_settings(section),
         }
     }
 }
@@ -370,6 +370,6 @@ impl SubscriberSettings {
 }
 
 /// Reads the free-form table `settings`, flattened to strings.
-fn free_settings(section: &mut SectionReader<'_>) -> plugin::Settings {
+fn free_form_settings(section: &mut SectionReader<'_>) -> plugin::Settings {
     section.free_form("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened())).collect()
 }

@@ -192,7 +192,7 @@ impl<'a> SectionReader<'a> {
 
     fn expect_table(&self, path: &str, entry: SettingEntry) -> Option<SettingTable> {
         match entry.node {
-            SettingValue::SettingTable(table) => Some(table),
+            SettingValue::Table(table) => Some(table),
             node => {
                 let message = format!("must be a table, written [{path}], is {}", node.describe());
                 self.diagnostics.problem(Some(entry.location), path.to_owned(), message);
@@ -222,7 +222,7 @@ impl<'a> SectionReader<'a> {
             return;
         }
         let message = match nearest(key, &self.known_keys) {
-            Some(near) => format!("unknown key; did you mean {}?", self.key(near)),
+            Some(suggestion) => format!("unknown key; did you mean {}?", self.key(suggestion)),
             None => format!("unknown key; {} has: {}", self.name(), self.known_keys.join(", ")),
         };
         self.diagnostics.problem(Some(entry.location.clone()), path, message);
@@ -235,8 +235,8 @@ impl<'a> SectionReader<'a> {
 
 /// Returns the entry of `known` that `word` is most likely a misspelling of.
 pub fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<&'k str> {
-    let plain = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
-    let word = plain(word);
+    let normalize = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
+    let word = normalize(word);
     let scored = known.iter().map(|known| (edit_distance(&word, known), *known));
     let limit = (word.chars().count() / 3).max(1);
     scored.filter(|(distance, _)| *distance <= limit).min().map(|(_, known)| known)

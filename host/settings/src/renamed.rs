@@ -17,7 +17,7 @@ const RENAMED: [(&str, &str, &str); 7] = [
 ///
 /// An environment variable overrides the file under either name. Setting both names in the same source is an error.
 pub(super) fn normalize(root: &mut SettingTable) -> Vec<InvalidSetting> {
-    let is_variable = |place: &SettingLocation| matches!(place, SettingLocation::Variable(_));
+    let is_variable = |location: &SettingLocation| matches!(location, SettingLocation::Variable(_));
     let mut problems = Vec::new();
     for (path, previous, current) in RENAMED {
         let Some(table) = section(root, path) else { continue };
@@ -39,7 +39,7 @@ pub(super) fn normalize(root: &mut SettingTable) -> Vec<InvalidSetting> {
 
 fn section<'a>(root: &'a mut SettingTable, path: &str) -> Option<&'a mut SettingTable> {
     path.split('.').try_fold(root, |table, key| match &mut table.get_mut(key)?.node {
-        SettingValue::SettingTable(inner) => Some(inner),
+        SettingValue::Table(inner) => Some(inner),
         _ => None,
     })
 }

@@ -16,7 +16,7 @@ pub(super) fn read(root: &mut SectionReader<'_>) -> BTreeMap<String, SecretSourc
             SettingValue::Text(text) | SettingValue::Raw(text) => {
                 Some(SecretSource::Value(Secret::new(text.as_str())))
             }
-            SettingValue::SettingTable(table) => source_from_table(table),
+            SettingValue::Table(table) => source_from_table(table),
             _ => None,
         };
         match source {

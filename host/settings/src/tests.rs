@@ -48,10 +48,10 @@ fn collect_paths(prefix: &str, table: &mut tree::SettingTable, all: &mut std::co
     for (key, entry) in table {
         let path = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
         match &mut entry.node {
-            tree::SettingValue::SettingTable(inner) => collect_paths(&path, inner, all),
+            tree::SettingValue::Table(inner) => collect_paths(&path, inner, all),
             tree::SettingValue::List(items) => {
                 for item in items {
-                    if let tree::SettingValue::SettingTable(inner) = &mut item.node {
+                    if let tree::SettingValue::Table(inner) = &mut item.node {
                         collect_paths(&path, inner, all);
                     }
                 }

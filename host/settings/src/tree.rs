@@ -73,7 +73,7 @@ pub(super) enum SettingValue {
     Float(f64),
     Boolean(bool),
     List(Vec<SettingEntry>),
-    SettingTable(SettingTable),
+    Table(SettingTable),
     /// From the environment, where everything is text.
     Raw(String),
 }
@@ -87,7 +87,7 @@ impl SettingValue {
             Self::Float(number) => format!("the number {number}"),
             Self::Boolean(flag) => format!("{flag}"),
             Self::List(_) => "a list".into(),
-            Self::SettingTable(_) => "a table".into(),
+            Self::Table(_) => "a table".into(),
         }
     }
 
@@ -139,9 +139,7 @@ impl SettingValue {
             Self::Float(number) => (*number).into(),
             Self::Boolean(flag) => (*flag).into(),
             Self::List(entries) => entries.iter().map(|entry| entry.node.json()).collect(),
-            Self::SettingTable(table) => {
-                table.iter().map(|(key, entry)| (key.clone(), entry.node.json())).collect()
-            }
+            Self::Table(table) => table.iter().map(|(key, entry)| (key.clone(), entry.node.json())).collect(),
         }
     }
 }
@@ -197,7 +195,7 @@ fn convert_entry(text: &str, start: usize, value: &Spanned<DeValue<'_>>) -> Sett
         DeValue::Array(array) => SettingValue::List(
             array.iter().map(|item| convert_entry(text, item.span().start, item)).collect(),
         ),
-        DeValue::Table(table) => SettingValue::SettingTable(convert_table(text, table)),
+        DeValue::Table(table) => SettingValue::Table(convert_table(text, table)),
     };
     SettingEntry { node, location: SettingLocation::Line(line_number(text, start)) }
 }
@@ -257,11 +255,11 @@ fn put(
         }
         [first, rest @ ..] => {
             let empty = || SettingEntry {
-                node: SettingValue::SettingTable(SettingTable::new()),
+                node: SettingValue::Table(SettingTable::new()),
                 location: location.clone(),
             };
             match &mut table.entry(first.clone()).or_insert_with(empty).node {
-                SettingValue::SettingTable(inner) => put(inner, rest, value, location),
+                SettingValue::Table(inner) => put(inner, rest, value, location),
                 _ => Err(format!("{first} is not a section, so it has no keys that could be overridden")),
             }
         }

@@ -57,13 +57,13 @@ impl fmt::Display for CapabilityDifference {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{name} requests more capabilities than the active version: {}. To allow them, pass --approve {digest}",
-    more.join("; ")
+    additions.join("; ")
 )]
 pub struct NotApproved {
     /// Name of the plugin.
     pub name: String,
     /// The additional capabilities.
-    pub more: Vec<String>,
+    pub additions: Vec<String>,
     /// Package digest of the new version; see [`super::PackageStatement::digest`].
     pub digest: String,
 }
@@ -79,13 +79,16 @@ pub fn check_upgrade(
     approved: Option<&str>,
 ) -> Result<Vec<CapabilityDifference>, NotApproved> {
     let all = differences(active, new);
-    let more = all.iter().filter(|one| one.change == CapabilityChange::More).map(|one| one.text.clone());
-    let more: Vec<String> = more.collect();
-    if more.is_empty() || approved == Some(digest) {
+    let additions = all
+        .iter()
+        .filter(|difference| difference.change == CapabilityChange::More)
+        .map(|difference| difference.text.clone());
+    let additions: Vec<String> = additions.collect();
+    if additions.is_empty() || approved == Some(digest) {
         return Ok(all);
     }
     let name = new.manifest.plugin.name.clone();
-    Err(NotApproved { name, more, digest: digest.to_owned() })
+    Err(NotApproved { name, additions, digest: digest.to_owned() })
 }
 
 /// Returns all differences, additions first.
@@ -98,7 +101,7 @@ pub fn differences(old: &Capabilities<'_>, new: &Capabilities<'_>) -> Vec<Capabi
     list.instances(&old.manifest.instances, &new.manifest.instances);
     list.faults(&old.manifest.faults, &new.manifest.faults);
     list.settings(&old.descriptor.settings, &new.descriptor.settings, &new.manifest.grants);
-    list.0.sort_by_key(|one| one.change);
+    list.0.sort_by_key(|difference| difference.change);
     list.0
 }
 
@@ -133,8 +136,8 @@ impl DifferenceList {
         self.flag("grants.dial", old.dial, *dial);
         self.flag("grants.wasi-sockets", old.wasi_sockets, *wasi_sockets);
         self.names("grants.fetch", &old.fetch, fetch);
-        let written = |rules: &[HostRule]| rules.iter().map(ToString::to_string).collect::<Vec<_>>();
-        self.names("grants.hosts", &written(&old.hosts), &written(hosts));
+        let to_strings = |rules: &[HostRule]| rules.iter().map(ToString::to_string).collect::<Vec<_>>();
+        self.names("grants.hosts", &to_strings(&old.hosts), &to_strings(hosts));
         self.names("grants.files", &old.files, files);
         self.names("grants.names", &old.names, names);
         self.sealed(&old.sealed_secrets, sealed_secrets);
@@ -175,15 +178,15 @@ impl DifferenceList {
     }
 
     fn imports(&mut self, before: &Capabilities<'_>, new: &[String]) {
-        let bare = |imports: &[String]| -> BTreeSet<String> {
+        let unversioned = |imports: &[String]| -> BTreeSet<String> {
             imports.iter().map(|import| import.split('@').next().unwrap_or(import).to_owned()).collect()
         };
-        let (old, new) = (bare(&before.inspection.imports), bare(new));
+        let (old, new) = (unversioned(&before.inspection.imports), unversioned(new));
         for import in new.difference(&old) {
             // Using an existing grant is not an addition.
-            let known = is_inert(import) || is_granted(before.manifest, import);
+            let is_allowed = is_inert(import) || is_granted(before.manifest, import);
             self.add(
-                if known { CapabilityChange::Other } else { CapabilityChange::More },
+                if is_allowed { CapabilityChange::Other } else { CapabilityChange::More },
                 format!("imports {import}"),
             );
         }
@@ -202,8 +205,8 @@ impl DifferenceList {
         self.limit("limits.traffic", &before.traffic, traffic, bytes);
         self.limit("limits.in-flight", &before.in_flight, in_flight, u32::to_string);
         self.limit("limits.connections", &before.connections, connections, u32::to_string);
-        let (was, is) = (cpu_limit(old.plugin.kind, before.cpu), cpu_limit(kind, *cpu));
-        self.limit("limits.cpu", &was, &is, |time| format!("{time:?}"));
+        let (old_cpu, new_cpu) = (cpu_limit(old.plugin.kind, before.cpu), cpu_limit(kind, *cpu));
+        self.limit("limits.cpu", &old_cpu, &new_cpu, |time| format!("{time:?}"));
         // Without a limit the caller sets the deadline, which may be arbitrarily long.
         let ceiling = |deadline: Option<Duration>| deadline.unwrap_or(Duration::MAX);
         self.limit("limits.deadline", &ceiling(before.deadline), &ceiling(*deadline), |time| {
@@ -250,7 +253,7 @@ impl DifferenceList {
         let find = |specs: &[SettingSpec], key: &str| specs.iter().find(|spec| spec.key == key).cloned();
         for spec in new {
             let before = find(old, &spec.key);
-            if let Some((change, text)) = setting(before.as_ref(), spec, grants) {
+            if let Some((change, text)) = classify_setting(before.as_ref(), spec, grants) {
                 self.add(change, format!("setting {}: {text}", spec.key));
             }
         }
@@ -270,7 +273,7 @@ fn default_destination<'a>(spec: &'a SettingSpec, grants: &ManifestGrants) -> Op
 }
 
 /// Classifies the change to one setting.
-fn setting(
+fn classify_setting(
     before: Option<&SettingSpec>,
     spec: &SettingSpec,
     grants: &ManifestGrants,
@@ -343,7 +346,7 @@ mod tests {
     struct TestVersion(PluginManifest, ComponentInfo, Descriptor);
 
     impl TestVersion {
-        fn new(more: &str) -> Self {
+        fn new(extra_manifest: &str) -> Self {
             let inspection = ComponentInfo {
                 kind: PluginKind::HealthCheck,
                 world: "muster:plugin/health-check@0.1.0".into(),
@@ -359,7 +362,11 @@ mod tests {
                 summary: String::new(),
                 settings: vec![spec("path", SettingKind::Text, false)],
             };
-            Self(PluginManifest::parse(&format!("{MANIFEST}{more}")).unwrap(), inspection, descriptor)
+            Self(
+                PluginManifest::parse(&format!("{MANIFEST}{extra_manifest}")).unwrap(),
+                inspection,
+                descriptor,
+            )
         }
 
         fn capabilities(&self) -> Capabilities<'_> {
@@ -488,15 +495,15 @@ mod tests {
     fn additional_capabilities_require_approval_by_digest() {
         let (old, new) = (TestVersion::new(""), TestVersion::new("[grants]\ndial = true\n"));
         let check = |approved| check_upgrade(&old.capabilities(), &new.capabilities(), "sha256:ab", approved);
-        let refused = check(None).unwrap_err();
+        let error = check(None).unwrap_err();
         assert_eq!(
-            refused.to_string(),
+            error.to_string(),
             "x requests more capabilities than the active version: grants.dial = true. To allow them, pass \
              --approve sha256:ab"
         );
-        assert_eq!(check(Some("sha256:cd")).unwrap_err(), refused, "another version was approved");
+        assert_eq!(check(Some("sha256:cd")).unwrap_err(), error, "another version was approved");
         assert_eq!(check(Some("sha256:ab")).unwrap().len(), 1);
-        let back = check_upgrade(&new.capabilities(), &old.capabilities(), "sha256:cd", None).unwrap();
-        assert_eq!(back[0].to_string(), "- grants.dial = true");
+        let downgrade = check_upgrade(&new.capabilities(), &old.capabilities(), "sha256:cd", None).unwrap();
+        assert_eq!(downgrade[0].to_string(), "- grants.dial = true");
     }
 }

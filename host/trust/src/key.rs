@@ -86,13 +86,13 @@ impl SigningKey {
         let pair = Ed25519KeyPair::from_seed_unchecked(&seed).map_err(|_| KeyFileError::NoRandom)?;
         let pem = STANDARD.encode([&PKCS8_PREFIX[..], &seed].concat());
         let text = format!("-----BEGIN PRIVATE KEY-----\n{pem}\n-----END PRIVATE KEY-----\n");
-        let failed = |source: io::Error| match source.kind() {
+        let file_error = |source: io::Error| match source.kind() {
             io::ErrorKind::AlreadyExists => KeyFileError::Exists { path: path.to_owned() },
             _ => KeyFileError::Io { path: path.to_owned(), source },
         };
         let mut file =
-            OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(failed)?;
-        file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
+            OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(file_error)?;
+        file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(file_error)?;
         Ok(Self(pair))
     }
 
@@ -101,13 +101,13 @@ impl SigningKey {
     /// # Errors
     /// See [`KeyFileError`].
     pub fn load(path: &Path) -> Result<Self, KeyFileError> {
-        let failed = |source| KeyFileError::Io { path: path.to_owned(), source };
-        let file = std::fs::File::open(path).map_err(failed)?;
-        if file.metadata().map_err(failed)?.mode() & 0o077 != 0 {
+        let file_error = |source| KeyFileError::Io { path: path.to_owned(), source };
+        let file = std::fs::File::open(path).map_err(file_error)?;
+        if file.metadata().map_err(file_error)?.mode() & 0o077 != 0 {
             return Err(KeyFileError::InsecurePermissions { path: path.to_owned() });
         }
         let mut text = Vec::new();
-        file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut text).map_err(failed)?;
+        file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut text).map_err(file_error)?;
         let no_key = || KeyFileError::NoKey { path: path.to_owned() };
         let der = PrivatePkcs8KeyDer::from_pem_slice(&text).map_err(|_| no_key())?;
         let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(der.secret_pkcs8_der());

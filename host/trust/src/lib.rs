@@ -24,7 +24,7 @@ pub use capabilities::{
 };
 pub use key::{KeyFileError, SigningKey};
 pub use muster_base::trust::{KeyError, PublicKey, TrustKey, UnsignedPolicy};
-pub use package::{MAX_MANIFEST, Package, PackageError};
+pub use package::{MAX_MANIFEST_BYTES, Package, PackageError};
 pub use policy::{PluginOrigin, TrustError, TrustPolicy, TrustStatus};
 pub use signature::{MAX_SIGNATURES, Signature, SignatureError, Signatures};
 pub use statement::PackageStatement;

@@ -9,7 +9,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 /// Maximum size of a manifest, in bytes.
-pub const MAX_MANIFEST: usize = 64 << 10;
+pub const MAX_MANIFEST_BYTES: usize = 64 << 10;
 
 /// A component, its manifest and its optional signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,9 +69,9 @@ impl Package {
     pub fn read(path: &Path) -> Result<Self, PackageError> {
         let manifest = path.with_extension("toml");
         let component = || path.to_owned();
-        let found = read_limited(&manifest, MAX_MANIFEST)?;
+        let manifest_bytes = read_limited(&manifest, MAX_MANIFEST_BYTES)?;
         let wasm = read_limited(path, MAX_COMPONENT_BYTES)?;
-        let Some(text) = found else {
+        let Some(text) = manifest_bytes else {
             // Report a core module first: it is the more common and more basic error.
             let wasm = wasm.filter(|wasm| wasm.starts_with(b"\0asm")).unwrap_or_default();
             return Err(match muster_wasm::inspect(&wasm) {
@@ -110,8 +110,8 @@ fn read_limited(path: &Path, max: usize) -> Result<Option<Bytes>, PackageError> 
         opened => opened.map_err(unreadable)?,
     };
     let mut bytes = Vec::new();
-    let most = u64::try_from(max).unwrap_or(u64::MAX);
-    file.take(most.saturating_add(1)).read_to_end(&mut bytes).map_err(unreadable)?;
+    let limit = u64::try_from(max).unwrap_or(u64::MAX);
+    file.take(limit.saturating_add(1)).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() > max {
         return Err(PackageError::TooLarge { path: path.to_owned(), max });
     }

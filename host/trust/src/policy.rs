@@ -106,13 +106,14 @@ impl TrustPolicy {
     ///
     /// # Errors
     /// See [`TrustError`]. An invalid signature is rejected under every policy.
-    pub fn admit(&self, package: &Package, source: PluginOrigin) -> Result<TrustStatus, TrustError> {
+    pub fn admit(&self, package: &Package, origin: PluginOrigin) -> Result<TrustStatus, TrustError> {
         let signers = signers(package)?;
-        let trusted: Vec<_> = self.keys.iter().filter(|one| signers.contains(&one.key)).cloned().collect();
+        let trusted: Vec<_> =
+            self.keys.iter().filter(|trust_key| signers.contains(&trust_key.key)).cloned().collect();
         if !trusted.is_empty() {
             return Ok(TrustStatus::Trusted(trusted));
         }
-        let policy = match source {
+        let policy = match origin {
             PluginOrigin::Directory => self.unsigned,
             PluginOrigin::Installed => self.installed,
         };
@@ -126,7 +127,7 @@ impl TrustPolicy {
 
     /// Returns the configured name of a key, or `None` if it is not trusted.
     pub fn name(&self, key: &PublicKey) -> Option<&str> {
-        self.keys.iter().find(|one| one.key == *key).map(|one| one.name.as_str())
+        self.keys.iter().find(|trust_key| trust_key.key == *key).map(|trust_key| trust_key.name.as_str())
     }
 }
 
@@ -138,11 +139,11 @@ pub(crate) fn signers(package: &Package) -> Result<Vec<PublicKey>, TrustError> {
     let Some(text) = &package.signature else { return Ok(Vec::new()) };
     let statement = package.statement();
     let signatures = Signatures::parse(text)?;
-    let check = |one: &super::Signature| {
-        if one.verifies(&statement) {
-            Ok(one.key)
+    let check = |signature: &super::Signature| {
+        if signature.verifies(&statement) {
+            Ok(signature.key)
         } else {
-            Err(TrustError::InvalidSignature { key: one.key })
+            Err(TrustError::InvalidSignature { key: signature.key })
         }
     };
     signatures.iter().map(check).collect()
@@ -158,11 +159,11 @@ mod tests {
         SigningKey::create(&directory.path().join("key")).unwrap()
     }
 
-    fn signed(by: &[&SigningKey]) -> Package {
+    fn signed(keys: &[&SigningKey]) -> Package {
         let mut package = Package { wasm: "w".into(), manifest: "m".into(), signature: None };
         let statement = package.statement();
         let add = |others, key: &&SigningKey| Some(Signatures::sign(key, &statement, others));
-        package.signature = by.iter().fold(None, add).map(|all| all.to_string().into());
+        package.signature = keys.iter().fold(None, add).map(|all| all.to_string().into());
         package
     }
 
@@ -176,10 +177,10 @@ mod tests {
         let (team, untrusted) = (key(), key());
         let deny = trust(&[&team], UnsignedPolicy::Deny);
         let admit = |package: &Package| deny.admit(package, PluginOrigin::Directory);
-        let Ok(TrustStatus::Trusted(by)) = admit(&signed(&[&untrusted, &team])) else {
+        let Ok(TrustStatus::Trusted(signers)) = admit(&signed(&[&untrusted, &team])) else {
             panic!("not trusted")
         };
-        assert_eq!(by, [TrustKey { key: team.public(), name: "team".into() }]);
+        assert_eq!(signers, [TrustKey { key: team.public(), name: "team".into() }]);
         assert_eq!(admit(&signed(&[])), Err(TrustError::Unsigned));
         let error = admit(&signed(&[&untrusted])).unwrap_err();
         assert_eq!(error, TrustError::UntrustedSigner { signers: vec![untrusted.public()] });
@@ -228,7 +229,7 @@ mod tests {
 
     #[test]
     fn unsigned_plugins_follow_the_policy() {
-        let warned = |unsigned, source| match trust(&[], unsigned).admit(&signed(&[]), source) {
+        let warned = |unsigned, origin| match trust(&[], unsigned).admit(&signed(&[]), origin) {
             Ok(TrustStatus::Tolerated { warn, .. }) => Some(warn),
             _ => None,
         };
@@ -240,13 +241,14 @@ mod tests {
     #[test]
     fn default_policy_is_deny_once_a_key_is_trusted() {
         let keys = || vec![TrustKey { key: key().public(), name: "team".into() }];
-        let read = |keys, unsigned, is_clustered| TrustPolicy::new(keys, unsigned, is_clustered).unsigned;
-        assert_eq!(read(Vec::new(), None, false), UnsignedPolicy::Allow);
-        assert_eq!(read(Vec::new(), None, true), UnsignedPolicy::Warn);
-        assert_eq!(read(keys(), None, false), UnsignedPolicy::Deny);
-        assert_eq!(read(keys(), None, true), UnsignedPolicy::Deny);
-        assert_eq!(read(keys(), Some(UnsignedPolicy::Warn), false), UnsignedPolicy::Warn);
-        assert_eq!(read(Vec::new(), Some(UnsignedPolicy::Deny), false), UnsignedPolicy::Deny);
+        let effective =
+            |keys, unsigned, is_clustered| TrustPolicy::new(keys, unsigned, is_clustered).unsigned;
+        assert_eq!(effective(Vec::new(), None, false), UnsignedPolicy::Allow);
+        assert_eq!(effective(Vec::new(), None, true), UnsignedPolicy::Warn);
+        assert_eq!(effective(keys(), None, false), UnsignedPolicy::Deny);
+        assert_eq!(effective(keys(), None, true), UnsignedPolicy::Deny);
+        assert_eq!(effective(keys(), Some(UnsignedPolicy::Warn), false), UnsignedPolicy::Warn);
+        assert_eq!(effective(Vec::new(), Some(UnsignedPolicy::Deny), false), UnsignedPolicy::Deny);
         for (unsigned, is_clustered) in [(None, false), (None, true), (Some(UnsignedPolicy::Allow), false)] {
             let installed = TrustPolicy::new(Vec::new(), unsigned, is_clustered).installed;
             assert_eq!(installed, UnsignedPolicy::Deny, "installed plugins must be signed");

@@ -71,10 +71,10 @@ impl Signatures {
             return Err(SignatureError::Version);
         }
         let mut all: Vec<Signature> = Vec::new();
-        for (at, line) in lines {
-            let signature = parse_line(line).ok_or(SignatureError::Line(at + 1))?;
+        for (index, line) in lines {
+            let signature = parse_line(line).ok_or(SignatureError::Line(index + 1))?;
             if all.iter().any(|other| other.key == signature.key) {
-                return Err(SignatureError::DuplicateKey(at + 1));
+                return Err(SignatureError::DuplicateKey(index + 1));
             }
             if all.len() == MAX_SIGNATURES {
                 return Err(SignatureError::TooMany);
@@ -86,10 +86,12 @@ impl Signatures {
 
     /// Signs `statement` with `key`, keeping those of `others` that are still valid.
     pub fn sign(key: &SigningKey, statement: &PackageStatement, others: Option<Self>) -> Self {
-        let own = Signature { key: key.public(), bytes: key.sign(statement.bytes()) };
+        let added = Signature { key: key.public(), bytes: key.sign(statement.bytes()) };
         let others = others.map_or_else(Vec::new, |others| others.0);
-        let retained = others.into_iter().filter(|one| one.key != own.key && one.verifies(statement));
-        Self(retained.take(MAX_SIGNATURES - 1).chain([own.clone()]).collect())
+        let retained = others
+            .into_iter()
+            .filter(|signature| signature.key != added.key && signature.verifies(statement));
+        Self(retained.take(MAX_SIGNATURES - 1).chain([added.clone()]).collect())
     }
 
     /// Returns an iterator over the signatures.
@@ -101,7 +103,9 @@ impl Signatures {
 impl fmt::Display for Signatures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{VERSION}")?;
-        self.0.iter().try_for_each(|one| writeln!(f, "{} {}", one.key, STANDARD.encode(one.bytes)))
+        self.0
+            .iter()
+            .try_for_each(|signature| writeln!(f, "{} {}", signature.key, STANDARD.encode(signature.bytes)))
     }
 }
 
@@ -126,16 +130,16 @@ mod tests {
         let statement = PackageStatement::new(b"wasm", b"manifest");
         let first = Signatures::sign(&one, &statement, None);
         let both = Signatures::sign(&two, &statement, Some(first));
-        let read = Signatures::parse(both.to_string().as_bytes()).unwrap();
-        assert_eq!(read, both);
-        assert_eq!(read.iter().map(|one| one.key).collect::<Vec<_>>(), [one.public(), two.public()]);
-        assert!(read.iter().all(|one| one.verifies(&statement)));
+        let parsed = Signatures::parse(both.to_string().as_bytes()).unwrap();
+        assert_eq!(parsed, both);
+        assert_eq!(parsed.iter().map(|one| one.key).collect::<Vec<_>>(), [one.public(), two.public()]);
+        assert!(parsed.iter().all(|one| one.verifies(&statement)));
         for other in
             [PackageStatement::new(b"wasn", b"manifest"), PackageStatement::new(b"wasm", b"manifest ")]
         {
-            assert!(!read.iter().any(|one| one.verifies(&other)));
-            let again = Signatures::sign(&one, &other, Some(read.clone()));
-            assert_eq!(again.iter().count(), 1, "signatures of other content are dropped");
+            assert!(!parsed.iter().any(|one| one.verifies(&other)));
+            let resigned = Signatures::sign(&one, &other, Some(parsed.clone()));
+            assert_eq!(resigned.iter().count(), 1, "signatures of other content are dropped");
         }
     }
 
@@ -144,13 +148,13 @@ mod tests {
         let statement = PackageStatement::new(b"", b"");
         let good = Signatures::sign(&key("one"), &statement, None).to_string();
         let line = good.lines().nth(1).unwrap();
-        let refused = |text: &str| Signatures::parse(text.as_bytes()).unwrap_err();
-        assert_eq!(refused(""), SignatureError::Version);
-        assert_eq!(refused(&good.replace("v1", "v2")), SignatureError::Version);
-        assert_eq!(refused(VERSION), SignatureError::Empty);
-        assert_eq!(refused(&format!("{VERSION}\n{line}\nx")), SignatureError::Line(3));
-        assert_eq!(refused(&format!("{VERSION}\n{line}\n{line}")), SignatureError::DuplicateKey(3));
-        assert_eq!(refused(&good.replace("ed25519", "ed448")), SignatureError::Line(2));
+        let parse_error = |text: &str| Signatures::parse(text.as_bytes()).unwrap_err();
+        assert_eq!(parse_error(""), SignatureError::Version);
+        assert_eq!(parse_error(&good.replace("v1", "v2")), SignatureError::Version);
+        assert_eq!(parse_error(VERSION), SignatureError::Empty);
+        assert_eq!(parse_error(&format!("{VERSION}\n{line}\nx")), SignatureError::Line(3));
+        assert_eq!(parse_error(&format!("{VERSION}\n{line}\n{line}")), SignatureError::DuplicateKey(3));
+        assert_eq!(parse_error(&good.replace("ed25519", "ed448")), SignatureError::Line(2));
         assert_eq!(Signatures::parse(&[0xff]), Err(SignatureError::Version));
     }
 }

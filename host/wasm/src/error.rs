@@ -92,7 +92,7 @@ pub enum LoadError {
     },
     /// The plugin's descriptor is invalid.
     #[error("{plugin}: invalid descriptor: {text}")]
-    Description {
+    InvalidDescriptor {
         /// Plugin name from the manifest.
         plugin: String,
         /// Description of the problem.

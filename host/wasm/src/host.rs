@@ -59,7 +59,7 @@ pub struct PluginHostOptions {
     /// name.
     pub hosts: BTreeMap<String, Vec<HostRule>>,
     /// Resource caps, by plugin name.
-    pub bounds: BTreeMap<String, PluginLimitCaps>,
+    pub limit_caps: BTreeMap<String, PluginLimitCaps>,
     /// DNS server for resolving those hosts. `None` uses the servers in `/etc/resolv.conf`.
     pub name_server: Option<SocketAddr>,
 }
@@ -73,7 +73,7 @@ impl Default for PluginHostOptions {
             guest_threads,
             max_in_flight: 921,
             hosts: BTreeMap::new(),
-            bounds: BTreeMap::new(),
+            limit_caps: BTreeMap::new(),
             name_server: None,
         }
     }
@@ -98,7 +98,7 @@ impl PluginHost {
         let max_in_flight = (options.max_in_flight * slots as usize).div_ceil(options.pool as usize);
         let runtime = runtime(options.guest_threads)?;
         let handle = runtime.handle().clone();
-        let core = HostShared {
+        let shared = HostShared {
             ticker: EpochTicker::start(&engine)?,
             engine,
             compiling: Mutex::new(()),
@@ -106,11 +106,11 @@ impl PluginHost {
             idle: IdleSlots::new(slots as usize - max_in_flight),
             started: Instant::now(),
             host_grants: HostGrants::new(options.hosts),
-            bounds: options.bounds,
+            limit_caps: options.limit_caps,
             name_server: options.name_server,
         };
         let inner = Arc::new(HostInner {
-            core: Arc::new(core),
+            shared: Arc::new(shared),
             cache: options.cache_dir.as_deref().and_then(open_cache),
             loading: Semaphore::new(MAX_CONCURRENT_LOADS),
             checks: PluginRegistry::default(),
@@ -197,12 +197,12 @@ impl PluginHost {
     /// Replaces the hosts besides its targets that the named health check may reach, provided that its
     /// manifest requests them. Applies from the next dial, to all current and future versions.
     pub fn grant_hosts(&self, name: &str, hosts: Vec<HostRule>) {
-        self.0.core.host_grants.grant(name, hosts);
+        self.0.shared.host_grants.grant(name, hosts);
     }
 
     /// Returns whether background calls may start: at least a quarter of the permits are free.
     pub fn has_spare_capacity(&self) -> bool {
-        self.0.core.in_flight.available_permits() > self.0.max_in_flight / 4
+        self.0.shared.in_flight.available_permits() > self.0.max_in_flight / 4
     }
 
     /// Lists all plugins, ordered by kind and name.
@@ -271,10 +271,10 @@ impl HostInner {
             }
             let inspection = loader::verify_component(&wasm, &manifest)?;
             let prepared =
-                loader::prepare::<W>(&inner.core, inner.cache.as_ref(), &wasm, manifest, inspection)?;
+                loader::prepare::<W>(&inner.shared, inner.cache.as_ref(), &wasm, manifest, inspection)?;
             if let Some(cache) = &inner.cache {
                 let in_use = || inner.list().into_iter().map(|info| info.inspection.sha256).collect();
-                cache.evict(&inner.core.engine, in_use);
+                cache.evict(&inner.shared.engine, in_use);
             }
             Ok::<_, LoadError>(prepared)
         };
@@ -287,8 +287,8 @@ impl HostInner {
 /// Runs slow work on a dedicated thread, so that its priority affects nothing else. Returns `None` if the
 /// thread cannot be spawned or panics.
 async fn run_on_new_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let (done, result) = oneshot::channel();
-    let work = move || drop(done.send(work()));
+    let (sender, result) = oneshot::channel();
+    let work = move || drop(sender.send(work()));
     thread::Builder::new().name("plugin-compiler".into()).spawn(work).ok()?;
     result.await.ok()
 }
@@ -309,7 +309,7 @@ fn runtime(threads: usize) -> Result<Runtime, HostError> {
 fn open_cache(dir: &std::path::Path) -> Option<CodeCache> {
     CodeCache::open(dir)
         .inspect_err(|error| {
-            tracing::warn!(folder = %dir.display(), %error, "compiled code cache is disabled");
+            tracing::warn!(directory = %dir.display(), %error, "compiled code cache is disabled");
         })
         .ok()
 }

@@ -4,9 +4,9 @@ pub(crate) mod candidates;
 pub(crate) mod dial;
 pub(crate) mod fetch;
 pub(crate) mod files;
-pub(crate) mod first_step;
 pub(crate) mod host;
 pub(crate) mod names;
+pub(crate) mod probe_prefix;
 pub(crate) mod question;
 pub(crate) mod tls;
 

@@ -54,7 +54,7 @@ pub use muster_core::plugin::{
 };
 pub use net::resolver::{ResolveError, resolve};
 pub use policy::manifest::{
-    FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY, ManifestGrants, ManifestLimits, OnFault,
+    FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,
     PluginManifest, PluginSection,
 };
 pub use runtime::call::CallCost;

@@ -164,21 +164,21 @@ impl PluginHost {
                 let (tape, header) = setup.prepare(&plugin, check_input(&call), call.deadline);
                 let (call_tape, reuse) = (tape.clone(), setup.reuse);
                 let run = async move { health_check::call_with_tape(&plugin, call, call_tape, reuse).await };
-                Ok(setup.finish(header, &tape, host.run(name, run).await?, verdict))
+                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_verdict))
             }
             LiveCall::Find(call) => {
                 let plugin = find(&host.lookups, name)?;
                 let (tape, header) = setup.prepare(&plugin, find_input(&call), call.deadline);
                 let (call_tape, reuse) = (tape.clone(), setup.reuse);
                 let run = async move { member_lookup::call_with_tape(&plugin, call, call_tape, reuse).await };
-                Ok(setup.finish(header, &tape, host.run(name, run).await?, members))
+                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_members))
             }
             LiveCall::Select(call) => {
                 let plugin = find(&host.filters, name)?;
                 let (tape, header) = setup.prepare(&plugin, select_input(&call), call.deadline);
                 let (call_tape, reuse) = (tape.clone(), setup.reuse);
                 let run = async move { push_filter::call_with_tape(&plugin, call, call_tape, reuse).await };
-                Ok(setup.finish(header, &tape, host.run(name, run).await?, selection))
+                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_selection))
             }
         }
     }
@@ -239,9 +239,9 @@ impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
     ) -> TestCallReport {
         let end = match &report.result {
             Ok(output) => TraceEnd::Answer(encode(output)),
-            Err(CallFailure::OutsideTooSlow) => TraceEnd::TimedOut,
+            Err(CallFailure::IoTimedOut) => TraceEnd::TimedOut,
             // Omit the duration, which differs on every run.
-            Err(CallFailure::EndpointTooSlow) => TraceEnd::Error {
+            Err(CallFailure::EndpointTimedOut) => TraceEnd::Error {
                 code: "plugin.endpoint-timed-out".to_owned(),
                 message: format!("{}: was still waiting for an endpoint beyond its target", header.plugin),
             },
@@ -359,8 +359,8 @@ fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
                 settings: Arc::new(settings),
                 cookie: match cookie {
                     None => None,
-                    Some(written) => {
-                        Some(TraceBytes::read(&written).ok_or(TestCallError::Field("cookie"))?.0)
+                    Some(encoded) => {
+                        Some(TraceBytes::read(&encoded).ok_or(TestCallError::Field("cookie"))?.0)
                     }
                 },
                 files: LookupFiles::default(),
@@ -382,19 +382,19 @@ fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
     })
 }
 
-fn verdict(output: &Verdict) -> Value {
+fn encode_verdict(output: &Verdict) -> Value {
     let Verdict { outcome, code, message, facts } = output;
     json!({"outcome": outcome.as_str(), "code": code, "message": message, "facts": facts})
 }
 
-fn members(output: &LookupResponse) -> Value {
+fn encode_members(output: &LookupResponse) -> Value {
     match output {
         LookupResponse::Unchanged(next) => json!({"unchanged": {"next-ms": next.0}}),
         LookupResponse::Changed { members, cookie, next, .. } => {
             let members: Vec<Value> = members
                 .iter()
                 .map(
-                    |found| json!({"address": found.address, "port": found.port, "metadata": found.metadata}),
+                    |member| json!({"address": member.address, "port": member.port, "metadata": member.metadata}),
                 )
                 .collect();
             let cookie = TraceBytes(cookie.clone()).write();
@@ -403,7 +403,7 @@ fn members(output: &LookupResponse) -> Value {
     }
 }
 
-fn selection(output: &Selection) -> Value {
+fn encode_selection(output: &Selection) -> Value {
     match output {
         Selection::All => json!("all"),
         Selection::Only(indices) => json!({"only": indices}),

@@ -172,8 +172,8 @@ fn lookup(pairs: &[(&str, &str)], cookie: Option<Vec<u8>>) -> LookupCall {
     }
 }
 
-fn list(answer: LookupResponse) -> (Vec<(String, Option<u16>)>, Vec<u8>) {
-    let LookupResponse::Changed { members, cookie, .. } = answer else { panic!("{answer:?}") };
+fn list(response: LookupResponse) -> (Vec<(String, Option<u16>)>, Vec<u8>) {
+    let LookupResponse::Changed { members, cookie, .. } = response else { panic!("{response:?}") };
     (members.into_iter().map(|member| (member.address, member.port)).collect(), cookie)
 }
 
@@ -294,13 +294,13 @@ async fn canary() {
         let selection = select(&host, "canary", "10.1.0.1", ("canary", label), &[]).await;
         assert_eq!(selection, Selection::Only(vec![expected]), "{label}");
     }
-    let mut share = 0;
+    let mut canary_count = 0;
     for n in 0..100 {
         let pairs = [("percent", "30")];
         let selection = select(&host, "canary", &format!("10.1.0.{n}"), ("", ""), &pairs).await;
-        share += u32::from(selection == Selection::Only(vec![1]));
+        canary_count += u32::from(selection == Selection::Only(vec![1]));
     }
-    assert!((15..45).contains(&share), "{share} of 100");
+    assert!((15..45).contains(&canary_count), "{canary_count} of 100");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -326,7 +326,7 @@ async fn subset() {
     let mut load = [0; 2];
     for n in 0..100 {
         match select(&host, "subset", &format!("10.1.0.{n}"), ("", ""), &[("size", "1")]).await {
-            Selection::Only(one) => load[one[0] as usize] += one.len(),
+            Selection::Only(indices) => load[indices[0] as usize] += indices.len(),
             Selection::All => panic!("expected one of the two instances"),
         }
     }

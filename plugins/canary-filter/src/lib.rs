@@ -57,11 +57,11 @@ impl PushFilter for Canary {
             return Ok(Selection::All);
         };
         let states = instances.states();
-        let part =
+        let group =
             |canaries: bool| InstanceGroup::new(&column, &states, |code| (code == canary_code) == canaries);
         let (preferred, fallback) = match gets_canaries(service, subscriber, settings)? {
-            true => (part(true), part(false)),
-            false => (part(false), part(true)),
+            true => (group(true), group(false)),
+            false => (group(false), group(true)),
         };
         // Fall back to the other group rather than leave a subscriber without a serving instance.
         Ok(match (preferred.serving, fallback.serving) {
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn configured_percentage_gets_the_canaries() {
-        let mut share = 0;
+        let mut canary_count = 0;
         for n in 0..1_000 {
             let subscriber = FakeSubscriber::with(&[]).at(&format!("10.1.{}.{}", n / 250, n % 250));
             let selected = select(&subscriber, rows(), &[("percent", "20")]).unwrap();
@@ -143,9 +143,9 @@ mod tests {
                 selected,
                 "the selection is stable"
             );
-            share += u32::from(selected == [1]);
+            canary_count += u32::from(selected == [1]);
         }
-        assert!((160..240).contains(&share), "{share} of 1000");
+        assert!((160..240).contains(&canary_count), "{canary_count} of 1000");
     }
 
     #[test]

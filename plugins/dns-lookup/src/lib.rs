@@ -65,13 +65,14 @@ impl MemberLookup for Dns {
         let interval = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
         let name = settings.text("name");
         let port = settings.number("port")?;
-        let found = if settings.text("records") == "address" {
-            sources.addresses("name").map(|found| members_from_addresses(found, port))
+        let records = if settings.text("records") == "address" {
+            sources.addresses("name").map(|records| members_from_addresses(records, port))
         } else {
             let by_target = settings.text("members") == "targets";
-            sources.services("name").map(|found| members_from_srv(found, port, by_target))
+            sources.services("name").map(|records| members_from_srv(records, port, by_target))
         };
-        let members = found.map_err(|error| Fault::internal(format!("{name}: {}", error_message(error))))?;
+        let members =
+            records.map_err(|error| Fault::internal(format!("{name}: {}", error_message(error))))?;
         let entries: Vec<String> = members
             .iter()
             .map(|member| format!("{}:{}", member.address, member.port.unwrap_or_default()))
@@ -84,15 +85,15 @@ impl MemberLookup for Dns {
     }
 }
 
-fn members_from_addresses(found: Vec<String>, port: Option<u16>) -> Vec<Member> {
-    found.into_iter().map(|address| Member::new(address, port)).collect()
+fn members_from_addresses(records: Vec<String>, port: Option<u16>) -> Vec<Member> {
+    records.into_iter().map(|address| Member::new(address, port)).collect()
 }
 
 /// Returns one member per target. If a target has several addresses (IPv4 and IPv6, for example), the first
 /// is used.
-fn members_from_srv(found: Vec<Service>, port: Option<u16>, by_target: bool) -> Vec<Member> {
+fn members_from_srv(records: Vec<Service>, port: Option<u16>, by_target: bool) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
-    for service in found {
+    for service in records {
         let address = if by_target { Some(service.target) } else { service.addresses.into_iter().next() };
         let member = address.map(|address| Member::new(address, Some(port.unwrap_or(service.port))));
         members.extend(member.filter(|member| !members.contains(member)));
@@ -132,9 +133,9 @@ mod tests {
         Dns::find(&node, &Settings::with_defaults(&Dns::describe(), &pairs), cookie, sources)
     }
 
-    fn members(answer: Result<Answer, Fault>) -> Vec<(String, Option<u16>)> {
-        let Ok(Answer::Changed(found)) = answer else { panic!("no list: {answer:?}") };
-        found.members.into_iter().map(|member| (member.address, member.port)).collect()
+    fn members(result: Result<Answer, Fault>) -> Vec<(String, Option<u16>)> {
+        let Ok(Answer::Changed(changed)) = result else { panic!("no list: {result:?}") };
+        changed.members.into_iter().map(|member| (member.address, member.port)).collect()
     }
 
     fn service(target: &str, port: u16, addresses: &[&str]) -> Service {
@@ -144,12 +145,12 @@ mod tests {
 
     #[test]
     fn srv_records_yield_addresses_or_targets() {
-        let found = vec![
+        let records = vec![
             service("m-0.example", 8848, &["10.0.0.1", "fd00::1"]),
             service("m-1.example", 8850, &["10.0.0.2"]),
             service("m-2.example", 8848, &["10.0.0.1"]),
         ];
-        let sources = FakeSources::new().serves("name", Ok(found));
+        let sources = FakeSources::new().serves("name", Ok(records));
         let by_address = [("10.0.0.1".to_owned(), Some(8848)), ("10.0.0.2".to_owned(), Some(8850))];
         assert_eq!(members(find(&[], None, &sources)), by_address);
         let by_name = members(find(&[("members", "targets"), ("port", "9000")], None, &sources));

@@ -12,7 +12,7 @@ impl StatusCodes {
     }
 
     pub(crate) fn contains(&self, status: u16) -> bool {
-        self.0.iter().any(|parse_range| parse_range.contains(&status))
+        self.0.iter().any(|range| range.contains(&status))
     }
 }
 
@@ -37,10 +37,10 @@ mod tests {
     #[test]
     fn parses_lists_ranges_and_classes() {
         let codes = StatusCodes::parse("204, 301-303,4xx").unwrap();
-        for (status, inside) in
+        for (status, expected) in
             [(204, true), (200, false), (302, true), (304, false), (404, true), (500, false)]
         {
-            assert_eq!(codes.contains(status), inside, "{status}");
+            assert_eq!(codes.contains(status), expected, "{status}");
         }
     }
 

@@ -116,8 +116,8 @@ fn request(settings: &Settings) -> Request {
 
 /// Parses Nacos's `name:value|name:value` format. Skips entries without exactly one colon.
 fn headers(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    text.split('|').filter_map(|piece| {
-        let (name, value) = piece.split_once(':')?;
+    text.split('|').filter_map(|entry| {
+        let (name, value) = entry.split_once(':')?;
         let (name, value) = (name.trim(), value.trim());
         (!name.is_empty() && !value.contains(':')).then_some((name, value))
     })

@@ -11,7 +11,7 @@ use mysql_common::packets::{AuthPlugin, HandshakeResponse, SslRequest};
 use mysql_common::proto::MySerialize;
 
 /// Maximum packet size advertised to the server, in bytes.
-const MAX_PACKET: u32 = 1 << 20;
+const MAX_PACKET_BYTES: u32 = 1 << 20;
 /// `utf8mb4_general_ci`, available on every supported server.
 const CHARACTER_SET: u8 = 45;
 /// Maximum number of server packets during authentication.
@@ -43,14 +43,14 @@ fn try_login<N: Net>(options: &CheckOptions<'_>, net: &N) -> Result<Session<N::C
     let encrypted = capabilities.contains(CapabilityFlags::CLIENT_SSL);
     if encrypted {
         let mut request = Vec::new();
-        SslRequest::new(capabilities, MAX_PACKET, CHARACTER_SET).serialize(&mut request);
+        SslRequest::new(capabilities, MAX_PACKET_BYTES, CHARACTER_SET).serialize(&mut request);
         wire.send(&request)?;
         wire.start_tls(options.verify)?;
     }
-    let mut login = Authenticator::new(*options, encrypted, greeting.method, greeting.nonce);
-    let auth_response = login.initial_response()?;
-    wire.send(&handshake_response(options.user, capabilities, &login, auth_response))?;
-    authenticate(&mut wire, &mut login)?;
+    let mut authenticator = Authenticator::new(*options, encrypted, greeting.method, greeting.nonce);
+    let auth_response = authenticator.initial_response()?;
+    wire.send(&handshake_response(options.user, capabilities, &authenticator, auth_response))?;
+    authenticate(&mut wire, &mut authenticator)?;
     Ok(Session::from_wire(wire))
 }
 
@@ -77,7 +77,7 @@ fn capabilities(
     if !greeting.capabilities.contains(required) {
         return Err(MySqlError::Protocol("the server is older than 4.1"));
     }
-    let wanted = required
+    let desired = required
         | CapabilityFlags::CLIENT_LONG_PASSWORD
         | CapabilityFlags::CLIENT_LONG_FLAG
         | CapabilityFlags::CLIENT_TRANSACTIONS
@@ -89,18 +89,18 @@ fn capabilities(
         (TlsMode::Preferred | TlsMode::Required, true) => CapabilityFlags::CLIENT_SSL,
         (TlsMode::Disabled, _) | (TlsMode::Preferred, false) => CapabilityFlags::empty(),
     };
-    Ok((wanted & greeting.capabilities) | tls)
+    Ok((desired & greeting.capabilities) | tls)
 }
 
 fn handshake_response(
     user: &str,
     capabilities: CapabilityFlags,
-    login: &Authenticator<'_>,
+    authenticator: &Authenticator<'_>,
     auth_response: Vec<u8>,
 ) -> Vec<u8> {
     let plugin = capabilities
         .contains(CapabilityFlags::CLIENT_PLUGIN_AUTH)
-        .then(|| AuthPlugin::from_bytes(login.method().name()));
+        .then(|| AuthPlugin::from_bytes(authenticator.method().name()));
     let packet = HandshakeResponse::new(
         Some(auth_response),
         (5, 7, 0), // only selects utf8mb4
@@ -109,7 +109,7 @@ fn handshake_response(
         plugin,
         capabilities,
         None,
-        MAX_PACKET,
+        MAX_PACKET_BYTES,
     );
     let mut payload = Vec::with_capacity(128);
     packet.serialize(&mut payload);
@@ -119,7 +119,7 @@ fn handshake_response(
 /// Responds to authentication packets until the server accepts or rejects the login.
 fn authenticate<C: Connection>(
     wire: &mut PacketStream<C>,
-    login: &mut Authenticator<'_>,
+    authenticator: &mut Authenticator<'_>,
 ) -> Result<(), MySqlError> {
     for _ in 0..MAX_AUTH_ROUNDS {
         let packet = wire.receive()?;
@@ -132,11 +132,11 @@ fn authenticate<C: Connection>(
                 let name = cursor
                     .until_nul()
                     .ok_or(MySqlError::Protocol("authentication switch request without a method name"))?;
-                let auth_response = login.switch(AuthMethod::from_name(name), cursor.rest())?;
+                let auth_response = authenticator.switch(AuthMethod::from_name(name), cursor.rest())?;
                 wire.send(&auth_response)?;
             }
             Some((0x01, rest)) => {
-                if let Some(auth_response) = login.handle_more_data(rest)? {
+                if let Some(auth_response) = authenticator.handle_more_data(rest)? {
                     wire.send(&auth_response)?;
                 }
             }
@@ -174,9 +174,9 @@ impl ServerGreeting {
         let low = cursor.u16()?;
         cursor.take(3)?; // character set and status
         let high = cursor.u16()?;
-        let challenge = usize::from(cursor.byte()?);
+        let challenge_len = usize::from(cursor.byte()?);
         cursor.take(10)?;
-        let second = cursor.take(challenge.saturating_sub(8).max(13))?;
+        let second = cursor.take(challenge_len.saturating_sub(8).max(13))?;
         let bits = u32::from(high) << 16 | u32::from(low);
         let name = cursor.until_nul().unwrap_or_else(|| cursor.rest()); // some servers omit the NUL
         Some(Self {

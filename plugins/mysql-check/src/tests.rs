@@ -22,7 +22,7 @@ fn outcome_and_code(verdict: &Verdict) -> (Outcome, &str) {
 }
 
 fn fact<'a>(verdict: &'a Verdict, key: &str) -> Option<&'a str> {
-    verdict.facts.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
+    verdict.facts.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
 }
 
 /// Scripts a `mysql_native_password` server that responds to one statement and expects `COM_QUIT`.
@@ -80,8 +80,9 @@ fn pooled_connection_skips_the_login() {
 #[test]
 fn failure_on_a_pooled_connection_is_retried_on_a_new_one() {
     let ended = error(0, 4031, "The client was disconnected by the server because of inactivity.");
-    for old in [pooled_script(result(&[["read_only", "ON"]])), pooled_script(ended), Script::new().close()] {
-        let verdict = check(&[], &server_with_variables(&[["read_only", "OFF"]]).has_kept(old));
+    for script in [pooled_script(result(&[["read_only", "ON"]])), pooled_script(ended), Script::new().close()]
+    {
+        let verdict = check(&[], &server_with_variables(&[["read_only", "OFF"]]).has_kept(script));
         assert_eq!(fact(&verdict, "role"), Some("primary"));
     }
     let demoted = server_with_variables(&[["read_only", "ON"]])
@@ -96,7 +97,7 @@ fn failure_on_a_pooled_connection_is_retried_on_a_new_one() {
 #[test]
 fn only_clean_connections_are_pooled() {
     let with_status = |status: u8| packet(1, &[0, 0, 0, status, 0, 0, 0]);
-    for (response, is_kept) in [
+    for (response, is_pooled) in [
         (with_status(2), true),
         (with_status(2 | 1), false), // a transaction is open
         (with_status(2 | 8), false), // more results follow
@@ -105,7 +106,7 @@ fn only_clean_connections_are_pooled() {
     ] {
         let net = native_auth_server("do 1", response);
         check(&[("cmd", "do 1")], &net);
-        assert_eq!(net.kept_with().is_some(), is_kept);
+        assert_eq!(net.kept_with().is_some(), is_pooled);
     }
     let net = server_with_variables(&[["read_only", "ON"]]);
     check(&[], &net);
@@ -114,7 +115,7 @@ fn only_clean_connections_are_pooled() {
 
 #[test]
 fn any_read_only_variable_is_a_soft_failure() {
-    for (rows, which) in [
+    for (rows, variables) in [
         (vec![["read_only", "ON"], ["super_read_only", "OFF"]], "read_only"),
         (vec![["read_only", "ON"], ["super_read_only", "ON"]], "read_only, super_read_only"),
         (vec![["innodb_read_only", "ON"], ["read_only", "OFF"]], "innodb_read_only"),
@@ -123,7 +124,7 @@ fn any_read_only_variable_is_a_soft_failure() {
     ] {
         let verdict = check(&[], &server_with_variables(&rows));
         assert_eq!(outcome_and_code(&verdict), (Outcome::Failed, "mysql.read-only"));
-        assert_eq!((fact(&verdict, "role"), fact(&verdict, "read-only")), (Some("replica"), Some(which)));
+        assert_eq!((fact(&verdict, "role"), fact(&verdict, "read-only")), (Some("replica"), Some(variables)));
     }
 }
 
@@ -366,7 +367,7 @@ fn invalid_public_key_is_a_protocol_failure() {
     assert_eq!(outcome_and_code(&verdict), (Outcome::Failed, "mysql.protocol"));
 }
 
-fn switching(plugin: &str, capabilities: u32) -> Script {
+fn auth_switch_script(plugin: &str, capabilities: u32) -> Script {
     let switch = [b"\xfe", plugin.as_bytes(), &[0], NONCE, &[0]].concat();
     Script::new()
         .send(greeting_with_stale_nonce("10.11.6-MariaDB", "caching_sha2_password", capabilities))
@@ -376,7 +377,7 @@ fn switching(plugin: &str, capabilities: u32) -> Script {
 #[test]
 fn auth_switch_uses_the_new_challenge() {
     let net = FakeNet::new().accepts(
-        switching("mysql_native_password", CAPABILITIES)
+        auth_switch_script("mysql_native_password", CAPABILITIES)
             .answer(|proof| {
                 assert_eq!(proof, packet(3, NATIVE_PROOF));
                 ok(4)
@@ -389,20 +390,20 @@ fn auth_switch_uses_the_new_challenge() {
 
 #[test]
 fn unknown_auth_method_is_inconclusive() {
-    let net = FakeNet::new().accepts(switching("client_ed25519", CAPABILITIES));
+    let net = FakeNet::new().accepts(auth_switch_script("client_ed25519", CAPABILITIES));
     let verdict = check(&[], &net);
     assert_eq!(outcome_and_code(&verdict), (Outcome::Inconclusive, "mysql.unknown-auth"));
     assert!(verdict.message.contains("client_ed25519"));
-    let old = Script::new()
+    let script = Script::new()
         .send(greeting("5.7.44", "mysql_native_password", CAPABILITIES))
         .answer(|_| packet(2, &[0xfe]));
-    let verdict = check(&[], &FakeNet::new().accepts(old));
+    let verdict = check(&[], &FakeNet::new().accepts(script));
     assert_eq!(outcome_and_code(&verdict), (Outcome::Inconclusive, "mysql.unknown-auth"));
 }
 
 #[test]
 fn cleartext_auth_without_tls_is_refused() {
-    let net = FakeNet::new().accepts(switching("mysql_clear_password", CAPABILITIES));
+    let net = FakeNet::new().accepts(auth_switch_script("mysql_clear_password", CAPABILITIES));
     assert_eq!(outcome_and_code(&check(&[], &net)), (Outcome::Inconclusive, "mysql.tls-needed"));
     let written = net.written(0);
     assert!(!written.windows(PASSWORD.len()).any(|part| part == PASSWORD.as_bytes()));

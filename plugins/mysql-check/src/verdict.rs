@@ -144,7 +144,7 @@ fn error_message(error: &MySqlError) -> String {
         MySqlError::Server { code, message } | MySqlError::Login { code, message } => {
             format!("error {code}: {message}")
         }
-        MySqlError::Protocol(what) | MySqlError::TlsNeeded(what) => (*what).to_owned(),
+        MySqlError::Protocol(reason) | MySqlError::TlsNeeded(reason) => (*reason).to_owned(),
         MySqlError::NoTls => "TLS is required, but the server does not support it".to_owned(),
         MySqlError::UnknownAuth(name) => {
             format!("the server requires the unsupported authentication method {name}")

@@ -4,7 +4,7 @@ use crate::error::MySqlError;
 use muster_sdk::health_check::{Connection, DialError};
 
 /// Maximum packet size in bytes. The protocol allows 16 MiB, but a check needs little.
-const MAX_PACKET: usize = 256 << 10;
+const MAX_PACKET_BYTES: usize = 256 << 10;
 /// Read size in bytes, enough for all responses of a typical check.
 const READ_CHUNK_BYTES: usize = 1 << 10;
 
@@ -38,7 +38,7 @@ impl<C: Connection> PacketStream<C> {
             return Err(MySqlError::Protocol("truncated packet header"));
         };
         let length = usize::from(low) | usize::from(middle) << 8 | usize::from(high) << 16;
-        if length > MAX_PACKET {
+        if length > MAX_PACKET_BYTES {
             return Err(MySqlError::Protocol("packet too large"));
         }
         self.sequence = sequence.wrapping_add(1);
@@ -66,7 +66,7 @@ impl<C: Connection> PacketStream<C> {
     /// Sends a packet in the current exchange.
     pub(crate) fn send(&mut self, payload: &[u8]) -> Result<(), MySqlError> {
         let length = u32::try_from(payload.len()).unwrap_or(u32::MAX).to_le_bytes();
-        if payload.len() > MAX_PACKET {
+        if payload.len() > MAX_PACKET_BYTES {
             return Err(MySqlError::Protocol("the statement is too long"));
         }
         let mut packet = Vec::with_capacity(payload.len() + 4);

@@ -110,7 +110,7 @@ mod tests {
             .unwrap()
     }
 
-    fn two_in_each() -> Vec<Row> {
+    fn two_per_cluster() -> Vec<Row> {
         vec![
             Row::new("10.0.0.1", 80, "BJ"),
             Row::new("10.0.0.2", 80, "SH"),
@@ -125,14 +125,14 @@ mod tests {
 
     #[test]
     fn a_subscriber_gets_its_own_cluster_in_order() {
-        assert!(selects(&select(&[("cluster", "SH")], two_in_each(), &[]), &[1, 3]));
-        assert!(selects(&select(&[("cluster", "BJ")], two_in_each(), &[]), &[0, 2]));
+        assert!(selects(&select(&[("cluster", "SH")], two_per_cluster(), &[]), &[1, 3]));
+        assert!(selects(&select(&[("cluster", "BJ")], two_per_cluster(), &[]), &[0, 2]));
     }
 
     #[test]
     fn subscriber_without_a_matching_cluster_gets_all() {
         for labels in [&[][..], &[("cluster", "")], &[("cluster", "GZ")], &[("zone", "SH")]] {
-            assert!(matches!(select(labels, two_in_each(), &[]), Selection::All), "{labels:?}");
+            assert!(matches!(select(labels, two_per_cluster(), &[]), Selection::All), "{labels:?}");
         }
     }
 
@@ -144,16 +144,16 @@ mod tests {
 
     #[test]
     fn too_few_healthy_instances_spill_over() {
-        let mut rows = two_in_each();
+        let mut rows = two_per_cluster();
         rows[1] = rows[1].clone().unhealthy();
-        let at = &[("cluster", "SH")];
-        assert!(selects(&select(at, rows.clone(), &[]), &[1, 3]), "one is enough by default");
-        assert!(matches!(select(at, rows.clone(), &[("min-healthy", "2")]), Selection::All));
-        assert!(matches!(select(at, rows.clone(), &[("min-healthy-percent", "51")]), Selection::All));
-        assert!(selects(&select(at, rows.clone(), &[("min-healthy-percent", "50")]), &[1, 3]));
+        let labels = &[("cluster", "SH")];
+        assert!(selects(&select(labels, rows.clone(), &[]), &[1, 3]), "one is enough by default");
+        assert!(matches!(select(labels, rows.clone(), &[("min-healthy", "2")]), Selection::All));
+        assert!(matches!(select(labels, rows.clone(), &[("min-healthy-percent", "51")]), Selection::All));
+        assert!(selects(&select(labels, rows.clone(), &[("min-healthy-percent", "50")]), &[1, 3]));
         rows[3] = rows[3].clone().disabled();
         assert!(
-            matches!(select(at, rows, &[]), Selection::All),
+            matches!(select(labels, rows, &[]), Selection::All),
             "disabled instances do not count as healthy"
         );
     }
@@ -177,7 +177,7 @@ mod tests {
         SameClusterFirst::select(
             &Service::named("web"),
             &subscriber,
-            &FakeView::new(two_in_each()),
+            &FakeView::new(two_per_cluster()),
             &settings,
         )
         .unwrap();

@@ -151,8 +151,8 @@ impl FakeConnection {
                         self.unmatched
                     )));
                 }
-                Some(ScriptStep::Respond(answer)) => {
-                    let bytes = answer(&std::mem::take(&mut self.unmatched));
+                Some(ScriptStep::Respond(responder)) => {
+                    let bytes = responder(&std::mem::take(&mut self.unmatched));
                     self.steps.push_front(ScriptStep::Send(bytes));
                 }
                 Some(ScriptStep::Wait(time)) => self.elapse(time)?,
@@ -168,9 +168,9 @@ impl FakeConnection {
     }
 
     fn elapse(&self, time: Duration) -> Result<(), DialError> {
-        let left = self.remaining.get().saturating_sub(time);
-        self.remaining.set(left);
-        if left.is_zero() { Err(DialError::TimedOut) } else { Ok(()) }
+        let remaining = self.remaining.get().saturating_sub(time);
+        self.remaining.set(remaining);
+        if remaining.is_zero() { Err(DialError::TimedOut) } else { Ok(()) }
     }
 }
 
@@ -213,7 +213,7 @@ impl Write for FakeConnection {
 }
 
 impl FakeConnection {
-    fn encrypt(&mut self) -> Result<AlpnChoice, DialError> {
+    fn accept_handshake(&mut self) -> Result<AlpnChoice, DialError> {
         self.advance()?;
         match self.steps.pop_front() {
             Some(ScriptStep::Tls(Ok(alpn))) => {
@@ -228,12 +228,12 @@ impl FakeConnection {
 
 impl Connection for FakeConnection {
     fn start_tls(&mut self, _server_name: Option<&str>, _verify: bool) -> Result<(), DialError> {
-        self.encrypt().map(drop)
+        self.accept_handshake().map(drop)
     }
 
     fn secure(&mut self, tls: &Tls) -> Result<Result<Option<String>, DialError>, Problem> {
         self.record.borrow_mut().tls_options = Some(tls.clone());
-        Ok(self.encrypt().map(|alpn| match alpn {
+        Ok(self.accept_handshake().map(|alpn| match alpn {
             AlpnChoice::First => tls.first_protocol(),
             AlpnChoice::Never => None,
         }))

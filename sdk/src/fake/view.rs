@@ -154,6 +154,6 @@ impl Subscriber for FakeSubscriber {
 
     fn label(&self, key: &str) -> Option<String> {
         self.record(&format!("label {key}"));
-        self.labels.iter().find(|(known, _)| known == key).map(|(_, value)| value.clone())
+        self.labels.iter().find(|(name, _)| name == key).map(|(_, value)| value.clone())
     }
 }

@@ -63,9 +63,9 @@ fn reply(status: StatusCode, kind: &'static str, body: Bytes) -> Response<Full<B
 async fn parse(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, hyper::Error> {
     let (head, body) = request.into_parts();
     let form = body.collect().await?.to_bytes();
-    let read = Registration::read(head.uri.query().unwrap_or_default(), &form);
-    let (status, text) = match &read {
-        Ok(read) => (StatusCode::OK, std::hint::black_box(read).respond()),
+    let registration = Registration::read(head.uri.query().unwrap_or_default(), &form);
+    let (status, text) = match &registration {
+        Ok(registration) => (StatusCode::OK, std::hint::black_box(registration).respond()),
         Err(_) => (StatusCode::BAD_REQUEST, "bad"),
     };
     Ok(reply(status, "text/plain;charset=UTF-8", Bytes::from_static(text.as_bytes())))
@@ -111,12 +111,15 @@ mod tests {
 
     #[test]
     fn a_registration_is_read_from_query_and_form() {
-        let read = Registration::read(
+        let registration = Registration::read(
             "serviceName=G%40%40s&ip=10.0.0.1",
             b"port=80&metadata=%7B%22a%22%3A%22b%22%7D",
         );
-        let read = read.unwrap();
-        assert_eq!((read.service.as_str(), read.port, read.metadata["a"].as_str()), ("G@@s", 80, "b"));
+        let registration = registration.unwrap();
+        assert_eq!(
+            (registration.service.as_str(), registration.port, registration.metadata["a"].as_str()),
+            ("G@@s", 80, "b")
+        );
         assert!(Registration::read("serviceName=s&ip=10.0.0.1&port=x", b"").is_err());
     }
 }

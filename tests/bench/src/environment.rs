@@ -29,11 +29,11 @@ fn build(binary: &Path) -> anyhow::Result<String> {
         ":(top,exclude)host/docs/reference/performance.md",
     ]);
     let changes = if changes.is_ok_and(|list| !list.is_empty()) { " with uncommitted changes" } else { "" };
-    let this = std::env::current_exe()?;
-    let own_dir = this.parent().unwrap_or(&this);
-    let profile = own_dir.strip_prefix(target_dir()?)?.display();
+    let current_exe = std::env::current_exe()?;
+    let exe_dir = current_exe.parent().unwrap_or(&current_exe);
+    let profile = exe_dir.strip_prefix(target_dir()?)?.display();
     let checkout = format!("commit `{commit}`{changes}, `{profile}` build");
-    Ok(if binary.parent() == Some(own_dir) {
+    Ok(if binary.parent() == Some(exe_dir) {
         checkout
     } else {
         format!("`{}`; the benchmark and its in-process checks are {checkout}", binary.display())

@@ -1,6 +1,6 @@
 //! A minimal HTTP/1.1 client, written by hand so that it costs little next to the server.
 
-use crate::wait::in_time;
+use crate::wait::with_timeout;
 use anyhow::Context;
 use memchr::memmem;
 use std::net::SocketAddr;
@@ -83,7 +83,7 @@ impl Connection {
 
 /// Sends one request on a new connection and returns the response body.
 pub(crate) async fn fetch(address: SocketAddr, request: &[u8]) -> anyhow::Result<Vec<u8>> {
-    in_time("a response", async {
+    with_timeout("a response", async {
         Ok(Connection::open(address).await?.send(request, usize::MAX).await?.to_vec())
     })
     .await

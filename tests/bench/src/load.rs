@@ -4,7 +4,7 @@ use crate::grpc::{self, Transport};
 use crate::http1;
 use crate::process::{CpuTime, Server};
 use crate::stats::Round;
-use crate::wait::{TIMEOUT, in_time};
+use crate::wait::{TIMEOUT, with_timeout};
 use anyhow::Context;
 use bytes::Bytes;
 use memchr::memmem;
@@ -75,7 +75,7 @@ impl Load {
 
     async fn run(&mut self, duration: Duration, end: usize) -> anyhow::Result<Round> {
         let server = self.server;
-        in_time("connections", self.connect())
+        with_timeout("connections", self.connect())
             .await
             .with_context(|| format!("cannot connect to {server}"))?;
         let (cpu, start, step) = (CpuTime::now(self.pid)?, Instant::now(), self.positions.len());

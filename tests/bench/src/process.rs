@@ -155,8 +155,8 @@ pub(crate) fn locate(binary: &Path) -> anyhow::Result<PathBuf> {
 
 /// Returns the Cargo target directory that contains this program.
 pub(crate) fn target_dir() -> anyhow::Result<PathBuf> {
-    let this = std::env::current_exe()?;
-    Ok(this.ancestors().nth(2).context("this program is not in a target directory")?.to_owned())
+    let current_exe = std::env::current_exe()?;
+    Ok(current_exe.ancestors().nth(2).context("this program is not in a target directory")?.to_owned())
 }
 
 #[cfg(test)]

@@ -69,17 +69,17 @@ const TOKENS: [&str; 40] = [
 ];
 
 /// Applies mutations in order.
-pub fn apply(message: &[u8], edits: &[Mutation]) -> Vec<u8> {
-    edits.iter().fold(message.to_vec(), apply_one)
+pub fn apply(message: &[u8], mutations: &[Mutation]) -> Vec<u8> {
+    mutations.iter().fold(message.to_vec(), apply_one)
 }
 
-fn apply_one(mut message: Vec<u8>, edit: &Mutation) -> Vec<u8> {
+fn apply_one(mut message: Vec<u8>, mutation: &Mutation) -> Vec<u8> {
     let position = |at: u16| usize::from(at) % (message.len() + 1);
     let span = |at: u16, length: u8| {
         let from = position(at);
         from..(from + usize::from(length) + 1).min(message.len())
     };
-    match *edit {
+    match *mutation {
         Mutation::ReplaceByte(at, byte) => {
             let at = position(at);
             if let Some(old) = message.get_mut(at) {
@@ -143,15 +143,15 @@ mod tests {
     #[test]
     fn each_mutation_has_the_expected_effect() {
         let text = br#"{"a":1,"b":{},"c":"x"}"#;
-        let edited = |edit| String::from_utf8(apply(text, &[edit])).unwrap();
-        assert_eq!(edited(Mutation::ReplaceValue(0, 0)), r#"{"a":null,"b":{},"c":"x"}"#);
-        assert_eq!(edited(Mutation::ReplaceValue(1, 4)), r#"{"a":1,"b":[],"c":"x"}"#);
-        assert_eq!(edited(Mutation::LongString(2, 3)), r#"{"a":1,"b":{},"c":"xxx"}"#);
-        assert_eq!(edited(Mutation::DeepNesting(0, 2)), r#"{"a":[[0]],"b":{},"c":"x"}"#);
-        assert_eq!(edited(Mutation::DeepNesting(0, 1)), r#"{"a":{"a":0},"b":{},"c":"x"}"#);
-        assert_eq!(edited(Mutation::Truncate(3)), "{\"a");
-        assert_eq!(edited(Mutation::Delete(1, 5)), r#"{"b":{},"c":"x"}"#);
-        assert_eq!(edited(Mutation::Duplicate(21, 0)), r#"{"a":1,"b":{},"c":"x"}}"#);
+        let mutated = |mutation| String::from_utf8(apply(text, &[mutation])).unwrap();
+        assert_eq!(mutated(Mutation::ReplaceValue(0, 0)), r#"{"a":null,"b":{},"c":"x"}"#);
+        assert_eq!(mutated(Mutation::ReplaceValue(1, 4)), r#"{"a":1,"b":[],"c":"x"}"#);
+        assert_eq!(mutated(Mutation::LongString(2, 3)), r#"{"a":1,"b":{},"c":"xxx"}"#);
+        assert_eq!(mutated(Mutation::DeepNesting(0, 2)), r#"{"a":[[0]],"b":{},"c":"x"}"#);
+        assert_eq!(mutated(Mutation::DeepNesting(0, 1)), r#"{"a":{"a":0},"b":{},"c":"x"}"#);
+        assert_eq!(mutated(Mutation::Truncate(3)), "{\"a");
+        assert_eq!(mutated(Mutation::Delete(1, 5)), r#"{"b":{},"c":"x"}"#);
+        assert_eq!(mutated(Mutation::Duplicate(21, 0)), r#"{"a":1,"b":{},"c":"x"}}"#);
         assert_eq!(
             apply(b"", &[Mutation::ReplaceByte(9, 1), Mutation::Delete(9, 9), Mutation::ReplaceValue(1, 1)]),
             b""

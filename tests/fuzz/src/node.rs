@@ -12,7 +12,7 @@ use muster_protocols::grpc::offline::OfflineConnection;
 use muster_protocols::grpc::{GrpcOptions, GrpcRouteTable, GrpcServer};
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::{ChangeFeed, RaftOptions, Store};
-use muster_registry::agreed::DesiredPlugins;
+use muster_registry::desired_state::DesiredPlugins;
 use muster_registry::filters::PushFilters;
 use muster_registry::grpc::GrpcNaming;
 use muster_registry::lists::ListBuilder;
@@ -37,7 +37,7 @@ pub struct FuzzNode {
 
 impl std::fmt::Debug for FuzzNode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Target").finish_non_exhaustive()
+        f.debug_struct("FuzzNode").finish_non_exhaustive()
     }
 }
 
@@ -92,10 +92,10 @@ impl FuzzNode {
 
     /// Panics if a task of the node has failed.
     fn assert_no_task_failed(&self) {
-        if let Some(failed) = self.tasks.take_failure() {
+        if let Some(failure) = self.tasks.take_failure() {
             #[allow(clippy::panic, reason = "fuzz targets report failures by panicking")]
             {
-                panic!("{failed}");
+                panic!("{failure}");
             }
         }
     }
@@ -105,7 +105,7 @@ async fn start(dir: &TempDir, tasks: &Tasks) -> Result<Arc<GrpcServer>, Box<dyn 
     let (requests, commit, inbox) = naming::queues();
     let options = RaftOptions { path: dir.path().join("muster.redb"), ..RaftOptions::default() };
     let index = Arc::new(ConfigIndex::default());
-    let feed = ChangeFeed { naming: commit, configurations: Some(index.clone()) };
+    let feed = ChangeFeed { naming: commit, observer: Some(index.clone()) };
     let (store, rows) = Store::open(options, feed).await?;
     let clock = Clock::system();
     let configs =
@@ -118,26 +118,28 @@ async fn start(dir: &TempDir, tasks: &Tasks) -> Result<Arc<GrpcServer>, Box<dyn 
     let abilities = &["fuzzyWatch"];
     let options = GrpcOptions { max_connections: 16, abilities, ..GrpcOptions::default() };
     let server = GrpcServer::new(status, clock.clone(), options, ReloadableTls::new(None));
-    let own = muster_registry::grpc::GrpcNamingOptions::default();
-    let services = GrpcNaming::new(handle, lists, switches.clone(), clock.clone(), own, server.clone());
+    let naming_options = muster_registry::grpc::GrpcNamingOptions::default();
+    let services =
+        GrpcNaming::new(handle, lists, switches.clone(), clock.clone(), naming_options, server.clone());
     let listeners = ConfigGrpcService::new(configs, clock.clone());
     let mut table = GrpcRouteTable::new();
-    services.requests(&mut table);
+    services.register_routes(&mut table);
     listeners.register_handlers(&mut table);
     server.set_handlers(table, vec![services.clone(), listeners], Arc::new(AllowAll));
     // Persistent instances are not health-checked here, so the receivers are dropped.
-    let ((probes, _), (asks, _), (proposals, _)) = (mpsc::channel(1), mpsc::channel(1), mpsc::channel(1));
-    let (agreed, pushers) = (DesiredPlugins::default(), vec![services as _]);
+    let ((probes, _), (opinion_sender, _), (proposals, _)) =
+        (mpsc::channel(1), mpsc::channel(1), mpsc::channel(1));
+    let (desired_plugins, pushers) = (DesiredPlugins::default(), vec![services as _]);
     let (grants, links) = (None, None);
     let executors = EffectExecutors {
         published,
         switches,
-        desired: agreed,
+        desired: desired_plugins,
         grants,
         pushers,
         probes,
         links,
-        opinion_requests: asks,
+        opinion_requests: opinion_sender,
         proposals,
     };
     naming::start(tasks, clock, Naming::default(), rows, inbox, executors).await?;

@@ -17,13 +17,13 @@ fn write_field(out: &mut Vec<u8>, tag: u8, content: &[u8]) {
 }
 
 fn length_prefix(content: &[u8]) -> Vec<u8> {
-    let mut left = content.len();
+    let mut remaining = content.len();
     let mut out = Vec::new();
-    while left >= 0x80 {
-        out.push(u8::try_from(left & 0x7f).unwrap_or_default() | 0x80);
-        left >>= 7;
+    while remaining >= 0x80 {
+        out.push(u8::try_from(remaining & 0x7f).unwrap_or_default() | 0x80);
+        remaining >>= 7;
     }
-    out.push(u8::try_from(left).unwrap_or_default());
+    out.push(u8::try_from(remaining).unwrap_or_default());
     out
 }
 

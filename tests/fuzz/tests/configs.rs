@@ -11,16 +11,16 @@ use std::time::Duration;
 /// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
 const FUZZ_TIME: Duration = Duration::from_secs(2);
 
-/// Calls `holds` with the index of one of `literals` and a mutation of it.
-macro_rules! edited {
-    ($literals:expr, $holds:expr) => {
+/// Calls `property` with the index of one of `literals` and a mutation of it.
+macro_rules! fuzz_mutations {
+    ($literals:expr, $property:expr) => {
         check!()
             .with_type::<(u8, Vec<Mutation>)>()
             .with_test_time(FUZZ_TIME)
             .with_iterations(usize::MAX)
             .for_each(|(which, edits)| {
                 let which = usize::from(*which) % $literals.len();
-                $holds(which, &*String::from_utf8_lossy(&apply($literals[which].as_bytes(), edits)));
+                $property(which, &*String::from_utf8_lossy(&apply($literals[which].as_bytes(), edits)));
             })
     };
 }
@@ -34,9 +34,9 @@ fn item(group: &str, data_id: &str, text: &str) -> ArchiveItem {
     }
 }
 
-fn write_archive(style: MetadataFormat, items: &[ArchiveItem]) -> Vec<u8> {
+fn write_archive(format: MetadataFormat, items: &[ArchiveItem]) -> Vec<u8> {
     let (mut bytes, mut items) = (Vec::new(), items.iter().cloned());
-    archive::write(&mut bytes, style, || Ok(items.next())).expect("written to memory");
+    archive::write(&mut bytes, format, || Ok(items.next())).expect("written to memory");
     bytes
 }
 
@@ -72,7 +72,7 @@ fn mutated_metadata() {
         let found = archive::read(with(which, literal).into()).expect("the seed is valid");
         assert_eq!(found.items[0].metadata.app.as_deref(), Some("shop"));
     }
-    edited!(LITERALS, |which, text: &str| assert_content_unchanged(with(which, text)));
+    fuzz_mutations!(LITERALS, |which, text: &str| assert_content_unchanged(with(which, text)));
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn c068_mutated_long_polls() {
     const LITERALS: [&str; 1] =
         ["a.yaml\u{2}G\u{2}0cc175b9c0f1b6a831c399e269772661\u{2}dev\u{1}b\u{2}G\u{2}\u{1}"];
     assert_eq!(all_changed(LITERALS[0]).as_deref(), Ok("a.yaml%02G%02dev%01b%02G%01"));
-    edited!(LITERALS, |_, text: &str| {
+    fuzz_mutations!(LITERALS, |_, text: &str| {
         let lines = text.split('\u{1}').filter(|line| !line.is_empty()).count();
         assert!(all_changed(text).ok().is_none_or(|response| response.matches("%01").count() == lines));
     });
@@ -89,7 +89,7 @@ fn c068_mutated_long_polls() {
 #[test]
 fn mutated_group_keys() {
     const LITERALS: [&str; 2] = ["a.yaml+G+dev", "a%2Bb%25+G"];
-    edited!(LITERALS, |_, text: &str| {
+    fuzz_mutations!(LITERALS, |_, text: &str| {
         let key = ConfigKey::from_group_key(text)
             .filter(|key| !key.data_id().is_empty() && !key.group().is_empty());
         assert!(
@@ -110,8 +110,8 @@ fn mutated_content() {
         "a = \\u00e9 \\\n  ${b}\n",
     ];
     assert!(KINDS.into_iter().zip(LITERALS).all(|(kind, literal)| find_error(kind, literal).is_none()));
-    edited!(LITERALS, |which: usize, text: &str| {
+    fuzz_mutations!(LITERALS, |which: usize, text: &str| {
         let lines = text.split(['\n', '\r']).count() + 1;
-        assert!(find_error(KINDS[which], text).is_none_or(|mistake| (1..=lines).contains(&mistake.line)));
+        assert!(find_error(KINDS[which], text).is_none_or(|error| (1..=lines).contains(&error.line)));
     });
 }

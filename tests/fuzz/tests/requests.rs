@@ -34,9 +34,9 @@ fn fuzz_request_with_result(kind: &str, response: &str, literals: &[&str], resul
         .with_type::<(u8, bool, Vec<Mutation>)>()
         .with_test_time(FUZZ_TIME)
         .with_iterations(usize::MAX)
-        .for_each(|(which, whole, edits)| {
+        .for_each(|(which, mutate_payload, edits)| {
             let literal = literals[usize::from(*which) % literals.len()].as_bytes();
-            if *whole {
+            if *mutate_payload {
                 let message = apply(&encode(kind.as_bytes(), literal), edits);
                 // The mutation may have changed or removed the type.
                 if let Some(response) = node.unary(&message) {
@@ -158,8 +158,8 @@ fn c078_c081_config_publish_and_remove_request() {
 #[test]
 fn c082_config_batch_listen_request() {
     let listen = r#"{"headers":{},"listen":true,"configListenContexts":[{"group":"DEFAULT_GROUP","md5":"","dataId":"app.yaml","tenant":""}],"module":"config"}"#;
-    let leave = listen.replace("true", "false");
-    fuzz_request("ConfigBatchListenRequest", "ConfigChangeBatchListenResponse", &[listen, &leave]);
+    let unlisten = listen.replace("true", "false");
+    fuzz_request("ConfigBatchListenRequest", "ConfigChangeBatchListenResponse", &[listen, &unlisten]);
 }
 
 #[test]

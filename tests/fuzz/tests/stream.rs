@@ -17,9 +17,9 @@ fn n215_n216_n218_setups() {
         .with_type::<(bool, Vec<Mutation>)>()
         .with_test_time(FUZZ_TIME)
         .with_iterations(usize::MAX)
-        .for_each(|(whole, edits)| {
+        .for_each(|(mutate_payload, edits)| {
             let connection = node.connect().unwrap();
-            let message = match whole {
+            let message = match mutate_payload {
                 true => apply(&encode(b"ConnectionSetupRequest", SETUP), edits),
                 false => encode(b"ConnectionSetupRequest", &apply(SETUP, edits)),
             };

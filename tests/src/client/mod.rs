@@ -63,13 +63,13 @@ fn loopback_addr(port: u16) -> String {
 #[derive(Debug)]
 struct CommandPipe {
     pipe: ChildStdin,
-    next: u64,
+    next_id: u64,
 }
 
 /// Messages parsed from the driver's output so far.
 #[derive(Debug, Default)]
 struct ParsedOutput {
-    read: usize,
+    parsed_bytes: usize,
     messages: Vec<Value>,
 }
 
@@ -121,8 +121,9 @@ impl Client {
     /// Like [`Client::start`], and if this build of an SDK does not support TLS.
     #[track_caller]
     pub fn start_over_tls(sdks: &[&'static Sdk], port: u16, files: &TlsFiles) -> Vec<Self> {
-        let to_spec =
-            |sdk: &&'static Sdk| (*sdk, loopback_addr(port), "", sdk.tls_env(files).expect("the SDK supports TLS"));
+        let to_spec = |sdk: &&'static Sdk| {
+            (*sdk, loopback_addr(port), "", sdk.tls_env(files).expect("the SDK supports TLS"))
+        };
         Self::start_from_specs(sdks.iter().map(to_spec).collect())
     }
 
@@ -165,7 +166,7 @@ impl Client {
         command.envs(environment);
         let mut process = Process::start_with_input(command.arg(nodes).arg(namespace), home.path());
         let pipe = process.input().expect("input is piped");
-        let input = Mutex::new(CommandPipe { pipe, next: 1 });
+        let input = Mutex::new(CommandPipe { pipe, next_id: 1 });
         Self { sdk, process, input, output: Mutex::default(), _home: home, _slot: slot }
     }
 
@@ -179,9 +180,9 @@ impl Client {
     /// Parses any new output and returns all messages so far.
     fn output(&self) -> MutexGuard<'_, ParsedOutput> {
         let mut received = self.output.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = self.process.log.since(received.read);
+        let new = self.process.log.since(received.parsed_bytes);
         let complete_len = new.rfind('\n').map_or(0, |end| end + 1);
-        received.read += complete_len;
+        received.parsed_bytes += complete_len;
         let lines = new[..complete_len].lines();
         received
             .messages
@@ -224,8 +225,8 @@ impl Client {
     #[track_caller]
     fn send(&self, action: &str, mut command: Value) -> Value {
         let mut input = self.input.lock().unwrap_or_else(PoisonError::into_inner);
-        let id = input.next;
-        input.next += 1;
+        let id = input.next_id;
+        input.next_id += 1;
         command["id"] = id.into();
         command["do"] = action.into();
         let written = writeln!(input.pipe, "{command}");
@@ -288,8 +289,8 @@ impl Client {
         // The first call shows whether the SDK supports the query.
         self.list(args.clone())?;
         eventually(deadline, || {
-            let now = self.list(args.clone()).map_err(|Unsupported(reason)| reason)?;
-            ensure(now == expected, || format!("{}: {now:?}, not {expected:?}", self.sdk.name))
+            let actual = self.list(args.clone()).map_err(|Unsupported(reason)| reason)?;
+            ensure(actual == expected, || format!("{}: {actual:?}, not {expected:?}", self.sdk.name))
         });
         Ok(())
     }
@@ -334,8 +335,10 @@ impl Client {
     pub fn wait_change(&self, service: &str, deadline: Duration, expected: &[String]) {
         eventually(deadline, || {
             let changes = self.changes(service);
-            let now = changes.last().map(|change| change.hosts.as_slice());
-            ensure(now == Some(expected), || format!("{} received {changes:?}, not {expected:?}", self.sdk.name))
+            let actual = changes.last().map(|change| change.hosts.as_slice());
+            ensure(actual == Some(expected), || {
+                format!("{} received {changes:?}, not {expected:?}", self.sdk.name)
+            })
         });
     }
 

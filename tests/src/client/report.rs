@@ -65,8 +65,8 @@ impl Feature {
 static VERSIONS: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
 
 /// Records the version that the SDK's package reports.
-pub(super) fn record_version(sdk: &Sdk, record_version: &str) {
-    VERSIONS.lock().unwrap_or_else(PoisonError::into_inner).insert(sdk.name, record_version.to_owned());
+pub(super) fn record_version(sdk: &Sdk, version: &str) {
+    VERSIONS.lock().unwrap_or_else(PoisonError::into_inner).insert(sdk.name, version.to_owned());
 }
 
 /// Runs a scenario and records its result.

@@ -27,12 +27,12 @@ pub(super) fn config_ok(node: &Node, args: &[&str]) -> String {
 }
 
 /// Returns the current configuration without its id and timestamps.
-fn detail(node: &Node) -> Value {
-    let mut found = node.get("/nacos/v3/admin/cs/config?dataId=app.yaml&groupName=DEFAULT_GROUP").data();
+fn config_detail(node: &Node) -> Value {
+    let mut config = node.get("/nacos/v3/admin/cs/config?dataId=app.yaml&groupName=DEFAULT_GROUP").data();
     for volatile in ["id", "createTime", "modifyTime"] {
-        found[volatile].take();
+        config[volatile].take();
     }
-    found
+    config
 }
 
 /// Returns the id of the latest history entry.
@@ -47,7 +47,7 @@ fn rollback_restores_content_and_metadata() {
     let node = Node::start();
     let first = "dataId=app.yaml&group=DEFAULT_GROUP&content=a:%201&type=yaml&appName=shop&config_tags=x,y&desc=first&encryptedDataKey=key";
     node.http().send(&Request::new("POST", "/nacos/v1/cs/configs").form(first)).is(200, "true");
-    let before = detail(&node);
+    let before = config_detail(&node);
     assert_eq!((&before["encryptedDataKey"], &before["configTags"]), (&"key".into(), &"x,y".into()));
 
     let file = tempfile::NamedTempFile::new().expect("a file");
@@ -62,11 +62,11 @@ fn rollback_restores_content_and_metadata() {
     assert!(!succeeded && output.contains("md5 may have changed"), "{output}");
 
     config_ok(&node, &["rollback", "app.yaml", &latest_history_id(&node)]);
-    assert_eq!(detail(&node), before);
+    assert_eq!(config_detail(&node), before);
     config_ok(&node, &["delete", "app.yaml"]);
     assert!(!config(&node, &["get", "app.yaml"]).0);
     config_ok(&node, &["rollback", "app.yaml", &latest_history_id(&node)]);
-    assert_eq!(detail(&node), before);
+    assert_eq!(config_detail(&node), before);
 }
 
 #[test]
@@ -80,9 +80,9 @@ fn rollback_of_a_creation_deletes_only_what_has_not_changed_since() {
     let [first, second, _] = ["one", "two", "three"].map(publish);
     let (succeeded, output) = config(&node, &["rollback", "app.yaml", &first]);
     assert!(!succeeded && output.contains(&format!("roll back change {second};")), "{output}");
-    assert_eq!(detail(&node)["content"], "three");
+    assert_eq!(config_detail(&node)["content"], "three");
     assert!(config_ok(&node, &["rollback", "app.yaml", &second]).contains("Restored"));
-    assert_eq!(detail(&node)["content"], "one");
+    assert_eq!(config_detail(&node)["content"], "one");
 
     assert!(config_ok(&node, &["delete", "app.yaml"]).contains("Deleted"));
     assert!(config_ok(&node, &["rollback", "app.yaml", &publish("new")]).contains("Deleted"));
@@ -100,7 +100,7 @@ fn set_reads_utf16_keeps_description_and_reports_target_clients() {
     assert!(output.contains("for clients at 127.0.0.7,127.0.0.8."), "{output}");
     std::fs::write(path, utf16).expect("written");
     assert!(config_ok(&node, &["set", "app.yaml", path]).contains("for all clients"));
-    let found = detail(&node);
+    let found = config_detail(&node);
     assert_eq!([&found["content"], &found["desc"]], ["a: \u{5f20}", "orders"]);
 
     node.post("/nacos/v1/console/namespaces?customNamespaceId=id-7&namespaceName=test").is(200, "true");
@@ -120,7 +120,11 @@ fn long_lists_are_not_truncated() {
     let list_json =
         |args: &[&str]| -> Vec<Value> { serde_json::from_str(&config_ok(&node, args)).expect("JSON") };
     assert_eq!(list_json(&["list", "app-*", "--json"]).len(), count);
-    assert_eq!(list_json(&["history", "busy", "--json"]).len(), count, "history has more than one page of 500");
+    assert_eq!(
+        list_json(&["history", "busy", "--json"]).len(),
+        count,
+        "history has more than one page of 500"
+    );
     let found = list_json(&["list", "app-*", "--containing", "19>", "--json"]);
     let names: Vec<_> = found.iter().map(|item| item["dataId"].clone()).collect();
     assert_eq!(names, ["app-19", "app-119", "app-219", "app-319", "app-419", "app-519"]);
@@ -160,7 +164,10 @@ fn search_diff_export_and_import() {
 
     let (succeeded, output) =
         config(&node, &["diff", "app.yaml", "--file", &path("two"), "--namespace", "a b"]);
-    assert!(!succeeded && output.contains("illegal"), "a failed request must not count as empty content: {output}");
+    assert!(
+        !succeeded && output.contains("illegal"),
+        "a failed request must not count as empty content: {output}"
+    );
 
     std::fs::write(path("broken"), "a: [").expect("written");
     assert!(config_ok(&node, &["set", "app.yaml", &path("broken")]).contains("has a syntax error: line"));
@@ -172,7 +179,7 @@ fn blank_options_and_unknown_types_are_rejected() {
     std::fs::write(file.path(), "a: 1").expect("written");
     let path = file.path().to_str().expect("a path");
     config_ok(&node, &["set", "app.yaml", path, "--type", "yml"]);
-    let before = detail(&node);
+    let before = config_detail(&node);
     assert_eq!(before["type"], "yaml");
     std::fs::write(file.path(), "a: 2").expect("written");
     for (args, reason) in [
@@ -188,7 +195,7 @@ fn blank_options_and_unknown_types_are_rejected() {
         let (succeeded, output) = config(&node, args);
         assert!(!succeeded && output.contains(reason), "{args:?}: {output}");
     }
-    assert_eq!(detail(&node), before);
+    assert_eq!(config_detail(&node), before);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use zip::write::SimpleFileOptions;
 
 /// Writes an archive into the node's directory and returns its path.
 fn write_archive(node: &Node, entries: &[(&str, &[u8])]) -> String {
-    let path = node.folder().join("import.zip");
+    let path = node.directory().join("import.zip");
     let mut writer = ZipWriter::new(std::fs::File::create(&path).expect("a file"));
     for (name, content) in entries {
         writer.start_file(*name, SimpleFileOptions::default()).expect("an entry");
@@ -67,7 +67,7 @@ fn import_fails_if_entries_are_omitted_unintentionally() {
 fn an_export_counts_its_configurations_and_fails_without_any() {
     let node = Node::start();
     config_ok(&node, &["import", &write_archive(&node, &[("G/a", b"x"), ("H/b", b"y")])]);
-    let file = node.folder().join("export.zip");
+    let file = node.directory().join("export.zip");
     let path = file.to_str().expect("a path");
     assert_fails(&node, &["export", path, "-n", "prdo"], "namespace prdo does not exist");
     assert_fails(&node, &["export", path, "-g", "OTHER"], "Nothing was exported");

@@ -40,9 +40,12 @@ fn bundle_transfers_a_plugin_offline() {
     author.run_ok(&["unpack", "a.tar", "--directory", "got", "--key", "team.key.pub"]);
     // Flip one bit of the component inside the archive.
     let component = author.read("plugins/tcp.wasm");
-    let at = bundle.windows(component.len()).position(|part| part == component).expect("the bundle contains the component");
+    let offset = bundle
+        .windows(component.len())
+        .position(|part| part == component)
+        .expect("the bundle contains the component");
     let mut changed = bundle.clone();
-    changed[at + component.len() / 2] ^= 1;
+    changed[offset + component.len() / 2] ^= 1;
     author.write("changed.tar", changed);
     author.assert_rejected(&["unpack", "changed.tar", "--directory", "no"], &["digest mismatch"]);
     author.assert_rejected(&["unpack", "plugins/tcp.wasm", "--directory", "no"], &["plugins/tcp.wasm: "]);
@@ -103,8 +106,8 @@ impl OciRegistry {
                 author.path("registry")
             ),
         );
-        let found = ["/usr/bin/docker-registry", "/usr/local/bin/docker-registry"];
-        let program = found.into_iter().find(|path| std::path::Path::new(path).exists());
+        let candidates = ["/usr/bin/docker-registry", "/usr/local/bin/docker-registry"];
+        let program = candidates.into_iter().find(|path| std::path::Path::new(path).exists());
         let program = program.expect("install the package docker-registry (tests/run does)");
         let mut command = Command::new(program);
         command.arg("serve").arg(author.path("registry.yml"));

@@ -30,9 +30,10 @@ fn start_after(prelude: &str, dir: &Path) -> (Process, Http) {
 }
 
 /// Returns the paths at and below `path` that other users have a permission for.
-fn exposed(path: &Path) -> Vec<PathBuf> {
-    let is_exposed = fs::metadata(path).is_ok_and(|found| found.permissions().mode() & 0o077 != 0);
-    let below = fs::read_dir(path).into_iter().flatten().flatten().flat_map(|entry| exposed(&entry.path()));
+fn exposed_paths(path: &Path) -> Vec<PathBuf> {
+    let is_exposed = fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 0o077 != 0);
+    let below =
+        fs::read_dir(path).into_iter().flatten().flatten().flat_map(|entry| exposed_paths(&entry.path()));
     is_exposed.then(|| path.to_owned()).into_iter().chain(below).collect()
 }
 
@@ -43,7 +44,7 @@ fn the_data_directory_is_private_and_a_wider_one_is_tightened() {
     for _ in ["new", "of an earlier release"] {
         let (mut node, http) = start_after("umask 022", dir.path());
         http.post("/nacos/v1/cs/configs?dataId=a&group=G&content=a").is(200, "true");
-        assert_eq!(exposed(&data), Vec::<PathBuf>::new());
+        assert_eq!(exposed_paths(&data), Vec::<PathBuf>::new());
         node.kill();
         fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
         fs::set_permissions(data.join("muster.redb"), Permissions::from_mode(0o644)).unwrap();

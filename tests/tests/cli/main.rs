@@ -125,7 +125,7 @@ fn the_environment_overrides_the_file() {
 #[test]
 fn data_directory_is_locked_by_one_node() {
     let node = Node::start();
-    let mut second = Process::start(&mut command(&Config::new(), node.folder()), None);
+    let mut second = Process::start(&mut command(&Config::new(), node.directory()), None);
     let status = second.wait(DEADLINE);
     assert!(!status.success(), "{}", second.log.text());
     // The first node keeps running.

@@ -71,7 +71,7 @@ fn simultaneous_stop_signals_drain_the_node() {
 fn second_stop_signal_terminates_a_draining_node() {
     let dir = TempDir::with_prefix("muster-cli-").expect("a temporary directory");
     let config = Config::new().with_port(free_port);
-    let config = config.text("http", "grace", "5m").text("http", "request-timeout", "5m");
+    let config = config.text("http", "shutdown-timeout", "5m").text("http", "request-timeout", "5m");
     let mut node = Process::start(&mut command(&config, dir.path()), Some(dir.path()));
     let line = wait_for_line(&node.log, "muster ready ", START_DEADLINE);
     // A request whose body never arrives keeps the node draining.

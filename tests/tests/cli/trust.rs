@@ -66,8 +66,8 @@ impl PluginAuthor {
     pub(super) fn assert_rejected(&self, arguments: &[&str], fragments: &[&str]) {
         let (code, output) = self.muster(arguments);
         assert!(code.is_some_and(|code| code == 1 || code == 2), "{arguments:?}: {code:?} {output}");
-        for word in fragments {
-            assert!(output.contains(word), "no {word:?} in {output}");
+        for fragment in fragments {
+            assert!(output.contains(fragment), "no {fragment:?} in {output}");
         }
     }
 
@@ -93,8 +93,8 @@ impl PluginAuthor {
         let mut process = Process::start(&mut command(&config, dir.path()), None);
         let (code, output) = wait_for_exit(&mut process);
         assert_eq!(code, Some(2), "{output}");
-        for word in fragments {
-            assert!(output.contains(word), "no {word:?} in {output}");
+        for fragment in fragments {
+            assert!(output.contains(fragment), "no {fragment:?} in {output}");
         }
         let files = std::fs::read_dir(&cache).into_iter().flatten().flatten();
         let mut names = files.map(|file| file.file_name().to_string_lossy().into_owned());
@@ -310,17 +310,17 @@ fn install_requires_a_trusted_signature_and_approval() {
         code == Some(1) && output.contains("limits.memory = 33554432 bytes, was 16777216 bytes"),
         "{output}"
     );
-    let extra = digest("more.wasm");
-    assert!(output.contains(&format!("--approve {extra}")), "{output}");
+    let second = digest("more.wasm");
+    assert!(output.contains(&format!("--approve {second}")), "{output}");
     let (code, output) = install("more.wasm", Some(&first));
     assert!(
         code == Some(1) && output.contains("requests more capabilities"),
         "another version was approved: {output}"
     );
-    let (code, output) = install("more.wasm", Some(&extra));
+    let (code, output) = install("more.wasm", Some(&second));
     assert_eq!(code, Some(0), "{output}");
     author.write("more.toml", author.text("more.toml") + "# and more\n");
-    let (code, output) = install("more.wasm", Some(&extra));
+    let (code, output) = install("more.wasm", Some(&second));
     assert!(code == Some(1) && output.contains("does not match these files"), "{output}");
     let output = author.run_ok(&["status", "TCP", "--server", &server]);
     assert!(output.contains("active"), "{output}");
@@ -349,7 +349,7 @@ fn installed_plugins_are_verified_again_at_startup() {
     author.run_ok(&["keygen", "other.key"]);
     let other = author.text("other.key.pub").trim().to_owned();
     let config = trusting(&other).with_port(muster_tests::ports::free_port);
-    let mut process = Process::start(&mut command(&config, node.folder()), None);
+    let mut process = Process::start(&mut command(&config, node.directory()), None);
     let (code, output) = wait_for_exit(&mut process);
     assert!(code == Some(2) && output.contains("not in plugins.trust-keys"), "{code:?} {output}");
     node.start_again_with(trusting(&author.key()));

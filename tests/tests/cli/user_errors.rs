@@ -35,8 +35,8 @@ fn muster(arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn every_command_diagnoses_a_core_module() {
-    let folder = temp_dir();
-    let file = write(folder.path(), "core.wasm", CORE_MODULE);
+    let dir = temp_dir();
+    let file = write(dir.path(), "core.wasm", CORE_MODULE);
     let assert_diagnosed = |arguments: &[&str]| {
         let (code, output) = muster(arguments);
         let is_diagnosed = output.contains("it is a core module") && output.contains("wasm32-wasip2");
@@ -50,7 +50,7 @@ fn every_command_diagnoses_a_core_module() {
     };
     all();
     write(
-        folder.path(),
+        dir.path(),
         "core.toml",
         "[plugin]\nname = \"core\"\nkind = \"health-check\"\n[grants]\ndial = true\n",
     );
@@ -87,13 +87,13 @@ fn ignored_plugin_files_do_not_prevent_a_restart() {
 
 #[test]
 fn lookup_run_uses_the_name_server_and_settings_of_the_node() {
-    let (folder, server) = (temp_dir(), DnsServer::open());
+    let (dir, server) = (temp_dir(), DnsServer::open());
     server.set_addresses("muster.example", &[Ipv4Addr::LOCALHOST]);
     let text = format!(
         "[lookup]\ntype = \"dns\"\nname-server = \"{}\"\n[lookup.settings]\nname = \"muster.example\"\nrecords = \"address\"\n",
         server.address
     );
-    let config = write(folder.path(), "muster.toml", text);
+    let config = write(dir.path(), "muster.toml", text);
     let (code, output) = muster(&["plugin", "run", "dns", "--config", &config]);
     assert!(code == Some(0) && output.contains("127.0.0.1"), "{code:?} {output}");
     assert_eq!(server.query_count(), 2, "one A and one AAAA query");
@@ -101,22 +101,22 @@ fn lookup_run_uses_the_name_server_and_settings_of_the_node() {
 
 #[test]
 fn file_lookup_run_parses_members_like_a_node() {
-    let folder = temp_dir();
-    let config = write(folder.path(), "muster.toml", "[lookup]\ntype = \"file\"\n");
+    let dir = temp_dir();
+    let config = write(dir.path(), "muster.toml", "[lookup]\ntype = \"file\"\n");
     let run = |list: &[u8]| {
-        write(folder.path(), "cluster.conf", list);
+        write(dir.path(), "cluster.conf", list);
         muster(&["plugin", "run", "file", "--config", &config])
     };
     let utf16: Vec<u8> = "\u{feff}127.0.0.2:8848\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     let (code, output) = run(&utf16);
     assert!(code == Some(0) && output.contains("127.0.0.2"), "{code:?} {output}");
-    for (list, word) in [
+    for (list, expected_text) in [
         ("127.0.0.1:8848\n2001:db8::7:8848\n", "needs brackets, as in [2001:db8::7]:8848"),
         ("127.0.0.1:8848\n192.0.2.256:8848\n", "line 2: '192.0.2.256:8848' is not a host"),
         ("\u{200b}127.0.0.1\n", "U+200B"),
     ] {
         let (code, output) = run(list.as_bytes());
-        assert!(code != Some(0) && output.contains(word), "{list:?}: {code:?} {output}");
+        assert!(code != Some(0) && output.contains(expected_text), "{list:?}: {code:?} {output}");
     }
 }
 
@@ -139,8 +139,8 @@ fn muster_server_selects_the_node_and_output_names_it() {
 
 #[test]
 fn fuzzing_reports_a_baseline_trace_that_no_longer_passes() {
-    let (folder, healthy_target) = (temp_dir(), HttpTarget::open(200));
-    let trace = folder.path().join("good.trace");
+    let (dir, healthy_target) = (temp_dir(), HttpTarget::open(200));
+    let trace = dir.path().join("good.trace");
     let file = trace.to_string_lossy();
     let target = format!("127.0.0.1:{}", healthy_target.port);
     let (code, output) = muster(&["plugin", "record", "HTTP", "--target", &target, "--out", &file]);

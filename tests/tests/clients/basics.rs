@@ -119,7 +119,7 @@ pub(crate) fn paging(sdk: &'static Sdk) -> ScenarioResult {
     page(1)?;
     eventually(SHORT_TIMEOUT, || {
         let pages =
-            [page(1), page(2), page(3)].map(|page| page.unwrap_or_else(|Unsupported(why)| why.into()));
+            [page(1), page(2), page(3)].map(|page| page.unwrap_or_else(|Unsupported(reason)| reason.into()));
         let sizes = pages.clone().map(|page| page["names"].as_array().map_or(0, Vec::len));
         let names = pages.iter().flat_map(|page| page["names"].as_array().cloned().unwrap_or_default());
         let mut names: Vec<String> = names.filter_map(|n| n.as_str().map(str::to_owned)).collect();

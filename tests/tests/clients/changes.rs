@@ -17,10 +17,14 @@ const MIN_TIMELY_PUSHES: usize = 3;
 
 /// Subscribes and waits for the initial notification, if the SDK sends one.
 #[track_caller]
-pub(crate) fn subscribe_and_wait(consumer: &Client, service: &str, now: &[String]) -> ScenarioResult {
+pub(crate) fn subscribe_and_wait(
+    consumer: &Client,
+    service: &str,
+    current_hosts: &[String],
+) -> ScenarioResult {
     consumer.subscribe(service)?;
     if consumer.sdk.notifies_on_subscribe {
-        consumer.wait_change(service, SHORT_TIMEOUT, now);
+        consumer.wait_change(service, SHORT_TIMEOUT, current_hosts);
     }
     Ok(())
 }
@@ -30,20 +34,20 @@ pub(crate) fn subscribe(sdk: &'static Sdk) -> ScenarioResult {
     let pair = pair(sdk);
     let (s, first, second) = (name("orders"), addr(), addr());
     pair.provider.register(&s, &first, 8080)?;
-    let one = [healthy_host(&first, 8080)];
-    let two = [healthy_host(&first, 8080), healthy_host(&second, 8080)];
-    wait_listed(node(), &s, SHORT_TIMEOUT, &one);
-    subscribe_and_wait(&pair.consumer, &s, &one)?;
+    let one_host = [healthy_host(&first, 8080)];
+    let two_hosts = [healthy_host(&first, 8080), healthy_host(&second, 8080)];
+    wait_listed(node(), &s, SHORT_TIMEOUT, &one_host);
+    subscribe_and_wait(&pair.consumer, &s, &one_host)?;
     let mut latencies = Vec::new();
     for attempt in 0..MAX_ATTEMPTS {
         let clock = Stopwatch::start();
         // The consumer registers it, since over gRPC a client has one instance per service.
         if attempt % 2 == 0 {
             pair.consumer.register(&s, &second, 8080)?;
-            pair.consumer.wait_change(&s, SHORT_TIMEOUT, &two);
+            pair.consumer.wait_change(&s, SHORT_TIMEOUT, &two_hosts);
         } else {
             pair.consumer.deregister(&s, &second, 8080)?;
-            pair.consumer.wait_change(&s, SHORT_TIMEOUT, &one);
+            pair.consumer.wait_change(&s, SHORT_TIMEOUT, &one_host);
         }
         latencies.push(clock.elapsed());
         let in_time = latencies.iter().filter(|time| **time < MAX_PUSH_LATENCY).count();
@@ -60,10 +64,10 @@ pub(crate) fn unsubscribe(sdk: &'static Sdk) -> ScenarioResult {
     let pair = pair(sdk);
     let (s, first, second) = (name("orders"), addr(), addr());
     pair.provider.register(&s, &first, 8080)?;
-    let one = [healthy_host(&first, 8080)];
-    wait_listed(node(), &s, SHORT_TIMEOUT, &one);
-    subscribe_and_wait(&pair.consumer, &s, &one)?;
-    subscribe_and_wait(&pair.provider, &s, &one)?;
+    let one_host = [healthy_host(&first, 8080)];
+    wait_listed(node(), &s, SHORT_TIMEOUT, &one_host);
+    subscribe_and_wait(&pair.consumer, &s, &one_host)?;
+    subscribe_and_wait(&pair.provider, &s, &one_host)?;
     pair.consumer.call_ok("unsubscribe", json!({"service": s}))?;
     pair.consumer.register(&s, &second, 8080)?;
     pair.provider.wait_change(&s, SHORT_TIMEOUT, &[healthy_host(&first, 8080), healthy_host(&second, 8080)]);
@@ -79,16 +83,16 @@ pub(crate) fn unsubscribe(sdk: &'static Sdk) -> ScenarioResult {
 pub(crate) fn metadata(sdk: &'static Sdk) -> ScenarioResult {
     let pair = pair(sdk);
     let (s, ip) = (name("orders"), addr());
-    let with =
+    let instance_with =
         |version: &str| json!({"service": s, "ip": ip, "port": 8080, "metadata": {"version": version}});
-    pair.provider.call_ok("register", with("1"))?;
+    pair.provider.call_ok("register", instance_with("1"))?;
     wait_listed(node(), &s, SHORT_TIMEOUT, &[healthy_host(&ip, 8080)]);
     subscribe_and_wait(&pair.consumer, &s, &[healthy_host(&ip, 8080)])?;
-    pair.provider.call_ok("update", with("2"))?;
+    pair.provider.call_ok("update", instance_with("2"))?;
     eventually(SHORT_TIMEOUT, || {
         let changes = pair.consumer.changes(&s);
-        let now = changes.last().map(|change| &change.metadata[format!("{ip}:8080")]["version"]);
-        ensure(now == Some(&json!("2")), || format!("{changes:?}"))
+        let latest = changes.last().map(|change| &change.metadata[format!("{ip}:8080")]["version"]);
+        ensure(latest == Some(&json!("2")), || format!("{changes:?}"))
     });
     assert_eq!(pair.consumer.list(json!({"service": s}))?, [healthy_host(&ip, 8080)]);
     Ok(())

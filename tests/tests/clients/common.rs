@@ -38,9 +38,9 @@ pub(crate) struct ClientPair {
 pub(crate) fn pair(sdk: &'static Sdk) -> Arc<ClientPair> {
     type PairCache = BTreeMap<&'static str, Arc<Mutex<Weak<ClientPair>>>>;
     static PAIRS: Mutex<PairCache> = Mutex::new(BTreeMap::new());
-    let of_sdk = PAIRS.lock().unwrap_or_else(PoisonError::into_inner).entry(sdk.name).or_default().clone();
+    let slot = PAIRS.lock().unwrap_or_else(PoisonError::into_inner).entry(sdk.name).or_default().clone();
     // Held during startup, so that concurrent callers get the same pair.
-    let mut shared = of_sdk.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shared = slot.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(pair) = shared.upgrade() {
         return pair;
     }
@@ -77,8 +77,8 @@ pub(crate) fn listed(node: &Node, service: &str) -> Vec<String> {
 #[track_caller]
 pub(crate) fn wait_listed(node: &Node, service: &str, deadline: Duration, expected: &[String]) {
     eventually(deadline, || {
-        let now = listed(node, service);
-        ensure(now == expected, || format!("{now:?}, not {expected:?}"))
+        let actual = listed(node, service);
+        ensure(actual == expected, || format!("{actual:?}, not {expected:?}"))
     });
 }
 

@@ -108,18 +108,20 @@ fn assert_all_list_each_other(clients: &[Client], service: &str, anchor: String)
         client.wait_list(&json!({"service": service}), SHORT_TIMEOUT, &expected)?;
         eventually(SHORT_TIMEOUT, || {
             let changes = client.changes(service);
-            let now = changes.last().map(|change| change.hosts.clone()).unwrap_or_default();
-            ensure(now == expected, || format!("{} received {now:?}, not {expected:?}", client.sdk.name))
+            let actual = changes.last().map(|change| change.hosts.clone()).unwrap_or_default();
+            ensure(actual == expected, || {
+                format!("{} received {actual:?}, not {expected:?}", client.sdk.name)
+            })
         });
     }
     Ok(())
 }
 
 #[track_caller]
-fn assert_all_in_time(of: impl Fn(&PushLatency) -> bool) {
-    let of: Vec<&PushLatency> = latencies().iter().filter(|latencies| of(latencies)).collect();
-    assert_eq!(of.len(), ALL.len(), "the measurement failed: see the first of these tests");
-    let late = of.iter().filter(|latencies| !latencies.in_time());
+fn assert_all_in_time(selected: impl Fn(&PushLatency) -> bool) {
+    let selected: Vec<&PushLatency> = latencies().iter().filter(|latency| selected(latency)).collect();
+    assert_eq!(selected.len(), ALL.len(), "the measurement failed: see the first of these tests");
+    let late = selected.iter().filter(|latency| !latency.in_time());
     let late: Vec<String> = late
         .map(|h| format!("{} was notified of {} after {:?}", h.consumer.name, h.provider.name, h.best))
         .collect();
@@ -128,12 +130,12 @@ fn assert_all_in_time(of: impl Fn(&PushLatency) -> bool) {
 
 /// Subscribers of every SDK are notified of this SDK's instances.
 pub(crate) fn is_seen_by_all(sdk: &'static Sdk) -> ScenarioResult {
-    assert_all_in_time(|latencies| latencies.provider.name == sdk.name);
+    assert_all_in_time(|latency| latency.provider.name == sdk.name);
     Ok(())
 }
 
 /// This SDK's subscribers are notified of every SDK's instances.
 pub(crate) fn hears_all(sdk: &'static Sdk) -> ScenarioResult {
-    assert_all_in_time(|latencies| latencies.consumer.name == sdk.name);
+    assert_all_in_time(|latency| latency.consumer.name == sdk.name);
     Ok(())
 }

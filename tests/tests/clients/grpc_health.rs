@@ -61,10 +61,10 @@ fn verdict_follows_the_serving_status() {
     let mut fixture = GrpcFixture::new(Node::start(), &[]);
     let mut input = fixture.server.input().expect("input is piped");
     let overall = fixture.register(&json!({"type": "GRPC"}));
-    let one = fixture.register(&json!({"type": "GRPC", "service": "orders.v1.Orders"}));
+    let orders = fixture.register(&json!({"type": "GRPC", "service": "orders.v1.Orders"}));
     let unknown = fixture.register(&json!({"type": "GRPC", "service": "nobody.v1.Knows"}));
     fixture.wait_for_verdict(&overall, "passed", "");
-    fixture.wait_for_verdict(&one, "failed", "grpc.not-serving");
+    fixture.wait_for_verdict(&orders, "failed", "grpc.not-serving");
     fixture.wait_for_verdict(&unknown, "failed", "grpc.no-status");
     writeln!(input, "2").expect("it reads");
     fixture.wait_for_verdict(&overall, "failed", "grpc.not-serving");

@@ -40,21 +40,21 @@ pub(crate) fn persistent(sdk: &'static Sdk) -> ScenarioResult {
 pub(crate) fn namespaces(sdk: &'static Sdk) -> ScenarioResult {
     let (port, other) = (node().port(), name("ns"));
     let [public_client, other_client] = Client::start_all([(sdk, port, "public"), (sdk, port, &other)]);
-    let (s, ours, theirs) = (name("orders"), addr(), addr());
-    public_client.register(&s, &ours, 8080)?;
-    wait_listed(node(), &s, SHORT_TIMEOUT, &[healthy_host(&ours, 8080)]);
+    let (s, public_ip, theirs) = (name("orders"), addr(), addr());
+    public_client.register(&s, &public_ip, 8080)?;
+    wait_listed(node(), &s, SHORT_TIMEOUT, &[healthy_host(&public_ip, 8080)]);
     // Subscribe before any query: an SDK does not notify of what is already in its cache.
-    crate::changes::subscribe_and_wait(&public_client, &s, &[healthy_host(&ours, 8080)])?;
+    crate::changes::subscribe_and_wait(&public_client, &s, &[healthy_host(&public_ip, 8080)])?;
     assert!(other_client.list(json!({"service": s}))?.is_empty(), "another namespace");
     other_client.register(&s, &theirs, 9090)?;
     other_client.wait_list(&json!({"service": s}), SHORT_TIMEOUT, &[healthy_host(&theirs, 9090)])?;
-    assert_eq!(public_client.list(json!({"service": s}))?, [healthy_host(&ours, 8080)]);
+    assert_eq!(public_client.list(json!({"service": s}))?, [healthy_host(&public_ip, 8080)]);
     let in_other = service_info(node(), &format!("serviceName={s}&namespaceId={other}"));
     assert_eq!(muster_tests::udp::hosts(&in_other), [healthy_host(&theirs, 9090)]);
     other_client.deregister(&s, &theirs, 9090)?;
     never(secs(2.0), || {
         let changes = public_client.changes(&s);
-        let theirs = changes.iter().any(|change| change.hosts != [healthy_host(&ours, 8080)]);
+        let theirs = changes.iter().any(|change| change.hosts != [healthy_host(&public_ip, 8080)]);
         ensure(!theirs, || format!("{changes:?}"))
     });
     Ok(())

@@ -68,8 +68,8 @@ impl ClientFixture {
 
 /// Registers a second instance, which expires long after the test.
 fn add_instance(admin: &UserSession<'_>, service: &str, ip: &str) {
-    let lasting = "metadata=preserved.heart.beat.timeout%3D600000%2Cpreserved.ip.delete.timeout%3D600000";
-    let instance = format!("namespaceId={NAMESPACE}&serviceName={service}&ip={ip}&port=8081&{lasting}");
+    let long_ttl = "metadata=preserved.heart.beat.timeout%3D600000%2Cpreserved.ip.delete.timeout%3D600000";
+    let instance = format!("namespaceId={NAMESPACE}&serviceName={service}&ip={ip}&port=8081&{long_ttl}");
     admin.send("POST", &format!("/nacos/v1/ns/instance?{instance}")).ok();
 }
 
@@ -78,7 +78,7 @@ fn add_instance(admin: &UserSession<'_>, service: &str, ip: &str) {
 #[test]
 fn every_sdk_logs_in_and_renews_its_token() {
     let ttl = format!("{}s", TOKEN_TTL.as_secs());
-    let mut node = start_with_auth(Config::new().text("access", "token-life", &ttl));
+    let mut node = start_with_auth(Config::new().text("access", "token-ttl", &ttl));
     let password = format!("{MARKER}-app");
     {
         let admin = UserSession::admin(&node);
@@ -135,14 +135,14 @@ fn switching_logins_on_keeps_running_java_clients_working() {
 
 /// Connects to `node` and subscribes to the service `orders`.
 fn subscribe(node: &Node, token: &str) -> Grpc {
-    let client_exists = Grpc::connect(node.grpc()).set_up(SETUP);
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
     let body = json!({"namespace": NAMESPACE, "serviceName": "orders", "groupName": "DEFAULT_GROUP", "subscribe": true});
     eventually(RELOGIN_TIMEOUT, || {
         // The user may not have reached this member yet.
-        let response = client_exists.call_with_token(token, "SubscribeServiceRequest", &body.to_string());
+        let response = client.call_with_token(token, "SubscribeServiceRequest", &body.to_string());
         ensure(response.json["resultCode"] == 200, || response.text.clone())
     });
-    client_exists
+    client
 }
 
 /// An idle subscriber never presents its new token, which another member may have issued.
@@ -150,7 +150,7 @@ fn subscribe(node: &Node, token: &str) -> Grpc {
 fn pushes_end_with_the_token_unless_it_was_renewed_at_any_member() {
     let ttl = format!("{}s", TOKEN_TTL.as_secs());
     let cluster = Cluster::start_with(2, |config| {
-        config.text("access", "clients", "login").text("access", "token-life", &ttl)
+        config.text("access", "clients", "login").text("access", "token-ttl", &ttl)
     });
     let (login_node, push_node) = (cluster.node(0), cluster.node(1));
     eventually(RELOGIN_TIMEOUT, || {

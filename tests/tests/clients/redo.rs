@@ -43,8 +43,8 @@ impl RedoFixture {
     /// Waits until every field of every instance is restored.
     fn wait_restored(&self, node: &Node) {
         eventually(REDO_TIMEOUT, || {
-            let now = [list_hosts(node, &self.orders), list_hosts(node, &self.stock)];
-            ensure(now == self.before, || format!("{now:?}, not {:?}", self.before))
+            let actual = [list_hosts(node, &self.orders), list_hosts(node, &self.stock)];
+            ensure(actual == self.before, || format!("{actual:?}, not {:?}", self.before))
         });
     }
 
@@ -53,8 +53,8 @@ impl RedoFixture {
         if let Some(reason) = self.consumer.sdk.loses_subscriptions {
             return Err(Unsupported(reason.to_owned()));
         }
-        let later = register_anchor(node, &self.orders, "public", &addr());
-        self.consumer.wait_change(&self.orders, REDO_TIMEOUT, &[self.host.clone(), later]);
+        let added = register_anchor(node, &self.orders, "public", &addr());
+        self.consumer.wait_change(&self.orders, REDO_TIMEOUT, &[self.host.clone(), added]);
         self.provider.register(&name("another"), &addr(), 1)
     }
 }
@@ -77,8 +77,8 @@ pub(crate) fn restart(sdk: &'static Sdk) -> ScenarioResult {
     node.start_again();
     assert_eq!(node.port(), port);
     eventually(REDO_TIMEOUT, || {
-        let now = [list_hosts(&node, &fixture.orders), list_hosts(&node, &fixture.stock)];
-        assert_eq!(now, fixture.before, "a gap");
+        let actual = [list_hosts(&node, &fixture.orders), list_hosts(&node, &fixture.stock)];
+        assert_eq!(actual, fixture.before, "a gap");
         let last_known = node.metric("muster_remembered_instances");
         ensure(last_known < 0.5, || format!("{last_known} last-known instances have not registered again"))
     });

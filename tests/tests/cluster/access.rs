@@ -41,7 +41,9 @@ fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
         eventually(SHORT_TIMEOUT, || {
             let seen: Vec<_> =
                 (0..3).map(|node| [read_status(node, "dev"), read_status(node, "prod")]).collect();
-            ensure(seen.iter().all(|one| *one == expected), || format!("{seen:?}, not {expected:?}"))
+            ensure(seen.iter().all(|statuses| *statuses == expected), || {
+                format!("{seen:?}, not {expected:?}")
+            })
         });
     };
     seen([404, 403]);
@@ -55,7 +57,9 @@ fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
     let token = admin.token;
     cluster.kill(0);
     let session = UserSession { node: cluster.node(2), token };
-    eventually(SHORT_TIMEOUT, || ensure(session.send("GET", MEMBERS).status == 200, || "the token is rejected".into()));
+    eventually(SHORT_TIMEOUT, || {
+        ensure(session.send("GET", MEMBERS).status == 200, || "the token is rejected".into())
+    });
 }
 
 fn bootstrap_token(node: &Node) -> String {

@@ -59,7 +59,7 @@ fn responsible_counts_add_up(cluster: &Cluster) {
     eventually(DEADLINE, || {
         let metrics = |node: &Node| node.get("/nacos/v1/ns/operator/metrics?onlyStatus=false").json();
         let all: Vec<Value> = cluster.all().map(metrics).collect();
-        let sum = |key: &str| all.iter().filter_map(|one| one[key].as_u64()).sum::<u64>();
+        let sum = |key: &str| all.iter().filter_map(|entry| entry[key].as_u64()).sum::<u64>();
         let keys = ["clientCount", "instanceCount", "responsibleClientCount", "responsibleInstanceCount"];
         ensure(keys.map(sum) == [21, 21, 7, 7], || format!("{all:?}"))
     });
@@ -90,7 +90,7 @@ fn all_name_the_probing_member_and_show_its_history(cluster: &Cluster) {
                 explained["judgedBy"].clone(),
             ];
             let expected = address_of(cluster, index, prober);
-            ensure(named.iter().all(|one| *one == expected), || format!("{named:?}, not {expected}"))?;
+            ensure(named.iter().all(|entry| *entry == expected), || format!("{named:?}, not {expected}"))?;
             let is_full = has_history(&explained) && explained["judgedHere"] == (index == prober);
             ensure(is_full && explained["missingMembers"].is_null(), || explained.to_string())?;
             let (success, text) =
@@ -131,8 +131,8 @@ fn subscribers_are_merged_then_paged(cluster: &Cluster) {
         let counts: Vec<Value> = cluster.all().map(local).collect();
         ensure(counts == [2, 3, 0], || format!("{counts:?}"))
     });
-    let of_clients = format!("/nacos/v2/ns/client/service/subscriber/list?serviceName={service}");
-    assert_eq!(cluster.node(2).get(of_clients).data(), json!([]));
+    let client_subscribers = format!("/nacos/v2/ns/client/service/subscriber/list?serviceName={service}");
+    assert_eq!(cluster.node(2).get(client_subscribers).data(), json!([]));
     cluster.node(2).get(format!("{v3}&aggregation=perhaps")).has(400, "perhaps");
 }
 
@@ -192,8 +192,8 @@ fn connections_are_counted_and_rebalanced(cluster: &Cluster) {
                 ensure(numbers == [3, 3, 6, 6, 0, 2] && loads["completed"] == true, || loads.to_string())?;
             }
             let busy = address_of(cluster, index, 1);
-            let detail = items(&v3["detail"]).iter().find(|one| one["address"] == busy);
-            ensure(detail.is_some_and(|one| one["sdkConCount"] == 6), || v3.to_string())
+            let detail = items(&v3["detail"]).iter().find(|entry| entry["address"] == busy);
+            ensure(detail.is_some_and(|entry| entry["sdkConCount"] == 6), || v3.to_string())
         });
     }
     // The first member forwards the command; the second executes it itself. These clients ignore the reset
@@ -212,7 +212,9 @@ fn connections_are_counted_and_rebalanced(cluster: &Cluster) {
             let target = |json: &Value| format!("{}:{}", text(&json["serverIp"]), text(&json["serverPort"]));
             let mut targets: Vec<_> = resets.iter().flatten().map(|reset| target(&reset.json)).collect();
             targets.sort();
-            ensure(targets == expected && resets.iter().all(|own| own.len() <= 1), || format!("{resets:?}"))
+            ensure(targets == expected && resets.iter().all(|client_resets| client_resets.len() <= 1), || {
+                format!("{resets:?}")
+            })
         });
     }
 }
@@ -240,8 +242,8 @@ fn an_isolated_member_is_reported_missing(cluster: &Cluster) {
 
     cluster.isolate(isolated);
     eventually(ELECTION_TIMEOUT, || {
-        let own = raft_metadata(cluster.node(isolated));
-        ensure(own["leader"].is_null(), || format!("the isolated follower names a leader: {own}"))
+        let metadata = raft_metadata(cluster.node(isolated));
+        ensure(metadata["leader"].is_null(), || format!("the isolated follower names a leader: {metadata}"))
     });
     let listed =
         || members(node).into_iter().find(|member| member["address"] == address).expect("it is listed");
@@ -253,7 +255,7 @@ fn an_isolated_member_is_reported_missing(cluster: &Cluster) {
 
     let incomplete = |response: Value| {
         let missing: Vec<_> =
-            items(&response["missingMembers"]).iter().map(|one| text(&one["member"])).collect();
+            items(&response["missingMembers"]).iter().map(|entry| text(&entry["member"])).collect();
         if missing == [address.as_str()] { Ok(response) } else { Err(response.to_string()) }
     };
     let get = |target: &str| eventually(DEADLINE, || incomplete(data(node, target)));
@@ -359,8 +361,8 @@ fn address_of(cluster: &Cluster, viewer: usize, member: usize) -> String {
     let raft_port = (cluster.node(member).port() - 1_000).to_string();
     eventually(DEADLINE, || {
         let all = members(cluster.node(viewer));
-        let found = all.iter().find(|one| one["extendInfo"]["raftPort"] == raft_port);
-        found.map(|one| text(&one["address"]).to_owned()).ok_or_else(|| format!("{all:?}"))
+        let found = all.iter().find(|entry| entry["extendInfo"]["raftPort"] == raft_port);
+        found.map(|entry| text(&entry["address"]).to_owned()).ok_or_else(|| format!("{all:?}"))
     })
 }
 

@@ -67,11 +67,11 @@ fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
     let old = Cluster::start(3);
     let service = name("backup");
     let (acknowledged, stopped) = (Mutex::new(BTreeSet::new()), AtomicBool::new(false));
-    let known = || acknowledged.lock().expect("no writer panicked").clone();
+    let acknowledged_ports = || acknowledged.lock().expect("no writer panicked").clone();
     let wait_for_writes = |from: usize| {
         eventually(DEADLINE, || {
-            let now = known().len();
-            ensure(now >= from, || format!("{now} writes, not {from}"))
+            let count = acknowledged_ports().len();
+            ensure(count >= from, || format!("{count} writes, not {from}"))
         });
     };
     let mut before = BTreeSet::new();
@@ -93,12 +93,9 @@ fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
         // Back up each member, to cover the leader and the followers.
         for (node, min_writes) in [(0, 50), (1, 100), (2, 150)] {
             wait_for_writes(min_writes);
-            before = known();
-            let code_and_output = back_up(old.node(node), &file);
-            assert!(
-                code_and_output.contains("rows, ") && code_and_output.contains("with all log entries up to"),
-                "{code_and_output}"
-            );
+            before = acknowledged_ports();
+            let output = back_up(old.node(node), &file);
+            assert!(output.contains("rows, ") && output.contains("with all log entries up to"), "{output}");
             let text = std::fs::read_to_string(&file).expect("written");
             let rows: Vec<Value> =
                 text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
@@ -107,7 +104,7 @@ fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
             assert!(missing.is_empty(), "node {node}: {missing:?}");
         }
         // Writes continue during and after the backups.
-        wait_for_writes(known().len() + 50);
+        wait_for_writes(acknowledged_ports().len() + 50);
         stopped.store(true, Ordering::Relaxed);
     });
     let mode = std::fs::metadata(&file).expect("there").permissions().mode();
@@ -115,8 +112,8 @@ fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
 
     // Restore while the old cluster is still running.
     let new = Cluster::start_with_data(3, |data| {
-        let code_and_output = restore(&file, data);
-        assert!(code_and_output.contains("is the only member of the new group"), "{code_and_output}");
+        let output = restore(&file, data);
+        assert!(output.contains("is the only member of the new group"), "{output}");
     });
     wait_all_up(&new);
     eventually(ELECTION_TIMEOUT, || {
@@ -128,7 +125,9 @@ fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
     });
     eventually(ELECTION_TIMEOUT, || {
         let seen: Vec<_> = new.all().map(group).collect();
-        ensure(seen.iter().all(|one| *one == seen[0] && one.1.len() == 3), || format!("{seen:?}"))
+        ensure(seen.iter().all(|reported| *reported == seen[0] && reported.1.len() == 3), || {
+            format!("{seen:?}")
+        })
     });
     let ((old_group, old_members), (new_group, new_members)) = (group(old.node(0)), group(new.node(0)));
     assert_ne!(old_group, new_group);
@@ -178,8 +177,8 @@ fn single_node_is_restored_from_a_backup_and_from_an_export() {
     assert_eq!(export(&path("piped")), exported);
 
     let mut restored = Node::with_data(Config::new(), |data| {
-        let said = self::restore(&path("export"), data);
-        assert!(said.contains("no end mark"), "{said}");
+        let output = self::restore(&path("export"), data);
+        assert!(output.contains("no end mark"), "{output}");
         assert_eq!(export(data), exported, "the export round-trips");
     });
     assert_eq!(ports(&restored, &service), (1..=20).collect::<Vec<u64>>());
@@ -187,8 +186,8 @@ fn single_node_is_restored_from_a_backup_and_from_an_export() {
     restored.stop();
     restored.start_again();
     assert_eq!(ports(&restored, &service), (1..=21).collect::<Vec<u64>>());
-    let (code, said) = code_and_output(&muster(&["raft", "doctor", "--data-dir", text(&path("piped"))]));
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = code_and_output(&muster(&["raft", "doctor", "--data-dir", text(&path("piped"))]));
+    assert_eq!(code, Some(0), "{output}");
 }
 
 #[test]
@@ -217,24 +216,19 @@ fn restore_rejects_invalid_backups_and_non_empty_directories() {
         (&newer, "has format 2, but this release supports up to 1"),
         ("", "is empty"),
     ] {
-        let (code, code_and_output) = restore_into(content, &path("new"));
-        assert!(code == Some(1) && code_and_output.contains(reason), "{reason}: {code_and_output}");
-        let left: Vec<PathBuf> =
+        let (code, output) = restore_into(content, &path("new"));
+        assert!(code == Some(1) && output.contains(reason), "{reason}: {output}");
+        let remaining: Vec<PathBuf> =
             std::fs::read_dir(path("new")).expect("there").map(|entry| entry.expect("read").path()).collect();
-        assert_eq!(left, [path("new").join("muster.lock")], "{reason}");
+        assert_eq!(remaining, [path("new").join("muster.lock")], "{reason}");
     }
-    let (code, code_and_output) = restore_into(&complete, &node.data());
-    assert!(
-        code == Some(2) && code_and_output.contains("a node is running on this data directory"),
-        "{code_and_output}"
-    );
+    let (code, output) = restore_into(&complete, &node.data());
+    assert!(code == Some(2) && output.contains("a node is running on this data directory"), "{output}");
     assert_eq!(restore_into(&complete, &path("new")).0, Some(0));
-    let (code, code_and_output) = restore_into(&complete, &path("new"));
+    let (code, output) = restore_into(&complete, &path("new"));
     assert!(
-        code == Some(2)
-            && code_and_output.contains("contains muster.redb")
-            && code_and_output.contains("empty directory"),
-        "{code_and_output}"
+        code == Some(2) && output.contains("contains muster.redb") && output.contains("empty directory"),
+        "{output}"
     );
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
 }
@@ -245,8 +239,8 @@ fn failed_backup_keeps_the_existing_file() {
     let file = dir.path().join("backup");
     std::fs::write(&file, "the one of yesterday").expect("written");
     let closed = format!("http://127.0.0.1:{}", muster_tests::ports::free_port());
-    let (code, said) = code_and_output(&muster(&["backup", "--server", &closed, "--out", text(&file)]));
-    assert!(code == Some(1) && said.contains("refused"), "{said}");
+    let (code, output) = code_and_output(&muster(&["backup", "--server", &closed, "--out", text(&file)]));
+    assert!(code == Some(1) && output.contains("refused"), "{output}");
     assert_eq!(std::fs::read_to_string(&file).expect("there"), "the one of yesterday");
     assert_eq!(std::fs::read_dir(dir.path()).expect("there").count(), 1);
 }
@@ -262,9 +256,9 @@ fn read_only(dir: &Path, arguments: &[&str]) -> (Option<i32>, String) {
     }
     let set = |mode: &str| run(Command::new("chmod").args(["-R", mode, text(dir)]), DEADLINE);
     set("a-w");
-    let seen = code_and_output(&muster(arguments));
+    let result = code_and_output(&muster(arguments));
     set("u+w");
-    seen
+    result
 }
 
 #[test]
@@ -274,10 +268,10 @@ fn read_only_data_can_be_inspected() {
     node.kill();
     let data = node.data();
     for _ in 0..2 {
-        let (code, code_and_output) = read_only(&data, &["raft", "doctor", "--data-dir", text(&data)]);
-        assert!(code == Some(0) && code_and_output.contains("no problems found"), "{code_and_output}");
-        let (code, code_and_output) = read_only(&data, &["raft", "export", "--data-dir", text(&data)]);
-        assert!(code == Some(0) && code_and_output.contains("\"kind\":\"instance\""), "{code_and_output}");
+        let (code, output) = read_only(&data, &["raft", "doctor", "--data-dir", text(&data)]);
+        assert!(code == Some(0) && output.contains("no problems found"), "{output}");
+        let (code, output) = read_only(&data, &["raft", "export", "--data-dir", text(&data)]);
+        assert!(code == Some(0) && output.contains("\"kind\":\"instance\""), "{output}");
         // Second round: a copy without the lock file.
         std::fs::remove_file(data.join("muster.lock")).unwrap_or_default();
     }
@@ -288,8 +282,8 @@ fn empty_data_file_is_treated_as_new() {
     let node = Node::with_data(Config::new(), |data| {
         std::fs::create_dir(data).expect("made");
         std::fs::write(data.join("muster.redb"), "").expect("written");
-        let (code, said) = code_and_output(&muster(&["raft", "doctor", "--data-dir", text(data)]));
-        assert!(code == Some(0) && said.contains("new: the file is empty"), "{said}");
+        let (code, output) = code_and_output(&muster(&["raft", "doctor", "--data-dir", text(data)]));
+        assert!(code == Some(0) && output.contains("new: the file is empty"), "{output}");
         assert_eq!(export(data), "");
     });
     assert!(register(&node.http(), "new", 1));

@@ -15,8 +15,8 @@ fn explain(node: &Node, service: &str, port: u16) -> Value {
 }
 
 fn probe_counts(cluster: &Cluster, service: &str, port: u16) -> Vec<(usize, u64)> {
-    let of = |index| explain(cluster.node(index), service, port)["probe"]["runs"].as_u64().unwrap_or(0);
-    cluster.running().map(|index| (index, of(index))).collect()
+    let runs_of = |index| explain(cluster.node(index), service, port)["probe"]["runs"].as_u64().unwrap_or(0);
+    cluster.running().map(|index| (index, runs_of(index))).collect()
 }
 
 #[track_caller]
@@ -24,7 +24,9 @@ fn wait_all_report_health(cluster: &Cluster, service: &str, port: u16, healthy: 
     eventually(ELECTION_TIMEOUT, || {
         let seen: Vec<Value> =
             cluster.all().map(|node| explain(node, service, port)["healthy"].clone()).collect();
-        ensure(seen.iter().all(|output| *output == healthy), || format!("healthy: {seen:?}, not {healthy}"))
+        ensure(seen.iter().all(|reported| *reported == healthy), || {
+            format!("healthy: {seen:?}, not {healthy}")
+        })
     });
 }
 

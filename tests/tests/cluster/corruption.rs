@@ -50,8 +50,8 @@ fn corrupt_and_detect(node: &Node) {
     let path = node.data().join("muster.redb");
     let bytes = fs::read(&path).expect("the data file");
     let file = File::options().write(true).open(&path).expect("the data file");
-    for at in (0..bytes.len()).filter(|at| bytes[*at..].starts_with(b"content-of-b")) {
-        file.write_all_at(b"C", at as u64).expect("written");
+    for offset in (0..bytes.len()).filter(|offset| bytes[*offset..].starts_with(b"content-of-b")) {
+        file.write_all_at(b"C", offset as u64).expect("written");
     }
     let reply = node.get(format!("{CONFIGS}?dataId=b&group=G"));
     assert!(reply.status >= 500, "status {}", reply.status);
@@ -91,14 +91,14 @@ fn corrupt_leader_steps_down_reports_and_is_rebuilt() {
     assert_eq!(muster(&["backup", "--server", &url(node), "--out", "-"]).0, Some(1));
     publish_some(other);
 
-    let (data, own, other) = (node.data().display().to_string(), url(node), url(other));
+    let (data, damaged_url, other) = (node.data().display().to_string(), url(node), url(other));
     cluster.stop(damaged);
     let (code, output) = muster(&["raft", "doctor", "--data-dir", &data]);
     assert!(
         code == Some(1) && output.contains("damaged") && output.contains("muster raft rebuild"),
         "{output}"
     );
-    let (code, output) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &own]);
+    let (code, output) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &damaged_url]);
     assert!(code == Some(1) && output.contains("nothing was changed"), "{output}");
     eventually(DEADLINE, || {
         let (code, output) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &other]);
@@ -129,7 +129,7 @@ fn corrupt_single_node_suggests_restore_and_refuses_to_start() {
     assert!(code == Some(1) && output.contains("muster restore") && !output.contains("raft re"), "{output}");
     node.kill();
     let config = Config::new().with_port(|| node.port());
-    let mut again = Process::start(&mut command(&config, node.folder()), None);
+    let mut again = Process::start(&mut command(&config, node.directory()), None);
     assert!(!again.wait(DEADLINE).success());
     eventually(DEADLINE, || ensure(again.log.text().contains("muster.redb.corrupt"), || again.log.text()));
 }

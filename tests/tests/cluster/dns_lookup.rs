@@ -26,36 +26,36 @@ fn port(address: &str) -> u16 {
 
 #[test]
 fn members_follow_srv_records() {
-    let ((config, own), server) = (member_config(), DnsServer::open());
+    let ((config, own_address), server) = (member_config(), DnsServer::open());
     let others = [unused_address(), unused_address()];
     for (target, last) in [("m-0.muster.local", 1), ("m-1.muster.local", 1), ("m-2.muster.local", 1)] {
         server.set_addresses(target, &[Ipv4Addr::new(127, 0, 0, last)]);
     }
     let targets = ["m-0.muster.local", "m-1.muster.local", "m-2.muster.local"];
-    server.set_services(SERVICE, &[(targets[0], port(&own)), (targets[1], port(&others[0]))]);
+    server.set_services(SERVICE, &[(targets[0], port(&own_address)), (targets[1], port(&others[0]))]);
     let mut node = Node::with(with_dns(&config, &server, SERVICE));
-    wait_members(&node, &[&own, &others[0]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[0]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup{type=\"dns\"}"), 1.0);
 
-    server.set_services(SERVICE, &[(targets[0], port(&own)), (targets[2], port(&others[1]))]);
-    wait_members(&node, &[&own, &others[1]], SHORT_TIMEOUT);
+    server.set_services(SERVICE, &[(targets[0], port(&own_address)), (targets[2], port(&others[1]))]);
+    wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
 
     // The list is kept on a target without an address, on SERVFAIL and on NXDOMAIN.
-    server.set_services(SERVICE, &[(targets[0], port(&own)), ("gone.muster.local", 1)]);
-    assert_members_unchanged(&node, &[&own, &others[1]]);
-    server.set_services(SERVICE, &[(targets[0], port(&own)), (targets[1], port(&others[0]))]);
+    server.set_services(SERVICE, &[(targets[0], port(&own_address)), ("gone.muster.local", 1)]);
+    assert_members_unchanged(&node, &[&own_address, &others[1]]);
+    server.set_services(SERVICE, &[(targets[0], port(&own_address)), (targets[1], port(&others[0]))]);
     server.set_failing(true);
-    assert_members_unchanged(&node, &[&own, &others[1]]);
+    assert_members_unchanged(&node, &[&own_address, &others[1]]);
     // It also survives a restart.
     node.stop();
     node.start_again();
-    wait_members(&node, &[&own, &others[1]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup_from_kept_list"), 1.0);
     server.set_failing(false);
-    wait_members(&node, &[&own, &others[0]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[0]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup_from_kept_list"), 0.0);
     server.set_services(SERVICE, &[]);
-    assert_members_unchanged(&node, &[&own, &others[0]]);
+    assert_members_unchanged(&node, &[&own_address, &others[0]]);
 }
 
 /// Waits for two more failed lookups, then checks the member list.
@@ -71,24 +71,28 @@ fn assert_members_unchanged(node: &Node, members: &[&String]) {
 
 #[test]
 fn switch_to_address_records_uses_the_nodes_own_port() {
-    let ((config, own), server) = (member_config(), DnsServer::open());
-    let at = |last: u8| Ipv4Addr::new(127, 0, 0, last);
-    let main = port(&own);
+    let ((config, own_address), server) = (member_config(), DnsServer::open());
+    let loopback = |last: u8| Ipv4Addr::new(127, 0, 0, last);
+    let main_port = port(&own_address);
     let list = tempfile::NamedTempFile::new().expect("a temporary file");
-    std::fs::write(list.path(), &own).expect("the list is written");
+    std::fs::write(list.path(), &own_address).expect("the list is written");
     let file = config.clone().text("lookup", "type", "file");
     let mut node = Node::with(file.text("lookup.settings", "file", &list.path().to_string_lossy()));
-    wait_members(&node, &[&own], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address], SHORT_TIMEOUT);
 
     let dns = with_dns(&config, &server, HEADLESS).text("lookup.settings", "records", "address");
     node.write_settings(dns);
     let switch = || node.send(&Request::new("PUT", "/nacos/v3/admin/core/cluster/lookup?type=dns"));
     switch().has(503, "no records found; keeping the members found by file");
-    server.set_addresses(HEADLESS, &[at(1), at(2)]);
+    server.set_addresses(HEADLESS, &[loopback(1), loopback(2)]);
     assert_eq!(switch().data(), true);
-    wait_members(&node, &[&own, &format!("127.0.0.2:{main}")], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &format!("127.0.0.2:{main_port}")], SHORT_TIMEOUT);
     let clock = Stopwatch::start();
-    server.set_addresses(HEADLESS, &[at(1), at(3), at(2)]);
-    wait_members(&node, &[&own, &format!("127.0.0.2:{main}"), &format!("127.0.0.3:{main}")], SHORT_TIMEOUT);
+    server.set_addresses(HEADLESS, &[loopback(1), loopback(3), loopback(2)]);
+    wait_members(
+        &node,
+        &[&own_address, &format!("127.0.0.2:{main_port}"), &format!("127.0.0.3:{main_port}")],
+        SHORT_TIMEOUT,
+    );
     assert!(clock.elapsed() < SHORT_TIMEOUT && server.query_count() > 4);
 }

@@ -66,10 +66,10 @@ fn n349_n350_minority_accepts_ephemeral_and_rejects_persistent_writes() {
 }
 
 fn check_minority_partition(cluster: &Cluster, index: usize) {
-    let cut_off = cluster.node(index);
+    let isolated = cluster.node(index);
     let majority = [1, 2].map(|next| cluster.node((index + next) % 3));
     let (durable, ephemeral) = (name("db"), name("web"));
-    register_with_retry(cut_off, &durable, 1);
+    register_with_retry(isolated, &durable, 1);
     wait_all_list_ports(cluster, &durable, &[1], SHORT_TIMEOUT);
 
     cluster.isolate(index);
@@ -77,15 +77,15 @@ fn check_minority_partition(cluster: &Cluster, index: usize) {
     // Until it steps down, the old leader only reports a timeout.
     eventually(Duration::from_secs(60), || {
         let reply =
-            cut_off.try_send(&Request::new("POST", target.clone())).map_err(|error| error.to_string())?;
+            isolated.try_send(&Request::new("POST", target.clone())).map_err(|error| error.to_string())?;
         let reports_no_leader = reply.body.contains("did not find the Leader node");
         ensure(reply.status == 500 && reports_no_leader, || format!("{} {}", reply.status, reply.body))
     });
     let strong = format!("/nacos/v1/ns/instance/list?serviceName={durable}&consistency=strong");
-    cut_off.get(strong).has(500, "Leader");
-    cut_off.post(format!("/nacos/v1/ns/instance?serviceName={ephemeral}&ip=127.0.0.9&port=7")).ok();
-    assert_eq!(ports(cut_off, &ephemeral), [7]);
-    assert_eq!(ports(cut_off, &durable), [1], "it keeps serving its local data");
+    isolated.get(strong).has(500, "Leader");
+    isolated.post(format!("/nacos/v1/ns/instance?serviceName={ephemeral}&ip=127.0.0.9&port=7")).ok();
+    assert_eq!(ports(isolated, &ephemeral), [7]);
+    assert_eq!(ports(isolated, &durable), [1], "it keeps serving its local data");
 
     // The majority keeps accepting writes.
     register_with_retry(majority[0], &durable, 3);

@@ -142,7 +142,11 @@ fn a_restart_of_all_members_at_once_leaves_no_gap() {
     (0..3).for_each(|node| cluster.kill(node));
     cluster.revive_all();
     for node in cluster.all() {
-        assert_eq!(ports(node, &service), all, "the last-known list is complete before any client registers again");
+        assert_eq!(
+            ports(node, &service),
+            all,
+            "the last-known list is complete before any client registers again"
+        );
     }
     register(cluster.node(1), &service, 8_001);
     wait_all_list_ports(&cluster, &service, &[8_001], Duration::from_secs(60));

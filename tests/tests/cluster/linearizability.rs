@@ -106,8 +106,9 @@ fn reads_and_writes_are_linearizable_under_crashes_and_partitions() {
     });
     for history in &clients.histories {
         let history = history.lock().expect("lock is not poisoned");
-        let completed = history.iter().filter(|one| one.end.is_some()).count();
-        let reads = history.iter().filter(|one| matches!(one.action, RegisterAction::Read(_))).count();
+        let completed = history.iter().filter(|operation| operation.end.is_some()).count();
+        let reads =
+            history.iter().filter(|operation| matches!(operation.action, RegisterAction::Read(_))).count();
         println!("{} operations, {completed} of them answered, {reads} reads", history.len());
         assert!(
             completed > 200 && reads > 50,

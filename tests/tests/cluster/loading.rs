@@ -5,7 +5,7 @@ use muster_tests::observe::ELECTION_TIMEOUT;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Grpc, Node, Request, eventually};
 
-const NOT_LOADED: &str = "the durable data of this node are not loaded";
+const NOT_LOADED: &str = "the durable data of this node is not loaded";
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 
 fn publish(node: &Node, id: &str) {
@@ -25,7 +25,7 @@ fn restart_with_new_disk(cluster: &mut Cluster) {
 
 /// Whether this route or request may be served without durable data.
 fn needs_no_data(method: &str, path: &str, permission: &str) -> bool {
-    let ends_with_any = |ends_with_any: &[&str]| ends_with_any.iter().any(|end| path.ends_with(end));
+    let ends_with_any = |ends_with_any: &[&str]| ends_with_any.iter().any(|suffix| path.ends_with(suffix));
     match (method, permission) {
         ("gRPC", _) => [
             "HealthCheckRequest",

@@ -66,9 +66,9 @@ pub(crate) fn wait_members(node: &Node, expected: &[&String], deadline: Duration
 }
 
 fn temp_member_file() -> (TempDir, PathBuf) {
-    let temp_member_file = TempDir::with_prefix("muster-lists-").expect("a temporary directory");
-    let file = temp_member_file.path().join("cluster.conf");
-    (temp_member_file, file)
+    let dir = TempDir::with_prefix("muster-lists-").expect("a temporary directory");
+    let file = dir.path().join("cluster.conf");
+    (dir, file)
 }
 
 /// Starts a node that is expected to exit, and returns its exit code and output.
@@ -87,8 +87,8 @@ fn fails_to_start(config: &Config) -> (Option<i32>, String) {
 #[test]
 fn n306_member_added_to_cluster_conf_joins_within_two_seconds() {
     let ((one, first_address), (two, second_address)) = (member_config(), member_config());
-    let (_folder, first) = temp_member_file();
-    let (_folder, second) = temp_member_file();
+    let (_dir, first) = temp_member_file();
+    let (_dir, second) = temp_member_file();
     write_list(&first, std::slice::from_ref(&first_address));
     write_list(&second, &[first_address.clone(), second_address.clone()]);
     let one = Node::with(with_file(&one.set("cluster", "expect", "1"), &first));
@@ -98,8 +98,8 @@ fn n306_member_added_to_cluster_conf_joins_within_two_seconds() {
     let clock = Stopwatch::start();
     write_list(&first, &[first_address.clone(), second_address.clone()]);
     wait_members(&one, &[&first_address, &second_address], FILE_CHANGE_LATENCY + MARGIN);
-    let took = clock.elapsed();
-    assert!(took < FILE_CHANGE_LATENCY + MARGIN, "{took:?}");
+    let elapsed = clock.elapsed();
+    assert!(elapsed < FILE_CHANGE_LATENCY + MARGIN, "{elapsed:?}");
 
     let two = Node::with(with_file(&two, &second));
     assert_eq!(ports(&two, &service), [1], "a new member has everything before it serves");
@@ -119,9 +119,9 @@ fn n306_member_added_to_cluster_conf_joins_within_two_seconds() {
 
 #[test]
 fn n306_an_unreadable_file_keeps_the_old_list() {
-    let ((config, own), other) = (member_config(), unused_address());
-    let (_folder, file) = temp_member_file();
-    write_list(&file, &[own.clone(), other.clone()]);
+    let ((config, own_address), other) = (member_config(), unused_address());
+    let (_dir, file) = temp_member_file();
+    write_list(&file, &[own_address.clone(), other.clone()]);
     let node = Node::with(with_file(&config.text("lookup", "max-interval", "1s"), &file));
     for broken in ["127.0.0.1:what", "\n# nobody\n"] {
         std::fs::write(&file, broken).expect("the list is written");
@@ -135,15 +135,15 @@ fn n306_an_unreadable_file_keeps_the_old_list() {
         let failures = node.metric("muster_lookup_failures_in_a_row");
         ensure(failures > 0.0, || "the missing file is not counted as a failure".into())
     });
-    wait_members(&node, &[&own, &other], SHORT_TIMEOUT);
-    write_list(&file, std::slice::from_ref(&own));
-    wait_members(&node, &[&own], FILE_CHANGE_LATENCY + MARGIN);
+    wait_members(&node, &[&own_address, &other], SHORT_TIMEOUT);
+    write_list(&file, std::slice::from_ref(&own_address));
+    wait_members(&node, &[&own_address], FILE_CHANGE_LATENCY + MARGIN);
 }
 
 #[test]
 fn n309_address_server_is_polled_every_five_seconds() {
-    let ((config, own), server) = (member_config(), HttpTarget::open(200));
-    server.set_body(&own);
+    let ((config, own_address), server) = (member_config(), HttpTarget::open(200));
+    server.set_body(&own_address);
     let url = format!("http://127.0.0.1:{}/nacos/serverlist", server.port);
     let config = config.text("lookup", "type", "address-server").text("lookup.settings", "url", &url);
     let _node = Node::with(config);
@@ -165,13 +165,13 @@ fn n309_address_server_is_polled_every_five_seconds() {
 
 #[test]
 fn n309_address_server_is_unhealthy_after_twelve_failures_and_members_are_kept() {
-    let ((config, own), server) = (member_config(), HttpTarget::open(200));
+    let ((config, own_address), server) = (member_config(), HttpTarget::open(200));
     let others = [unused_address(), unused_address()];
-    server.set_body(&format!("{own}\n{}\n", others[0]));
+    server.set_body(&format!("{own_address}\n{}\n", others[0]));
     let node = Node::with(with_server(&config, &server));
-    wait_members(&node, &[&own, &others[0]], SHORT_TIMEOUT);
-    server.set_body(&format!("{own}\n{}\n{}\n", others[0], others[1]));
-    wait_members(&node, &[&own, &others[0], &others[1]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[0]], SHORT_TIMEOUT);
+    server.set_body(&format!("{own_address}\n{}\n{}\n", others[0], others[1]));
+    wait_members(&node, &[&own_address, &others[0], &others[1]], SHORT_TIMEOUT);
     assert_eq!((node.metric("muster_lookup_healthy"), node.metric("muster_members")), (1.0, 3.0));
 
     server.set_status(503);
@@ -183,35 +183,35 @@ fn n309_address_server_is_unhealthy_after_twelve_failures_and_members_are_kept()
             line.and_then(|number| number.parse::<u32>().ok()).expect("a number")
         };
         let healthy = number("muster_lookup_healthy") == 1;
-        let in_a_row = number("muster_lookup_failures_in_a_row");
-        assert_eq!(healthy, in_a_row < 12, "{in_a_row} failures");
-        ensure(!healthy, || format!("healthy after {in_a_row} failures"))
+        let consecutive_failures = number("muster_lookup_failures_in_a_row");
+        assert_eq!(healthy, consecutive_failures < 12, "{consecutive_failures} failures");
+        ensure(!healthy, || format!("healthy after {consecutive_failures} failures"))
     });
-    wait_members(&node, &[&own, &others[0], &others[1]], SHORT_TIMEOUT);
-    server.set_body(&format!("{own}\n{}\n", others[1]));
+    wait_members(&node, &[&own_address, &others[0], &others[1]], SHORT_TIMEOUT);
+    server.set_body(&format!("{own_address}\n{}\n", others[1]));
     server.set_status(200);
-    wait_members(&node, &[&own, &others[1]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup_healthy"), 1.0);
     assert!(node.metric("muster_lookup_failures_total") >= 12.0);
 }
 
 #[test]
 fn restart_uses_the_cached_list_if_the_source_is_down() {
-    let ((config, own), server) = (member_config(), HttpTarget::open(200));
+    let ((config, own_address), server) = (member_config(), HttpTarget::open(200));
     let others = [unused_address(), unused_address()];
-    server.set_body(&format!("{own}\n{}\n", others[0]));
+    server.set_body(&format!("{own_address}\n{}\n", others[0]));
     let mut node = Node::with(with_server(&config, &server));
     assert_eq!(node.metric("muster_lookup_from_kept_list"), 0.0);
     node.stop();
     server.set_status(500);
     node.start_again();
-    wait_members(&node, &[&own, &others[0]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[0]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup_from_kept_list"), 1.0);
     assert!(node.metric("muster_lookup_failures_total") >= 1.0);
     assert!(node.log().contains("starting with the last list"), "{}", node.log());
-    server.set_body(&format!("{own}\n{}\n", others[1]));
+    server.set_body(&format!("{own_address}\n{}\n", others[1]));
     server.set_status(200);
-    wait_members(&node, &[&own, &others[1]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup_from_kept_list"), 0.0);
 }
 
@@ -243,51 +243,51 @@ fn switch(node: &Node, kind: &str) -> Reply {
 
 #[test]
 fn lookup_can_be_switched_at_runtime() {
-    let ((config, own), server) = (member_config(), HttpTarget::open(200));
+    let ((config, own_address), server) = (member_config(), HttpTarget::open(200));
     let others = [unused_address(), unused_address(), unused_address()];
-    let (_folder, file) = temp_member_file();
-    write_list(&file, &[own.clone(), others[0].clone()]);
-    server.set_body(&format!("{own}\n{}\n", others[1]));
+    let (_dir, file) = temp_member_file();
+    write_list(&file, &[own_address.clone(), others[0].clone()]);
+    server.set_body(&format!("{own_address}\n{}\n", others[1]));
     let mut node = Node::with(with_file(&config, &file));
-    wait_members(&node, &[&own, &others[0]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[0]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup{type=\"file\"}"), 1.0);
 
     node.write_settings(with_server(&config, &server));
     assert_eq!(switch(&node, "address-server").data(), true);
-    wait_members(&node, &[&own, &others[1]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
     assert_eq!(node.metric("muster_lookup{type=\"address-server\"}"), 1.0);
     assert_eq!(node.metric("muster_lookup_switches_total"), 1.0);
     let own_info = node.get("/nacos/v1/core/cluster/self").value()["data"]["extendInfo"]["lookup"].clone();
     assert_eq!(own_info, "address-server");
     // Only the new source has any effect.
-    write_list(&file, &[own.clone(), others[2].clone()]);
-    server.set_body(&format!("{own}\n{}\n{}\n", others[0], others[1]));
-    wait_members(&node, &[&own, &others[0], &others[1]], SHORT_TIMEOUT);
+    write_list(&file, &[own_address.clone(), others[2].clone()]);
+    server.set_body(&format!("{own_address}\n{}\n{}\n", others[0], others[1]));
+    wait_members(&node, &[&own_address, &others[0], &others[1]], SHORT_TIMEOUT);
 
     // Switch back through v1.
     node.write_settings(with_file(&config, &file));
     let response = node.post("/nacos/v1/core/cluster/switch/lookup?type=file").json();
     assert_eq!((&response["code"], &response["data"]), (&200.into(), &serde_json::Value::Null));
-    wait_members(&node, &[&own, &others[2]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[2]], SHORT_TIMEOUT);
     // Switch to another file through v2, with a form body.
-    let (_other_folder, other_file) = temp_member_file();
-    write_list(&other_file, &[own.clone(), others[1].clone()]);
+    let (_other_dir, other_file) = temp_member_file();
+    write_list(&other_file, &[own_address.clone(), others[1].clone()]);
     node.write_settings(with_file(&config, &other_file));
     let form = Request::new("PUT", "/nacos/v2/core/cluster/lookup").form("type=file");
     assert_eq!(node.send(&form).data(), true);
-    wait_members(&node, &[&own, &others[1]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
     // The switch survives a restart.
     node.stop();
     node.start_again();
-    wait_members(&node, &[&own, &others[1]], SHORT_TIMEOUT);
+    wait_members(&node, &[&own_address, &others[1]], SHORT_TIMEOUT);
 }
 
 #[test]
 fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
-    let ((config, own), server) = (member_config(), HttpTarget::open(503));
+    let ((config, own_address), server) = (member_config(), HttpTarget::open(503));
     let others = [unused_address(), unused_address()];
-    let (_folder, file) = temp_member_file();
-    write_list(&file, &[own.clone(), others[0].clone()]);
+    let (_dir, file) = temp_member_file();
+    write_list(&file, &[own_address.clone(), others[0].clone()]);
     let mut node = Node::with(with_file(&config, &file));
 
     let known = "available: address-server, dns, file, standalone";
@@ -310,7 +310,7 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
 
     assert_eq!(node.metric("muster_lookup{type=\"file\"}"), 1.0);
     assert_eq!(node.metric("muster_lookup_switches_total"), 0.0);
-    write_list(&file, &[own.clone(), others[1].clone()]);
-    wait_members(&node, &[&own, &others[1]], FILE_CHANGE_LATENCY + MARGIN);
+    write_list(&file, &[own_address.clone(), others[1].clone()]);
+    wait_members(&node, &[&own_address, &others[1]], FILE_CHANGE_LATENCY + MARGIN);
     assert_eq!(node.metric("muster_lookup_failures_total"), 0.0);
 }

@@ -51,8 +51,8 @@ fn dead_member_shows_in_status_and_does_not_flood_the_log() {
     assert!(!output.contains("durable writes fail"), "two of three can write: {output}");
     let node = cluster.node(leader_index);
     eventually(SHORT_TIMEOUT, || {
-        let now = node.metric("muster_log_held_lines_total") - suppressed;
-        ensure(now > 40.0, || format!("{now} lines were suppressed"))
+        let newly_suppressed = node.metric("muster_log_held_lines_total") - suppressed;
+        ensure(newly_suppressed > 40.0, || format!("{newly_suppressed} lines were suppressed"))
     });
     let written = openraft_line_count(node) - before;
     assert!(written <= 3, "{written} lines from openraft\n{}", node.log());

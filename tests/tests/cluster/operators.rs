@@ -119,7 +119,7 @@ fn doctor_finds_a_flipped_byte_and_changes_nothing() {
     let (code, output) = raft_offline(&node.data(), "doctor", &[]);
     assert!(code == Some(0) && output.contains("no problems found"), "{output}");
     let (code, output) =
-        raft(&["doctor", "--config", node.folder().join("muster.toml").to_str().expect("a path")]);
+        raft(&["doctor", "--config", node.directory().join("muster.toml").to_str().expect("a path")]);
     assert_eq!(code, Some(0), "{output}");
 
     node.start_again();
@@ -131,7 +131,7 @@ fn doctor_finds_a_flipped_byte_and_changes_nothing() {
     // every occurrence.
     let text = format!("{service}-7").into_bytes();
     let offsets: Vec<usize> =
-        (0..stopped.len() - text.len()).filter(|at| stopped[*at..].starts_with(&text)).collect();
+        (0..stopped.len() - text.len()).filter(|offset| stopped[*offset..].starts_with(&text)).collect();
     assert!(!offsets.is_empty());
     let mut bytes = stopped.clone();
     for offset in offsets {
@@ -165,14 +165,14 @@ fn export_matches_the_api() {
     }
     node.put("/nacos/v1/ns/operator/switches?entry=distroThreshold&value=0.6&debug=false").ok();
     node.kill();
-    let out = node.folder().join("rows.jsonl");
+    let out = node.directory().join("rows.jsonl");
     let out_path = out.to_str().expect("a path");
     let (code, output) = raft_offline(&node.data(), "export", &["--out", out_path]);
     assert!(code == Some(0) && output.contains("rows, with log entries up to"), "{output}");
     let text = std::fs::read_to_string(&out).expect("written");
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
-    let of = |kind: &str| lines.iter().filter(|line| line["kind"] == kind).collect::<Vec<_>>();
-    let mut exported: Vec<Value> = of("instance")
+    let rows_of = |kind: &str| lines.iter().filter(|line| line["kind"] == kind).collect::<Vec<_>>();
+    let mut exported: Vec<Value> = rows_of("instance")
         .iter()
         .map(|line| {
             let value = &line["value"];
@@ -184,12 +184,13 @@ fn export_matches_the_api() {
         rows.sort_by_key(Value::to_string);
     }
     assert_eq!((exported.len(), exported), (10, listed));
-    let mut named: Vec<&str> = of("service").iter().filter_map(|line| line["service"].as_str()).collect();
+    let mut named: Vec<&str> =
+        rows_of("service").iter().filter_map(|line| line["service"].as_str()).collect();
     named.sort_unstable();
     let mut expected: Vec<String> = services.iter().map(|service| format!("{service}-meta")).collect();
     expected.sort_unstable();
     assert_eq!(named, expected);
-    assert_eq!(of("switches")[0]["value"]["distroThreshold"], json!(0.6));
+    assert_eq!(rows_of("switches")[0]["value"]["distroThreshold"], json!(0.6));
     let (code, output) = raft_offline(&node.data(), "export", &["--out", out_path]);
     assert!(code == Some(2) && output.contains("exists"), "it is not overwritten: {output}");
     let (code, output) = raft_offline(&node.data(), "export", &[]);

@@ -81,7 +81,7 @@ fn switch_startup_and_check_config_name_a_skipped_file() {
     let mut node = Node::with(config.clone());
     write_plugin(&directory, LOOKUP, "names_members:honest");
     wait_refused(&node);
-    let (code, output) = muster(&["check-config"], node.folder());
+    let (code, output) = muster(&["check-config"], node.directory());
     assert!(code == Some(0) && output.contains("warning: the node will skip this file"), "{output}");
 
     let named = config.text("lookup", "type", "guest");
@@ -90,7 +90,7 @@ fn switch_startup_and_check_config_name_a_skipped_file() {
     switch(&node).has(400, reason);
     node.stop();
     for subcommand in [&["check-config"][..], &["serve", "--config"]] {
-        let (code, output) = muster(subcommand, node.folder());
+        let (code, output) = muster(subcommand, node.directory());
         assert!(code == Some(2) && output.contains("lookup.type: ") && output.contains(reason), "{output}");
     }
     node.start_again_with(named.text("plugins", "unsigned", "warn"));
@@ -117,7 +117,7 @@ fn check_config_knows_installed_plugins() {
     eventually(START_DEADLINE, || ensure(active_version(&node).is_string(), || node.log()));
     node.stop();
     node.start_again_with(config.text("lookup", "type", "guest"));
-    let (code, output) = muster(&["check-config"], node.folder());
+    let (code, output) = muster(&["check-config"], node.directory());
     assert_eq!(code, Some(0), "{output}");
 }
 

@@ -42,9 +42,9 @@ fn fast_rollout(config: Config) -> Config {
     for (key, value) in [
         ("shadow-time", "200ms"),
         ("canary-time", "200ms"),
-        ("patience", "2s"),
+        ("stall-timeout", "2s"),
         ("probation", "1s"),
-        ("slack", "10s"),
+        ("latency-tolerance", "10s"),
     ] {
         config = config.text("plugins.rollout", key, value);
     }
@@ -77,10 +77,10 @@ fn versions_on_all_members(node: &Node) -> Vec<Value> {
 fn wait_all_active(cluster: &Cluster, sha256: &str) {
     eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
-        let settled = |one: &Value| {
-            one["versions"][0]["sha256"] == sha256
-                && one["versions"][0]["state"] == "active"
-                && one["rollout"].is_null()
+        let settled = |entry: &Value| {
+            entry["versions"][0]["sha256"] == sha256
+                && entry["versions"][0]["state"] == "active"
+                && entry["rollout"].is_null()
         };
         ensure(seen.iter().all(settled), || format!("not {sha256}: {seen:#?}"))
     });
@@ -88,7 +88,7 @@ fn wait_all_active(cluster: &Cluster, sha256: &str) {
 
 fn healthy_count(node: &Node) -> usize {
     let list = node.get(format!("/nacos/v3/admin/ns/instance/list?serviceName={SERVICE}")).data();
-    list.as_array().into_iter().flatten().filter(|one| one["healthy"] == true).count()
+    list.as_array().into_iter().flatten().filter(|entry| entry["healthy"] == true).count()
 }
 
 /// Registers persistent instances checked by `guest`, and waits until every member reports them healthy.
@@ -129,7 +129,7 @@ fn wait_all_grant(cluster: &Cluster, secrets: &[&str]) {
     };
     eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(granted).collect();
-        ensure(seen.iter().all(|one| *one == json!(secrets)), || format!("{seen:?}"))
+        ensure(seen.iter().all(|entry| *entry == json!(secrets)), || format!("{seen:?}"))
     });
 }
 
@@ -138,11 +138,11 @@ fn wait_all_grant(cluster: &Cluster, secrets: &[&str]) {
 fn wait_all_report_active(node: &Node, sha256: &str) {
     let reports = eventually(ROLLOUT_TIMEOUT, || {
         let reports = versions_on_all_members(node);
-        let active = |one: &&Value| one["plugins"][0]["versions"][0]["sha256"] == sha256;
+        let active = |entry: &&Value| entry["plugins"][0]["versions"][0]["sha256"] == sha256;
         ensure(reports.iter().filter(active).count() == 3, || format!("{reports:#?}")).map(|()| reports)
     });
-    let called = |one: &Value| one["plugins"][0]["versions"][0]["calls"].as_u64().unwrap_or_default();
-    assert!(reports.iter().map(called).sum::<u64>() > 0, "each member counts its own calls: {reports:#?}");
+    let calls = |entry: &Value| entry["plugins"][0]["versions"][0]["calls"].as_u64().unwrap_or_default();
+    assert!(reports.iter().map(calls).sum::<u64>() > 0, "each member counts its own calls: {reports:#?}");
 }
 
 /// A grant or revocation at one member applies on all.
@@ -157,7 +157,7 @@ fn check_secret_grant_and_revoke(cluster: &Cluster, target: &HttpTarget) {
             name == "authorization" && value == "Bearer Marked-Secret-of-the-check"
         };
         let requests = target.requests();
-        ensure(requests.iter().any(|one| one.headers.iter().any(sent)), || format!("{requests:?}"))
+        ensure(requests.iter().any(|entry| entry.headers.iter().any(sent)), || format!("{requests:?}"))
     });
     cluster.node(1).post("/nacos/v3/admin/muster/plugins/revoke?name=HTTP&secrets=probe").data();
     wait_all_grant(cluster, &[]);
@@ -172,7 +172,7 @@ fn check_filter_bind_and_unbind(cluster: &Cluster) {
             node.get(format!("/nacos/v1/ns/instance/list?serviceName={SERVICE}&clientIP=10.1.1.1")).json();
         list["hosts"].as_array().map_or(0, Vec::len)
     };
-    let all_list = |expected: usize| {
+    let wait_all_list = |expected: usize| {
         eventually(ROLLOUT_TIMEOUT, || {
             let seen: Vec<usize> = cluster.all().map(count).collect();
             ensure(seen.iter().all(|count| *count == expected), || format!("{seen:?}"))
@@ -181,9 +181,9 @@ fn check_filter_bind_and_unbind(cluster: &Cluster) {
     let scope = format!("name=subset&service={SERVICE}");
     let settings = encode(r#"{"size":3}"#);
     cluster.node(0).post(format!("/nacos/v3/admin/muster/plugins/bind?{scope}&settings={settings}")).data();
-    all_list(3);
+    wait_all_list(3);
     cluster.node(2).post(format!("/nacos/v3/admin/muster/plugins/unbind?{scope}")).data();
-    all_list(usize::from(INSTANCES));
+    wait_all_list(usize::from(INSTANCES));
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
     install(cluster.node(1), "subtly_wrong:breaks", "");
     eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
-        let reasons: Vec<&str> = seen.iter().filter_map(|one| one["failed"]["reason"].as_str()).collect();
+        let reasons: Vec<&str> = seen.iter().filter_map(|entry| entry["failed"]["reason"].as_str()).collect();
         let reports = reasons.len() == 3 && reasons.contains(&"trap");
         ensure(reports, || format!("{seen:#?}"))
     });
@@ -225,7 +225,7 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
 
     // A member that was down gets the version from its peers, not from the original source, and learns of new
     // grants.
-    let target_of_http = HttpTarget::open(200);
+    let http_target = HttpTarget::open(200);
     assert_eq!(put_http_checker(cluster.node(2)), 400);
     cluster.kill(2);
     install(cluster.node(0), "counts_calls", &digest);
@@ -234,14 +234,14 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
     let reports = eventually(ROLLOUT_TIMEOUT, || {
         let reports = versions_on_all_members(cluster.node(1));
         let silent =
-            reports.iter().filter(|one| one["error"].is_string() && one["plugins"].is_null()).count();
+            reports.iter().filter(|entry| entry["error"].is_string() && entry["plugins"].is_null()).count();
         ensure(silent == 1, || format!("{reports:#?}")).map(|()| reports)
     });
     assert_eq!(reports.len(), 3, "an unreachable member is still listed");
     cluster.revive(2);
     wait_all_active(&cluster, &second);
     wait_all_report_active(cluster.node(1), &second);
-    check_secret_grant_and_revoke(&cluster, &target_of_http);
+    check_secret_grant_and_revoke(&cluster, &http_target);
     check_filter_bind_and_unbind(&cluster);
 
     cluster.node(1).post("/nacos/v3/admin/muster/plugins/quarantine?name=guest").data();
@@ -250,11 +250,7 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
         ensure(cluster.all().all(is_quarantined), || "not every member has quarantined it".to_owned())
     });
     for node in cluster.all() {
-        assert_eq!(
-            healthy_count(node),
-            usize::from(INSTANCES),
-            "no version caused a health transition"
-        );
+        assert_eq!(healthy_count(node), usize::from(INSTANCES), "no version caused a health transition");
     }
 }
 
@@ -302,10 +298,10 @@ fn a_version_that_one_member_refuses_becomes_active_nowhere() {
     });
     eventually(ROLLOUT_TIMEOUT, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
-        let gone = |all: &Value| {
-            all["versions"].as_array().into_iter().flatten().all(|one| one["state"] == "failed")
+        let all_failed = |all: &Value| {
+            all["versions"].as_array().into_iter().flatten().all(|entry| entry["state"] == "failed")
         };
-        ensure(seen.iter().all(gone), || format!("{seen:#?}"))
+        ensure(seen.iter().all(all_failed), || format!("{seen:#?}"))
     });
 }
 
@@ -324,7 +320,8 @@ fn signed_plugin(version: &str) -> (TempDir, String) {
 /// Every member verifies the signature itself, wherever the files came from.
 #[test]
 fn signed_file_in_one_members_directory_activates_on_all() {
-    let ((signed_dir, key), dir) = (signed_plugin("connects"), TempDir::new().expect("a temporary directory"));
+    let ((signed_dir, key), dir) =
+        (signed_plugin("connects"), TempDir::new().expect("a temporary directory"));
     let nth = Cell::new(0);
     let cluster = Cluster::start_with(3, |config| {
         let config = fast_rollout(config).text("plugins", "unsigned", "deny");

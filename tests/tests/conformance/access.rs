@@ -60,9 +60,10 @@ fn a016_a017_a018_a019_only_public_endpoints_work_without_credentials() {
 
 #[test]
 fn a015_username_and_password_are_accepted_on_every_request() {
-    let with = |password: &str| node().get(format!("{CONFIG}&username=nacos&password={}", encode(password)));
-    assert_eq!(with(&admin_password()).status, 404);
-    assert_eq!(with("wrong").status, 403);
+    let get_with_password =
+        |password: &str| node().get(format!("{CONFIG}&username=nacos&password={}", encode(password)));
+    assert_eq!(get_with_password(&admin_password()).status, 404);
+    assert_eq!(get_with_password("wrong").status, 403);
 }
 
 #[test]
@@ -103,9 +104,10 @@ fn a023_a042_a043_read_permission_is_limited_to_its_namespace() {
     let response = client.call_with_token(&reader.token, "ConfigBatchListenRequest", &body);
     let changed = &response.ok("ConfigChangeBatchListenResponse")["changedConfigs"];
     assert_eq!(changed, &json!([{"dataId": "a.yaml", "group": "G", "tenant": "dev"}]));
-    let seen = reader.data("/nacos/v3/admin/core/namespace/list");
-    let seen: Vec<_> = seen.as_array().unwrap().iter().map(|one| one["namespace"].clone()).collect();
-    assert_eq!(seen, ["dev"]);
+    let visible = reader.data("/nacos/v3/admin/core/namespace/list");
+    let visible: Vec<_> =
+        visible.as_array().unwrap().iter().map(|namespace| namespace["namespace"].clone()).collect();
+    assert_eq!(visible, ["dev"]);
 }
 
 /// A subscription lasts as long as its connection, but the permission can be revoked earlier.
@@ -123,8 +125,8 @@ fn revoking_a_permission_stops_pushes() {
         client
     });
     let register = |port: u16| {
-        let at = format!("serviceName={service}&namespaceId=dev&ip=127.0.0.1&port={port}");
-        admin.send("POST", &format!("/nacos/v1/ns/instance?{at}")).ok();
+        let instance = format!("serviceName={service}&namespaceId=dev&ip=127.0.0.1&port={port}");
+        admin.send("POST", &format!("/nacos/v1/ns/instance?{instance}")).ok();
     };
     register(1);
     for client in &clients {
@@ -250,7 +252,7 @@ fn a012_a_login_survives_a_restart() {
 
 #[test]
 fn a011_token_ttl_is_configurable() {
-    let node = start_with_auth(Config::new().text("access", "token-life", "1m"));
+    let node = start_with_auth(Config::new().text("access", "token-ttl", "1m"));
     let json = log_in(&node, "nacos", &admin_password()).json();
     assert_eq!(json["tokenTtl"], 60);
 }
@@ -275,9 +277,9 @@ fn audit_log_records_principal_and_changes() {
     admin.send("POST", "/nacos/v3/admin/ns/service?serviceName=recorded&protectThreshold=0.5").data();
     admin.send("PUT", "/nacos/v3/admin/ns/service?serviceName=recorded&protectThreshold=0.7").data();
     let entries = admin.data("/nacos/v3/admin/muster/audit?size=1000");
-    let is_about =
+    let matches_service =
         |entry: &&serde_json::Value| entry["altered"][0]["what"] == "service public#DEFAULT_GROUP@@recorded";
-    let found: Vec<_> = entries.as_array().unwrap().iter().filter(is_about).collect();
+    let found: Vec<_> = entries.as_array().unwrap().iter().filter(matches_service).collect();
     assert_eq!(found.len(), 2, "{entries}");
     assert_eq!((&found[0]["by"], &found[0]["from"]), (&json!("nacos"), &json!("127.0.0.1")));
     let field = json!([{"name": "protect_threshold", "before": "0.5", "after": "0.7"}]);

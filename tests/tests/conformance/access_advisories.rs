@@ -163,10 +163,11 @@ fn history_entry_requires_permission_on_its_configuration() {
         admin.send("POST", &target).is(200, "true");
     }
     let listed = format!("/nacos/v1/cs/history?search=accurate&pageNo=1&pageSize=9&{}", config("prod"));
-    let number = admin.send("GET", &listed).json()["pageItems"][0]["id"].as_str().unwrap().to_owned();
+    let history_id = admin.send("GET", &listed).json()["pageItems"][0]["id"].as_str().unwrap().to_owned();
     let reader = admin.create_user("historian", &[("dev:*:*", "r")]);
-    let read =
-        |tenant: &str| reader.send("GET", &format!("/nacos/v1/cs/history?nid={number}&{}", config(tenant)));
+    let read = |tenant: &str| {
+        reader.send("GET", &format!("/nacos/v1/cs/history?nid={history_id}&{}", config(tenant)))
+    };
     assert_eq!((read("dev").status, read("prod").status), (403, 403));
 }
 
@@ -223,7 +224,7 @@ fn token_in_url_a046_no_secret_is_written_anywhere() {
 fn a044_well_known_initial_password_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("m.toml");
-    std::fs::write(&file, "[access]\nfirst-password = \"nacos\"\n").unwrap();
+    std::fs::write(&file, "[access]\nbootstrap-password = \"nacos\"\n").unwrap();
     let checked = Command::new(binary()).arg("check-config").arg(&file).output().unwrap();
     let output = String::from_utf8_lossy(&checked.stderr).into_owned();
     assert!(

@@ -27,8 +27,8 @@ fn log_in_from(node: &Node, address: &str, user: &str, password: &str) -> Reply 
 fn login_throttling_applies_to_cached_passwords() {
     let node = start_with_auth(Config::new());
     let (neighbour, guesser) = ("127.1.0.1", "127.1.0.2");
-    let right = |address| log_in_from(&node, address, "nacos", &admin_password()).status;
-    assert_eq!(right(neighbour), 200);
+    let log_in_correctly = |address| log_in_from(&node, address, "nacos", &admin_password()).status;
+    assert_eq!(log_in_correctly(neighbour), 200);
     // Too long to be hashed, so that these are rejected faster than the budget refills.
     let mut guesses = (0..).map(|number| format!("{number:0100}"));
     let mut guess = |address| log_in_from(&node, address, "nacos", &guesses.next().unwrap()).status;
@@ -37,12 +37,17 @@ fn login_throttling_applies_to_cached_passwords() {
         assert!((0..100).any(|_| guess(address) == 429));
         let in_request =
             Request::new("GET", format!("{CONFIG}&username=nacos&password={}", admin_password()));
-        let statuses = [right(address), node.send(&in_request.header("X-Forwarded-For", address)).status];
+        let statuses =
+            [log_in_correctly(address), node.send(&in_request.header("X-Forwarded-For", address)).status];
         responses.push((statuses, guess(address)));
     }
     // The budget allows another guess every 3 s. If that happened meanwhile, the wrong password was verified too.
     assert!(matches!(responses[0], ([429, 429], _) | (_, 403)), "{responses:?}");
-    assert_eq!(responses[1].0, [200, 404], "an address that already logged in with this password is not throttled");
+    assert_eq!(
+        responses[1].0,
+        [200, 404],
+        "an address that already logged in with this password is not throttled"
+    );
 }
 
 #[test]
@@ -57,7 +62,7 @@ fn clients_with_an_outdated_password_do_not_throttle_their_neighbours() {
 #[test]
 fn failed_logins_are_audited_in_aggregate_and_long_names_are_not_kept() {
     let node = start_with_auth(Config::new());
-    let (first, long) = (UserSession::admin(&node), "n".repeat(1 << 20));
+    let (admin, long) = (UserSession::admin(&node), "n".repeat(1 << 20));
     let before = node.resident_bytes();
     for number in 0..64 {
         // A password that is too long is rejected without being hashed.
@@ -69,7 +74,7 @@ fn failed_logins_are_audited_in_aggregate_and_long_names_are_not_kept() {
     assert!(growth < 48 << 20, "{growth} bytes more");
     let summary = format!("1 as \"0{}\" from 127.2.0.0", &long[..49]);
     let entries = eventually(DEADLINE, || {
-        let entries = first.data("/nacos/v3/admin/muster/audit");
+        let entries = admin.data("/nacos/v3/admin/muster/audit");
         let notes = entries.as_array().unwrap().iter().filter_map(|entry| entry["note"].as_str());
         let notes: Vec<String> =
             notes.filter(|note| note.starts_with("failed logins")).map(Into::into).collect();
@@ -116,15 +121,16 @@ impl Subscriber {
 #[test]
 fn nothing_is_sent_to_a_login_that_has_ended() {
     let node = start_with_auth(Config::new());
-    let (first, service) = (UserSession::admin(&node), name("orders"));
-    let all = [("public:*:*", "rw")];
-    let key = || {
+    let (admin, service) = (UserSession::admin(&node), name("orders"));
+    let permissions = [("public:*:*", "rw")];
+    let create_key = || {
         let created =
-            first.send("POST", "/nacos/v3/admin/muster/access/key?name=ci&permissions=public:*:*%3Drw");
+            admin.send("POST", "/nacos/v3/admin/muster/access/key?name=ci&permissions=public:*:*%3Drw");
         created.data()["key"].as_str().unwrap().to_owned()
     };
-    let users = ["stays", "password", "recreated", "denied"].map(|user| first.create_user(user, &all).token);
-    let tokens = users.into_iter().chain([key()]);
+    let users =
+        ["stays", "password", "recreated", "denied"].map(|user| admin.create_user(user, &permissions).token);
+    let tokens = users.into_iter().chain([create_key()]);
     let subscribers: Vec<_> = tokens.map(|token| Subscriber::new(&node, token, &service)).collect();
     let register = instance_body("registerInstance", "provided", "127.3.0.9", "");
     subscribers[1]
@@ -133,57 +139,57 @@ fn nothing_is_sent_to_a_login_that_has_ended() {
         .ok("InstanceResponse");
 
     let polled: Vec<String> = std::thread::scope(|scope| {
-        let polls = subscribers.iter().enumerate().map(|(at, subscriber)| {
-            let (node, config) = (&node, format!("{service}-{at}"));
+        let polls = subscribers.iter().enumerate().map(|(index, subscriber)| {
+            let (node, config) = (&node, format!("{service}-{index}"));
             scope.spawn(move || subscriber.poll(node, &config))
         });
         let polls: Vec<_> = polls.collect();
-        for at in 0..polls.len() {
-            let target = format!("/nacos/v1/cs/configs/listener?dataId={service}-{at}&group=G");
+        for index in 0..polls.len() {
+            let target = format!("/nacos/v1/cs/configs/listener?dataId={service}-{index}&group=G");
             eventually(DEADLINE, || {
-                ensure(first.send("GET", &target).body.contains("127.0.0.1"), || target.clone())
+                ensure(admin.send("GET", &target).body.contains("127.0.0.1"), || target.clone())
             });
         }
-        first.send("PUT", &format!("/nacos/v1/auth/users?username=password&newPassword={MARKER}-new")).json();
-        first.send("DELETE", "/nacos/v1/auth/users?username=recreated").json();
-        first.create_user("recreated", &all);
-        first.send("DELETE", "/nacos/v1/auth/roles?role=role-of-denied").json();
-        first.send("DELETE", "/nacos/v3/admin/muster/access/key?name=ci").data();
-        key();
-        for config in (0..polls.len()).map(|at| format!("{service}-{at}")).chain([service.clone()]) {
-            first
+        admin.send("PUT", &format!("/nacos/v1/auth/users?username=password&newPassword={MARKER}-new")).json();
+        admin.send("DELETE", "/nacos/v1/auth/users?username=recreated").json();
+        admin.create_user("recreated", &permissions);
+        admin.send("DELETE", "/nacos/v1/auth/roles?role=role-of-denied").json();
+        admin.send("DELETE", "/nacos/v3/admin/muster/access/key?name=ci").data();
+        create_key();
+        for config in (0..polls.len()).map(|index| format!("{service}-{index}")).chain([service.clone()]) {
+            admin
                 .send("POST", &format!("/nacos/v1/cs/configs?dataId={config}&group=G&content=x"))
                 .is(200, "true");
         }
         polls.into_iter().map(|poll| poll.join().unwrap()).collect()
     });
-    first
+    admin
         .send(
             "POST",
             &format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.3.0.1&port=80{LONG_LIVED}"),
         )
         .ok();
 
-    let stays = &subscribers[0];
-    stays.grpc.wait_push(DEADLINE, &service, &["127.3.0.1:80=true"]);
-    stays.grpc.wait_for(DEADLINE, |message| message.kind == "ConfigChangeNotifyRequest");
-    stays.udp.wait_for(DEADLINE, |packet| !packet.hosts().is_empty());
+    let active_subscriber = &subscribers[0];
+    active_subscriber.grpc.wait_push(DEADLINE, &service, &["127.3.0.1:80=true"]);
+    active_subscriber.grpc.wait_for(DEADLINE, |message| message.kind == "ConfigChangeNotifyRequest");
+    active_subscriber.udp.wait_for(DEADLINE, |packet| !packet.hosts().is_empty());
     assert!(polled[0].contains(&service), "{polled:?}");
-    for (at, ended) in subscribers.iter().enumerate().skip(1) {
+    for (index, ended) in subscribers.iter().enumerate().skip(1) {
         while let Some(packet) = ended.udp.receive(secs(0.3)) {
-            assert_eq!(packet.hosts(), [""; 0], "subscriber {at}");
+            assert_eq!(packet.hosts(), [""; 0], "subscriber {index}");
         }
         let received = ended.grpc.received();
         let leaked = ["127.3.0.1", "dataId", "connectionId"];
         assert!(
             !received.iter().any(|message| leaked.iter().any(|text| message.text.contains(text))),
-            "{at}: {received:?}"
+            "{index}: {received:?}"
         );
-        assert_eq!(polled[at], "", "subscriber {at}");
+        assert_eq!(polled[index], "", "subscriber {index}");
     }
     // Instances stay as long as their connection.
-    let provided = first.send("GET", "/nacos/v1/ns/instance/list?serviceName=provided").json();
-    assert_eq!(hosts(&provided), ["127.3.0.9:8080=true"]);
+    let instances = admin.send("GET", "/nacos/v1/ns/instance/list?serviceName=provided").json();
+    assert_eq!(hosts(&instances), ["127.3.0.9:8080=true"]);
 
     // After logging in again, the client is asked to reconnect, so it receives what it missed.
     let token = token_of(&log_in(&node, "password", &format!("{MARKER}-new")));
@@ -196,7 +202,7 @@ fn nothing_is_sent_to_a_login_that_has_ended() {
 fn muster(node: &Node, args: &[&str]) -> String {
     let mut command = Command::new(binary());
     command.args(args).args(["--server", &format!("http://127.0.0.1:{}/nacos", node.port())]);
-    let mut process = Process::start_with_input(&mut command, node.folder());
+    let mut process = Process::start_with_input(&mut command, node.directory());
     // A command that asks for no password may have exited already.
     let _ = writeln!(process.input().expect("a pipe"), "{}", admin_password());
     process.finish(DEADLINE).1

@@ -7,7 +7,7 @@ use muster_tests::{Config, Node, encode};
 use serde_json::json;
 use std::sync::OnceLock;
 
-fn first() -> UserSession<'static> {
+fn admin() -> UserSession<'static> {
     static NODE: OnceLock<Node> = OnceLock::new();
     UserSession::admin(NODE.get_or_init(|| start_with_auth(Config::new().env("MUSTER_LOG", "info"))))
 }
@@ -18,12 +18,12 @@ type Case<'a> = (&'a str, &'a str, &'a str, bool);
 /// Creates a user with these permissions, and asserts that each request and its check give the expected decision.
 #[track_caller]
 fn assert_decisions(user: &str, permissions: &[(&str, &str)], cases: &[Case<'_>]) -> UserSession<'static> {
-    let first = first();
-    let caller = first.create_user(user, permissions);
+    let session = admin();
+    let caller = session.create_user(user, permissions);
     for (method, target, access, is_allowed) in cases {
         let (action, resource) = access.split_once(' ').expect("an action and a resource");
         let query = format!("user={user}&action={action}&resource={}", encode(resource));
-        let checked = first.data(&format!("/nacos/v3/admin/muster/access/check?{query}"));
+        let checked = session.data(&format!("/nacos/v3/admin/muster/access/check?{query}"));
         let reply = caller.send(method, &format!("/nacos{target}"));
         let expected = (if *is_allowed { 200 } else { 403 }, &json!(is_allowed));
         assert_eq!((reply.status, &checked["allowed"]), expected, "{method} {target}: {}", reply.body);
@@ -33,7 +33,7 @@ fn assert_decisions(user: &str, permissions: &[(&str, &str)], cases: &[Case<'_>]
 
 #[test]
 fn a_permission_on_one_namespace_does_not_apply_to_others() {
-    first().send("POST", "/nacos/v2/console/namespace?namespaceId=team-b&namespaceName=b").data();
+    admin().send("POST", "/nacos/v2/console/namespace?namespaceId=team-b&namespaceName=b").data();
     let (own, other) = ("write namespaces/team-a", "write namespaces/team-b");
     let caller = assert_decisions(
         "namespace-owner",
@@ -58,13 +58,13 @@ fn a_permission_on_one_namespace_does_not_apply_to_others() {
         ],
     );
     let listed = caller.data("/nacos/v2/console/namespace/list");
-    let ids: Vec<_> = listed.as_array().unwrap().iter().map(|shown| &shown["namespace"]).collect();
+    let ids: Vec<_> = listed.as_array().unwrap().iter().map(|namespace| &namespace["namespace"]).collect();
     assert_eq!(ids, ["team-a", "team-b"]);
 }
 
 #[test]
 fn a_permission_on_some_users_does_not_apply_to_others_or_to_roles() {
-    first().create_user("zed", &[("zed:*:*", "r")]);
+    admin().create_user("zed", &[("zed:*:*", "r")]);
     let create = |name: &str| format!("/v1/auth/users?username={name}&password={MARKER}");
     let caller = assert_decisions(
         "a-lead",
@@ -98,7 +98,7 @@ fn a_permission_on_some_users_does_not_apply_to_others_or_to_roles() {
     }
     // Backups have no names, so this could only grant nothing or everything.
     let narrow = "/nacos/v1/auth/permissions?role=role-of-zed&resource=backups/daily&action=r";
-    first().send("POST", narrow).has(400, "names nothing");
+    admin().send("POST", narrow).has(400, "names nothing");
 }
 
 #[test]
@@ -120,20 +120,20 @@ fn each_part_of_a_permission_is_matched_separately() {
 
 #[test]
 fn the_audit_log_names_the_permission_that_changed_in_a_large_role() {
-    let first = first();
+    let session = admin();
     let resources: Vec<_> = (0..14).map(|number| format!("a-long-namespace-{number}:*:*")).collect();
-    first.create_user("large", &resources.iter().map(|resource| (&**resource, "r")).collect::<Vec<_>>());
+    session.create_user("large", &resources.iter().map(|resource| (&**resource, "r")).collect::<Vec<_>>());
     for (method, name) in [("POST", "permissions.added"), ("DELETE", "permissions.removed")] {
-        first
+        session
             .send(method, "/nacos/v1/auth/permissions?role=role-of-large&resource=team-z:*:*&action=rw")
             .json();
-        let entries = first.data("/nacos/v3/admin/muster/audit");
+        let entries = session.data("/nacos/v3/admin/muster/audit");
         let mut altered = entries.as_array().unwrap().iter().map(|entry| &entry["altered"][0]);
         let newest = altered.find(|altered| altered["what"] == "role role-of-large").unwrap();
         assert_eq!(newest["fields"], json!([{"name": name, "after": "team-z:*:* rw"}]));
     }
     muster_tests::eventually(std::time::Duration::from_secs(30), || {
-        let log = first.node.log();
+        let log = session.node.log();
         muster_tests::wait::ensure(log.contains("role=role-of-large resource=team-z:*:* action=rw"), || {
             log.clone()
         })

@@ -30,7 +30,7 @@ fn forwarded_addresses_are_read_from_the_right_past_trusted_proxies() {
 
 /// Registers an unhealthy instance at `port` with an HTTP check, and waits until that check gets `status`.
 #[track_caller]
-fn check_gets(node: &Node, port: u16, path: &str, status: u16) {
+fn assert_check_status(node: &Node, port: u16, path: &str, status: u16) {
     let service = name("web");
     let checker =
         json!({"type": "HTTP", "path": path, "rule": "expected", "expectedResponseCode": status}).to_string();
@@ -62,7 +62,7 @@ fn a_health_check_is_not_a_local_caller() {
             (target.port, "/health", 200),
         ] {
             let node = &node;
-            scope.spawn(move || check_gets(node, port, path, status));
+            scope.spawn(move || assert_check_status(node, port, path, status));
         }
     });
     assert_eq!(node.get(LOCAL_ONLY).status, 200);

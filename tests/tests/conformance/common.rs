@@ -66,8 +66,8 @@ pub(crate) fn listed_hosts(node: &Node, service: &str) -> Vec<String> {
 #[track_caller]
 pub(crate) fn wait_listed(node: &Node, service: &str, deadline: Duration, expected: &[&str]) {
     eventually(deadline, || {
-        let now = listed_hosts(node, service);
-        ensure(now == expected, || format!("{service}: {now:?}, not {expected:?}"))
+        let actual = listed_hosts(node, service);
+        ensure(actual == expected, || format!("{service}: {actual:?}, not {expected:?}"))
     });
 }
 

@@ -14,11 +14,11 @@ fn md5(text: &str) -> String {
 /// Publishes `text` as `id` and reads it back.
 #[track_caller]
 fn publish(id: &str, text: &str, extra: &str) -> Reply {
-    form(V1, &format!("dataId={id}&group=G&content={}{extra}", encode(text))).is(200, "true");
+    post_form(V1, &format!("dataId={id}&group=G&content={}{extra}", encode(text))).is(200, "true");
     get(id)
 }
 
-fn form(path: &str, body: &str) -> Reply {
+fn post_form(path: &str, body: &str) -> Reply {
     node().http().send(&Request::new("POST", path).form(body))
 }
 
@@ -58,8 +58,8 @@ fn c003_c004_c107_the_default_namespace_has_many_spellings() {
 
 #[test]
 fn c007_c008_c009_c010_names_have_limits() {
-    let refused = |query: &str, reason: &str| {
-        let reply = form(V1, &format!("{query}&content=x"));
+    let assert_rejected = |query: &str, reason: &str| {
+        let reply = post_form(V1, &format!("{query}&content=x"));
         assert!(
             reply.status == 400 && reply.body.starts_with(reason),
             "{query}: {} {}",
@@ -68,13 +68,22 @@ fn c007_c008_c009_c010_names_have_limits() {
         );
     };
     let illegal = "illegal characters should not appear in the param.";
-    refused("dataId=a+b&group=G", &format!("Param 'dataId' is illegal, {illegal}"));
-    refused("dataId=a%2Fb&group=G", &format!("Param 'dataId' is illegal, {illegal}"));
-    refused(&format!("dataId={}&group=G", "d".repeat(257)), "Param 'dataId' is illegal, the param length");
-    refused(&format!("dataId=d&group={}", "g".repeat(129)), "Param 'group' is illegal, the param length");
-    refused(&format!("dataId=d&group=G&tenant={}", "t".repeat(65)), "Param 'namespaceId/tenant' is illegal");
+    assert_rejected("dataId=a+b&group=G", &format!("Param 'dataId' is illegal, {illegal}"));
+    assert_rejected("dataId=a%2Fb&group=G", &format!("Param 'dataId' is illegal, {illegal}"));
+    assert_rejected(
+        &format!("dataId={}&group=G", "d".repeat(257)),
+        "Param 'dataId' is illegal, the param length",
+    );
+    assert_rejected(
+        &format!("dataId=d&group={}", "g".repeat(129)),
+        "Param 'group' is illegal, the param length",
+    );
+    assert_rejected(
+        &format!("dataId=d&group=G&tenant={}", "t".repeat(65)),
+        "Param 'namespaceId/tenant' is illegal",
+    );
     let longest = format!("dataId={}&group={}&content=x", name("d"), "g".repeat(128));
-    form(V1, &longest).is(200, "true");
+    post_form(V1, &longest).is(200, "true");
 }
 
 #[test]
@@ -85,7 +94,7 @@ fn c011_c014_c015_c016_invalid_publish_is_rejected_and_stores_nothing() {
         ("content=x&tag=ttttttttttttttttt", "too long tag, over 16"),
         ("content=x&config_tags=a,b,c,d,e,f", "too much config_tags, over 5"),
     ] {
-        let reply = form(V1, &format!("dataId={id}&group=G&{extra}"));
+        let reply = post_form(V1, &format!("dataId={id}&group=G&{extra}"));
         assert!(
             reply.status == 400 && reply.body.contains(reason),
             "{extra}: {} {}",
@@ -94,7 +103,7 @@ fn c011_c014_c015_c016_invalid_publish_is_rejected_and_stores_nothing() {
         );
     }
     let described = format!("dataId={id}&group=G&content=x&desc={}", "d".repeat(129));
-    form(V1, &described).has(400, "too long desc, over 128");
+    post_form(V1, &described).has(400, "too long desc, over 128");
     get(&id).is(404, "config data not exist\n");
 }
 
@@ -169,15 +178,15 @@ fn c023_c024_c025_parameters_are_accepted_in_query_and_form() {
 #[test]
 fn c026_c031_c032_c099_missing_config_can_be_deleted_but_not_read() {
     let ids: Vec<String> = (0..2).map(|_| name("app")).collect();
-    let numbers = ids.iter().map(|id| {
+    let numeric_ids = ids.iter().map(|id| {
         publish(id, "x", "");
         node().get(format!("{V1}?show=all&dataId={id}&group=G")).json()["id"]
             .as_str()
             .expect("an id")
             .to_owned()
     });
-    let numbers = numbers.collect::<Vec<_>>().join(",");
-    let reply = node().delete(format!("{V1}?delType=ids&ids={numbers},999999999")).json();
+    let numeric_ids = numeric_ids.collect::<Vec<_>>().join(",");
+    let reply = node().delete(format!("{V1}?delType=ids&ids={numeric_ids},999999999")).json();
     assert_eq!((&reply["code"], &reply["data"]), (&json!(200), &json!(true)));
     for id in &ids {
         get(id).is(404, "config data not exist\n");
@@ -211,10 +220,10 @@ fn c037_c038_c039_c040_searching() {
         [("web.yaml", "&config_tags=eu,web"), ("web.json", ""), ("job.yaml", "&config_tags=eu")]
     {
         let body = format!("dataId={app}-{id}&group={group}&content=port:+{id}{extra}");
-        form(V1, &body).is(200, "true");
+        post_form(V1, &body).is(200, "true");
     }
     let search = |query: &str| node().get(format!("{V1}?group={group}&pageSize=2&{query}")).json();
-    let found = |query: &str| {
+    let search_ids = |query: &str| {
         let page = search(query);
         let items = page["pageItems"].as_array().cloned().unwrap_or_default();
         let ids = items.iter().filter_map(|item| item["dataId"].as_str()?.strip_prefix(&format!("{app}-")));
@@ -222,14 +231,14 @@ fn c037_c038_c039_c040_searching() {
     };
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
     assert_eq!(
-        found(&format!("search=blur&pageNo=1&dataId={app}-web*")),
+        search_ids(&format!("search=blur&pageNo=1&dataId={app}-web*")),
         (2, names(&["web.yaml", "web.json"]))
     );
-    assert_eq!(found(&format!("search=blur&pageNo=1&dataId={app}-web")), (0, vec![]));
-    assert_eq!(found("search=accurate&pageNo=1&dataId="), (3, names(&["web.yaml", "web.json"])));
-    assert_eq!(found("search=accurate&pageNo=2&dataId="), (3, names(&["job.yaml"])));
-    assert_eq!(found("search=accurate&pageNo=9&dataId="), (3, vec![]));
-    assert_eq!(found("search=blur&pageNo=1&dataId=&config_tags=eu").0, 2);
+    assert_eq!(search_ids(&format!("search=blur&pageNo=1&dataId={app}-web")), (0, vec![]));
+    assert_eq!(search_ids("search=accurate&pageNo=1&dataId="), (3, names(&["web.yaml", "web.json"])));
+    assert_eq!(search_ids("search=accurate&pageNo=2&dataId="), (3, names(&["job.yaml"])));
+    assert_eq!(search_ids("search=accurate&pageNo=9&dataId="), (3, vec![]));
+    assert_eq!(search_ids("search=blur&pageNo=1&dataId=&config_tags=eu").0, 2);
     assert_eq!(search("search=accurate&pageNo=1&dataId=")["pagesAvailable"], 2);
     let item = &search(&format!("search=accurate&pageNo=1&dataId={app}-job.yaml"))["pageItems"][0];
     assert_eq!(item["content"], "port: job.yaml");
@@ -250,7 +259,7 @@ fn c037_c038_c039_c040_searching() {
 fn c041_c042_c043_c045_beta_release_by_ip() {
     let id = name("app");
     publish(&id, "formal", "");
-    let from = |ip: &str| {
+    let get_from = |ip: &str| {
         node()
             .http()
             .send(&Request::new("GET", format!("{V1}?dataId={id}&group=G")).header("X-Forwarded-For", ip))
@@ -259,42 +268,46 @@ fn c041_c042_c043_c045_beta_release_by_ip() {
     let beta = Request::new("POST", V1).header("betaIps", "127.0.7.1, 127.0.7.2").form(body);
     node().http().send(&beta).is(200, "true");
     assert_eq!(
-        (from("127.0.7.2").is(200, "beta").header("isbeta"), from("127.0.7.3").body.as_str()),
+        (get_from("127.0.7.2").is(200, "beta").header("isbeta"), get_from("127.0.7.3").body.as_str()),
         (Some("true"), "formal")
     );
-    let shown = || node().get(format!("{V1}?beta=true&dataId={id}&group=G")).json();
+    let get_beta = || node().get(format!("{V1}?beta=true&dataId={id}&group=G")).json();
     assert_eq!(
-        (&shown()["data"]["betaIps"], &shown()["message"]),
+        (&get_beta()["data"]["betaIps"], &get_beta()["message"]),
         (&json!("127.0.7.1,127.0.7.2"), &json!("query beta ok"))
     );
     node().delete(format!("{V1}?dataId={id}&group=G")).is(200, "true");
-    from("127.0.7.1").is(200, "beta");
-    from("127.0.7.3").is(404, "config data not exist\n");
+    get_from("127.0.7.1").is(200, "beta");
+    get_from("127.0.7.3").is(404, "config data not exist\n");
     assert_eq!(node().delete(format!("{V1}?beta=true&dataId={id}&group=G")).json()["data"], true);
-    assert_eq!(shown()["data"], Value::Null);
-    from("127.0.7.1").is(404, "config data not exist\n");
+    assert_eq!(get_beta()["data"], Value::Null);
+    get_from("127.0.7.1").is(404, "config data not exist\n");
 }
 
 #[test]
 fn c044_c046_beta_release_by_tag() {
     let id = name("app");
     publish(&id, "formal", "");
-    form(V1, &format!("dataId={id}&group=G&content=canary&tag=canary")).is(200, "true");
-    let with = |tag: &str| {
+    post_form(V1, &format!("dataId={id}&group=G&content=canary&tag=canary")).is(200, "true");
+    let get_with_tag = |tag: &str| {
         let request = Request::new("GET", format!("{V1}?dataId={id}&group=G")).header("Vipserver-Tag", tag);
         node().http().send(&request)
     };
     node().get(format!("{V1}?dataId={id}&group=G&tag=canary")).is(200, "canary");
     node().get(format!("{V1}?dataId={id}&group=G&tag=other")).is(404, "config data not exist\n");
-    assert_eq!(with("canary").is(200, "canary").header("tag"), Some("canary"));
-    with("other").is(200, "formal");
+    assert_eq!(get_with_tag("canary").is(200, "canary").header("tag"), Some("canary"));
+    get_with_tag("other").is(200, "formal");
     for tag in 1..10 {
-        form(V1, &format!("dataId={id}&group=G&content=x&tag=t{tag}")).is(200, "true");
+        post_form(V1, &format!("dataId={id}&group=G&content=x&tag=t{tag}")).is(200, "true");
     }
     let extra = format!("dataId={id}&group=G&content=x&tag=more");
-    form("/nacos/v2/cs/config", &extra).failure(400, 20010, "config gray version version over max count");
+    post_form("/nacos/v2/cs/config", &extra).failure(
+        400,
+        20010,
+        "config gray version version over max count",
+    );
     node().delete(format!("{V1}?dataId={id}&group=G&tag=canary")).is(200, "true");
-    with("canary").is(200, "formal");
+    get_with_tag("canary").is(200, "formal");
 }
 
 #[test]
@@ -312,18 +325,19 @@ fn c047_c048_c049_history() {
         (vec!["D", "U", "I"], &json!(3), &json!("dana"))
     );
     let text = |record: &Value| {
-        let number = record["id"].as_str().unwrap_or_default();
-        node().get(format!("{path}?nid={number}&dataId={id}&group=G")).json()["content"].clone()
+        let history_id = record["id"].as_str().unwrap_or_default();
+        node().get(format!("{path}?nid={history_id}&dataId={id}&group=G")).json()["content"].clone()
     };
     assert_eq!(records.iter().map(text).collect::<Vec<_>>(), ["two", "one", "one"]);
-    let number = records[0]["id"].as_str().unwrap_or_default();
+    let history_id = records[0]["id"].as_str().unwrap_or_default();
     node()
-        .get(format!("{path}?nid={number}&dataId=other&group=G"))
+        .get(format!("{path}?nid={history_id}&dataId=other&group=G"))
         .has(403, "Please check dataId, group or namespaceId.");
     node().get(format!("{path}?nid=99999999&dataId={id}&group=G")).is(200, "");
-    let later = node().get(format!("/nacos/v3/admin/cs/history?dataId={id}&groupName=G&nid={number}")).data();
+    let v3_record =
+        node().get(format!("/nacos/v3/admin/cs/history?dataId={id}&groupName=G&nid={history_id}")).data();
     assert_eq!(
-        (&later["content"], &later["opType"], &later["publishType"]),
+        (&v3_record["content"], &v3_record["opType"], &v3_record["publishType"]),
         (&json!("two"), &json!("D"), &json!("formal"))
     );
 
@@ -341,10 +355,10 @@ fn c047_c048_c049_history() {
 fn c098_c100_c102_c103_v2_and_v3_apis() {
     let id = name("app.json");
     let v2 = "/nacos/v2/cs/config";
-    assert_eq!(form(v2, &format!("dataId={id}&group=G&content=%7B%7D&type=json")).data(), true);
+    assert_eq!(post_form(v2, &format!("dataId={id}&group=G&content=%7B%7D&type=json")).data(), true);
     let found = node().get(format!("{v2}?dataId={id}&group=G"));
     assert_eq!((found.data(), found.header("config-type")), (json!("{}"), Some("json")));
-    let missing = form(v2, "group=G&content=x").failure(400, 10000, "parameter missing");
+    let missing = post_form(v2, "group=G&content=x").failure(400, 10000, "parameter missing");
     assert_eq!(missing, "Required parameter 'dataId' type String is not present");
     let client = "/nacos/v3/client/cs/config";
     let data = node().get(format!("{client}?dataId={id}&groupName=G")).data();
@@ -369,14 +383,14 @@ fn c054_derby_endpoint_is_not_available() {
 fn syntax_errors_are_reported_with_their_position() {
     let id = name("broken");
     let broken = "{\"a\": 1,\n \"b\": }";
-    let response = form(V1, &format!("dataId={id}&group=G&type=json&content={}", encode(broken)));
+    let response = post_form(V1, &format!("dataId={id}&group=G&type=json&content={}", encode(broken)));
     assert_eq!(response.is(200, "true").header("muster-syntax"), Some("line 2, column 7: expected value"));
     assert_eq!(publish(&id, "{\"port\": \"${PORT:80}\"}", "").header("muster-syntax"), None);
     let history = node().get(format!("/nacos/v3/admin/cs/history/list?dataId={id}&groupName=G")).data();
     let marked = history["pageItems"].as_array().expect("records").iter().filter(|record| {
-        let number = record["id"].as_str().unwrap_or_default();
+        let history_id = record["id"].as_str().unwrap_or_default();
         let record =
-            node().get(format!("/nacos/v3/admin/cs/history?dataId={id}&groupName=G&nid={number}")).data();
+            node().get(format!("/nacos/v3/admin/cs/history?dataId={id}&groupName=G&nid={history_id}")).data();
         record["extInfo"].as_str().is_some_and(|extra| extra.contains("line 2, column 7"))
     });
     assert_eq!(marked.count(), 2, "the creation and the update both record the invalid content");
@@ -392,8 +406,8 @@ fn syntax_errors_are_reported_with_their_position() {
 fn labels_select_a_beta_release_and_explain_shows_it() {
     let id = name("app");
     publish(&id, "for all", "");
-    form(V1, &format!("dataId={id}&group=G&content=eu&grayLabels=region%3Deu")).is(200, "true");
-    form(V1, &format!("dataId={id}&group=G&content=x&grayLabels=region")).has(400, "region=eu,zone=a");
+    post_form(V1, &format!("dataId={id}&group=G&content=eu&grayLabels=region%3Deu")).is(200, "true");
+    post_form(V1, &format!("dataId={id}&group=G&content=x&grayLabels=region")).has(400, "region=eu,zone=a");
     let explain = |client_query: &str| {
         let path = format!("/nacos/v3/admin/muster/explain/config?dataId={id}&groupName=G{client_query}");
         let data = node().get(path).data();
@@ -422,9 +436,9 @@ fn history_detail_shows_original_and_updated_content() {
     }
     let records = node().get(format!("/nacos/v2/cs/history/list?dataId={id}&group=G")).data();
     let sides = |record: &serde_json::Value| {
-        let number = record["id"].as_str().unwrap();
+        let history_id = record["id"].as_str().unwrap();
         let shown =
-            node().get(format!("/nacos/v2/cs/history/detail?dataId={id}&group=G&nid={number}")).data();
+            node().get(format!("/nacos/v2/cs/history/detail?dataId={id}&group=G&nid={history_id}")).data();
         ["originalContent", "updatedContent"].map(|side| shown[side].as_str().unwrap().to_owned())
     };
     let shown: Vec<_> = records["pageItems"].as_array().unwrap().iter().map(sides).collect();
@@ -438,11 +452,11 @@ fn quota_is_enforced_once_set() {
     let (node, tenant) = (node(), name("quota"));
     let capacity = || node.get(format!("{path}?tenant={tenant}")).value()["data"].clone();
     let set = |params: &str| {
-        let reply = form(path, &format!("tenant={tenant}&{params}"));
+        let reply = post_form(path, &format!("tenant={tenant}&{params}"));
         assert_eq!((reply.status, &reply.value()["data"]), (200, &json!(true)), "{params}: {}", reply.body);
     };
     let publish =
-        |id: &str, text: &str| form(V1, &format!("dataId={id}&group=G&tenant={tenant}&content={text}"));
+        |id: &str, text: &str| post_form(V1, &format!("dataId={id}&group=G&tenant={tenant}&content={text}"));
     publish("one", "x").is(200, "true");
     let before = capacity();
     assert_eq!(
@@ -467,6 +481,6 @@ fn quota_is_enforced_once_set() {
     set("quota=0");
     publish("four", "x").is(200, "true");
     for invalid in ["quota=-1", "quota=many", "maxSize="] {
-        assert_eq!(form(path, &format!("tenant={tenant}&{invalid}")).status, 400, "{invalid}");
+        assert_eq!(post_form(path, &format!("tenant={tenant}&{invalid}")).status, 400, "{invalid}");
     }
 }

@@ -21,14 +21,14 @@ fn target(id: &str) -> String {
     format!("{CONFIGS}?dataId={id}&group=G")
 }
 
-fn history(node: &Node, id: &str) -> u64 {
+fn history_count(node: &Node, id: &str) -> u64 {
     node.get(format!("/nacos/v3/admin/cs/history/list?dataId={id}&groupName=G")).data()["totalCount"]
         .as_u64()
         .expect("a number")
 }
 
 /// Returns the disk usage of the data directory in bytes.
-fn usage(node: &Node) -> u64 {
+fn disk_usage(node: &Node) -> u64 {
     let files = std::fs::read_dir(node.data())
         .expect("the data directory")
         .filter_map(|file| file.ok()?.metadata().ok());
@@ -36,7 +36,7 @@ fn usage(node: &Node) -> u64 {
 }
 
 /// Returns the free space that the node reserves, in bytes.
-fn reserve(node: &Node) -> u64 {
+fn reserved_bytes(node: &Node) -> u64 {
     (node.metric("muster_disk_size_bytes") as u64 / 20).clamp(4 * MIB, 64 * MIB)
 }
 
@@ -45,13 +45,13 @@ fn large_content_takes_at_most_three_times_its_size() {
     for size in [MIB + 1, 10 * MIB] {
         let mut node = Node::start();
         publish(&node, "small", "x").is(200, "true");
-        let (before, content) = (usage(&node), "x".repeat(size as usize));
+        let (before, content) = (disk_usage(&node), "x".repeat(size as usize));
         publish(&node, "large", &content).is(200, "true");
         // Stopping flushes the rows that are still in memory.
         node.stop();
-        let grown = usage(&node).saturating_sub(before);
-        println!("{size} bytes take {grown}");
-        assert!(grown <= 3 * size, "{size} bytes take {grown}");
+        let growth = disk_usage(&node).saturating_sub(before);
+        println!("{size} bytes take {growth}");
+        assert!(growth <= 3 * size, "{size} bytes take {growth}");
         node.start_again();
         assert!(node.get(target("large")).body == content);
     }
@@ -61,13 +61,13 @@ fn large_content_takes_at_most_three_times_its_size() {
 fn a_configuration_can_be_deleted_on_a_full_disk() {
     let node = Node::start();
     publish(&node, "app", "one").is(200, "true");
-    node.limit_file_growth(Some(reserve(&node) / 2));
+    node.limit_file_growth(Some(reserved_bytes(&node) / 2));
     eventually(TIMEOUT, || {
         let reply = publish(&node, "other", "x");
         ensure(reply.body.contains("no room for more durable data"), || reply.body.clone())
     });
     node.delete(target("app")).is(200, "true");
-    assert_eq!((node.get(target("app")).status, history(&node, "app")), (404, 0));
+    assert_eq!((node.get(target("app")).status, history_count(&node, "app")), (404, 0));
 }
 
 #[test]
@@ -78,16 +78,18 @@ fn oversized_write_is_rejected_atomically_and_deletion_frees_space() {
     publish(&node, "kept", &content).is(200, "true");
     // Compaction may add the unwritten half of the file to this, which is still too little for 10 MiB of
     // content.
-    node.limit_file_growth(Some(reserve(&node) + 8 * MIB));
+    node.limit_file_growth(Some(reserved_bytes(&node) + 8 * MIB));
     publish(&node, "small", "x").is(200, "true");
-    let log = || node.get("/nacos/v3/admin/core/ops/raft").data()["lastLog"].clone();
-    let before = log();
+    let last_log_index = || node.get("/nacos/v3/admin/core/ops/raft").data()["lastLog"].clone();
+    let before = last_log_index();
     publish(&node, "large", &content.repeat(10)).has(500, "no room for more durable data");
-    assert_eq!((log(), node.get(target("large")).status), (before, 404), "nothing was committed");
+    assert_eq!((last_log_index(), node.get(target("large")).status), (before, 404), "nothing was committed");
 
-    let full = usage(&node);
+    let full = disk_usage(&node);
     node.delete(target("deleted")).is(200, "true");
-    eventually(TIMEOUT, || ensure(usage(&node) < full - 2 * MIB, || format!("{} of {full}", usage(&node))));
+    eventually(TIMEOUT, || {
+        ensure(disk_usage(&node) < full - 2 * MIB, || format!("{} of {full}", disk_usage(&node)))
+    });
     assert!(node.get(target("kept")).body == content);
-    assert_eq!((history(&node, "deleted"), history(&node, "kept")), (0, 1));
+    assert_eq!((history_count(&node, "deleted"), history_count(&node, "kept")), (0, 1));
 }

@@ -26,10 +26,10 @@ fn watch(client: &Grpc, pattern: &str, kind: &str, received: &[&str]) -> Value {
 
 #[test]
 fn c093_c094_c096_watcher_receives_matches_then_additions_and_deletions() {
-    let (watcher, stem) = (client(), name("app"));
-    let ids: Vec<String> = (0..23).map(|at| format!("{stem}-{at}")).collect();
+    let (watcher, prefix) = (client(), name("app"));
+    let ids: Vec<String> = (0..23).map(|index| format!("{prefix}-{index}")).collect();
     ids.iter().for_each(|id| publish(node(), id, "x"));
-    let pattern = format!("public>>G>>{stem}*");
+    let pattern = format!("public>>G>>{prefix}*");
     assert_eq!(watch(&watcher, &pattern, "WATCH", &[])["errorCode"], 0);
     watcher.wait_for(secs(10.0), |message| message.json["syncType"] == "FINISH_FUZZY_WATCH_INIT_NOTIFY");
     let notifications: Vec<_> = watcher.received_of(SYNC).into_iter().map(|message| message.json).collect();
@@ -42,12 +42,14 @@ fn c093_c094_c096_watcher_receives_matches_then_additions_and_deletions() {
     );
     assert_eq!(notifications[0]["contexts"][0]["changedType"], "ADD_CONFIG");
 
-    let new = format!("{stem}-new");
+    let new = format!("{prefix}-new");
     let changes = |expected: &[&str]| {
         let key = format!("{new}+G+public");
-        let of_new = watcher.received_of(CHANGE).into_iter().filter(|change| change.json["groupKey"] == *key);
-        let types: Vec<_> =
-            of_new.map(|change| change.json["changeType"].as_str().unwrap_or_default().to_owned()).collect();
+        let changes_of_new =
+            watcher.received_of(CHANGE).into_iter().filter(|change| change.json["groupKey"] == *key);
+        let types: Vec<_> = changes_of_new
+            .map(|change| change.json["changeType"].as_str().unwrap_or_default().to_owned())
+            .collect();
         ensure(types == expected, || format!("{types:?}"))
     };
     publish(node(), &new, "1");
@@ -57,7 +59,7 @@ fn c093_c094_c096_watcher_receives_matches_then_additions_and_deletions() {
 
     // Known keys are not sent again; deleted ones are reported.
     let mut known: Vec<String> = ids.iter().map(|id| format!("{id}+G+public")).collect();
-    known.push(format!("{stem}-gone+G+public"));
+    known.push(format!("{prefix}-gone+G+public"));
     watch(&watcher, &pattern, "WATCH", &known.iter().map(String::as_str).collect::<Vec<_>>());
     let sync =
         watcher.wait_for(SHORT_TIMEOUT, |message| message.json["syncType"] == "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
@@ -72,13 +74,13 @@ fn c093_c094_c096_watcher_receives_matches_then_additions_and_deletions() {
 fn c095_patterns_and_matches_have_limits() {
     let node = Node::start();
     let watcher = Grpc::connect(node.grpc()).set_up(SETUP);
-    (0..500).for_each(|at| publish(&node, &format!("many-{at}"), "x"));
+    (0..500).for_each(|index| publish(&node, &format!("many-{index}"), "x"));
     let full = watch(&watcher, "public>>G>>many-*", "WATCH", &[]);
     assert_eq!([&full["errorCode"], &full["success"]], [&json!(50_311), &json!(false)]);
     publish(&node, "many-new", "x");
     watcher.wait_for(SHORT_TIMEOUT, |message| message.json["groupKey"] == "many-new+G+public");
-    for at in 1..20 {
-        assert_eq!(watch(&watcher, &format!("public>>G>>p{at}"), "WATCH", &[])["errorCode"], 0, "{at}");
+    for index in 1..20 {
+        assert_eq!(watch(&watcher, &format!("public>>G>>p{index}"), "WATCH", &[])["errorCode"], 0, "{index}");
     }
     assert_eq!(watch(&watcher, "public>>G>>p20", "WATCH", &[])["errorCode"], 50_310);
 }

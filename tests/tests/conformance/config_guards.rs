@@ -8,7 +8,7 @@ const V1: &str = "/nacos/v1/cs/configs";
 const APIS: [&str; 3] = [V1, "/nacos/v2/cs/config", "/nacos/v3/admin/cs/config"];
 
 /// Publishes `old` to all clients under a new name, and returns the name.
-fn published() -> String {
+fn publish_old() -> String {
     let id = name("guarded");
     node().post(format!("{V1}?dataId={id}&group=G&content=old")).is(200, "true");
     id
@@ -41,12 +41,12 @@ fn guard_locations() -> impl Iterator<Item = (&'static str, bool)> {
 #[test]
 fn a_beta_list_or_tag_narrows_a_publish_as_header_and_as_parameter() {
     for (api, as_header) in guard_locations() {
-        let id = published();
+        let id = publish_old();
         let list = "127.0.0.7\u{ff0c}127.0.0.8,\u{a0}0:0:0:0:0:0:0:1";
         write("POST", api, &id, ("betaIps", list), as_header).has(200, "true");
         write("POST", api, &id, ("tag", "\u{7070}\u{5ea6}"), as_header).has(200, "true");
-        let seen = ["127.0.0.7", "127.0.0.8", "::1", "127.0.0.9"].map(|ip| content_at(&id, ip));
-        assert_eq!(seen, ["new", "new", "new", "old"], "{api}, header: {as_header}");
+        let contents = ["127.0.0.7", "127.0.0.8", "::1", "127.0.0.9"].map(|ip| content_at(&id, ip));
+        assert_eq!(contents, ["new", "new", "new", "old"], "{api}, header: {as_header}");
         assert_eq!(content(&id, "Vipserver-Tag", "\u{7070}\u{5ea6}"), "new");
 
         write("DELETE", api, &id, ("beta", "1"), as_header).has(200, "true");
@@ -56,7 +56,7 @@ fn a_beta_list_or_tag_narrows_a_publish_as_header_and_as_parameter() {
 
 #[test]
 fn unsatisfiable_guard_changes_nothing() {
-    let id = published();
+    let id = publish_old();
     for (api, as_header) in guard_locations() {
         for (method, guard, status, reason) in [
             ("POST", ("betaIps", "127.0.0.0/24"), 400, "not a client's IP address"),
@@ -78,7 +78,7 @@ fn unsatisfiable_guard_changes_nothing() {
 fn blank_guards_are_absent() {
     for (api, as_header) in guard_locations() {
         for field in ["betaIps", "tag", "casMd5"] {
-            let id = published();
+            let id = publish_old();
             write("POST", api, &id, (field, ""), as_header).has(200, "true");
             assert_eq!(content_at(&id, "127.0.0.1"), "new", "{api} {field}");
         }
@@ -89,7 +89,7 @@ fn blank_guards_are_absent() {
 fn grpc_guards_apply_in_the_body_and_in_the_addition_map() {
     let client = client();
     for in_map in [true, false] {
-        let id = published();
+        let id = publish_old();
         let publish = |field: &str, value: &str| -> Value {
             let mut body = json!({"dataId": id, "group": "G", "content": "new", "casMd5": "", "tag": null,
                 "additionMap": {"tag": "", "betaIps": ""}});

@@ -65,7 +65,7 @@ fn readers_share_one_copy_of_large_content() {
     let (node, text) = (Node::start(), "x".repeat(5 * MIB));
     publish(&node, "long", &text, "");
     let clients: Vec<_> = (0..20).map(|_| Grpc::connect(node.grpc()).set_up(SETUP)).collect();
-    let grown = node.peak_growth(|| {
+    let growth = node.peak_growth(|| {
         let paths = ["v1/cs/configs", "v2/cs/config", "v3/client/cs/config"];
         let waiting = paths.map(|path| {
             stalled_clients(&node, &format!("/nacos/{path}?dataId=long&group=G&groupName=G"), 20)
@@ -79,7 +79,7 @@ fn readers_share_one_copy_of_large_content() {
         });
     });
     // One copy per reader of a single API would be 100 MiB.
-    assert!(grown < 70 << 20, "{} MiB more", grown >> 20);
+    assert!(growth < 70 << 20, "{} MiB more", growth >> 20);
 }
 
 #[test]
@@ -87,8 +87,8 @@ fn concurrent_history_responses_are_limited() {
     let (node, text) = (Node::start(), "x".repeat(8 * MIB));
     publish(&node, "long", &text, "");
     let history = node.get("/nacos/v1/cs/history?search=accurate&dataId=long&group=G").json();
-    let number = history["pageItems"][0]["id"].as_str().expect("a number");
-    let record = format!("/nacos/v1/cs/history?dataId=long&group=G&nid={number}");
+    let history_id = history["pageItems"][0]["id"].as_str().expect("a number");
+    let record = format!("/nacos/v1/cs/history?dataId=long&group=G&nid={history_id}");
     let waiting = stalled_clients(&node, &record, 10);
     wait_for_responses(&waiting, 4);
     // Do as much work as all pending requests would take.
@@ -109,20 +109,20 @@ fn concurrent_large_lists_are_limited_without_blocking_small_ones() {
         let page = get(&node, &list(id)).json();
         page["pageItems"].as_array().expect("items").iter().map(|item| item["content"] == text).collect()
     };
-    let grown = node.peak_growth(|| {
+    let growth = node.peak_growth(|| {
         let waiting = stalled_clients(&node, &list("long-*"), 40);
         wait_for_responses(&waiting, 4);
         assert_eq!((contents_match("long-0"), wait_for_responses(&waiting, 4)), (vec![true], 4));
     });
     // Buffering all responses would take 320 MiB.
-    assert!(grown < 100 << 20, "{} MiB more", grown >> 20);
+    assert!(growth < 100 << 20, "{} MiB more", growth >> 20);
     assert_eq!(contents_match("long-*"), [true; 8], "a disconnect releases its permit");
 }
 
 #[test]
 fn large_bodies_share_a_limit_that_exempts_small_ones() {
     let node = Node::with(Config::new().text("http", "max-body", "1MiB"));
-    let begin = |extra: &str| {
+    let begin_upload = |extra: &str| {
         let mut client = TcpStream::connect(node.http().addr).expect("a connection");
         let head = format!("POST {V1} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {MIB}\r\n{extra}\r\n");
         client.write_all(head.as_bytes()).expect("it is sent");
@@ -131,11 +131,11 @@ fn large_bodies_share_a_limit_that_exempts_small_ones() {
     let expect_status = |status: &str| {
         eventually(Duration::from_secs(20), || {
             let mut line = [0; 12];
-            begin("Expect: 100-continue\r\n").read_exact(&mut line).expect("a response");
+            begin_upload("Expect: 100-continue\r\n").read_exact(&mut line).expect("a response");
             ensure(line.ends_with(status.as_bytes()), || String::from_utf8_lossy(&line).into())
         });
     };
-    let mut unfinished: Vec<_> = (0..8).map(|_| begin("")).collect();
+    let mut unfinished: Vec<_> = (0..8).map(|_| begin_upload("")).collect();
     expect_status("100");
     unfinished.iter_mut().for_each(|client| client.write_all(&vec![b'x'; MIB - 1]).expect("it is sent"));
     expect_status("503");

@@ -85,11 +85,13 @@ fn c063_c064_c065_c071_c072_only_changed_content_ends_the_poll() {
         poll
     };
     let waiting = start_poll(a);
-    let of_client =
+    let by_client =
         node().get("/nacos/v1/cs/listener?ip=127.0.0.1").json()["lisentersGroupkeyStatus"].clone();
-    assert_eq!(of_client[format!("{id}+G")], a, "{of_client}");
+    assert_eq!(by_client[format!("{id}+G")], a, "{by_client}");
     publish(&id, "", "a");
-    never(secs(0.3), || ensure(!waiting.is_finished(), || "the poll ended although the content is unchanged".into()));
+    never(secs(0.3), || {
+        ensure(!waiting.is_finished(), || "the poll ended although the content is unchanged".into())
+    });
     let clock = Stopwatch::start();
     publish(&id, "", "b");
     let (reply, _) = waiting.join().expect("a response");
@@ -177,7 +179,11 @@ fn c005_c075_c076_c077_c078_c079_c080_c081_query_publish_and_remove_over_grpc() 
 #[test]
 fn c082_c083_c084_c085_c086_c087_c092_notifications_use_the_listeners_namespace_spelling() {
     let (blank, named, id) = (client(), client(), name("app"));
-    assert_eq!(listen(&blank, &id, None, "")["changedConfigs"], json!([]), "an empty md5 matches a missing configuration");
+    assert_eq!(
+        listen(&blank, &id, None, "")["changedConfigs"],
+        json!([]),
+        "an empty md5 matches a missing configuration"
+    );
     publish(&id, "", "a");
     publish(&id, "dev", "a");
     for tenant in ["", "public", "dev"] {
@@ -237,12 +243,12 @@ fn c088_c091_listener_is_notified_of_every_change_without_reregistering() {
 fn listener_is_stale_from_the_first_change_until_it_fetches() {
     let (client, id) = (client(), name("app"));
     let listener_state = || {
-        let of_config = format!("/nacos/v3/admin/muster/explain/config?dataId={id}&groupName=G");
-        let of_config = node().get(of_config).data()["listeners"][0].clone();
+        let by_config = format!("/nacos/v3/admin/muster/explain/config?dataId={id}&groupName=G");
+        let by_config = node().get(by_config).data()["listeners"][0].clone();
         let all = node().get("/nacos/v3/admin/muster/explain/listener?ip=127.0.0.1").data();
         let mut all = all["configs"].as_array().expect("a list").iter();
-        let of_client = all.find(|config| config["dataId"] == *id).expect("listened to");
-        let [listener_state, same] = [&of_config, of_client].map(|listener_state| {
+        let by_client = all.find(|config| config["dataId"] == *id).expect("listened to");
+        let [listener_state, same] = [&by_config, by_client].map(|listener_state| {
             json!([listener_state["version"], listener_state["gets"], listener_state["staleSince"]])
         });
         assert_eq!(listener_state, same);
@@ -300,7 +306,9 @@ fn c074_beta_release_ends_polls_of_listed_addresses() {
         node().http().send(&Request::new("POST", V1).header("betaIps", ips).form(body)).is(200, "true");
     };
     beta("127.0.9.9");
-    never(secs(0.3), || ensure(!waiting.is_finished(), || "the poll ended for another address's beta release".into()));
+    never(secs(0.3), || {
+        ensure(!waiting.is_finished(), || "the poll ended for another address's beta release".into())
+    });
     beta("127.0.0.1");
     waiting.join().expect("a response").0.is(200, &format!("{id}%02G%01\n"));
     node().get(format!("{V1}?dataId={id}&group=G")).is(200, "beta");

@@ -31,8 +31,8 @@ fn capped_node() -> Node {
 
 /// Runs `work` while another client reads, and checks the node's memory.
 #[track_caller]
-fn bounded(node: &Node, what: &str, work: impl FnOnce() + Send) {
-    let grown = node.peak_growth(|| {
+fn assert_bounded_memory(node: &Node, label: &str, work: impl FnOnce() + Send) {
+    let growth = node.peak_growth(|| {
         std::thread::scope(|threads| {
             let worker = threads.spawn(work);
             while !worker.is_finished() {
@@ -41,7 +41,7 @@ fn bounded(node: &Node, what: &str, work: impl FnOnce() + Send) {
             }
         });
     });
-    assert!(grown < MAX_GROWTH, "{what}: {} MiB more", grown >> 20);
+    assert!(growth < MAX_GROWTH, "{label}: {} MiB more", growth >> 20);
 }
 
 fn repeated(piece: &str) -> String {
@@ -82,7 +82,7 @@ fn syntax_checks_take_bounded_memory() {
     ] {
         let request =
             Request::new("POST", V1).form(format!("dataId={name}&group=G&content={content}")).long_poll();
-        bounded(&node, name, || _ = node.send(&request).has(400, error));
+        assert_bounded_memory(&node, name, || _ = node.send(&request).has(400, error));
     }
 }
 
@@ -95,7 +95,9 @@ fn archives_take_bounded_memory() {
         (".metadata.yml", format!("[{}]", repeated("a,")), "too long"),
         (".meta.yml", numbered(|n| format!("{n}=a\n")), "far more"),
     ] {
-        bounded(&node, error, || _ = import(&node, &[("G/a", "x"), (name, &content)]).has(200, error));
+        assert_bounded_memory(&node, error, || {
+            _ = import(&node, &[("G/a", "x"), (name, &content)]).has(200, error)
+        });
     }
     import(&node, &[("G/a", &"x".repeat(34 * MIB))]).has(200, "import it in parts");
 }
@@ -119,19 +121,20 @@ fn lists_in_parameters_take_bounded_memory() {
         ("POST", "/nacos/v3/admin/cs/config/clone", format!("[{}{{}}]", repeated("{},")), "at most"),
     ] {
         let request = Request::new(method, target).form(form).long_poll();
-        bounded(&node, error, || _ = node.send(&request).has(400, error));
+        assert_bounded_memory(&node, error, || _ = node.send(&request).has(400, error));
     }
     let client = Grpc::connect(node.grpc()).set_up(SETUP);
     let contexts = format!("{{\"configListenContexts\":[{}{{}}]}}", repeated("{},"));
-    bounded(&node, "listen", || {
+    assert_bounded_memory(&node, "listen", || {
         assert_ne!(client.call("ConfigBatchListenRequest", &contexts).json["resultCode"], 200)
     });
     let name = r#""dataId":"a","group":"G","content":"x""#;
     let unknown = format!("{{{name},\"unknown\":[{}0]}}", repeated("0,").repeat(8));
-    bounded(&node, "unknown field", || {
+    assert_bounded_memory(&node, "unknown field", || {
         assert_eq!(client.call("ConfigRemoveRequest", &unknown).json["resultCode"], 200);
     });
-    let additions = format!("{{{name},\"additionMap\":{{{}\"z\":\"\"}}}}", numbered(|n| format!("\"key{n}\":\"\",")));
+    let additions =
+        format!("{{{name},\"additionMap\":{{{}\"z\":\"\"}}}}", numbered(|n| format!("\"key{n}\":\"\",")));
     let refused = client.call("ConfigPublishRequest", &additions).json;
     assert_eq!(refused["message"], "additionMap is larger than 1048576 bytes");
     let content = json!({"dataId": "a", "group": "G", "content": "€".repeat(7 * MIB / 2)});

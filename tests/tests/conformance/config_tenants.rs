@@ -14,7 +14,7 @@ const V3: &str = "/nacos/v3/admin/cs";
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Creates one user each for the namespaces `a` and `b`.
-fn teams(node: &Node) -> [UserSession<'_>; 2] {
+fn create_tenant_users(node: &Node) -> [UserSession<'_>; 2] {
     let admin = UserSession::admin(node);
     [admin.create_user("ann", &[("a:*:*", "rw")]), admin.create_user("bob", &[("b:*:*", "rw")])]
 }
@@ -29,7 +29,7 @@ fn publish(node: &Node, form: &str) -> Reply {
 }
 
 /// Sends a request and leaves the response unread.
-fn unread(node: &Node, head: &str, body: &str) -> TcpStream {
+fn send_without_reading(node: &Node, head: &str, body: &str) -> TcpStream {
     let mut client = TcpStream::connect(node.http().addr).expect("a connection");
     let request = format!("{head}\r\nHost: 127.0.0.1\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     client.write_all(request.as_bytes()).expect("it is sent");
@@ -40,7 +40,7 @@ fn unread(node: &Node, head: &str, body: &str) -> TcpStream {
 #[test]
 fn slow_readers_hold_only_their_own_slots_and_small_responses_need_none() {
     let node = start_with_auth(Config::new());
-    let [ann, bob] = teams(&node);
+    let [ann, bob] = create_tenant_users(&node);
     // Larger than the socket buffers: JSON escapes each character as six bytes.
     let large = "\u{1}".repeat(3 << 19);
     for (user, namespace) in [(&ann, "a"), (&bob, "b")] {
@@ -51,16 +51,16 @@ fn slow_readers_hold_only_their_own_slots_and_small_responses_need_none() {
     }
     let targets = |user: &UserSession<'_>, namespace: &str, name: &str| {
         let query = format!("tenant={namespace}&group=G&groupName=G&dataId={name}");
-        let number = &user.data(&format!("{V3}/history/list?{query}"))["pageItems"][0]["id"];
-        let number = number.to_string().replace('"', "");
+        let history_id = &user.data(&format!("{V3}/history/list?{query}"))["pageItems"][0]["id"];
+        let history_id = history_id.to_string().replace('"', "");
         [
-            format!("{V3}/history?{query}&nid={number}"),
+            format!("{V3}/history?{query}&nid={history_id}"),
             format!("{V1}?search=blur&pageNo=1&pageSize=9&{query}"),
         ]
     };
     let stall = |target: String| {
         let head = format!("GET {target}&accessToken={} HTTP/1.1", ann.token);
-        let clients: Vec<_> = (0..14).map(|_| unread(&node, &head, "")).collect();
+        let clients: Vec<_> = (0..14).map(|_| send_without_reading(&node, &head, "")).collect();
         eventually(DEADLINE, || {
             let begun = clients.iter().filter(|client| client.peek(&mut [0]).is_ok()).count();
             ensure(begun >= 4, || format!("{begun} responses have begun"))
@@ -88,7 +88,8 @@ fn stalled_exports_block_neither_another_caller_nor_small_transfers() {
     (0..8).for_each(|n| _ = publish(&node, &format!("dataId=large-{n}&content={noise}")).is(200, "true"));
     publish(&node, "dataId=small&content=x").is(200, "true");
     let export = |name: &str| format!("{V3}/config/export?dataId={name}");
-    let stalled = [(); 2].map(|()| unread(&node, &format!("GET {} HTTP/1.1", export("large-*")), ""));
+    let stalled =
+        [(); 2].map(|()| send_without_reading(&node, &format!("GET {} HTTP/1.1", export("large-*")), ""));
     eventually(DEADLINE, || ensure(stalled.iter().all(|client| client.peek(&mut [0]).is_ok()), String::new));
     let another = Request::new("GET", export("large-0")).header("X-Forwarded-For", "127.0.0.9");
     assert_eq!(node.send(&another.long_poll()).status, 200);
@@ -122,15 +123,15 @@ fn the_namespace_that_fills_the_history_loses_its_own() {
 #[test]
 fn fuzzy_patterns_are_limited_for_each_caller() {
     let node = start_with_auth(Config::new());
-    let [ann, bob] = teams(&node);
-    let [of_ann, of_bob] = [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
+    let [ann, bob] = create_tenant_users(&node);
+    let [ann_client, bob_client] = [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
     let watch = |client: &Grpc, user: &UserSession<'_>, pattern: &str| {
         let body = json!({"groupKeyPattern": pattern, "watchType": "WATCH"}).to_string();
         client.call_with_token(&user.token, "ConfigFuzzyWatchRequest", &body).json["errorCode"].clone()
     };
-    (0..20).for_each(|n| assert_eq!(watch(&of_ann, &ann, &format!("a>>G>>p{n}")), 0));
-    assert_eq!(watch(&of_ann, &ann, "a>>G>>more"), 50_310);
-    assert_eq!(watch(&of_bob, &bob, "b>>G>>*"), 0);
+    (0..20).for_each(|n| assert_eq!(watch(&ann_client, &ann, &format!("a>>G>>p{n}")), 0));
+    assert_eq!(watch(&ann_client, &ann, "a>>G>>more"), 50_310);
+    assert_eq!(watch(&bob_client, &bob, "b>>G>>*"), 0);
 }
 
 #[test]
@@ -176,7 +177,7 @@ fn wait_for_listeners(node: &Node, count: usize) {
 #[test]
 fn the_listeners_of_long_polls_are_listed_in_full() {
     let node = Node::start();
-    let _polls = [(); 2].map(|()| unread(&node, POLL, &poll_form(10_000)));
+    let _polls = [(); 2].map(|()| send_without_reading(&node, POLL, &poll_form(10_000)));
     wait_for_listeners(&node, 20_000);
     let listed = node.get(format!("{V3}/listener?ip=127.0.0.1")).data();
     assert_eq!(listed["listenersStatus"].as_object().map(serde_json::Map::len), Some(10_000));
@@ -191,7 +192,7 @@ fn polls_and_connections_share_the_listener_limit_of_their_address() {
         client.call("ConfigBatchListenRequest", &body).json["success"] == true
     };
     let [first, second] = [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(SETUP));
-    let _poll = unread(&node, POLL, &poll_form(3));
+    let _poll = send_without_reading(&node, POLL, &poll_form(3));
     wait_for_listeners(&node, 3);
     assert!(listen(&first, true, &["a", "b"]) && listen(&first, true, &["a", "b"]));
     assert!(!listen(&second, true, &["c"]));
@@ -207,7 +208,7 @@ fn polls_and_connections_share_the_listener_limit_of_their_address() {
 #[test]
 fn a_clone_reveals_no_foreign_namespace_and_is_audited_only_if_it_writes() {
     let node = start_with_auth(Config::new());
-    let [ann, bob] = teams(&node);
+    let [ann, bob] = create_tenant_users(&node);
     post(&ann, V1, "tenant=a&group=G&dataId=app&content=x").is(200, "true");
     post(&bob, V1, "tenant=b&group=G&dataId=app&content=x").is(200, "true");
     let id = ann.data(&format!("{V3}/config?namespaceId=a&groupName=G&dataId=app"))["id"].clone();
@@ -235,8 +236,8 @@ fn a_clone_reveals_no_foreign_namespace_and_is_audited_only_if_it_writes() {
 fn pages_count_only_what_the_caller_may_see() {
     let node = start_with_auth(Config::new());
     let admin = UserSession::admin(&node);
-    let [all, some] =
-        [("all", "a:*:*"), ("some", "a:G:*")].map(|(name, place)| admin.create_user(name, &[(place, "r")]));
+    let [all, some] = [("all", "a:*:*"), ("some", "a:G:*")]
+        .map(|(name, resource)| admin.create_user(name, &[(resource, "r")]));
     for (n, (namespace, group)) in
         [("a", "G"), ("b", "G"), ("a", "H"), ("a", "G"), ("a", "G")].iter().enumerate()
     {

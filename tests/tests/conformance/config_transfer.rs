@@ -12,12 +12,12 @@ fn create_namespace(id: &str) {
     node().http().send(&Request::new("POST", "/nacos/v1/console/namespaces").form(form)).is(200, "true");
 }
 
-fn publish(namespace: &str, id: &str, get_content: &str, extra: &str) {
-    let form = format!("dataId={id}&group=G&tenant={namespace}&content={}{extra}", encode(get_content));
+fn publish(namespace: &str, id: &str, content: &str, extra: &str) {
+    let form = format!("dataId={id}&group=G&tenant={namespace}&content={}{extra}", encode(content));
     node().http().send(&Request::new("POST", V1).form(form)).is(200, "true");
 }
 
-fn send(path: &str, archive: &[u8]) -> Reply {
+fn upload(path: &str, archive: &[u8]) -> Reply {
     let head = b"--x-1\r\nContent-Disposition: form-data; name=\"file\"; filename=\"c.zip\"\r\n\r\n";
     let body = [head, archive, b"\r\n--x-1--\r\n"].concat();
     node().http().send(&Request::new("POST", path).body("multipart/form-data; boundary=x-1", body))
@@ -49,31 +49,31 @@ fn c050_c051_c052_an_archive_restores_what_was_exported() {
             "{name}"
         );
 
-        let into =
-            |policy: &str| send(&format!("{V1}?import=true&namespace={to}&policy={policy}"), &archive.file);
-        assert_eq!(report(&into("OVERWRITE")), json!({"succCount": 2, "skipCount": 0}));
+        let import =
+            |policy: &str| upload(&format!("{V1}?import=true&namespace={to}&policy={policy}"), &archive.file);
+        assert_eq!(report(&import("OVERWRITE")), json!({"succCount": 2, "skipCount": 0}));
         get_content(&to, "a.yaml").is(200, "a: 1\r\n");
         let found = node().get(format!("{V3}?dataId=b&groupName=G&namespaceId={to}")).data();
         if kind == "exportV2" {
             assert_eq!(found["type"], "json", "only v2 archives record the type");
         }
-        let skipped = report(&into("SKIP"));
+        let skipped = report(&import("SKIP"));
         assert_eq!((&skipped["succCount"], &skipped["skipCount"]), (&json!(0), &json!(2)));
-        let aborted = report(&into("ABORT"));
+        let aborted = report(&import("ABORT"));
         assert_eq!(aborted["failData"], json!([{"dataId": "a.yaml", "group": "G"}]));
         assert_eq!(aborted["skipData"], json!([{"dataId": "b", "group": "G"}]));
         let unknown_namespace =
-            send(&format!("{V1}?import=true&namespace=nowhere&policy=SKIP"), &archive.file).json();
+            upload(&format!("{V1}?import=true&namespace=nowhere&policy=SKIP"), &archive.file).json();
         assert_eq!(
             (&unknown_namespace["code"], &unknown_namespace["data"]),
             (&json!(100_001), &json!({"succCount": 0}))
         );
-        let dry = send(&format!("{V3}/import?namespaceId={to}&dryRun=true"), &archive.file).data();
+        let dry = upload(&format!("{V3}/import?namespaceId={to}&dryRun=true"), &archive.file).data();
         assert_eq!(dry["failData"][0]["dataId"], "a.yaml");
     }
-    let nothing = send(&format!("{V1}?import=true&namespace=&policy=SKIP"), b"not a zip").json();
+    let nothing = upload(&format!("{V1}?import=true&namespace=&policy=SKIP"), b"not a zip").json();
     assert_eq!(nothing["code"], 100_005);
-    send(V1, b"x").has(400, "not as a file");
+    upload(V1, b"x").has(400, "not as a file");
 }
 
 #[test]

@@ -66,7 +66,11 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
     );
     assert!(output.contains("every service; {\"size\":\"2\"}"), "{output}");
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
-    assert_eq!((host_count(&node, "bound"), host_count(&node, "other")), (1, 2), "the most specific binding applies");
+    assert_eq!(
+        (host_count(&node, "bound"), host_count(&node, "other")),
+        (1, 2),
+        "the most specific binding applies"
+    );
 
     for (args, reason) in [
         (&["bind", "subsett", "--service", "bound"][..], "unknown push filter; available:"),

@@ -53,7 +53,7 @@ fn register(node: &Node, service: &str, port: u16) {
     node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
 }
 
-fn healthy(node: &Node, service: &str) -> bool {
+fn is_healthy(node: &Node, service: &str) -> bool {
     let list = node.get(format!("/nacos/v3/admin/ns/instance/list?serviceName={service}")).data();
     list[0]["healthy"] == true
 }
@@ -79,34 +79,40 @@ fn host_is_granted_and_revoked_without_a_restart() {
     assert_eq!(store_checker(&node, "asks-beyond", &checker).0, 200);
     register(&node, "asks-beyond", target.port);
     wait_for_explanation(&node, "asks-beyond", target.port, "[plugins.grants.guest]");
-    assert!(!healthy(&node, "asks-beyond") && extra_host.requests().is_empty());
+    assert!(!is_healthy(&node, "asks-beyond") && extra_host.requests().is_empty());
 
     let output = plugin_ok(&node, &["grant", "guest", "--hosts", &address]);
     assert!(output.contains(&format!("effective       hosts {address}; secrets -")), "{output}");
-    eventually(COMMAND_TIMEOUT, || {
-        ensure(healthy(&node, "asks-beyond"), || "still unhealthy".into())
-    });
+    eventually(COMMAND_TIMEOUT, || ensure(is_healthy(&node, "asks-beyond"), || "still unhealthy".into()));
 
     // When denied, the guest returns an inconclusive verdict, which leaves health unchanged.
     plugin_ok(&node, &["revoke", "guest", "--hosts", &address]);
     wait_for_explanation(&node, "asks-beyond", target.port, "[plugins.grants.guest]");
     let requests = extra_host.requests().len();
-    never(secs(2.0), || ensure(healthy(&node, "asks-beyond"), || "it became unhealthy".into()));
+    never(secs(2.0), || ensure(is_healthy(&node, "asks-beyond"), || "it became unhealthy".into()));
     assert_eq!(extra_host.requests().len(), requests, "contacted after the grant was revoked");
 
     let wide = "10.0.0.0/8:443";
     plugin_ok(&node, &["grant", "guest", "--hosts", &format!("{address},{wide}")]);
     node.stop();
     node.start_again();
-    let seen = grants(&node, "guest");
-    assert_eq!(seen["byCluster"]["hosts"], json!([wide, address]), "{seen}");
-    assert_eq!(seen["inForce"]["hosts"], json!([address]), "its manifest does not ask for the other: {seen}");
+    let actual = grants(&node, "guest");
+    assert_eq!(actual["byCluster"]["hosts"], json!([wide, address]), "{actual}");
+    assert_eq!(
+        actual["inForce"]["hosts"],
+        json!([address]),
+        "its manifest does not ask for the other: {actual}"
+    );
     eventually(COMMAND_TIMEOUT, || {
         ensure(extra_host.requests().len() > requests, || "not contacted after the restart".into())
     });
     plugin_ok(&node, &["grant", "guest", "--clear"]);
-    let seen = grants(&node, "guest");
-    assert_eq!((&seen["byCluster"]["hosts"], &seen["inForce"]["hosts"]), (&json!([]), &json!([])), "{seen}");
+    let actual = grants(&node, "guest");
+    assert_eq!(
+        (&actual["byCluster"]["hosts"], &actual["inForce"]["hosts"]),
+        (&json!([]), &json!([])),
+        "{actual}"
+    );
 }
 
 /// A service's checker refers to a secret: rejected when stored, then granted, then revoked.
@@ -142,9 +148,7 @@ fn checker_with_an_ungranted_secret_is_rejected() {
     assert!(output.contains("secrets by-file, probe"), "{output}");
     assert_eq!(store_checker(&node, "with-secret", &checker("probe")).0, 200);
     register(&node, "with-secret", target.port);
-    eventually(COMMAND_TIMEOUT, || {
-        ensure(healthy(&node, "with-secret"), || "still unhealthy".into())
-    });
+    eventually(COMMAND_TIMEOUT, || ensure(is_healthy(&node, "with-secret"), || "still unhealthy".into()));
     let requests = target.requests();
     let sent = requests[0].headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value);
     assert_eq!(sent.map(String::as_str), Some(format!("Bearer {SECRET}").as_str()));
@@ -154,8 +158,8 @@ fn checker_with_an_ungranted_secret_is_rejected() {
     wait_for_explanation(&node, "with-secret", target.port, "HTTP is not granted the secret");
     let requests = target.requests().len();
     target.set_status(500);
-    never(secs(2.0), || ensure(healthy(&node, "with-secret"), || "it became unhealthy".into()));
+    never(secs(2.0), || ensure(is_healthy(&node, "with-secret"), || "it became unhealthy".into()));
     assert_eq!(target.requests().len(), requests, "contacted after the grant was revoked");
-    let shown = [plugin_ok(&node, &["grants"]), grants(&node, "HTTP").to_string(), node.log()];
-    assert!(shown.iter().all(|text| !text.contains(SECRET)), "{shown:?}");
+    let outputs = [plugin_ok(&node, &["grants"]), grants(&node, "HTTP").to_string(), node.log()];
+    assert!(outputs.iter().all(|text| !text.contains(SECRET)), "{outputs:?}");
 }

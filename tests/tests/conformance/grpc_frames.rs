@@ -153,7 +153,10 @@ fn malformed_frames_close_only_their_connection() {
         ("a ping of five bytes", frame(PING, 0, 0, b"12345")),
         ("a malformed SETTINGS frame", frame(4, 0, 0, b"1234")),
         ("a window update of zero", frame(8, 0, 0, &[0; 4])),
-        ("a frame inside a header block", [frame(HEADERS, 0, 1, REQUEST), frame(PING, 0, 0, &[0; 8])].concat()),
+        (
+            "a frame inside a header block",
+            [frame(HEADERS, 0, 1, REQUEST), frame(PING, 0, 0, &[0; 8])].concat(),
+        ),
     ];
     for (case, bytes) in cases {
         let mut raw = RawConnection::with_preface(&node);
@@ -202,11 +205,11 @@ fn declared_body_length_is_not_preallocated() {
         raw.read_until(|kind, flags, stream| kind == HEADERS && flags & END_STREAM != 0 && stream == 1);
     assert!(refused.is_some(), "a status without a message");
     // The other connections are still open.
-    let answered = all.iter_mut().filter_map(|raw| {
+    let acknowledged = all.iter_mut().filter_map(|raw| {
         raw.send(&frame(PING, 0, 0, b"whatever"));
         raw.read_until(|kind, flags, _| kind == PING && flags == 1)
     });
-    assert_eq!(answered.count(), 500);
+    assert_eq!(acknowledged.count(), 500);
 }
 
 #[test]
@@ -304,7 +307,7 @@ fn a_stopping_node_sends_goaway_and_answers_open_calls() {
 #[test]
 fn gzip_is_accepted_up_to_the_message_limit() {
     let node = Node::with(Config::new().text("grpc", "max-message", "1MiB"));
-    let answer = |encoding: &[u8; 4], padding| {
+    let response_headers = |encoding: &[u8; 4], padding| {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
         encoder.write_all(&server_check(padding)).expect("compressed");
         let mut message = muster_tests::grpc::frame(&encoder.finish().expect("compressed")).to_vec();
@@ -321,9 +324,13 @@ fn gzip_is_accepted_up_to_the_message_limit() {
             response.await.expect("a response").into_parts().0.headers
         })
     };
-    assert_eq!(answer(b"gzip", 500 << 10).get("grpc-status"), None, "an error would have no message");
-    assert_eq!(answer(b"gzip", 2 << 20)["grpc-status"], "8");
-    let refused = answer(b"zstd", 0);
+    assert_eq!(
+        response_headers(b"gzip", 500 << 10).get("grpc-status"),
+        None,
+        "an error would have no message"
+    );
+    assert_eq!(response_headers(b"gzip", 2 << 20)["grpc-status"], "8");
+    let refused = response_headers(b"zstd", 0);
     assert!(
         refused["grpc-status"] == "12" && refused["grpc-accept-encoding"] == "gzip,identity",
         "{refused:?}"
@@ -333,12 +340,12 @@ fn gzip_is_accepted_up_to_the_message_limit() {
 #[test]
 fn the_headers_of_a_payload_are_bounded() {
     let client = crate::common::client();
-    let ask = |bytes| {
+    let call_with_header_size = |bytes| {
         let payload = Payload::new("HealthCheckRequest", "{}").header("app", &"x".repeat(bytes));
         client
             .call_raw("/Request/request", &payload.encode_to_vec())
             .map(drop)
             .map_err(|refused| refused.status)
     };
-    assert_eq!((ask(1 << 20), ask(60 << 10)), (Err(Some(8)), Ok(())));
+    assert_eq!((call_with_header_size(1 << 20), call_with_header_size(60 << 10)), (Err(Some(8)), Ok(())));
 }

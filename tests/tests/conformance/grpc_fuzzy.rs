@@ -33,7 +33,7 @@ fn publish(client: &Grpc, group: &str, names: impl IntoIterator<Item = String>) 
     }
 }
 
-fn of_type(client: &Grpc, kind: &str) -> Vec<Message> {
+fn syncs_of_type(client: &Grpc, kind: &str) -> Vec<Message> {
     client.received_of(SYNC).into_iter().filter(|sync| sync.json["syncType"] == kind).collect()
 }
 
@@ -47,16 +47,16 @@ fn wait_finish(client: &Grpc, pattern: &str) -> Message {
 #[test]
 fn n269_n270_n271_n272_n282_initial_sync_sends_batches_of_ten_then_finishes() {
     let (provider, watcher, group) = (client(), client(), name("G"));
-    publish(&provider, &group, (0..23).map(|at| format!("orders-{at}")));
+    publish(&provider, &group, (0..23).map(|index| format!("orders-{index}")));
     let pattern = format!("public>>{group}>>orders*");
     watcher.stop_replying();
     watch(&watcher, &pattern, &[], true);
     eventually(secs(10.0), || {
-        ensure(of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY").len() == 3, || {
+        ensure(syncs_of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY").len() == 3, || {
             format!("{:?}", watcher.received())
         })
     });
-    let batches = of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY");
+    let batches = syncs_of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY");
     let numbers: Vec<_> = batches
         .iter()
         .map(|sync| (sync.json["currentBatch"].clone(), sync.json["totalBatch"].clone()))
@@ -68,13 +68,13 @@ fn n269_n270_n271_n272_n282_initial_sync_sends_batches_of_ten_then_finishes() {
     let keys: BTreeSet<String> = contexts
         .iter()
         .flatten()
-        .map(|one| one["serviceKey"].as_str().unwrap_or_default().to_owned())
+        .map(|context| context["serviceKey"].as_str().unwrap_or_default().to_owned())
         .collect();
-    assert_eq!(keys, (0..23).map(|at| format!("public@@{group}@@orders-{at}")).collect());
-    assert!(contexts.iter().flatten().all(|one| one["changedType"] == "ADD_SERVICE"));
+    assert_eq!(keys, (0..23).map(|index| format!("public@@{group}@@orders-{index}")).collect());
+    assert!(contexts.iter().flatten().all(|context| context["changedType"] == "ADD_SERVICE"));
     // The finish message waits until the last batch is acknowledged.
     never(secs(1.5), || {
-        ensure(of_type(&watcher, "FINISH_FUZZY_WATCH_INIT_NOTIFY").is_empty(), || "finished".into())
+        ensure(syncs_of_type(&watcher, "FINISH_FUZZY_WATCH_INIT_NOTIFY").is_empty(), || "finished".into())
     });
     watcher.resume_replying();
     for batch in batches {
@@ -98,26 +98,26 @@ fn n273_n274_n275_only_the_diff_is_sent() {
     let connect = || Grpc::connect(node.grpc()).set_up(SETUP);
     let (provider, group) = (connect(), name("G"));
     publish(&provider, &group, ["here".to_owned()]);
-    let (nothing, same, gone) = (connect(), connect(), connect());
+    let (unmatched, up_to_date, outdated) = (connect(), connect(), connect());
     let none = format!("public>>{group}>>none*");
-    watch(&nothing, &none, &[], true);
+    watch(&unmatched, &none, &[], true);
     let present_key = format!("public@@{group}@@here");
     let deleted_key = format!("public@@{group}@@was");
     let pattern = format!("public>>{group}>>*");
-    watch(&same, &pattern, &[&present_key], false);
-    watch(&gone, &pattern, &[&present_key, &deleted_key], false);
-    wait_finish(&nothing, &none);
-    assert_eq!(nothing.received().len(), 1);
-    let sync = gone.wait_for(secs(10.0), |message| message.kind == SYNC);
+    watch(&up_to_date, &pattern, &[&present_key], false);
+    watch(&outdated, &pattern, &[&present_key, &deleted_key], false);
+    wait_finish(&unmatched, &none);
+    assert_eq!(unmatched.received().len(), 1);
+    let sync = outdated.wait_for(secs(10.0), |message| message.kind == SYNC);
     assert_eq!(sync.json["syncType"], "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
     assert_eq!(sync.json["contexts"], json!([{"serviceKey": deleted_key, "changedType": "DELETE_SERVICE"}]));
     // nacos-client 3.2.1 ignores deletions in a diff, so they are also sent as change notifications.
-    let change = gone.wait_for(SHORT_TIMEOUT, |message| message.kind == CHANGE);
+    let change = outdated.wait_for(SHORT_TIMEOUT, |message| message.kind == CHANGE);
     assert_eq!(
         (&change.json["serviceKey"], &change.json["changedType"]),
         (&json!(deleted_key), &json!("DELETE_SERVICE"))
     );
-    never(secs(2.0), || ensure(same.received().is_empty(), || format!("{:?}", same.received())));
+    never(secs(2.0), || ensure(up_to_date.received().is_empty(), || format!("{:?}", up_to_date.received())));
 }
 
 #[test]
@@ -159,11 +159,11 @@ fn n276_n277_n279_additions_and_deletions_are_notified_until_cancelled() {
     wait_finish(&watcher, &pattern);
     let key = format!("public@@{group}@@{s}");
     let wait = |kind: &str| {
-        let notifications =
+        let notification =
             watcher.wait_for(SHORT_TIMEOUT, |m| m.kind == CHANGE && m.json["changedType"] == kind);
-        let id = notifications.json["requestId"].clone();
+        let id = notification.json["requestId"].clone();
         assert_eq!(
-            notifications.json,
+            notification.json,
             json!({"headers": {}, "requestId": id, "syncType": "FUZZY_WATCH_RESOURCE_CHANGED", "serviceKey": key,
                 "changedType": kind, "module": "naming"})
         );
@@ -216,7 +216,7 @@ fn n280_n281_patterns_and_their_matches_are_limited() {
     let node = Node::start();
     let connect = || Grpc::connect(node.grpc()).set_up(SETUP);
     let (provider, watcher, other) = (connect(), connect(), connect());
-    publish(&provider, "G", (0..510).map(|at| format!("s{at}")));
+    publish(&provider, "G", (0..510).map(|index| format!("s{index}")));
     let response =
         watcher.call("NamingFuzzyWatchRequest", &body("public>>*>>*", "WATCH", &["public@@G@@gone"], true));
     response.fails("NamingFuzzyWatchResponse", 500, 50_311);
@@ -225,9 +225,9 @@ fn n280_n281_patterns_and_their_matches_are_limited() {
     let contexts: Vec<_> =
         contexts.iter().flat_map(|sync| sync.json["contexts"].as_array().into_iter().flatten()).collect();
     assert_eq!(contexts.len(), 500);
-    assert!(contexts.iter().all(|one| one["changedType"] == "ADD_SERVICE"));
-    for at in 1..20 {
-        watch(&watcher, &format!("public>>*>>p{at}*"), &[], true);
+    assert!(contexts.iter().all(|context| context["changedType"] == "ADD_SERVICE"));
+    for index in 1..20 {
+        watch(&watcher, &format!("public>>*>>p{index}*"), &[], true);
     }
     let response = other.call("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));
     response.fails("NamingFuzzyWatchResponse", 500, 50_310);

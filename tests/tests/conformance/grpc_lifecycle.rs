@@ -89,7 +89,7 @@ fn a_connection_has_one_stream() {
 
 #[test]
 fn requests_over_the_buffer_limit_are_rejected_and_released() {
-    let node = Node::with(Config::new().text("grpc", "max-held", "1MiB"));
+    let node = Node::with(Config::new().text("grpc", "max-buffered", "1MiB"));
     let client = connect(&node);
     let big = service_body("big", &format!(r#","pad":"{}""#, "x".repeat(2 << 20)));
     let refused = client.try_call("ServiceQueryRequest", &big).expect_err("more than the node may hold");
@@ -106,13 +106,13 @@ fn stalled_subscriber_uses_constant_memory_and_receives_the_latest_state() {
     let node = Node::with(Config::new().text("naming", "push-delay", "10ms"));
     let (provider, s) = (connect(&node), name("orders"));
     let change = |weight: u32| {
-        let one = |port: u32| {
+        let instance = |port: u32| {
             let padding = "x".repeat(200);
             format!(
                 r#"{{"ip":"127.0.0.1","port":{port},"weight":{weight}.0,"metadata":{{"pad":"{padding}"}}}}"#
             )
         };
-        let all: Vec<_> = (1..=100).map(one).collect();
+        let all: Vec<_> = (1..=100).map(instance).collect();
         let extra = format!(r#","type":"batchRegisterInstance","instances":[{}]"#, all.join(","));
         provider.call("BatchInstanceRequest", &service_body(&s, &extra)).ok("BatchInstanceResponse");
     };
@@ -150,9 +150,9 @@ fn stalled_subscriber_uses_constant_memory_and_receives_the_latest_state() {
     round(30);
     let before = node.resident_bytes();
     let newest = round(200);
-    let grown = node.resident_bytes().saturating_sub(before);
+    let growth = node.resident_bytes().saturating_sub(before);
     // Each change is a list of over 40 KB: queueing 200 for each of 20 subscribers would take 160 MB.
-    assert!(grown < 32 << 20, "{} KiB more", grown >> 10);
+    assert!(growth < 32 << 20, "{} KiB more", growth >> 10);
     let (client, unread) = slow.into_iter().next().expect("there are 20");
     client.read(unread);
     eventually(secs(20.0), || {
@@ -168,14 +168,14 @@ fn malformed_requests_do_not_leak_memory() {
     let node = Node::start();
     let client = connect(&node);
     let junk = |round: u32| {
-        for (at, kind) in ["InstanceRequest", "ServiceQueryRequest", "NamingFuzzyWatchRequest", "Unknown"]
+        for (index, kind) in ["InstanceRequest", "ServiceQueryRequest", "NamingFuzzyWatchRequest", "Unknown"]
             .iter()
             .enumerate()
         {
             let nested = format!("{}{}", r#"{"a":"#.repeat(300), round);
             for body in [nested.as_str(), "[[[[", "\"", r#"{"serviceName":{"a":[1,2,3]}}"#, "nul"] {
                 let response = client.call(kind, body);
-                assert_eq!(response.kind, "ErrorResponse", "{at} {kind} {body}");
+                assert_eq!(response.kind, "ErrorResponse", "{index} {kind} {body}");
             }
             // A body that is invalid only at its end is buffered in full.
             let long = format!(r#"{{"serviceName":"{}""#, "y".repeat(1 << 20));
@@ -187,8 +187,8 @@ fn malformed_requests_do_not_leak_memory() {
     (0..5).for_each(junk);
     let before = node.resident_bytes();
     (0..40).for_each(junk);
-    let grown = node.resident_bytes().saturating_sub(before);
-    assert!(grown < 32 << 20, "{} KiB more", grown >> 10);
+    let growth = node.resident_bytes().saturating_sub(before);
+    assert!(growth < 32 << 20, "{} KiB more", growth >> 10);
     let body = instance_body("registerInstance", "orders", &addr(), "");
     client.call("InstanceRequest", &body).ok("InstanceResponse");
 }

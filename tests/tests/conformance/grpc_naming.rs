@@ -11,12 +11,12 @@ use serde_json::json;
 
 /// Builds a batch with one instance per `ip:port`. `extra` is appended to each instance's fields.
 fn batch(service: &str, hosts: &[(&str, u16)], extra: &str) -> String {
-    let one = |(ip, port): &(&str, u16)| {
+    let to_json = |(ip, port): &(&str, u16)| {
         format!(
             r#"{{"ip":"{ip}","port":{port},"weight":1.0,"healthy":true,"enabled":true,"ephemeral":true,"clusterName":"DEFAULT","serviceName":"DEFAULT_GROUP@@{service}","metadata":{{}}{extra}}}"#
         )
     };
-    let instances: Vec<_> = hosts.iter().map(one).collect();
+    let instances: Vec<_> = hosts.iter().map(to_json).collect();
     let list = instances.join(",");
     service_body(service, &format!(r#","type":"batchRegisterInstance","instances":[{list}]"#))
 }
@@ -167,8 +167,8 @@ fn n017_n022_n024_list_is_complete_with_ungrouped_name_and_no_nulls() {
 #[test]
 fn n011_an_instance_id_of_the_client_is_returned_unchanged() {
     let (client, s, ip) = (client(), name("orders"), addr());
-    let own = instance_body("registerInstance", &s, &ip, r#","instanceId":"my own id""#);
-    client.call("InstanceRequest", &own).ok("InstanceResponse");
+    let custom = instance_body("registerInstance", &s, &ip, r#","instanceId":"my own id""#);
+    client.call("InstanceRequest", &custom).ok("InstanceResponse");
     assert_eq!(host(node(), &s)["instanceId"], "my own id");
     let blank = instance_body("registerInstance", &s, &ip, r#","instanceId":" ""#);
     client.call("InstanceRequest", &blank).ok("InstanceResponse");
@@ -196,8 +196,8 @@ fn n050_invalid_parameter_error_uses_the_requests_response_type() {
     ] {
         let body = service_body("orders", extra)
             .replace(r#""namespace":"public""#, &format!(r#""namespace":"{long}""#));
-        let answer = client.call(kind, &body);
-        let text = answer.fails(response, 500, 400);
+        let reply = client.call(kind, &body);
+        let text = reply.fails(response, 500, 400);
         assert!(text.starts_with("Param check invalid:"), "{text}");
     }
 }
@@ -267,21 +267,21 @@ fn n146_a_subscriber_is_listed_with_port_0_and_its_version() {
     let path = format!("/nacos/v1/ns/service/subscribers?serviceName={s}&pageNo=1&pageSize=10");
     let subscribers = node().get(path).json();
     assert_eq!(subscribers["count"], 1, "{subscribers}");
-    let one = &subscribers["subscribers"][0];
-    assert_eq!((&one["ip"], &one["port"]), (&json!("127.0.0.1"), &json!(0)), "{one}");
+    let subscriber = &subscribers["subscribers"][0];
+    assert_eq!((&subscriber["ip"], &subscriber["port"]), (&json!("127.0.0.1"), &json!(0)), "{subscriber}");
     assert_eq!(
-        (&one["agent"], &one["app"]),
+        (&subscriber["agent"], &subscriber["app"]),
         (&json!("Nacos-Go-Client:v2.3.5"), &json!("orders-app")),
-        "{one}"
+        "{subscriber}"
     );
 }
 
 #[test]
 fn n257_n258_service_list_returns_ungrouped_names_of_one_group() {
     let client = client();
-    let (namespace_id, stem) = (name("space"), name("s"));
-    for (group, at) in [("A", 0), ("A", 1), ("A", 2), ("B", 3)] {
-        let body = instance_body("registerInstance", &format!("{stem}-{at}"), &addr(), "")
+    let (namespace_id, prefix) = (name("space"), name("s"));
+    for (group, index) in [("A", 0), ("A", 1), ("A", 2), ("B", 3)] {
+        let body = instance_body("registerInstance", &format!("{prefix}-{index}"), &addr(), "")
             .replace(r#""namespace":"public""#, &format!(r#""namespace":"{namespace_id}""#))
             .replace(r#""groupName":"DEFAULT_GROUP""#, &format!(r#""groupName":"{group}""#));
         client.call("InstanceRequest", &body).ok("InstanceResponse");
@@ -295,25 +295,25 @@ fn n257_n258_service_list_returns_ungrouped_names_of_one_group() {
     };
     let all = page(&namespace_id, "A", 1, 10);
     assert_eq!(all["count"], 3, "{all}");
-    assert_eq!(sorted_strings(&all["serviceNames"]), [0, 1, 2].map(|at| format!("{stem}-{at}")));
+    assert_eq!(sorted_strings(&all["serviceNames"]), [0, 1, 2].map(|index| format!("{prefix}-{index}")));
     let (first, second) = (page(&namespace_id, "A", 1, 2), page(&namespace_id, "A", 2, 2));
     assert_eq!((&first["count"], &second["count"]), (&json!(3), &json!(3)));
     let lengths = [&first, &second, &page(&namespace_id, "A", 3, 2)]
         .map(|page| sorted_strings(&page["serviceNames"]).len());
     assert_eq!(lengths, [2, 1, 0]);
-    for nothing in [page(&name("no-space"), "A", 1, 10), page(&namespace_id, "C", 1, 10)] {
-        assert_eq!((&nothing["count"], &nothing["serviceNames"]), (&json!(0), &json!([])));
+    for empty_page in [page(&name("no-space"), "A", 1, 10), page(&namespace_id, "C", 1, 10)] {
+        assert_eq!((&empty_page["count"], &empty_page["serviceNames"]), (&json!(0), &json!([])));
     }
 }
 
 #[test]
 fn http_and_grpc_clients_see_each_other() {
     let (client, s) = (client(), name("orders"));
-    let (mine, theirs) = (addr(), addr());
+    let (grpc_ip, http_ip) = (addr(), addr());
     grpc_subscribe(&client, &s);
-    register(node(), &s, &theirs, LONG_LIVED);
-    grpc_register(&client, &s, &mine);
-    let both = [format!("{mine}:8080=true"), format!("{theirs}:8080=true")];
+    register(node(), &s, &http_ip, LONG_LIVED);
+    grpc_register(&client, &s, &grpc_ip);
+    let both = [format!("{grpc_ip}:8080=true"), format!("{http_ip}:8080=true")];
     assert_eq!(listed_hosts(node(), &s), both);
     assert_eq!(grpc_list(&client, &s, ""), both);
     client.wait_push(SHORT_TIMEOUT, &s, &[&both[0], &both[1]]);

@@ -113,12 +113,12 @@ fn kill_causes_no_gap_and_missing_providers_expire_with_the_hold() {
         assert!(watcher.received().iter().all(|push| !push.hosts().is_empty()), "{:?}", watcher.received());
         muster_tests::wait::pause(secs(0.2));
     }
-    let back = healthy_hosts(&[&one]);
-    watcher.wait_push(secs(20.0), &over_grpc, &[&back[0]]);
+    let reconnected = healthy_hosts(&[&one]);
+    watcher.wait_push(secs(20.0), &over_grpc, &[&reconnected[0]]);
     watcher.wait_push(secs(20.0), &lost, &[]);
     assert_eq!(
         (listed_hosts(&node, &over_grpc), listed_hosts(&node, &over_http)),
-        (back, healthy_hosts(&[&three]))
+        (reconnected, healthy_hosts(&[&three]))
     );
     assert!(listed_hosts(&node, &lost).is_empty() && grpc_list(&watcher, &lost, "").is_empty());
     assert_eq!(last_known_count(&node), 0);

@@ -41,12 +41,12 @@ fn n232_one_port_serves_tls_and_plaintext() {
     let (s, ip) = (name("orders"), addr());
     grpc_register(&encrypted, &s, &ip);
     assert_eq!(crate::common::grpc_list(&plain, &s, ""), [format!("{ip}:8080=true")]);
-    let shown = node.get("/nacos/v2/core/loader/current").json();
-    let mut protected: Vec<_> = shown
+    let connections = node.get("/nacos/v2/core/loader/current").json();
+    let mut protected: Vec<_> = connections
         .as_object()
         .into_iter()
         .flatten()
-        .map(|(_, one)| one["metaInfo"]["tlsProtected"] == true)
+        .map(|(_, connection)| connection["metaInfo"]["tlsProtected"] == true)
         .collect();
     protected.sort_unstable();
     assert_eq!(protected, [false, true]);
@@ -88,12 +88,12 @@ fn silent_connection_is_closed() {
     let node = Node::with(files.config(true));
     let silent = std::net::TcpStream::connect(node.grpc()).expect("a transport");
     eventually(SHORT_TIMEOUT, || {
-        let now = node.metric("muster_grpc_connections");
-        ensure(now > 0.5, || format!("{now}"))
+        let count = node.metric("muster_grpc_connections");
+        ensure(count > 0.5, || format!("{count}"))
     });
     eventually(secs(30.0), || {
-        let now = node.metric("muster_grpc_connections");
-        ensure(now < 0.5, || format!("{now}"))
+        let count = node.metric("muster_grpc_connections");
+        ensure(count < 0.5, || format!("{count}"))
     });
     drop(silent);
 }
@@ -158,33 +158,36 @@ fn invalid_tls_files_are_reported_with_a_fix() {
         "locked.key",
         "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n",
     );
-    let with = |key: &str, file: &str| files.mutual().text("grpc.tls", key, file);
+    let config_with = |key: &str, file: &str| files.mutual().text("grpc.tls", key, file);
     for (config, fragments) in [
-        (with("certificate", "missing.pem"), &["grpc.tls.certificate: cannot read", "missing.pem"][..]),
         (
-            with("certificate", "empty.pem"),
+            config_with("certificate", "missing.pem"),
+            &["grpc.tls.certificate: cannot read", "missing.pem"][..],
+        ),
+        (
+            config_with("certificate", "empty.pem"),
             &["grpc.tls.certificate", "empty.pem contains no certificate", "PEM"],
         ),
-        (with("certificate", "broken.pem"), &["grpc.tls", "broken.pem"]),
-        (with("key", "empty.pem"), &["grpc.tls.key", "contains no private key", "BEGIN PRIVATE KEY"]),
-        (with("key", "locked.key"), &["grpc.tls.key", "encrypted", "openssl pkey -in"]),
+        (config_with("certificate", "broken.pem"), &["grpc.tls", "broken.pem"]),
+        (config_with("key", "empty.pem"), &["grpc.tls.key", "contains no private key", "BEGIN PRIVATE KEY"]),
+        (config_with("key", "locked.key"), &["grpc.tls.key", "encrypted", "openssl pkey -in"]),
         (
-            with("key", "other.key"),
+            config_with("key", "other.key"),
             &["the key in", "other.key cannot be used with the certificate in", "server.pem"],
         ),
-        (with("client-ca", "broken.pem"), &["grpc.tls.client-ca", "broken.pem"]),
+        (config_with("client-ca", "broken.pem"), &["grpc.tls.client-ca", "broken.pem"]),
         (files.mutual().set("grpc.tls", "plaintext", "true"), &["grpc.tls.mutual", "plaintext = false"]),
         (
             Config::new().set("grpc.tls", "enabled", "true"),
             &["grpc.tls.certificate", "grpc.tls.key", "is required"],
         ),
-        (with("min-version", "1.1"), &["grpc.tls.min-version", "\"1.2\", \"1.3\""]),
+        (config_with("min-version", "1.1"), &["grpc.tls.min-version", "\"1.2\", \"1.3\""]),
         (Config::new().set("nacos.remote.server.rpc.tls", "enableTls", "true"), &["nacos"]),
     ] {
         let (succeeded, output) = check_config(dir, &config);
         assert!(!succeeded, "accepted: {config:?}");
-        for word in fragments {
-            assert!(output.contains(word), "no {word:?} in {output}");
+        for fragment in fragments {
+            assert!(output.contains(fragment), "no {fragment:?} in {output}");
         }
         assert!(!output.contains("panicked") && !output.contains("BEGIN ENCRYPTED"), "{output}");
     }

@@ -74,21 +74,20 @@ fn assert_health_stays(node: &Node, service: &str, expected: bool, time: Duratio
 /// Returns the new value of a field in an audit log entry.
 fn audit_field(entry: &Value, name: &str) -> Value {
     let fields = entry["altered"][0]["fields"].as_array().expect("fields");
-    fields.iter().find(|audit_field| audit_field["name"] == name).expect("a field of this name")["after"]
-        .clone()
+    fields.iter().find(|field| field["name"] == name).expect("a field of this name")["after"].clone()
 }
 
 #[test]
 fn n283_a_refused_connection_is_unhealthy_at_the_first_check() {
     let s = create_service(node(), r#"{"type":"TCP"}"#);
     let clock = register(node(), &s, free_port(), true);
-    let at = wait_for_health(node(), &s, clock, false, FIRST_CHECK_TIMEOUT);
-    assert_timer(at, 2.0..=7.0);
+    let elapsed = wait_for_health(node(), &s, clock, false, FIRST_CHECK_TIMEOUT);
+    assert_timer(elapsed, 2.0..=7.0);
     let transitions = node().get("/nacos/v3/admin/muster/audit?of=health&size=1000").data();
-    let is_about = |transition: &&Value| {
-        transition["altered"][0]["what"].as_str().is_some_and(|what| what.ends_with(&s))
+    let matches_service = |transition: &&Value| {
+        transition["altered"][0]["what"].as_str().is_some_and(|subject| subject.ends_with(&s))
     };
-    let transition = transitions.as_array().unwrap().iter().find(is_about).unwrap();
+    let transition = transitions.as_array().unwrap().iter().find(matches_service).unwrap();
     let [health, reason] = ["healthy", "because"].map(|name| audit_field(transition, name));
     assert_eq!((&transition["by"], &health), (&json!("health checks"), &json!("false")));
     assert!(reason.as_str().unwrap().starts_with("tcp.refused"), "{reason}");
@@ -109,10 +108,10 @@ fn n284_three_timeouts_make_an_instance_unhealthy() {
     let s = create_service(node(), r#"{"type":"TCP"}"#);
     let hole = BlackHole::open();
     let clock = register(node(), &s, hole.port, true);
-    let at = wait_for_health(node(), &s, clock, false, secs(30.0));
+    let elapsed = wait_for_health(node(), &s, clock, false, secs(30.0));
     // The first probe runs after at least 2 s, then two intervals of at least 1 s; each probe times out after
     // 500 ms.
-    assert!(at > secs(4.4), "{at:?}");
+    assert!(elapsed > secs(4.4), "{elapsed:?}");
 }
 
 #[test]
@@ -121,9 +120,9 @@ fn n285_recovery_takes_three_successes_in_a_row() {
     let target = HttpTarget::open(200);
     target.queue_statuses(&[200, 200, 503, 200, 200]);
     let clock = register(node(), &s, target.port, false);
-    let at = wait_for_health(node(), &s, clock, true, secs(45.0));
+    let elapsed = wait_for_health(node(), &s, clock, true, secs(45.0));
     let requests = target.requests().len();
-    assert!(requests >= 6, "healthy after {requests} checks, {at:?}");
+    assert!(requests >= 6, "healthy after {requests} checks, {elapsed:?}");
 }
 
 #[test]
@@ -158,8 +157,8 @@ fn n287_the_first_check_comes_after_2_to_7_seconds() {
         }
         ensure(first.iter().all(Option::is_some), || format!("{first:?}"))
     });
-    for at in first.into_iter().flatten() {
-        assert_timer(at, 2.0..=7.0);
+    for elapsed in first.into_iter().flatten() {
+        assert_timer(elapsed, 2.0..=7.0);
     }
 }
 
@@ -204,12 +203,12 @@ fn n293_an_expected_404_is_not_healthy_unless_the_rule_says_so() {
     let nacos =
         create_service(node(), r#"{"type":"HTTP","path":"/","headers":"","expectedResponseCode":404}"#);
     let rule = r#"{"type":"HTTP","path":"/","headers":"","expectedResponseCode":404,"rule":"expected"}"#;
-    let own = create_service(node(), rule);
+    let with_rule = create_service(node(), rule);
     let target = HttpTarget::open(404);
     let clock = register(node(), &nacos, target.port, true);
-    register(node(), &own, target.port, false);
+    register(node(), &with_rule, target.port, false);
     wait_for_health(node(), &nacos, clock, false, FIRST_CHECK_TIMEOUT);
-    wait_for_health(node(), &own, clock, true, secs(30.0));
+    wait_for_health(node(), &with_rule, clock, true, secs(30.0));
 }
 
 /// `a:b|c:d` is two headers; an item that is not exactly one pair is skipped.
@@ -219,14 +218,14 @@ fn n030_n294_the_configured_headers_are_sent() {
     let s = create_service(node(), checker);
     let target = HttpTarget::open(200);
     register(node(), &s, target.port, true);
-    let requests = eventually(FIRST_CHECK_TIMEOUT, || {
+    let request = eventually(FIRST_CHECK_TIMEOUT, || {
         target.requests().first().cloned().ok_or_else(|| "not probed".into())
     });
-    assert_eq!(requests.line, "GET /h?deep=1 HTTP/1.1");
-    let value = |name: &str| requests.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
-    assert_eq!((value("x-one"), value("x-two")), (Some("1"), Some("2")), "{requests:?}");
-    assert_eq!((value("x-bad"), value("x-worse")), (None, None), "{requests:?}");
-    assert!(value("host").is_some(), "{requests:?}");
+    assert_eq!(request.line, "GET /h?deep=1 HTTP/1.1");
+    let value = |name: &str| request.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
+    assert_eq!((value("x-one"), value("x-two")), (Some("1"), Some("2")), "{request:?}");
+    assert_eq!((value("x-bad"), value("x-worse")), (None, None), "{request:?}");
+    assert!(value("host").is_some(), "{request:?}");
 }
 
 /// The host inserts a secret from the settings into a header and the target echoes it. It must not appear in
@@ -249,10 +248,10 @@ fn header_secret_is_sent_only_to_the_target() {
     let target = HttpTarget::open(200);
     target.set_body(SECRET);
     register(&node, &s, target.port, true);
-    let requests =
+    let request =
         eventually(secs(20.0), || target.requests().first().cloned().ok_or_else(|| "not probed".into()));
     let sent =
-        requests.headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value.as_str());
+        request.headers.iter().find(|(name, _)| name == "authorization").map(|(_, value)| value.as_str());
     assert_eq!(sent, Some(format!("Bearer {SECRET}").as_str()));
     let instance = format!("serviceName={s}&ip=127.0.0.1&port={}", target.port);
     let explained = eventually(secs(20.0), || {
@@ -260,14 +259,14 @@ fn header_secret_is_sent_only_to_the_target() {
         if output.contains("passed") { Ok(output) } else { Err(output) }
     });
     let get = |path: String| node.get(path).body;
-    let shown = [
+    let outputs = [
         explained,
         get(format!("/nacos/v1/ns/service?serviceName={s}")),
         get("/nacos/v3/admin/muster/plugins".into()),
         get("/metrics".into()),
         node.log(),
     ];
-    for text in shown {
+    for text in outputs {
         assert!(!text.is_empty() && !text.contains(SECRET), "{text}");
     }
     // Permission to register a service does not give access to all of the node's secrets.
@@ -411,7 +410,7 @@ fn an_ephemeral_instance_is_checked_where_its_cluster_has_a_checker() {
     });
     let query = format!("serviceName={s}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(HTTP))).ok();
-    let seen = |ports: &[u16], deadline: f64| {
+    let wait_for_healthy_ports = |ports: &[u16], deadline: f64| {
         let mut expected: Vec<_> = ports.iter().map(|port| u64::from(*port)).collect();
         expected.sort_unstable();
         eventually(secs(deadline), || {
@@ -424,15 +423,15 @@ fn an_ephemeral_instance_is_checked_where_its_cluster_has_a_checker() {
         });
     };
     eventually(secs(15.0), || ensure(!failing_target.requests().is_empty(), || "not checked".into()));
-    seen(&[healthy_target.port, failing_target.port], 1.0);
+    wait_for_healthy_ports(&[healthy_target.port, failing_target.port], 1.0);
     failing_target.set_status(503);
-    seen(&[healthy_target.port], 30.0);
-    let reason = node().get(format!(
+    wait_for_healthy_ports(&[healthy_target.port], 30.0);
+    let explanation = node().get(format!(
         "/nacos/v3/admin/muster/explain?serviceName={s}&ip=127.0.0.1&port={}",
         failing_target.port
     ));
-    assert_eq!(reason.data()["checker"], "HTTP", "{}", reason.body);
+    assert_eq!(explanation.data()["checker"], "HTTP", "{}", explanation.body);
     failing_target.set_status(200);
-    seen(&[healthy_target.port, failing_target.port], 30.0);
+    wait_for_healthy_ports(&[healthy_target.port, failing_target.port], 30.0);
     drop(clients);
 }

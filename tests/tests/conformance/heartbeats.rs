@@ -59,8 +59,11 @@ fn n091_n092_beat_body_overrides_parameters() {
     let (s, ip, other) = (name("orders"), addr(), addr());
     let full = json!({"ip": ip, "port": 8080, "cluster": "C1"});
     full_beat(node(), &s, &full, &format!("&ip={other}&port=9&clusterName=C2"));
-    let now = host(node(), &s);
-    assert_eq!((&now["ip"], &now["port"], &now["clusterName"]), (&json!(ip), &json!(8080), &json!("C1")));
+    let actual = host(node(), &s);
+    assert_eq!(
+        (&actual["ip"], &actual["port"], &actual["clusterName"]),
+        (&json!(ip), &json!(8080), &json!("C1"))
+    );
     let t = name("orders");
     full_beat(node(), &t, &json!({"ip": addr(), "port": 1, "cluster": ""}), "&clusterName=C3");
     assert_eq!(host(node(), &t)["clusterName"], "C3");
@@ -94,11 +97,11 @@ fn observe_expiry(clock: &Stopwatch, service: &str, ip: &str, limit: Duration) -
         Some(host) if *host == format!("{ip}:8080=false") => Ok(clock.elapsed()),
         other => Err(format!("{service} is {other:?}")),
     });
-    let gone = eventually(limit, || match listed_hosts(node(), service).first() {
+    let removed_after = eventually(limit, || match listed_hosts(node(), service).first() {
         None => Ok(clock.elapsed()),
         other => Err(format!("{service} is {other:?}")),
     });
-    (unhealthy, gone)
+    (unhealthy, removed_after)
 }
 
 /// Allows for Nacos's scan interval of 5 s.
@@ -112,9 +115,9 @@ fn n096_n097_instance_is_unhealthy_after_15_and_removed_after_30_seconds() {
     let (node, s, ip) = (node(), name("orders"), addr());
     let clock = Stopwatch::start();
     register(node, &s, &ip, "");
-    let (unhealthy, gone) = observe_expiry(&clock, &s, &ip, secs(40.0));
+    let (unhealthy, removed_after) = observe_expiry(&clock, &s, &ip, secs(40.0));
     assert_within_scan(unhealthy, 15.0);
-    assert_within_scan(gone, 30.0);
+    assert_within_scan(removed_after, 30.0);
 }
 
 #[test]
@@ -123,9 +126,9 @@ fn n098_instance_sets_its_own_timeouts() {
     let timing = "preserved.heart.beat.interval=1000,preserved.heart.beat.timeout=3000,preserved.ip.delete.timeout=9000";
     let clock = Stopwatch::start();
     register(node, &s, &ip, &format!("&metadata={}", encode(timing)));
-    let (unhealthy, gone) = observe_expiry(&clock, &s, &ip, secs(20.0));
+    let (unhealthy, removed_after) = observe_expiry(&clock, &s, &ip, secs(20.0));
     assert_within_scan(unhealthy, 3.0);
-    assert_within_scan(gone, 9.0);
+    assert_within_scan(removed_after, 9.0);
 }
 
 #[test]
@@ -135,9 +138,9 @@ fn n099_operator_timeouts_take_precedence() {
     register(node, &s, &ip, LONG_LIVED);
     let timing = encode("preserved.heart.beat.timeout=5000,preserved.ip.delete.timeout=11000");
     node.put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&metadata={timing}")).ok();
-    let (unhealthy, gone) = observe_expiry(&clock, &s, &ip, secs(22.0));
+    let (unhealthy, removed_after) = observe_expiry(&clock, &s, &ip, secs(22.0));
     assert_within_scan(unhealthy, 5.0);
-    assert_within_scan(gone, 11.0);
+    assert_within_scan(removed_after, 11.0);
 }
 
 #[test]
@@ -165,8 +168,8 @@ fn n101_without_expiry_nothing_is_removed() {
     let unhealthy = format!("{ip}:8080=false");
     wait_listed(&node, "orders", secs(14.0), &[&unhealthy]);
     never(secs(12.0), || {
-        let now = listed_hosts(&node, "orders");
-        ensure(now == [unhealthy.clone()], || format!("{now:?}"))
+        let actual = listed_hosts(&node, "orders");
+        ensure(actual == [unhealthy.clone()], || format!("{actual:?}"))
     });
 }
 
@@ -178,8 +181,8 @@ fn n102_missed_heartbeats_are_ignored_with_checks_off() {
     let timing = "preserved.heart.beat.interval=1000,preserved.heart.beat.timeout=1000,preserved.ip.delete.timeout=2000";
     register(&node, "orders", &ip, &format!("&metadata={}", encode(timing)));
     never(secs(14.0), || {
-        let now = listed_hosts(&node, "orders");
-        ensure(now == [format!("{ip}:8080=true")], || format!("{now:?}"))
+        let actual = listed_hosts(&node, "orders");
+        ensure(actual == [format!("{ip}:8080=true")], || format!("{actual:?}"))
     });
     // After checks are re-enabled, the timeout runs from the last heartbeat.
     set_switch(&node, "check", "true");
@@ -193,9 +196,9 @@ fn n104_a_beat_changes_neither_weight_nor_metadata() {
     // The Python client omits the cluster from heartbeats, although it registers in one named None.
     let full = json!({"serviceName": s, "ip": ip, "port": 8080, "weight": 9.0, "ephemeral": true, "metadata": {"z": "1"}});
     assert_eq!(full_beat(node(), &s, &full, "&groupName=DEFAULT_GROUP")["code"], 10200);
-    let now = host(node(), &s);
-    assert_eq!((&now["weight"], &now["metadata"]), (&json!(2.0), &json!({"a": "1"})));
-    assert_eq!(now["clusterName"], "None");
+    let actual = host(node(), &s);
+    assert_eq!((&actual["weight"], &actual["metadata"]), (&json!(2.0), &json!({"a": "1"})));
+    assert_eq!(actual["clusterName"], "None");
 }
 
 /// Returns whether the client `ip:port#true` exists.
@@ -208,8 +211,8 @@ fn client_exists(id: &str) -> bool {
 fn paused_node_does_not_expire_instances() {
     let node = Node::start();
     let (s, beating, connected) = (name("orders"), addr(), addr());
-    let client_exists = Grpc::connect(node.grpc()).set_up(SETUP);
-    grpc_register(&client_exists, &s, &connected);
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    grpc_register(&client, &s, &connected);
     let clock = Stopwatch::start();
     register(&node, &s, &beating, "");
     // Time since the last heartbeat before the pause, which matters on a busy machine.
@@ -218,21 +221,21 @@ fn paused_node_does_not_expire_instances() {
         silent = clock.elapsed();
         clock.sleep_until(silent + secs(40.0));
     });
-    let all = |healthy: bool| {
-        let mut all = [format!("{beating}:8080={healthy}"), format!("{connected}:8080=true")];
-        all.sort_unstable();
-        all
+    let expected = |healthy: bool| {
+        let mut expected = [format!("{beating}:8080={healthy}"), format!("{connected}:8080=true")];
+        expected.sort_unstable();
+        expected
     };
-    let seen = || {
-        let mut seen = listed_hosts(&node, &s);
-        seen.sort_unstable();
-        seen
+    let listed = || {
+        let mut listed = listed_hosts(&node, &s);
+        listed.sort_unstable();
+        listed
     };
     let quiet_period = secs(13.0).saturating_sub(silent).min(secs(8.0));
-    never(quiet_period, || ensure(seen() == all(true), || format!("{:?}", seen())));
+    never(quiet_period, || ensure(listed() == expected(true), || format!("{:?}", listed())));
     assert!(node.log().contains("this node was stalled"), "{}", node.log());
     // The clock resumes: heartbeats missed from now on count.
-    eventually(secs(20.0), || ensure(seen() == all(false), || format!("{:?}", seen())));
+    eventually(secs(20.0), || ensure(listed() == expected(false), || format!("{:?}", listed())));
 }
 
 #[test]
@@ -243,10 +246,10 @@ fn n106_client_without_publications_expires_after_30_seconds() {
     crate::common::deregister(node(), &s, &ip, "");
     let id = format!("{ip}:8080#true");
     assert!(client_exists(&id));
-    let gone = eventually(secs(45.0), || {
+    let removed_after = eventually(secs(45.0), || {
         ensure(!client_exists(&id), || format!("{id} is there")).map(|()| clock.elapsed())
     });
-    assert_within_scan(gone, 30.0);
+    assert_within_scan(removed_after, 30.0);
 }
 
 #[test]
@@ -255,11 +258,11 @@ fn n107_idle_client_expires_after_180_seconds_even_with_publications() {
     let clock = Stopwatch::start();
     register(node(), &s, &ip, LONG_LIVED);
     let id = format!("{ip}:8080#true");
-    let gone = eventually(secs(195.0), || {
+    let removed_after = eventually(secs(195.0), || {
         let (exists, is_listed) = (client_exists(&id), !listed_hosts(node(), &s).is_empty());
         // It may expire between the two requests.
         assert!(exists == is_listed || !client_exists(&id) && exists, "{id}");
         ensure(!exists, || format!("{id} is there")).map(|()| clock.elapsed())
     });
-    assert_within_scan(gone, 180.0);
+    assert_within_scan(removed_after, 180.0);
 }

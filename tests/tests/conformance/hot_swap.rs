@@ -24,9 +24,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Creates a plugin directory with one version of `guest`.
 fn plugin_dir(version: &str) -> TempDir {
-    let plugin_dir = TempDir::with_prefix("muster-swap-").expect("a temporary directory");
-    write_guest(plugin_dir.path(), version);
-    plugin_dir
+    let dir = TempDir::with_prefix("muster-swap-").expect("a temporary directory");
+    write_guest(dir.path(), version);
+    dir
 }
 
 fn write_guest(dir: &Path, version: &str) -> PathBuf {
@@ -62,9 +62,9 @@ fn config(dir: &Path) -> Config {
         [
             ("shadow-time", "500ms"),
             ("canary-time", "500ms"),
-            ("patience", "5s"),
+            ("stall-timeout", "5s"),
             ("probation", "1s"),
-            ("slack", "10s"),
+            ("latency-tolerance", "10s"),
         ]
     {
         config = config.text("plugins.rollout", key, value);
@@ -91,7 +91,7 @@ fn populate(node: &Node, target: &LineTarget) {
     set_checker(node, SERVICE, target.port, r#"{"type":"guest"}"#);
     register(node);
     eventually(COMMAND_TIMEOUT, || {
-        ensure(healthy(node) == usize::from(INSTANCES), || format!("{}", admin_list(node, SERVICE)))
+        ensure(healthy_count(node) == usize::from(INSTANCES), || format!("{}", admin_list(node, SERVICE)))
     });
 }
 
@@ -103,9 +103,9 @@ fn register(node: &Node) {
     }
 }
 
-fn healthy(node: &Node) -> usize {
+fn healthy_count(node: &Node) -> usize {
     let list = admin_list(node, SERVICE);
-    list.as_array().into_iter().flatten().filter(|one| one["healthy"] == true).count()
+    list.as_array().into_iter().flatten().filter(|instance| instance["healthy"] == true).count()
 }
 
 /// Polls continuously for instances that are reported unhealthy.
@@ -122,7 +122,12 @@ impl HealthWatcher {
         let worker = std::thread::spawn(move || {
             while !stop.load(Ordering::SeqCst) {
                 let list = http.get(format!("/nacos/v3/admin/ns/instance/list?serviceName={SERVICE}")).data();
-                let down = list.as_array().into_iter().flatten().filter(|one| one["healthy"] != true).count();
+                let down = list
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter(|instance| instance["healthy"] != true)
+                    .count();
                 count.fetch_add(down, Ordering::SeqCst);
                 pause(Duration::from_millis(20));
             }
@@ -143,7 +148,7 @@ fn versions(node: &Node) -> Value {
     node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0].clone()
 }
 
-fn active(node: &Node) -> Value {
+fn active_digest(node: &Node) -> Value {
     let all = versions(node);
     assert_eq!(all["versions"][0]["state"], "active", "{all}");
     all["versions"][0]["sha256"].clone()
@@ -175,70 +180,65 @@ fn wait_checked_by(node: &Node, version: &str) {
 
 #[test]
 fn faulty_or_disagreeing_candidates_roll_back_without_health_transitions() {
-    let (folder, files) = (plugin_dir("connects"), TempDir::new().expect("a temporary directory"));
-    let (node, target) = (node(folder.path()), healthy_target());
+    let (dir, upload_dir) = (plugin_dir("connects"), TempDir::new().expect("a temporary directory"));
+    let (node, target) = (node(dir.path()), healthy_target());
     populate(&node, &target);
-    let before = active(&node);
-    let watch = HealthWatcher::start(&node);
+    let before = active_digest(&node);
+    let watcher = HealthWatcher::start(&node);
     for (version, reason) in [
         ("subtly_wrong:breaks", "trap"),
         ("subtly_wrong:hangs", "mismatch"),
         ("subtly_wrong:loops", "deadline"),
     ] {
-        let file = write_guest(files.path(), version);
-        let (succeeded, last_probe_message) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
-        assert!(
-            !succeeded && last_probe_message.contains("rolled back in shadow"),
-            "{version}: {last_probe_message}"
-        );
+        let file = write_guest(upload_dir.path(), version);
+        let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
+        assert!(!succeeded && output.contains("rolled back in shadow"), "{version}: {output}");
         let all = versions(&node);
         assert_eq!((&all["failed"]["reason"], &all["rollout"]), (&reason.into(), &Value::Null), "{all}");
-        assert_eq!(active(&node), before, "{version}");
+        assert_eq!(active_digest(&node), before, "{version}");
     }
     // Rejected before it probes any instance.
-    let file = write_guest(files.path(), "does_nothing");
-    let (succeeded, last_probe_message) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
-    assert!(
-        !succeeded && last_probe_message.contains("it passes a target that refuses connections"),
-        "{last_probe_message}"
-    );
+    let file = write_guest(upload_dir.path(), "does_nothing");
+    let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
+    assert!(!succeeded && output.contains("it passes a target that refuses connections"), "{output}");
     // Rejected before any probe: its name differs from its manifest.
-    let file = write_guest(files.path(), "lies_about_name");
-    let (succeeded, last_probe_message) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
-    assert!(!succeeded && last_probe_message.contains("rolled back in verified"), "{last_probe_message}");
+    let file = write_guest(upload_dir.path(), "lies_about_name");
+    let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
+    assert!(!succeeded && output.contains("rolled back in verified"), "{output}");
     assert!(node.metric("muster_plugin_versions_rolled_back_total{reason=\"trap\"}") == 1.0);
-    watch.assert_no_flips();
+    watcher.assert_no_flips();
 }
 
 #[test]
 fn slow_candidate_is_rolled_back() {
-    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
+    let (dir, upload_dir) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
     // Estimating tail latency needs a hundred samples.
-    let config = config(folder.path()).set("plugins.rollout", "shadow-runs", "500");
-    let config = config.set("plugins.rollout", "slowdown", "1").text("plugins.rollout", "slack", "200ms");
+    let config = config(dir.path()).set("plugins.rollout", "shadow-runs", "500");
+    let config =
+        config.set("plugins.rollout", "slowdown", "1").text("plugins.rollout", "latency-tolerance", "200ms");
     let (node, target) = (Node::with(config), healthy_target());
     populate(&node, &target);
-    let watch = HealthWatcher::start(&node);
-    let file = write_guest(files.path(), "subtly_wrong:slow");
-    let (succeeded, last_probe_message) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
-    assert!(!succeeded && last_probe_message.contains("rolled back in shadow"), "{last_probe_message}");
-    assert_eq!(versions(&node)["failed"]["reason"], "latency", "{last_probe_message}");
-    watch.assert_no_flips();
+    let watcher = HealthWatcher::start(&node);
+    let file = write_guest(upload_dir.path(), "subtly_wrong:slow");
+    let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
+    assert!(!succeeded && output.contains("rolled back in shadow"), "{output}");
+    assert_eq!(versions(&node)["failed"]["reason"], "latency", "{output}");
+    watcher.assert_no_flips();
 }
 
 /// A failing verdict of the canary is confirmed with the active version.
 #[test]
 fn disagreeing_canary_rolls_back_without_health_transitions() {
-    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
-    let mut config = config(folder.path()).text("plugins.rollout", "patience", "120s");
+    let (dir, upload_dir) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
+    let mut config = config(dir.path()).text("plugins.rollout", "stall-timeout", "120s");
     // The shadow stage samples nothing.
     for (key, value) in [("shadow-share", "0.0"), ("canary-share", "1.0")] {
         config = config.set("plugins.rollout", key, value);
     }
     let (node, target) = (Node::with(config), healthy_target());
     populate(&node, &target);
-    let (before, watch) = (active(&node), HealthWatcher::start(&node));
-    let file = write_guest(files.path(), "subtly_wrong:hangs");
+    let (before, watcher) = (active_digest(&node), HealthWatcher::start(&node));
+    let file = write_guest(upload_dir.path(), "subtly_wrong:hangs");
     assert!(plugin(&node, &["install", &file.to_string_lossy()]).0);
     let wait = |pointer: &str, expected: &str| {
         eventually(COMMAND_TIMEOUT, || {
@@ -248,19 +248,20 @@ fn disagreeing_canary_rolls_back_without_health_transitions() {
     };
     wait("/rollout/stage", "shadow");
     assert_eq!(metric(&node, "quarantined", "candidate", ""), 0.0, "it has a series of its own");
-    let (succeeded, last_probe_message) = plugin(&node, &["rollout", "guest"]);
-    assert!(succeeded, "{last_probe_message}");
+    let (succeeded, output) = plugin(&node, &["rollout", "guest"]);
+    assert!(succeeded, "{output}");
     wait("/failed/reason", "mismatch");
-    assert_eq!((&versions(&node)["failed"]["stage"], active(&node)), (&"canary".into(), before));
-    watch.assert_no_flips();
+    assert_eq!((&versions(&node)["failed"]["stage"], active_digest(&node)), (&"canary".into(), before));
+    watcher.assert_no_flips();
 }
 
 /// Faults caused by one service are isolated: a target that crashes every version does not block the rollout
 /// for other services.
 #[test]
 fn service_that_crashes_both_versions_does_not_block_the_rollout() {
-    let (folder, files) = (plugin_dir("subtly_wrong:honest"), TempDir::new().expect("a temporary directory"));
-    let mut config = config(folder.path()).set("plugins.rollout", "shadow-share", "1.0");
+    let (dir, upload_dir) =
+        (plugin_dir("subtly_wrong:honest"), TempDir::new().expect("a temporary directory"));
+    let mut config = config(dir.path()).set("plugins.rollout", "shadow-share", "1.0");
     // The rollout is advanced manually. The candidate crashes in both stages before it is suspended for that
     // service.
     for (key, value) in [("shadow-time", "120s"), ("probation", "4s")] {
@@ -271,32 +272,36 @@ fn service_that_crashes_both_versions_does_not_block_the_rollout() {
     let breaking = LineTarget::open(LineScript::Greet(b"abort".to_vec()));
     set_checker(&node, "breaks", breaking.port, r#"{"type":"guest"}"#);
     node.post("/nacos/v1/ns/instance?serviceName=breaks&ip=127.0.0.1&port=1&ephemeral=false").ok();
-    let (first, watch) = (active(&node), HealthWatcher::start(&node));
-    let file = write_guest(files.path(), "subtly_wrong:honest-2");
+    let (first, watcher) = (active_digest(&node), HealthWatcher::start(&node));
+    let file = write_guest(upload_dir.path(), "subtly_wrong:honest-2");
     let traps = |version: &Value| version["faults"]["plugin.trap"].as_u64().unwrap_or_default();
-    let until = |expected: &dyn Fn(&Value) -> bool| {
+    let wait_until = |expected: &dyn Fn(&Value) -> bool| {
         eventually(COMMAND_TIMEOUT, || {
             let all = versions(&node);
             if expected(&all) { Ok(all) } else { Err(all.to_string()) }
         })
     };
     plugin_ok(&node, &["install", &file.to_string_lossy()]);
-    until(&|all| traps(&all["versions"][1]) > 0);
+    wait_until(&|all| traps(&all["versions"][1]) > 0);
     plugin_ok(&node, &["rollout", "guest", "--to", "active"]);
-    let then = until(&|all| all["versions"][0]["sha256"] != first);
-    until(&|all| traps(&all["versions"][0]) > traps(&then["versions"][0]));
-    until(&|all| all["rollout"].is_null());
-    assert_ne!(active(&node), first, "{}", versions(&node));
-    assert_eq!(admin_list(&node, "breaks")[0]["healthy"], true, "inconclusive probes leave its health unchanged");
-    watch.assert_no_flips();
+    let after_activation = wait_until(&|all| all["versions"][0]["sha256"] != first);
+    wait_until(&|all| traps(&all["versions"][0]) > traps(&after_activation["versions"][0]));
+    wait_until(&|all| all["rollout"].is_null());
+    assert_ne!(active_digest(&node), first, "{}", versions(&node));
+    assert_eq!(
+        admin_list(&node, "breaks")[0]["healthy"],
+        true,
+        "inconclusive probes leave its health unchanged"
+    );
+    watcher.assert_no_flips();
 }
 
 /// A quarantined plugin must cause no health transitions in any version. Without an active version to compare
 /// with, the candidate's verdicts do not advance the rollout.
 #[test]
 fn canary_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
-    let (folder, files) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary directory"));
-    let mut config = config(folder.path()).text("plugins.rollout", "patience", "120s");
+    let (dir, upload_dir) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary directory"));
+    let mut config = config(dir.path()).text("plugins.rollout", "stall-timeout", "120s");
     for (key, value) in [("shadow-runs", "1"), ("canary-share", "1.0"), ("canary-runs", "100000")] {
         config = config.set("plugins.rollout", key, value);
     }
@@ -304,7 +309,7 @@ fn canary_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
     set_checker(&node, SERVICE, target.port, r#"{"type":"guest"}"#);
     plugin_ok(&node, &["quarantine", "guest"]);
     register(&node);
-    plugin_ok(&node, &["install", &write_guest(files.path(), "connects").to_string_lossy()]);
+    plugin_ok(&node, &["install", &write_guest(upload_dir.path(), "connects").to_string_lossy()]);
     let wait_for_runs_in = |stage: &str| {
         eventually(COMMAND_TIMEOUT, || {
             let rollout = versions(&node)["rollout"].clone();
@@ -312,47 +317,42 @@ fn canary_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
                 rollout.to_string()
             })
         });
-        assert_eq!(healthy(&node), 0, "{stage}");
+        assert_eq!(healthy_count(&node), 0, "{stage}");
     };
     wait_for_runs_in("shadow");
     plugin_ok(&node, &["rollout", "guest"]);
     wait_for_runs_in("canary");
     plugin_ok(&node, &["rollout", "guest", "--to", "active"]);
     eventually(COMMAND_TIMEOUT, || {
-        ensure(healthy(&node) == usize::from(INSTANCES), || healthy(&node).to_string())
+        ensure(healthy_count(&node) == usize::from(INSTANCES), || healthy_count(&node).to_string())
     });
 }
 
 /// The candidate validates each service's settings before it probes any instance.
 #[test]
 fn candidate_that_rejects_current_settings_is_rolled_back() {
-    let (folder, files) = (plugin_dir("tells_secrets"), TempDir::new().expect("a temporary directory"));
-    let node = node(folder.path());
+    let (dir, upload_dir) = (plugin_dir("tells_secrets"), TempDir::new().expect("a temporary directory"));
+    let node = node(dir.path());
     set_checker(&node, SERVICE, 1, r#"{"type":"guest","password":"of the service"}"#);
-    let before = active(&node);
+    let before = active_digest(&node);
     // This version accepts no `password` setting.
-    let file = write_guest(files.path(), "counts_calls");
-    let (succeeded, last_probe_message) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
+    let file = write_guest(upload_dir.path(), "counts_calls");
+    let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
     let reason = format!("DEFAULT_GROUP@@{SERVICE} are not accepted: setting 'password'");
-    assert!(
-        !succeeded
-            && last_probe_message.contains("rolled back in compiled")
-            && last_probe_message.contains(&reason),
-        "{last_probe_message}"
-    );
-    assert!(!last_probe_message.contains("of the service"), "{last_probe_message}");
-    assert_eq!(active(&node), before);
+    assert!(!succeeded && output.contains("rolled back in compiled") && output.contains(&reason), "{output}");
+    assert!(!output.contains("of the service"), "{output}");
+    assert_eq!(active_digest(&node), before);
 }
 
 #[test]
 fn good_candidate_rolls_out_survives_a_restart_and_can_be_rolled_back() {
-    let folder = plugin_dir("counts_calls");
-    let (mut node, target) = (node(folder.path()), LineTarget::open(LineScript::Hang));
+    let dir = plugin_dir("counts_calls");
+    let (mut node, target) = (node(dir.path()), LineTarget::open(LineScript::Hang));
     populate(&node, &target);
-    let first = active(&node);
-    let watch = HealthWatcher::start(&node);
+    let first = active_digest(&node);
+    let watcher = HealthWatcher::start(&node);
     // It requests fewer grants than the previous version, so it needs no approval.
-    write_guest(folder.path(), "connects");
+    write_guest(dir.path(), "connects");
     let mut stages = Vec::new();
     eventually(COMMAND_TIMEOUT, || {
         let all = versions(&node);
@@ -367,35 +367,35 @@ fn good_candidate_rolls_out_survives_a_restart_and_can_be_rolled_back() {
         assert!(stages.iter().any(|seen| seen == stage), "{stage} is not among {stages:?}");
     }
     wait_checked_by(&node, "connects");
-    watch.assert_no_flips();
+    watcher.assert_no_flips();
 
-    let second = active(&node);
+    let second = active_digest(&node);
     node.stop();
     node.start_again();
-    assert_eq!(active(&node), second, "a restart activates the desired version");
+    assert_eq!(active_digest(&node), second, "a restart activates the desired version");
 
-    let watch = HealthWatcher::start(&node);
-    let (succeeded, last_probe_message) = plugin(&node, &["rollback", "guest"]);
-    assert!(succeeded && last_probe_message.contains("active"), "{last_probe_message}");
-    assert_eq!(active(&node), first);
+    let watcher = HealthWatcher::start(&node);
+    let (succeeded, output) = plugin(&node, &["rollback", "guest"]);
+    assert!(succeeded && output.contains("active"), "{output}");
+    assert_eq!(active_digest(&node), first);
     wait_checked_by(&node, "counts_calls");
-    let (succeeded, last_probe_message) = plugin(&node, &["rollback", "guest"]);
-    assert!(!succeeded && last_probe_message.contains("no previous version"), "{last_probe_message}");
-    watch.assert_no_flips();
+    let (succeeded, output) = plugin(&node, &["rollback", "guest"]);
+    assert!(!succeeded && output.contains("no previous version"), "{output}");
+    watcher.assert_no_flips();
 
     node.stop();
     node.start_again();
-    assert_eq!(active(&node), first, "the version in the directory stays rolled back");
+    assert_eq!(active_digest(&node), first, "the version in the directory stays rolled back");
 }
 
 #[test]
 fn quarantined_plugin_is_not_called_and_health_is_unchanged() {
-    let folder = plugin_dir("counts_calls");
-    let (node, target) = (node(folder.path()), LineTarget::open(LineScript::Hang));
+    let dir = plugin_dir("counts_calls");
+    let (node, target) = (node(dir.path()), LineTarget::open(LineScript::Hang));
     populate(&node, &target);
-    let watch = HealthWatcher::start(&node);
-    let (succeeded, last_probe_message) = plugin(&node, &["quarantine", "guest"]);
-    assert!(succeeded && last_probe_message.contains("quarantined"), "{last_probe_message}");
+    let watcher = HealthWatcher::start(&node);
+    let (succeeded, output) = plugin(&node, &["quarantine", "guest"]);
+    assert!(succeeded && output.contains("quarantined"), "{output}");
     let query = format!("serviceName={SERVICE}&ip=127.0.0.1&port=1");
     let last = || node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"]["last"].clone();
     eventually(COMMAND_TIMEOUT, || ensure(last()["code"] == "plugin.called-off", || last().to_string()));
@@ -403,100 +403,98 @@ fn quarantined_plugin_is_not_called_and_health_is_unchanged() {
     assert_eq!(metric("quarantined", ""), 1.0);
     assert!(metric("verdicts_total", ",outcome=\"passed\"") >= f64::from(INSTANCES));
     assert!(metric("p99_microseconds", "") > 0.0 && metric("memory_bytes", "") > 65_535.0);
-    let (succeeded, last_probe_message) = plugin(&node, &["quarantine", "guest", "--release"]);
-    assert!(succeeded, "{last_probe_message}");
+    let (succeeded, output) = plugin(&node, &["quarantine", "guest", "--release"]);
+    assert!(succeeded, "{output}");
     eventually(COMMAND_TIMEOUT, || ensure(last()["outcome"] == "passed", || last().to_string()));
-    watch.assert_no_flips();
+    watcher.assert_no_flips();
 }
 
 /// The cluster's desired state is reapplied whenever any part of it changes, so it must agree with the node.
 #[test]
 fn new_version_ends_a_quarantine_permanently() {
-    let folder = plugin_dir("counts_calls");
-    let mut node = node(folder.path());
+    let dir = plugin_dir("counts_calls");
+    let mut node = node(dir.path());
     // The second command returns only after the node has applied the first.
     let change_another = |node: &Node| {
         plugin_ok(node, &["quarantine", "subset"]);
         plugin_ok(node, &["quarantine", "subset", "--release"]);
     };
-    let first = active(&node);
+    let first = active_digest(&node);
     assert!(plugin_ok(&node, &["quarantine", "guest"]).contains("quarantined"));
-    write_guest(folder.path(), "connects");
+    write_guest(dir.path(), "connects");
     eventually(COMMAND_TIMEOUT, || {
         let all = versions(&node);
         let version = &all["versions"][0];
         ensure(version["state"] == "active" && version["sha256"] != first, || all.to_string())
     });
-    let second = active(&node);
+    let second = active_digest(&node);
     change_another(&node);
-    assert_eq!(active(&node), second);
+    assert_eq!(active_digest(&node), second);
     node.stop();
     node.start_again();
     change_another(&node);
-    assert_eq!(active(&node), second, "after a restart");
+    assert_eq!(active_digest(&node), second, "after a restart");
 
     plugin_ok(&node, &["quarantine", "guest"]);
-    let last_probe_message = plugin_ok(&node, &["rollback", "guest"]);
-    assert!(last_probe_message.contains("active"), "{last_probe_message}");
+    let output = plugin_ok(&node, &["rollback", "guest"]);
+    assert!(output.contains("active"), "{output}");
     change_another(&node);
-    assert_eq!(active(&node), first);
+    assert_eq!(active_digest(&node), first);
 }
 
 #[test]
 fn invalid_commands_explain_the_fix() {
-    let files = TempDir::new().expect("a temporary directory");
+    let upload_dir = TempDir::new().expect("a temporary directory");
     let node = crate::common::node();
-    let refused = |args: &[&str], expected_text: &str| {
-        let (succeeded, last_probe_message) = plugin(node, args);
-        assert!(!succeeded && last_probe_message.contains(expected_text), "{args:?}: {last_probe_message}");
+    let assert_rejected = |args: &[&str], expected_text: &str| {
+        let (succeeded, output) = plugin(node, args);
+        assert!(!succeeded && output.contains(expected_text), "{args:?}: {output}");
     };
-    refused(&["rollout", "nobody"], "there is no plugin \"nobody\"");
-    refused(&["rollout", "TCP"], "has no candidate version");
-    refused(&["rollback", "TCP"], "has no previous version");
-    std::fs::write(files.path().join("tcp.wasm"), component("does_nothing")).expect("written");
-    std::fs::write(files.path().join("tcp.toml"), MANIFEST.replace("guest", "TCP")).expect("written");
-    let file = files.path().join("tcp.wasm");
-    refused(&["install", &file.to_string_lossy()], "plugins.replace-bundled = true");
+    assert_rejected(&["rollout", "nobody"], "there is no plugin \"nobody\"");
+    assert_rejected(&["rollout", "TCP"], "has no candidate version");
+    assert_rejected(&["rollback", "TCP"], "has no previous version");
+    std::fs::write(upload_dir.path().join("tcp.wasm"), component("does_nothing")).expect("written");
+    std::fs::write(upload_dir.path().join("tcp.toml"), MANIFEST.replace("guest", "TCP")).expect("written");
+    let file = upload_dir.path().join("tcp.wasm");
+    assert_rejected(&["install", &file.to_string_lossy()], "plugins.replace-bundled = true");
     // Uploads through the API are untrusted.
-    let unsigned = write_guest(files.path(), "does_nothing");
-    refused(&["install", &unsigned.to_string_lossy(), "--wait"], "it is not signed");
-    std::fs::remove_file(files.path().join("tcp.toml")).expect("removed");
-    refused(&["install", &file.to_string_lossy()], "has no manifest");
+    let unsigned = write_guest(upload_dir.path(), "does_nothing");
+    assert_rejected(&["install", &unsigned.to_string_lossy(), "--wait"], "it is not signed");
+    std::fs::remove_file(upload_dir.path().join("tcp.toml")).expect("removed");
+    assert_rejected(&["install", &file.to_string_lossy()], "has no manifest");
 }
 
 /// Uploads through the API are untrusted: an unsigned plugin is not stored and cannot block a later start.
 #[test]
 fn rejected_plugin_is_not_stored() {
-    let (folder, files) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
-    let mut node = Node::with(Config::new().text("plugins", "directory", &folder.path().to_string_lossy()));
+    let (dir, upload_dir) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
+    let mut node = Node::with(Config::new().text("plugins", "directory", &dir.path().to_string_lossy()));
     let before = versions(&node);
-    let file = write_guest(files.path(), "counts_calls");
-    let (succeeded, last_probe_message) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
-    assert!(!succeeded && last_probe_message.contains("it is not signed"), "{last_probe_message}");
+    let file = write_guest(upload_dir.path(), "counts_calls");
+    let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
+    assert!(!succeeded && output.contains("it is not signed"), "{output}");
     assert_eq!(versions(&node)["versions"][0]["sha256"], before["versions"][0]["sha256"]);
     assert_eq!(versions(&node)["failed"], Value::Null, "it never became a candidate");
     node.stop();
     node.start_again();
-    assert_eq!(active(&node), before["versions"][0]["sha256"]);
+    assert_eq!(active_digest(&node), before["versions"][0]["sha256"]);
 }
 
 /// Plugins in a standalone node's directory need no signature, and their grants can still be approved.
 #[test]
 fn local_plugin_with_more_grants_activates_after_approval() {
-    let folder = plugin_dir("does_nothing");
-    let node = Node::with(Config::new().text("plugins", "directory", &folder.path().to_string_lossy()));
-    let first = active(&node);
-    let file = write_guest(folder.path(), "counts_calls").to_string_lossy().into_owned();
+    let dir = plugin_dir("does_nothing");
+    let node = Node::with(Config::new().text("plugins", "directory", &dir.path().to_string_lossy()));
+    let first = active_digest(&node);
+    let file = write_guest(dir.path(), "counts_calls").to_string_lossy().into_owned();
     let digest = eventually(COMMAND_TIMEOUT, || {
         let failed = versions(&node)["failed"]["message"].clone();
-        let digest = failed
-            .as_str()
-            .and_then(|last_probe_message| last_probe_message.split_once("--approve "))
-            .map(|(_, digest)| digest);
+        let digest =
+            failed.as_str().and_then(|output| output.split_once("--approve ")).map(|(_, digest)| digest);
         digest.map(str::to_owned).ok_or_else(|| failed.to_string())
     });
-    assert_eq!(active(&node), first);
-    let (succeeded, last_probe_message) = plugin(&node, &["install", &file, "--approve", &digest, "--wait"]);
-    assert!(succeeded, "{last_probe_message}");
-    assert_ne!(active(&node), first);
+    assert_eq!(active_digest(&node), first);
+    let (succeeded, output) = plugin(&node, &["install", &file, "--approve", &digest, "--wait"]);
+    assert!(succeeded, "{output}");
+    assert_ne!(active_digest(&node), first);
 }

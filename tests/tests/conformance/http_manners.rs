@@ -7,7 +7,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 /// Sends `request`, closes the sending side, and returns what arrives until the node closes the connection.
-fn half_closed(node: &Node, request: &str) -> String {
+fn send_and_half_close(node: &Node, request: &str) -> String {
     let mut stream = TcpStream::connect(node.addr).expect("the node listens");
     stream.set_read_timeout(Some(Duration::from_secs(25))).expect("a timeout");
     stream.write_all(request.as_bytes()).and_then(|()| stream.shutdown(Shutdown::Write)).expect("sent");
@@ -16,7 +16,7 @@ fn half_closed(node: &Node, request: &str) -> String {
     String::from_utf8_lossy(&response).into_owned()
 }
 
-fn post(path: &str, headers: &str, form: &str) -> String {
+fn post_request(path: &str, headers: &str, form: &str) -> String {
     let kind = "Content-Type: application/x-www-form-urlencoded";
     format!(
         "POST {path} HTTP/1.1\r\nHost: node\r\n{headers}{kind}\r\nContent-Length: {}\r\n\r\n{form}",
@@ -27,11 +27,11 @@ fn post(path: &str, headers: &str, form: &str) -> String {
 #[test]
 fn a_client_that_closes_its_sending_side_gets_its_response() {
     let id = name("app");
-    let publish = post("/nacos/v1/cs/configs", "", &format!("dataId={id}&group=G&content=a"));
-    let response = half_closed(node(), &publish);
+    let publish = post_request("/nacos/v1/cs/configs", "", &format!("dataId={id}&group=G&content=a"));
+    let response = send_and_half_close(node(), &publish);
     assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("true"), "{response}");
     node().get(format!("/nacos/v1/cs/configs?dataId={id}&group=G")).is(200, "a");
-    let export = half_closed(
+    let export = send_and_half_close(
         node(),
         &format!("GET /nacos/v1/cs/configs?exportV2=true&dataId={id}&group=G HTTP/1.1\r\n\r\n"),
     );
@@ -41,11 +41,11 @@ fn a_client_that_closes_its_sending_side_gets_its_response() {
 #[test]
 fn closing_ends_a_long_poll_and_an_incomplete_request() {
     let listen = format!("Listening-Configs={}%02G%02%01", name("absent"));
-    let poll = post("/nacos/v1/cs/configs/listener", "Long-Pulling-Timeout: 60000\r\n", &listen);
-    assert_eq!(half_closed(node(), &poll), "");
+    let poll = post_request("/nacos/v1/cs/configs/listener", "Long-Pulling-Timeout: 60000\r\n", &listen);
+    assert_eq!(send_and_half_close(node(), &poll), "");
     let id = name("app");
-    let publish = post("/nacos/v1/cs/configs", "", &format!("dataId={id}&group=G&content=abc"));
-    assert!(!half_closed(node(), &publish[..publish.len() - 1]).starts_with("HTTP/1.1 200"));
+    let publish = post_request("/nacos/v1/cs/configs", "", &format!("dataId={id}&group=G&content=abc"));
+    assert!(!send_and_half_close(node(), &publish[..publish.len() - 1]).starts_with("HTTP/1.1 200"));
     assert_eq!(node().get(format!("/nacos/v1/cs/configs?dataId={id}&group=G")).status, 404);
 }
 
@@ -64,9 +64,9 @@ fn the_size_of_headers_is_bounded() {
         stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a timeout");
         // The node may close the connection before all of it is sent.
         let _ = stream.write_all(request.as_bytes());
-        let mut found = [0; 12];
-        stream.read_exact(&mut found).expect("a response");
-        assert_eq!(String::from_utf8_lossy(&found), status);
+        let mut status_line = [0; 12];
+        stream.read_exact(&mut status_line).expect("a response");
+        assert_eq!(String::from_utf8_lossy(&status_line), status);
     }
 }
 

@@ -89,7 +89,7 @@ fn certificate_is_reloaded_without_a_restart() {
     }
     node.signal("HUP");
     eventually(Duration::from_secs(10), || {
-        ensure(is_live_over_tls(&node, other.client(None, &[])).is_ok_and(|succeeded| succeeded), || {
+        ensure(is_live_over_tls(&node, other.client(None, &[])).is_ok_and(|is_live| is_live), || {
             "the old one".into()
         })
     });

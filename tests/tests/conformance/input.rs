@@ -63,16 +63,16 @@ fn invalid_utf8_error_names_the_parameter() {
     let text = "Param 'metadata' is not UTF-8 text";
     let start = format!("serviceName={s}&ip={ip}&port=8080&metadata=owner=");
     let raw = [start.as_bytes(), b"\xD5\xC5\xC8\xFD"].concat();
-    let refused = |reply: Reply| {
+    let assert_rejected = |reply: Reply| {
         reply.has(400, text);
     };
-    refused(node().send(&Request::new("POST", V1).body(FORM, raw)));
-    refused(node().send(&Request::new("POST", V1).form(format!("{start}%D5%C5"))));
-    refused(node().post(format!("{V1}?{start}%D5%C5")));
-    refused(node().post(format!("/nacos/v3/admin/ns/instance?{start}%D5%C5")));
+    assert_rejected(node().send(&Request::new("POST", V1).body(FORM, raw)));
+    assert_rejected(node().send(&Request::new("POST", V1).form(format!("{start}%D5%C5"))));
+    assert_rejected(node().post(format!("{V1}?{start}%D5%C5")));
+    assert_rejected(node().post(format!("/nacos/v3/admin/ns/instance?{start}%D5%C5")));
     let field =
         b"--b-1\r\nContent-Disposition: form-data; name=\"metadata\"\r\n\r\n\xD5\xC5\r\n--b-1--".to_vec();
-    refused(node().send(&Request::new("POST", V1).body("multipart/form-data; boundary=b-1", field)));
+    assert_rejected(node().send(&Request::new("POST", V1).body("multipart/form-data; boundary=b-1", field)));
     assert!(listed_hosts(node(), &s).is_empty());
 }
 
@@ -99,11 +99,11 @@ fn missing_parameter_error_mentions_a_non_form_body() {
 
 #[test]
 fn actuator_health_endpoints_report_up() {
-    for end in ["", "/liveness", "/readiness"] {
+    for suffix in ["", "/liveness", "/readiness"] {
         assert_eq!(
-            node().get(format!("/nacos/actuator/health{end}")).json(),
+            node().get(format!("/nacos/actuator/health{suffix}")).json(),
             json!({"status": "UP"}),
-            "{end}"
+            "{suffix}"
         );
     }
 }

@@ -47,9 +47,9 @@ fn n057_n058_n059_spellings_of_enabled_and_cluster() {
     assert_eq!(listed_hosts(node(), &s), [format!("{both}:8080=true")]);
     assert_eq!(host(node(), &s)["clusterName"], "C1");
     let all = admin_list(node(), &s);
-    let off =
+    let is_disabled =
         |ip: &str| all.as_array().is_some_and(|a| a.iter().any(|h| h["ip"] == ip && h["enabled"] == false));
-    assert!(off(&python) && off(&old), "{all}");
+    assert!(is_disabled(&python) && is_disabled(&old), "{all}");
 }
 
 #[test]
@@ -67,8 +67,8 @@ fn n061_n062_registering_again_replaces_and_moves() {
     let (s, ip) = (name("orders"), addr());
     register(node(), &s, &ip, "&weight=2&metadata=a%3D1");
     register(node(), &s, &ip, "&weight=3&metadata=b%3D2");
-    let now = host(node(), &s);
-    assert_eq!((&now["weight"], &now["metadata"]), (&json!(3.0), &json!({"b": "2"})));
+    let actual = host(node(), &s);
+    assert_eq!((&actual["weight"], &actual["metadata"]), (&json!(3.0), &json!({"b": "2"})));
     register(node(), &s, &ip, "&clusterName=C2");
     let moved = host(node(), &s);
     assert_eq!((&moved["clusterName"], &moved["weight"]), (&json!("C2"), &json!(1.0)));
@@ -88,19 +88,19 @@ fn n063_n064_deregister_is_idempotent_and_needs_the_ephemeral_flag() {
 #[test]
 fn n065_n066_a_service_is_ephemeral_or_persistent() {
     let (s, t) = (name("db"), name("orders"));
-    let at = |s: &str, extra: &str| {
+    let register_in = |s: &str, extra: &str| {
         node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={}&port=1{extra}", addr()))
     };
     node().post(format!("/nacos/v1/ns/service?serviceName={s}")).ok();
     let refused = format!(
         "Current service DEFAULT_GROUP@@{s} is persistent service, can't register ephemeral instance."
     );
-    at(&s, "").has(400, &refused);
-    at(&t, "").ok();
+    register_in(&s, "").has(400, &refused);
+    register_in(&t, "").ok();
     let refused = format!(
         "Current service DEFAULT_GROUP@@{t} is ephemeral service, can't register persistent instance."
     );
-    at(&t, "&ephemeral=false").has(400, &refused);
+    register_in(&t, "&ephemeral=false").has(400, &refused);
 }
 
 #[test]
@@ -138,9 +138,9 @@ fn n070_n071_n072_patch_changes_only_the_given_fields() {
     register(node(), &s, &ip, "&metadata=own%3D1");
     patch("&metadata=a%3D1").ok();
     patch("&weight=7").ok();
-    let now = host(node(), &s);
-    assert_eq!((&now["weight"], &now["enabled"]), (&json!(7.0), &json!(true)));
-    assert_eq!(now["metadata"], json!({"own": "1", "a": "1"}));
+    let actual = host(node(), &s);
+    assert_eq!((&actual["weight"], &actual["enabled"]), (&json!(7.0), &json!(true)));
+    assert_eq!(actual["metadata"], json!({"own": "1", "a": "1"}));
     // N071: a new map replaces the operator's, the client's own keys stay
     patch("&metadata=b%3D2").ok();
     assert_eq!(host(node(), &s)["metadata"], json!({"own": "1", "b": "2"}));
@@ -206,10 +206,10 @@ fn n078_n079_clusters_are_chosen_by_exact_name() {
 #[test]
 fn n080_n081_unhealthy_hosts_are_dropped_on_request_and_disabled_ones_always() {
     let s = name("orders");
-    let (healthy_ip, unhealthy, off) = (addr(), addr(), addr());
+    let (healthy_ip, unhealthy, disabled) = (addr(), addr(), addr());
     register(node(), &s, &healthy_ip, "");
     register(node(), &s, &unhealthy, "&healthy=false");
-    register(node(), &s, &off, "&enabled=false");
+    register(node(), &s, &disabled, "&enabled=false");
     assert_eq!(
         listed_hosts(node(), &s),
         [format!("{healthy_ip}:8080=true"), format!("{unhealthy}:8080=false")]
@@ -233,12 +233,12 @@ fn n082_n083_n084_batch_metadata() {
     let all = batch("PUT", r#"{"k":"v"}"#, "");
     assert_eq!(crate::common::sorted_strings(&all["updated"]), [ea.clone(), eb.clone()]);
     // N083: unknown instances are skipped
-    let some = json!([
+    let subset = json!([
         {"ip": b, "port": 8080, "ephemeral": true, "clusterName": "C2"},
         {"ip": "127.9.9.9", "port": 1, "ephemeral": true, "clusterName": "DEFAULT"},
     ]);
-    let some = format!("&consistencyType=ephemeral&instances={}", encode(&some.to_string()));
-    assert_eq!(batch("PUT", r#"{"k2":"v2"}"#, &some), json!({"updated": [eb]}));
+    let subset = format!("&consistencyType=ephemeral&instances={}", encode(&subset.to_string()));
+    assert_eq!(batch("PUT", r#"{"k2":"v2"}"#, &subset), json!({"updated": [eb]}));
     let metadata = |ip: &str| {
         let list = list(node(), &s, "");
         let found = list["hosts"].as_array().and_then(|a| a.iter().find(|h| h["ip"] == ip)).cloned();
@@ -265,15 +265,15 @@ fn n085_statuses() {
 #[test]
 fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
     let s = name("orders");
-    let (quick, late, stays) = (addr(), addr(), addr());
-    register(node(), &s, &stays, LONG_LIVED);
+    let (quick, late, permanent) = (addr(), addr(), addr());
+    register(node(), &s, &permanent, LONG_LIVED);
     for ip in [&quick, &late] {
         register(node(), &s, ip, LONG_LIVED);
         node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&weight=5")).ok();
         deregister(node(), &s, ip, "");
     }
     let clock = Stopwatch::start();
-    wait_listed(node(), &s, SHORT_TIMEOUT, &[&format!("{stays}:8080=true")]);
+    wait_listed(node(), &s, SHORT_TIMEOUT, &[&format!("{permanent}:8080=true")]);
     let weight = |ip: &str| {
         register(node(), &s, ip, LONG_LIVED);
         let list = list(node(), &s, "");
@@ -299,16 +299,16 @@ fn n087_restarted_instance_with_a_subscriber_stays_disabled() {
     grpc_subscribe(&subscriber, &s);
     register(node(), &s, &ip, LONG_LIVED);
     clock.sleep_until(secs(72.0));
-    let shown = listed_hosts(node(), &s);
-    assert!(shown.is_empty(), "lost [enabled=false] of {shown:?}");
+    let listed = listed_hosts(node(), &s);
+    assert!(listed.is_empty(), "lost [enabled=false] of {listed:?}");
 }
 
 /// Uses a shorter expiry to show that the setting is applied.
 #[test]
 fn n086_overlay_expiry_is_configurable() {
     let node = Node::with(Config::new().text("naming", "metadata-expiry", "1s"));
-    let (s, ip, stays) = (name("orders"), addr(), addr());
-    register(&node, &s, &stays, LONG_LIVED);
+    let (s, ip, permanent) = (name("orders"), addr(), addr());
+    register(&node, &s, &permanent, LONG_LIVED);
     register(&node, &s, &ip, LONG_LIVED);
     node.put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&weight=5")).ok();
     deregister(&node, &s, &ip, "");

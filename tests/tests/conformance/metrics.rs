@@ -73,8 +73,8 @@ fn status_reports_ready_current_and_writable() {
     let node = Node::start();
     let status = node.get("/nacos/v3/admin/muster/status").data();
     let yes = json!({"ok": true, "reason": null});
-    for fact in ["ready", "dataCurrent", "writesPossible"] {
-        assert_eq!(status[fact], yes, "{status}");
+    for condition in ["ready", "dataCurrent", "writesPossible"] {
+        assert_eq!(status[condition], yes, "{status}");
     }
     assert_eq!((&status["status"], &status["raft"]["role"]), (&json!("UP"), &json!("leader")));
     let members = node.get("/nacos/v3/admin/muster/status?scope=cluster").data();

@@ -8,7 +8,7 @@ const V1: &str = "/nacos/v1/console/namespaces";
 const V3: &str = "/nacos/v3/admin/core/namespace";
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 
-fn form(method: &str, path: &str, body: &str) -> Reply {
+fn send_form(method: &str, path: &str, body: &str) -> Reply {
     node().http().send(&Request::new(method, path).form(body))
 }
 
@@ -19,8 +19,8 @@ fn create_unique() -> String {
     id
 }
 
-fn create(id: &str, shown: &str) -> Reply {
-    form("POST", V1, &format!("customNamespaceId={id}&namespaceName={shown}&namespaceDesc=one"))
+fn create(id: &str, display_name: &str) -> Reply {
+    send_form("POST", V1, &format!("customNamespaceId={id}&namespaceName={display_name}&namespaceDesc=one"))
 }
 
 /// Returns the first matching namespace in the v1 list.
@@ -45,16 +45,16 @@ fn o001_o011_default_namespace_is_first_and_spelled_per_api_version() {
     assert_eq!((&all["data"][0]["namespace"], &all["data"][0]["type"]), (&json!(""), &json!(0)));
     let all = node().get(format!("{V3}/list")).data();
     assert_eq!((&all[0]["namespace"], &all[0]["type"]), (&json!("public"), &json!(0)));
-    let own = all.as_array().expect("a list").iter().find(|namespace| namespace["namespace"] == *id);
-    assert_eq!(own.expect("it is listed")["type"], 1);
+    let custom = all.as_array().expect("a list").iter().find(|namespace| namespace["namespace"] == *id);
+    assert_eq!(custom.expect("it is listed")["type"], 1);
 }
 
 #[test]
 fn o002_o003_o014_id_is_generated_or_must_be_unique() {
-    let shown = name("Drawn");
-    create("", &shown).is(200, "true");
+    let display_name = name("Drawn");
+    create("", &display_name).is(200, "true");
     let generated =
-        find_namespace(|namespace| namespace["namespaceShowName"] == *shown).expect("it is listed");
+        find_namespace(|namespace| namespace["namespaceShowName"] == *display_name).expect("it is listed");
     assert_eq!(generated["namespace"].as_str().map(str::len), Some(36), "{generated}");
     let id = create_unique();
     create(&id, "Team").is(200, "false");
@@ -62,7 +62,7 @@ fn o002_o003_o014_id_is_generated_or_must_be_unique() {
     // Nacos 2.5.1 refuses these two with 400 and a plain text.
     create("a%20b", "Team").is(200, "false");
     create(&name("space"), "a@b").is(200, "false");
-    form("PUT", V1, &format!("namespace={id}&namespaceShowName=a@b&namespaceDesc=")).is(200, "false");
+    send_form("PUT", V1, &format!("namespace={id}&namespaceShowName=a@b&namespaceDesc=")).is(200, "false");
 }
 
 #[test]
@@ -80,11 +80,12 @@ fn o004_o007_o012_three_apis_check_existence() {
 #[test]
 fn o005_o006_rename_works_and_delete_is_idempotent() {
     let id = create_unique();
-    form("PUT", V1, &format!("namespace={id}&namespaceShowName=Other&namespaceDesc=two")).is(200, "true");
-    let shown = find_namespace(|namespace| namespace["namespace"] == *id).expect("it is listed");
-    assert_eq!((&shown["namespaceShowName"], &shown["namespaceDesc"]), (&json!("Other"), &json!("two")));
-    for gone in [&id, &name("nobody"), ""] {
-        node().delete(format!("{V1}?namespaceId={gone}")).is(200, "true");
+    send_form("PUT", V1, &format!("namespace={id}&namespaceShowName=Other&namespaceDesc=two"))
+        .is(200, "true");
+    let renamed = find_namespace(|namespace| namespace["namespace"] == *id).expect("it is listed");
+    assert_eq!((&renamed["namespaceShowName"], &renamed["namespaceDesc"]), (&json!("Other"), &json!("two")));
+    for deleted_id in [&id, &name("nobody"), ""] {
+        node().delete(format!("{V1}?namespaceId={deleted_id}")).is(200, "true");
     }
     assert_eq!(find_namespace(|namespace| namespace["namespace"] == *id), None);
     assert!(find_namespace(|namespace| namespace["namespace"] == "").is_some(), "the default one stays");
@@ -96,7 +97,7 @@ fn o008_o009_o010_v2_and_v3_return_specific_errors() {
     for path in ["/nacos/v2/console/namespace", V3] {
         node().get(format!("{path}?namespaceId=nowhere")).failure(404, 22001, "namespace not exist");
     }
-    let create = |id: &str| form("POST", V3, &format!("namespaceId={id}&namespaceName=x"));
+    let create = |id: &str| send_form("POST", V3, &format!("namespaceId={id}&namespaceName=x"));
     create("a%20b").failure(400, 22000, "illegal namespace");
     create("public").failure(400, 22002, "namespace already exist");
     let exists = create(&id).failure(400, 22002, "namespace already exist");

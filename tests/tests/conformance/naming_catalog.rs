@@ -70,12 +70,12 @@ fn headers_of_a_health_check_are_hidden_from_readers() {
 #[test]
 fn a_long_catalog_is_streamed_and_a_page_is_not() {
     let node = Node::start();
-    let client_exists = Grpc::connect(node.grpc()).set_up(SETUP);
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
     let instance = |port| format!(r#"{{"ip":"127.0.0.1","port":{port},"clusterName":"C{}"}}"#, port % 3);
     let instances = (0..2_100).map(instance).collect::<Vec<_>>().join(",");
     let body =
         service_body("large", &format!(r#","type":"batchRegisterInstance","instances":[{instances}]"#));
-    client_exists.call("BatchInstanceRequest", &body).ok("BatchInstanceResponse");
+    client.call("BatchInstanceRequest", &body).ok("BatchInstanceResponse");
     register(&node, "small", "127.0.0.1", LONG_LIVED);
 
     let check = |services: &Value| {

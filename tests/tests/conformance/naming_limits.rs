@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const BATCH: &str = "/nacos/v1/ns/instance/metadata/batch";
 
-fn limited(limits: &[(&str, &str)]) -> Node {
+fn limited_node(limits: &[(&str, &str)]) -> Node {
     Node::with(limits.iter().fold(Config::new(), |config, (key, value)| config.set("naming", key, value)))
 }
 
@@ -90,7 +90,7 @@ fn oversized_requests_take_little_memory_while_others_are_answered() {
 
 #[test]
 fn instances_are_limited_per_batch_connection_and_address() {
-    let node = limited(&[
+    let node = limited_node(&[
         ("max-batch-instances", "2"),
         ("max-instances-per-connection", "3"),
         ("max-instances-per-address", "4"),
@@ -119,7 +119,8 @@ fn instances_are_limited_per_batch_connection_and_address() {
 
 #[test]
 fn subscriptions_are_limited_per_connection_and_address() {
-    let node = limited(&[("max-subscriptions-per-connection", "1"), ("max-subscriptions-per-address", "2")]);
+    let node =
+        limited_node(&[("max-subscriptions-per-connection", "1"), ("max-subscriptions-per-address", "2")]);
     let client = connect(&node);
     grpc_subscribe(&client, "a");
     let extra = client.call("SubscribeServiceRequest", &service_body("b", r#","subscribe":true"#));
@@ -178,7 +179,7 @@ fn metadata_does_not_outgrow_its_limit_through_batches() {
     let replies = std::thread::scope(|scope| {
         ["a", "b", "c", "d", "e", "f"]
             .map(|key| scope.spawn(move || (key, put(key))))
-            .map(|one| one.join().unwrap())
+            .map(|thread| thread.join().unwrap())
     });
     let (accepted, refused): (Vec<_>, Vec<_>) = replies.iter().partition(|(_, reply)| reply.status == 200);
     assert_eq!(accepted.len(), 2);
@@ -188,7 +189,7 @@ fn metadata_does_not_outgrow_its_limit_through_batches() {
 
 #[test]
 fn updates_of_absent_instances_are_limited() {
-    let node = limited(&[("max-absent-instances-per-service", "1"), ("metadata-expiry", r#""1h""#)]);
+    let node = limited_node(&[("max-absent-instances-per-service", "1"), ("metadata-expiry", r#""1h""#)]);
     register(&node, "s", "127.0.0.1", LONG_LIVED);
     let update = |ip| node.put(format!("/nacos/v1/ns/instance?serviceName=s&ip={ip}&port=8080&weight=2"));
     update("127.0.0.2").ok();
@@ -253,7 +254,7 @@ fn the_last_of_two_equal_keys_counts_in_json_parameters() {
 
 #[test]
 fn one_namespace_cannot_take_all_fuzzy_patterns() {
-    let node = limited(&[("max-fuzzy-patterns", "3"), ("max-fuzzy-patterns-per-node", "4")]);
+    let node = limited_node(&[("max-fuzzy-patterns", "3"), ("max-fuzzy-patterns-per-node", "4")]);
     let (ann, bob) = (connect(&node), connect(&node));
     let watch = |client: &Grpc, pattern: &str| {
         let body = json!({"groupKeyPattern": pattern, "watchType": "WATCH"}).to_string();

@@ -62,15 +62,15 @@ fn defaults() -> Value {
 
 #[test]
 fn n174_switches_have_the_documented_defaults() {
-    let now = switches(node());
+    let actual = switches(node());
     for (field, value) in defaults().as_object().into_iter().flatten() {
-        assert_eq!(now.get(field), Some(value), "{field}");
+        assert_eq!(actual.get(field), Some(value), "{field}");
     }
     // The other endpoints return the same switches.
     for path in
         ["/nacos/v2/ns/operator/switches", "/nacos/v2/ns/ops/switches", "/nacos/v3/admin/ns/ops/switches"]
     {
-        assert_eq!(node().get(path).data()["name"], now["name"], "{path}");
+        assert_eq!(node().get(path).data()["name"], actual["name"], "{path}");
     }
 }
 
@@ -97,9 +97,9 @@ fn n175_n176_n177_n178_values_out_of_range_are_refused() {
         assert_eq!(reply.status, 400, "{entry}={value}: {}", reply.body);
         assert!(!reply.body.is_empty() && !reply.body.starts_with('{'), "{entry}={value}: {}", reply.body);
     }
-    let now = switches(node());
+    let actual = switches(node());
     for (field, value) in defaults().as_object().into_iter().flatten() {
-        assert_eq!(now.get(field), Some(value), "{field}");
+        assert_eq!(actual.get(field), Some(value), "{field}");
     }
 }
 
@@ -111,9 +111,12 @@ fn values_in_range_are_accepted() {
     put(&node, "serviceStatusSynchronizationPeriodMillis", "5000").ok();
     put(&node, "httpHealthParams", r#"{"max":3000,"min":500,"factor":1}"#).ok();
     put(&node, "pushCacheMillis", "20000").ok();
-    let now = switches(&node);
-    assert_eq!(now["httpHealthParams"]["max"], 3000);
-    assert_eq!((&now["defaultCacheMillis"], &now["defaultPushCacheMillis"]), (&json!(1000), &json!(20000)));
+    let actual = switches(&node);
+    assert_eq!(actual["httpHealthParams"]["max"], 3000);
+    assert_eq!(
+        (&actual["defaultCacheMillis"], &actual["defaultPushCacheMillis"]),
+        (&json!(1000), &json!(20000))
+    );
     assert_eq!(list(&node, "orders", "")["cacheMillis"], 20000);
 }
 
@@ -151,12 +154,12 @@ fn n181_debug_is_for_this_node_only() {
     let mut node = Node::start();
     put(&node, "clientBeatInterval", "6000").ok();
     node.put("/nacos/v1/ns/operator/switches?entry=defaultCacheMillis&value=4000&debug=true").ok();
-    let now = switches(&node);
-    assert_eq!((&now["clientBeatInterval"], &now["defaultCacheMillis"]), (&json!(6000), &json!(4000)));
+    let actual = switches(&node);
+    assert_eq!((&actual["clientBeatInterval"], &actual["defaultCacheMillis"]), (&json!(6000), &json!(4000)));
     node.stop();
     node.start_again();
-    let now = switches(&node);
-    assert_eq!((&now["clientBeatInterval"], &now["defaultCacheMillis"]), (&json!(6000), &json!(3000)));
+    let actual = switches(&node);
+    assert_eq!((&actual["clientBeatInterval"], &actual["defaultCacheMillis"]), (&json!(6000), &json!(3000)));
 }
 
 #[test]

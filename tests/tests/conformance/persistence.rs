@@ -5,7 +5,7 @@ use muster_tests::{Config, Node, addr, encode};
 use serde_json::{Value, json};
 
 /// Reads back everything that an operator can store.
-fn stored(node: &Node) -> Value {
+fn stored_state(node: &Node) -> Value {
     let service = node.get("/nacos/v1/ns/service?serviceName=db").json();
     let catalog = node.get("/nacos/v1/ns/catalog/service?serviceName=db").json();
     let mut hosts = node.get("/nacos/v3/admin/ns/instance/list?serviceName=db&clusterName=C1").data();
@@ -17,7 +17,7 @@ fn stored(node: &Node) -> Value {
     json!({"service": service, "catalog": catalog, "hosts": hosts})
 }
 
-fn fill(node: &Node) {
+fn populate(node: &Node) {
     let metadata = encode(r#"{"team":"storage"}"#);
     let selector = encode(r#"{"type":"label","expression":"CONSUMER.label.a = PROVIDER.label.a"}"#);
     let query = format!("serviceName=db&protectThreshold=0.4&metadata={metadata}&selector={selector}");
@@ -40,22 +40,22 @@ fn fill(node: &Node) {
 #[test]
 fn n346_n347_n348_acknowledged_writes_survive_a_restart_and_a_kill() {
     let mut node = Node::start();
-    fill(&node);
-    let before = stored(&node);
+    populate(&node);
+    let before = stored_state(&node);
     assert_eq!(before["hosts"].as_array().map(Vec::len), Some(4), "{before}");
     assert_eq!(before["service"]["protectThreshold"], 0.4);
     assert_eq!(before["catalog"]["clusters"][0]["defaultCheckPort"], 8081);
     node.stop();
     node.start_again();
-    assert_eq!(stored(&node), before, "after a restart");
+    assert_eq!(stored_state(&node), before, "after a restart");
     node.kill();
     node.start_again();
-    assert_eq!(stored(&node), before, "after a kill");
+    assert_eq!(stored_state(&node), before, "after a kill");
     // Writes after a restart are durable too.
     node.put("/nacos/v1/ns/service?serviceName=db&protectThreshold=0.9").ok();
     node.kill();
     node.start_again();
-    assert_eq!(stored(&node)["service"]["protectThreshold"], 0.9);
+    assert_eq!(stored_state(&node)["service"]["protectThreshold"], 0.9);
 }
 
 #[test]

@@ -14,13 +14,13 @@ fn create(threshold: &str) -> String {
 }
 
 /// Registers one instance per flag: healthy or not.
-fn fill(service: &str, health: &[bool]) -> Vec<String> {
-    let one = |healthy: &bool| {
+fn register_instances(service: &str, health: &[bool]) -> Vec<String> {
+    let register_instance = |healthy: &bool| {
         let ip = addr();
         register(node(), service, &ip, &format!("&healthy={healthy}"));
         ip
     };
-    health.iter().map(one).collect()
+    health.iter().map(register_instance).collect()
 }
 
 fn health_flags(list: &Value) -> Vec<bool> {
@@ -30,7 +30,7 @@ fn health_flags(list: &Value) -> Vec<bool> {
     all
 }
 
-fn protected(list: &Value) -> bool {
+fn is_protected(list: &Value) -> bool {
     assert!(list["reachProtectionThreshold"].is_boolean(), "{list}");
     list["reachProtectionThreshold"] == true
 }
@@ -38,46 +38,50 @@ fn protected(list: &Value) -> bool {
 #[test]
 fn n108_n109_protection_starts_at_the_threshold() {
     let s = create("0.5");
-    fill(&s, &[true, false]);
-    let now = list(node(), &s, "");
-    assert_eq!((health_flags(&now), protected(&now)), (vec![true, true], true), "{now}");
+    register_instances(&s, &[true, false]);
+    let actual = list(node(), &s, "");
+    assert_eq!((health_flags(&actual), is_protected(&actual)), (vec![true, true], true), "{actual}");
     // The 1.x alias has the same value.
-    assert!(now["hosts"].as_array().is_some_and(|a| a.iter().all(|h| h["valid"] == true)), "{now}");
-    fill(&s, &[true]);
-    let now = list(node(), &s, "");
-    assert_eq!((health_flags(&now), protected(&now)), (vec![false, true, true], false), "{now}");
+    assert!(actual["hosts"].as_array().is_some_and(|a| a.iter().all(|h| h["valid"] == true)), "{actual}");
+    register_instances(&s, &[true]);
+    let actual = list(node(), &s, "");
+    assert_eq!((health_flags(&actual), is_protected(&actual)), (vec![false, true, true], false), "{actual}");
 }
 
 #[test]
 fn n110_n111_n112_n113_protection_needs_stored_metadata_and_hosts() {
     let s = create("0");
-    assert!(!protected(&list(node(), &s, "")), "an empty service");
-    fill(&s, &[false, false]);
-    let now = list(node(), &s, "");
-    assert_eq!((health_flags(&now), protected(&now)), (vec![true, true], true), "{now}");
-    fill(&s, &[true]);
-    assert!(!protected(&list(node(), &s, "")));
+    assert!(!is_protected(&list(node(), &s, "")), "an empty service");
+    register_instances(&s, &[false, false]);
+    let actual = list(node(), &s, "");
+    assert_eq!((health_flags(&actual), is_protected(&actual)), (vec![true, true], true), "{actual}");
+    register_instances(&s, &[true]);
+    assert!(!is_protected(&list(node(), &s, "")));
     // N111: a service without stored metadata is never protected.
     let plain = name("orders");
-    fill(&plain, &[false, false]);
-    let now = list(node(), &plain, "");
-    assert_eq!((health_flags(&now), protected(&now)), (vec![false, false], false), "{now}");
+    register_instances(&plain, &[false, false]);
+    let actual = list(node(), &plain, "");
+    assert_eq!((health_flags(&actual), is_protected(&actual)), (vec![false, false], false), "{actual}");
     // N113: a negative threshold behaves like 0.
     let negative = create("0.5");
-    fill(&negative, &[false]);
+    register_instances(&negative, &[false]);
     node().put(format!("/nacos/v1/ns/service?serviceName={negative}&protectThreshold=-1")).ok();
-    let now = list(node(), &negative, "");
-    assert_eq!((health_flags(&now), protected(&now)), (vec![true], true), "{now}");
-    fill(&negative, &[true]);
-    assert!(!protected(&list(node(), &negative, "")));
+    let actual = list(node(), &negative, "");
+    assert_eq!((health_flags(&actual), is_protected(&actual)), (vec![true], true), "{actual}");
+    register_instances(&negative, &[true]);
+    assert!(!is_protected(&list(node(), &negative, "")));
 }
 
 #[test]
 fn n114_healthy_only_is_not_protected_below_1() {
     let s = create("0.5");
-    let ips = fill(&s, &[true, false]);
-    let now = list(node(), &s, "&healthyOnly=true");
-    assert_eq!((hosts(&now), protected(&now)), (vec![format!("{}:8080=true", ips[0])], false), "{now}");
+    let ips = register_instances(&s, &[true, false]);
+    let actual = list(node(), &s, "&healthyOnly=true");
+    assert_eq!(
+        (hosts(&actual), is_protected(&actual)),
+        (vec![format!("{}:8080=true", ips[0])], false),
+        "{actual}"
+    );
 }
 
 #[test]
@@ -86,22 +90,22 @@ fn n115_n116_protection_applies_after_filtering() {
     register(node(), &s, &addr(), "&clusterName=A");
     register(node(), &s, &addr(), "&clusterName=B&healthy=false");
     let (a, b) = (list(node(), &s, "&clusters=A"), list(node(), &s, "&clusters=B"));
-    assert_eq!((health_flags(&a), protected(&a)), (vec![true], false), "{a}");
-    assert_eq!((health_flags(&b), protected(&b)), (vec![true], true), "{b}");
+    assert_eq!((health_flags(&a), is_protected(&a)), (vec![true], false), "{a}");
+    assert_eq!((health_flags(&b), is_protected(&b)), (vec![true], true), "{b}");
     // N116: with the disabled ones, one of three would be below the threshold
     let s = create("0.5");
-    fill(&s, &[true]);
+    register_instances(&s, &[true]);
     register(node(), &s, &addr(), "&enabled=false&healthy=false");
     register(node(), &s, &addr(), "&enabled=false&healthy=false");
-    let now = list(node(), &s, "");
-    assert_eq!((health_flags(&now), protected(&now)), (vec![true], false), "{now}");
+    let actual = list(node(), &s, "");
+    assert_eq!((health_flags(&actual), is_protected(&actual)), (vec![true], false), "{actual}");
 }
 
 #[test]
 fn n117_protection_does_not_change_actual_health() {
     let s = create("0.8");
-    let ips = fill(&s, &[true, false]);
-    assert!(protected(&list(node(), &s, "")));
+    let ips = register_instances(&s, &[true, false]);
+    assert!(is_protected(&list(node(), &s, "")));
     let real = admin_list(node(), &s);
     assert_eq!(
         hosts(&json!({"hosts": real})),
@@ -123,9 +127,9 @@ fn subscribe(service: &str, extra: &str) -> Subscriber {
 fn n118_n120_pushes_carry_unhealthy_but_not_disabled_hosts() {
     let s = name("orders");
     let subscriber = subscribe(&s, "");
-    let unhealthy = fill(&s, &[false]).remove(0);
+    let unhealthy = register_instances(&s, &[false]).remove(0);
     register(node(), &s, &addr(), "&enabled=false");
-    let healthy_ip = fill(&s, &[true]).remove(0);
+    let healthy_ip = register_instances(&s, &[true]).remove(0);
     let mut expected = [format!("{unhealthy}:8080=false"), format!("{healthy_ip}:8080=true")];
     expected.sort();
     let push = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() > 1);
@@ -137,10 +141,10 @@ fn n118_n120_pushes_carry_unhealthy_but_not_disabled_hosts() {
 fn n119_pushes_are_protected_like_queries() {
     let s = create("0.5");
     let subscriber = subscribe(&s, "");
-    fill(&s, &[true, false]);
+    register_instances(&s, &[true, false]);
     let push = subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts().len() == 2);
     assert_eq!(
-        (health_flags(&push.data), protected(&push.data)),
+        (health_flags(&push.data), is_protected(&push.data)),
         (vec![true, true], true),
         "{:?}",
         push.data
@@ -169,7 +173,7 @@ fn n122_a_label_selector_without_labels_filters_nothing() {
     let selector = encode(r#"{"type":"label","expression":"CONSUMER.label.zone = PROVIDER.label.zone"}"#);
     let query = format!("serviceName={s}&ephemeral=true&selector={selector}");
     assert_eq!(node().post(format!("/nacos/v2/ns/service?{query}")).data(), "ok");
-    fill(&s, &[true, true]);
+    register_instances(&s, &[true, true]);
     assert_eq!(list(node(), &s, "")["hosts"].as_array().map(Vec::len), Some(2));
     let detail = node().get(format!("/nacos/v1/ns/service?serviceName={s}")).json();
     assert_eq!(detail["selector"]["type"], "label", "{detail}");
@@ -211,8 +215,8 @@ fn protection_can_be_strict_or_off() {
             for healthy in health {
                 register(&node, s, &addr(), &format!("&healthy={healthy}"));
             }
-            let now = list(&node, s, "");
-            (health_flags(&now), protected(&now))
+            let actual = list(&node, s, "");
+            (health_flags(&actual), is_protected(&actual))
         };
         assert_eq!(create("zero", "0", &[false]), (vec![false], false), "{mode}");
         assert_eq!(create("equal", "0.5", &[false, true]), (vec![false, true], false), "{mode}");

@@ -85,16 +85,16 @@ fn all_versions_of_an_api_need_the_same_permission() {
         let bare = ["admin/", "client/"].iter().find_map(|kind| bare.strip_prefix(kind)).unwrap_or(bare);
         permissions.entry((bare.replace("/operator/", "/ops/"), method)).or_default().insert(permission);
     }
-    let differ: Vec<_> = permissions.iter().filter(|(_, permissions)| permissions.len() > 1).collect();
-    assert!(differ.is_empty(), "{differ:?}");
+    let mismatches: Vec<_> = permissions.iter().filter(|(_, permissions)| permissions.len() > 1).collect();
+    assert!(mismatches.is_empty(), "{mismatches:?}");
     assert!(permissions.contains_key(&("ns/ops/switches".into(), "PUT")), "{permissions:?}");
 }
 
 /// Returns the routes that leak hidden data or accept a request that they should deny.
 fn violations(principal: Option<&UserSession<'_>>, is_allowed: impl Fn(&str) -> bool) -> Vec<String> {
-    let walk = fixture();
+    let routes = fixture();
     let mut violations = Vec::new();
-    for (path, method, permission) in walk.permissions.iter().filter(|(_, method, _)| method != "gRPC") {
+    for (path, method, permission) in routes.permissions.iter().filter(|(_, method, _)| method != "gRPC") {
         let method = if method == "ANY" { "GET" } else { method };
         // These routes block, waiting for a change or for other members, or could remove all permissions.
         let is_blocking = path.ends_with("/backup") || (path.ends_with("/listener") && method == "POST");
@@ -103,7 +103,7 @@ fn violations(principal: Option<&UserSession<'_>>, is_allowed: impl Fn(&str) -> 
             let reply = match principal {
                 Some(_) if is_blocking => continue,
                 Some(user) => user.send(method, &target),
-                None => walk.node.send(&Request::new(method, target)),
+                None => routes.node.send(&Request::new(method, target)),
             };
             let is_denied = reply.status == 403;
             let markers = [format!("{HIDDEN}-text"), format!("{HIDDEN}-metadata"), format!("{HIDDEN}-")];
@@ -173,9 +173,9 @@ fn a021_path_variants_do_not_bypass_auth() {
 
 #[test]
 fn non_public_grpc_requests_require_a_login() {
-    let walk = fixture();
-    let client = Grpc::connect(walk.node.grpc()).set_up(SETUP);
-    for (name, _, permission) in walk.permissions.iter().filter(|(_, method, _)| method == "gRPC") {
+    let routes = fixture();
+    let client = Grpc::connect(routes.node.grpc()).set_up(SETUP);
+    for (name, _, permission) in routes.permissions.iter().filter(|(_, method, _)| method == "gRPC") {
         let body = format!(
             r#"{{"headers":{{}},"namespace":"prod","tenant":"prod","serviceName":"{HIDDEN}-service","groupName":"DEFAULT_GROUP","dataId":"{HIDDEN}-id","group":"G","module":"naming"}}"#
         );

@@ -39,12 +39,13 @@ fn n129_v1_creates_persistent_services_and_v2_the_requested_kind() {
     assert_eq!(service_v2("POST", &format!("serviceName={v2}")).data(), "ok");
     assert_eq!(node().post(format!("/nacos/v3/admin/ns/service?serviceName={v3}")).data(), "ok");
     assert_eq!(service_v2("POST", &format!("serviceName={ephemeral}&ephemeral=true")).data(), "ok");
-    let at = |s: &str| node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={}&port=1", addr()));
+    let register_in =
+        |s: &str| node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={}&port=1", addr()));
     for persistent in [&v1, &v2, &v3] {
-        at(persistent).has(400, "is persistent service, can't register ephemeral instance.");
+        register_in(persistent).has(400, "is persistent service, can't register ephemeral instance.");
         assert_eq!(service_v2("GET", &format!("serviceName={persistent}")).data()["ephemeral"], false);
     }
-    at(&ephemeral).ok();
+    register_in(&ephemeral).ok();
     assert_eq!(service_v2("GET", &format!("serviceName={ephemeral}")).data()["ephemeral"], true);
 }
 
@@ -229,15 +230,15 @@ fn n144_trigger_flag_reflects_the_threshold() {
         let all = list["serviceList"].as_array().cloned().unwrap_or_default();
         all.into_iter().find(|v| v["name"] == s).unwrap_or_default()
     };
-    let expected = |s: &str, clusters: u32, ips: u32, healthy: u32, flag: &str| {
+    let assert_view = |s: &str, clusters: u32, ips: u32, healthy: u32, flag: &str| {
         let view = lookup(s);
-        let wanted = json!({"name": s, "groupName": "DEFAULT_GROUP", "clusterCount": clusters, "ipCount": ips,
+        let expected_view = json!({"name": s, "groupName": "DEFAULT_GROUP", "clusterCount": clusters, "ipCount": ips,
             "healthyInstanceCount": healthy, "triggerFlag": flag});
-        assert_eq!(view, wanted);
+        assert_eq!(view, expected_view);
     };
-    expected("above", 1, 3, 2, "false");
-    expected("below", 1, 2, 1, "true");
-    expected("none", 0, 0, 0, "false");
+    assert_view("above", 1, 3, 2, "false");
+    assert_view("below", 1, 2, 1, "true");
+    assert_view("none", 0, 0, 0, "false");
 }
 
 #[test]
@@ -271,11 +272,11 @@ fn n147_an_empty_service_is_removed_after_60_seconds() {
     let ip = host(node(), &emptied)["ip"].as_str().unwrap_or_default().to_owned();
     deregister(node(), &emptied, &ip, "");
     for service in [&never_used, &emptied] {
-        let gone = eventually(secs(135.0), || {
+        let removed_after = eventually(secs(135.0), || {
             pause(Duration::from_millis(200));
             ensure(!exists(node(), service), || format!("{service} is there")).map(|()| clock.elapsed())
         });
-        assert_timer(gone, 60.0..=125.0);
+        assert_timer(removed_after, 60.0..=125.0);
     }
     assert!(exists(node(), &in_use));
 }
@@ -311,11 +312,12 @@ fn n147_n148_metadata_of_a_removed_service_expires_later() {
     assert!(!audit_log.to_string().contains("health checks"), "{audit_log}");
 }
 
-fn put_cluster(service: &str, cluster: &str, port: u16, own_port: bool, checker: &str) -> Reply {
+fn put_cluster(service: &str, cluster: &str, port: u16, use_instance_port: bool, checker: &str) -> Reply {
     let query = format!("serviceName={service}&clusterName={cluster}&checkPort={port}");
     let checker = encode(checker);
-    node()
-        .put(format!("/nacos/v1/ns/cluster?{query}&useInstancePort4Check={own_port}&healthChecker={checker}"))
+    node().put(format!(
+        "/nacos/v1/ns/cluster?{query}&useInstancePort4Check={use_instance_port}&healthChecker={checker}"
+    ))
 }
 
 #[test]
@@ -335,8 +337,8 @@ fn n150_checks_use_the_check_port_when_configured() {
     let open = TcpTarget::open();
     node().post(format!("/nacos/v1/ns/service?serviceName={s}")).ok();
     put_cluster(&s, "DEFAULT", open.port, false, r#"{"type":"TCP"}"#).ok();
-    let at = format!("serviceName={s}&ip=127.0.0.1&port={}&ephemeral=false&healthy=false", free_port());
-    node().post(format!("/nacos/v1/ns/instance?{at}")).ok();
+    let instance = format!("serviceName={s}&ip=127.0.0.1&port={}&ephemeral=false&healthy=false", free_port());
+    node().post(format!("/nacos/v1/ns/instance?{instance}")).ok();
     eventually(secs(25.0), || {
         let list = node().get(format!(
             "/nacos/v1/ns/catalog/instances?serviceName={s}&clusterName=DEFAULT&pageNo=1&pageSize=9"
@@ -382,8 +384,8 @@ fn n151_n152_n153_operators_set_health_only_without_a_checker() {
     assert_eq!(listed_hosts(node(), &s), both(false));
     // Without a checker nothing reverts the health.
     never(secs(9.0), || {
-        let now = listed_hosts(node(), &s);
-        ensure(now == both(false), || format!("{now:?}"))
+        let actual = listed_hosts(node(), &s);
+        ensure(actual == both(false), || format!("{actual:?}"))
     });
 }
 

@@ -20,18 +20,21 @@ fn without_127_0_0_1() -> Config {
 #[test]
 fn denied_target_is_rejected_by_every_api_with_a_reason() {
     let node = Node::with(without_127_0_0_1());
-    let at = |service: &str, ip: &str| format!("serviceName={service}&ip={ip}&port=1&ephemeral=false");
+    let instance_query =
+        |service: &str, ip: &str| format!("serviceName={service}&ip={ip}&port=1&ephemeral=false");
     for api in ["v1/ns", "v2/ns", "v3/admin/ns", "v3/client/ns"] {
-        node.post(format!("/nacos/{api}/instance?{}", at("db", "127.0.0.1"))).has(400, DENIED_MESSAGE);
-        node.post(format!("/nacos/{api}/instance?{}", at("db", "::ffff:127.0.0.1"))).has(400, DENIED_MESSAGE);
+        node.post(format!("/nacos/{api}/instance?{}", instance_query("db", "127.0.0.1")))
+            .has(400, DENIED_MESSAGE);
+        node.post(format!("/nacos/{api}/instance?{}", instance_query("db", "::ffff:127.0.0.1")))
+            .has(400, DENIED_MESSAGE);
     }
     let body = instance_body("registerInstance", "db", "127.0.0.1", "").replace("true", "false");
     let response = Grpc::connect(node.grpc()).set_up(SETUP).call("PersistentInstanceRequest", &body);
     assert!(response.fails("ErrorResponse", 400, 400).contains(DENIED_MESSAGE), "{}", response.text);
 
-    node.post(format!("/nacos/v1/ns/instance?{}", at("db", "127.0.0.2"))).ok();
-    node.put(format!("/nacos/v1/ns/instance?{}", at("db", "127.0.0.1"))).has(400, DENIED_MESSAGE);
-    node.put(format!("/nacos/v1/ns/instance?{}&weight=2", at("db", "127.0.0.2"))).ok();
+    node.post(format!("/nacos/v1/ns/instance?{}", instance_query("db", "127.0.0.2"))).ok();
+    node.put(format!("/nacos/v1/ns/instance?{}", instance_query("db", "127.0.0.1"))).has(400, DENIED_MESSAGE);
+    node.put(format!("/nacos/v1/ns/instance?{}&weight=2", instance_query("db", "127.0.0.2"))).ok();
     assert_eq!(host(&node, "db")["ip"], "127.0.0.2");
     node.post("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=1").ok();
 }
@@ -57,8 +60,8 @@ fn existing_denied_target_is_listed_and_explained_but_never_probed() {
     let target = TcpTarget::open();
     let mut node = Node::start();
     let register = |node: &Node, service: &str, ip: &str| {
-        let at = format!("serviceName={service}&ip={ip}&port={}&ephemeral=false", target.port);
-        node.post(format!("/nacos/v1/ns/instance?{at}")).ok();
+        let query = format!("serviceName={service}&ip={ip}&port={}&ephemeral=false", target.port);
+        node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
     };
     register(&node, "db", "127.0.0.1");
     eventually(secs(20.0), || ensure(target.accepted() > 0, || "not dialled yet".into()));
@@ -67,9 +70,9 @@ fn existing_denied_target_is_listed_and_explained_but_never_probed() {
     node.start_again_with(without_127_0_0_1());
     register(&node, "named", "localhost");
     for (service, ip) in [("db", "127.0.0.1"), ("named", "localhost")] {
-        let at = format!("serviceName={service}&ip={ip}&port={}", target.port);
+        let query = format!("serviceName={service}&ip={ip}&port={}", target.port);
         let probe = eventually(secs(30.0), || {
-            let explanation: Value = node.get(format!("/nacos/v3/admin/muster/explain?{at}")).data();
+            let explanation: Value = node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data();
             let probe = explanation["probe"].clone();
             ensure(probe["inconclusive"].as_u64() >= Some(2), || explanation.to_string()).map(|()| probe)
         });

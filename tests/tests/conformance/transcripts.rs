@@ -30,11 +30,11 @@ fn text(value: &Value) -> String {
 
 impl IdMap {
     /// Compares two values and records generated ids.
-    fn compare(&mut self, at: &str, want: &Value, got: &Value, paths: &mut DiffPaths) {
+    fn compare(&mut self, json_path: &str, want: &Value, got: &Value, paths: &mut DiffPaths) {
         match (want, got) {
             (Value::Object(want), Value::Object(got)) => {
                 for key in want.keys().chain(got.keys()).collect::<BTreeSet<_>>() {
-                    let at = format!("{at}.{key}");
+                    let json_path = format!("{json_path}.{key}");
                     match (want.get(key), got.get(key)) {
                         (Some(want), Some(got)) if key == "accessToken" => {
                             self.0.insert(text(want), text(got));
@@ -44,28 +44,28 @@ impl IdMap {
                                 self.0.insert(text(want), text(got));
                             }
                         }
-                        (Some(want), Some(got)) => self.compare(&at, want, got, paths),
+                        (Some(want), Some(got)) => self.compare(&json_path, want, got, paths),
                         _ => {
-                            paths.insert(at);
+                            paths.insert(json_path);
                         }
                     }
                 }
             }
             (Value::Array(want), Value::Array(got)) => {
                 if want.len() != got.len() {
-                    paths.insert(format!("{at}[]"));
+                    paths.insert(format!("{json_path}[]"));
                 }
                 for (want, got) in want.iter().zip(got) {
-                    self.compare(&format!("{at}[]"), want, got, paths);
+                    self.compare(&format!("{json_path}[]"), want, got, paths);
                 }
             }
             // Nacos pads some strings and embeds JSON in others.
             (Value::String(want), Value::String(got)) if want.trim_end() == got.trim_end() => {}
             (Value::String(want), Value::String(got)) if want.starts_with('{') && got.starts_with('{') => {
-                self.compare(at, &parsed(want), &parsed(got), paths);
+                self.compare(json_path, &parse_body(want), &parse_body(got), paths);
             }
             _ if want != got => {
-                paths.insert(if at.is_empty() { "body".into() } else { at.to_owned() });
+                paths.insert(if json_path.is_empty() { "body".into() } else { json_path.to_owned() });
             }
             _ => {}
         }
@@ -130,7 +130,7 @@ fn send_recorded(node: &Node, ids: &IdMap, request: &Value) -> Reply {
 }
 
 /// Parses JSON, falling back to a string. Nacos ends some responses with a newline.
-fn parsed(text: &str) -> Value {
+fn parse_body(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| text.trim_end().into())
 }
 
@@ -149,7 +149,7 @@ fn replay(dir: &Path, release: &str) -> BTreeMap<String, DiffPaths> {
         }
         match &entry["body"] {
             Value::Object(_) => assert!(!reply.file.is_empty(), "{line}: no file"),
-            body => ids.compare("", &parsed(&text(body)), &parsed(&reply.body), &mut paths),
+            body => ids.compare("", &parse_body(&text(body)), &parse_body(&reply.body), &mut paths),
         }
         if !paths.is_empty() {
             found.entry(entry["id"].as_str().expect("an id").to_owned()).or_default().extend(paths);
@@ -170,26 +170,26 @@ fn responses_match_nacos_except_for_listed_differences() {
             assert!(group["why"].as_str().is_some_and(|reason| !reason.is_empty()), "{group} has no reason");
             let paths = group.get("anywhere").and_then(toml::Value::as_array).into_iter().flatten();
             anywhere.extend(paths.filter_map(toml::Value::as_str).map(str::to_owned));
-            for one in group.get("where").and_then(toml::Value::as_array).into_iter().flatten() {
-                let one = one.as_str().expect("text");
-                let (id, paths) = one.split_once(' ').expect("an id and JSON paths");
+            for entry in group.get("where").and_then(toml::Value::as_array).into_iter().flatten() {
+                let entry = entry.as_str().expect("text");
+                let (id, paths) = entry.split_once(' ').expect("an id and JSON paths");
                 known.entry(id.to_owned()).or_default().extend(paths.split(' ').map(str::to_owned));
             }
         }
         let mut found = replay(&dir, release);
-        let ends = |path: &String| anywhere.iter().any(|end| path.ends_with(end.as_str()));
-        found.values_mut().for_each(|paths| paths.retain(|path| !ends(path)));
-        let nothing = DiffPaths::new();
+        let is_ignored = |path: &String| anywhere.iter().any(|end| path.ends_with(end.as_str()));
+        found.values_mut().for_each(|paths| paths.retain(|path| !is_ignored(path)));
+        let empty = DiffPaths::new();
         for id in found.keys().chain(known.keys()).collect::<BTreeSet<_>>() {
-            let (found, known) = (found.get(id).unwrap_or(&nothing), known.get(id).unwrap_or(&nothing));
+            let (found, known) = (found.get(id).unwrap_or(&empty), known.get(id).unwrap_or(&empty));
             let listed = |paths: BTreeSet<&String>| paths.into_iter().cloned().collect::<Vec<_>>().join(" ");
-            let (new, gone) =
+            let (new, obsolete) =
                 (listed(found.difference(known).collect()), listed(known.difference(found).collect()));
             if !new.is_empty() {
                 problems.push(format!("{release}: new: {id} {new}"));
             }
-            if !gone.is_empty() {
-                problems.push(format!("{release}: none any more: {id} {gone}"));
+            if !obsolete.is_empty() {
+                problems.push(format!("{release}: none any more: {id} {obsolete}"));
             }
         }
     }

@@ -35,11 +35,11 @@ fn n191_n194_n195_n197_a_change_is_pushed_to_the_subscribed_address() {
     let subscriber = subscribe(&s, Some(JAVA));
     let listing = subscribers(&s);
     assert_eq!(listing["count"], 1, "{listing}");
-    let one = &listing["subscribers"][0];
-    assert_eq!(one["addrStr"], format!("127.0.0.1:{}", subscriber.port()), "{one}");
-    assert_eq!((&one["ip"], &one["agent"]), (&json!("127.0.0.1"), &json!(JAVA)), "{one}");
+    let entry = &listing["subscribers"][0];
+    assert_eq!(entry["addrStr"], format!("127.0.0.1:{}", subscriber.port()), "{entry}");
+    assert_eq!((&entry["ip"], &entry["agent"]), (&json!("127.0.0.1"), &json!(JAVA)), "{entry}");
     assert_eq!(
-        (&one["namespaceId"], &one["serviceName"]),
+        (&entry["namespaceId"], &entry["serviceName"]),
         (&json!("public"), &json!(format!("DEFAULT_GROUP@@{s}")))
     );
     // The first subscription triggers a push, possibly empty.
@@ -159,14 +159,14 @@ fn n201_subscription_expires_after_30_seconds_without_renewal() {
     let clock = Stopwatch::start();
     let quiet = subscribe(&s, Some(JAVA));
     let renewing = subscribe(&s, Some(JAVA));
-    let gone = eventually(secs(45.0), || {
+    let expired_after = eventually(secs(45.0), || {
         query_list(node(), &s, &renewing, Some(JAVA));
         muster_tests::wait::pause(Duration::from_millis(250));
-        let now = subscribers(&s);
-        ensure(!now.to_string().contains(&format!(":{}\"", quiet.port())), || now.to_string())
+        let listing = subscribers(&s);
+        ensure(!listing.to_string().contains(&format!(":{}\"", quiet.port())), || listing.to_string())
             .map(|()| clock.elapsed())
     });
-    assert_timer(gone, 30.0..=35.0);
+    assert_timer(expired_after, 30.0..=35.0);
     assert_eq!(subscribers(&s)["count"], 1);
     quiet.drain(secs(0.2));
     register(node(), &s, &quiet_ip, "");

@@ -104,10 +104,10 @@ fn n159_n160_clients_are_listed_and_shown() {
 #[test]
 fn n161_n162_v3_client_list_is_an_array_of_one_cluster() {
     let s = name("orders");
-    let (plain, other, off) = (addr(), addr(), addr());
+    let (plain, other, disabled) = (addr(), addr(), addr());
     register(node(), &s, &plain, "");
     register(node(), &s, &other, "&clusterName=C1");
-    register(node(), &s, &off, "&enabled=false");
+    register(node(), &s, &disabled, "&enabled=false");
     let fetch = |s: &str, extra: &str| {
         node().get(format!("/nacos/v3/client/ns/instance/list?serviceName={s}{extra}")).data()
     };
@@ -134,15 +134,15 @@ fn n163_n164_v3_light_beats() {
 #[test]
 fn n165_n166_v3_admin_list_shows_disabled_and_reports_missing() {
     let s = name("orders");
-    let off = addr();
-    register(node(), &s, &off, "&enabled=false");
+    let disabled = addr();
+    register(node(), &s, &disabled, "&enabled=false");
     assert_eq!(admin_list(node(), &s)[0]["enabled"], false);
     let fetch = |query: &str| node().get(format!("/nacos/v3/admin/ns/instance/list?{query}"));
     assert_eq!(fetch(&format!("serviceName={}", name("nobody"))).status, 404);
     assert_eq!(fetch(&format!("serviceName={s}&clusterName=C9")).status, 404);
     let instance =
-        node().get(format!("/nacos/v3/admin/ns/instance?serviceName={s}&ip={off}&port=8080")).data();
-    assert_eq!((&instance["ip"], &instance["enabled"]), (&json!(off), &json!(false)));
+        node().get(format!("/nacos/v3/admin/ns/instance?serviceName={s}&ip={disabled}&port=8080")).data();
+    assert_eq!((&instance["ip"], &instance["enabled"]), (&json!(disabled), &json!(false)));
 }
 
 /// Nacos resets omitted fields to 1.0 and true; Muster keeps them.
@@ -157,9 +157,9 @@ fn v3_partial_update_keeps_omitted_fields() {
     partial("&weight=6");
     partial("&metadata=a%3D1");
     partial("&enabled=false");
-    let now = admin_list(node(), &s)[0].clone();
+    let actual = admin_list(node(), &s)[0].clone();
     assert_eq!(
-        (&now["weight"], &now["enabled"], &now["metadata"]),
+        (&actual["weight"], &actual["enabled"], &actual["metadata"]),
         (&json!(6.0), &json!(false), &json!({"a": "1"}))
     );
 }
@@ -184,11 +184,11 @@ fn n167_v3_pages() {
 fn n168_n169_core_state_and_responsible_server() {
     assert_eq!(node().get("/nacos/v3/admin/core/state/liveness").data(), "ok");
     assert_eq!(node().get("/nacos/v3/admin/core/state/readiness").data(), "ok");
-    let here = format!("127.0.0.1:{}", node().port());
+    let local_address = format!("127.0.0.1:{}", node().port());
     let v3 = node().get("/nacos/v3/admin/ns/client/distro?ip=10.0.0.5&port=8080").data();
-    assert_eq!(v3["responsibleServer"], here);
+    assert_eq!(v3["responsibleServer"], local_address);
     let v1 = node().get("/nacos/v1/ns/operator/distro/client?ip=10.0.0.5&port=8080").json();
-    assert_eq!(v1["responsibleServer"], here);
+    assert_eq!(v1["responsibleServer"], local_address);
 }
 
 #[test]

@@ -116,12 +116,13 @@ fn n043_a_service_name_has_no_blank_and_no_cjk_character() {
 fn n044_n045_a_port_is_between_0_and_65535() {
     let (s, ip) = (name("orders"), addr());
     let text = "Param 'port' is illegal, the value should be between 0 and 65535.";
-    let at = |port: &str| node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port={port}"));
-    at("65536").is(400, text);
-    at("-1").is(400, text);
-    at("http").is(400, text);
-    at("0").ok();
-    at("65535").ok();
+    let register_port =
+        |port: &str| node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port={port}"));
+    register_port("65536").is(400, text);
+    register_port("-1").is(400, text);
+    register_port("http").is(400, text);
+    register_port("0").ok();
+    register_port("65535").ok();
     assert_eq!(listed_hosts(node(), &s), [format!("{ip}:0=true"), format!("{ip}:65535=true")]);
 }
 

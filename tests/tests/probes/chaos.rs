@@ -112,13 +112,13 @@ fn service(node: &Node, name: &str, checker: &str, ports: impl IntoIterator<Item
 fn health(node: &Node, service: &str) -> (usize, usize) {
     let list = node.get(format!("/nacos/v3/admin/ns/instance/list?serviceName={service}")).data();
     let all = list.as_array().cloned().unwrap_or_default();
-    (all.len(), all.iter().filter(|one| one["healthy"] == true).count())
+    (all.len(), all.iter().filter(|entry| entry["healthy"] == true).count())
 }
 
 /// Returns the plugin's status.
 fn plugin(node: &Node) -> Value {
     let all = node.get("/nacos/v3/admin/muster/plugins").data();
-    let found = all.as_array().and_then(|all| all.iter().find(|one| one["name"] == "CHAOS")).cloned();
+    let found = all.as_array().and_then(|all| all.iter().find(|entry| entry["name"] == "CHAOS")).cloned();
     found.unwrap_or_default()
 }
 
@@ -176,8 +176,8 @@ fn faulty_plugin_causes_no_health_transitions_and_recovers() {
     let (mut rounds, mut warm, mut peak, mut after) = (0, 0, 0, Vec::new());
     while rounds == 0 || clock.elapsed() < total_time {
         injector.set_phase(ChaosPhase::Intermittent);
-        let began = clock.elapsed();
-        while clock.elapsed() - began < intermittent_time {
+        let phase_start = clock.elapsed();
+        while clock.elapsed() - phase_start < intermittent_time {
             assert_no_transitions(&node);
             peak = peak.max(node.resident_bytes());
             pause(Duration::from_millis(200));
@@ -205,10 +205,10 @@ fn faulty_plugin_causes_no_health_transitions_and_recovers() {
         ensure(seen == (HEALTHY_TARGETS, HEALTHY_TARGETS - 1), || format!("{seen:?}"))
     });
     if seconds.is_some() {
-        let checks = node.metric("muster_checks_overlapped_total");
+        let overlaps = node.metric("muster_checks_overlapped_total");
         println!(
             "{:?}: {rounds} rounds, {faults} injected faults, 0 health transitions, memory {} MiB warm and {} MiB at most, \
-             {after:?} MiB after each round, {checks} overlaps\n{}",
+             {after:?} MiB after each round, {overlaps} overlaps\n{}",
             clock.elapsed(),
             warm >> 20,
             peak >> 20,

@@ -46,16 +46,19 @@ fn assert_builds_and_passes(dir: &Path, kind: &str, language: &str, lines: [&str
         ),
     );
     assert!(success, "{output}");
-    let [one, other] = lines.map(|line| format!("ok      traces/{line}"));
+    let [first_line, second_line] = lines.map(|line| format!("ok      traces/{line}"));
     for line in [
         format!("dist/own-{language}.wasm  own-{language}  "),
-        one,
-        other,
+        first_line,
+        second_line,
         format!("own-{language}: conforms"),
     ] {
         assert!(output.contains(&line), "no {line:?} in {output}");
     }
-    assert!(!dir.join(format!("own-{language}/target/toolchains")).exists(), "the installed toolchains are reused");
+    assert!(
+        !dir.join(format!("own-{language}/target/toolchains")).exists(),
+        "the installed toolchains are reused"
+    );
 }
 
 fn check_lookup_project(language: &str) {
@@ -84,7 +87,7 @@ fn check_health_check_project(language: &str) {
         .read_dir()
         .expect("made")
         .flatten()
-        .filter(|entry| entry.path().extension().is_some_and(|end| end == "cwasm"));
+        .filter(|entry| entry.path().extension().is_some_and(|extension| extension == "cwasm"));
     assert_eq!(compiled.count(), 1, "compiled once for three commands");
 
     // A verdict that differs from the trace fails the project's tests.
@@ -149,14 +152,14 @@ type ErrorCases<'a> = &'a [(&'a str, &'a str)];
 
 /// Generates a project, replaces `original` with `lines` and builds it. Returns the source.
 #[track_caller]
-fn build_patched_project(dir: &Path, language: &str, source: &str, first: &str, lines: &str) -> String {
+fn build_patched_project(dir: &Path, language: &str, source: &str, original: &str, lines: &str) -> String {
     let make = format!("muster plugin new own --kind health-check --lang {language}");
     let (success, output) = run_as_author(dir, &make);
     assert!(success, "{output}");
     let file = dir.join("own").join(source);
     let text = std::fs::read_to_string(&file).expect("a source");
-    assert!(text.contains(first), "{text}");
-    let text = text.replacen(first, lines, 1);
+    assert!(text.contains(original), "{text}");
+    let text = text.replacen(original, lines, 1);
     std::fs::write(&file, &text).expect("written");
     let (success, output) = run_as_author(dir, "muster plugin build own");
     assert!(success, "{output}");
@@ -173,12 +176,12 @@ fn line_of_comment(source: &str, comment: &str) -> String {
 fn assert_errors_name_their_line(
     language: &str,
     source: &str,
-    first: &str,
+    original: &str,
     lines: &str,
     cases: ErrorCases<'_>,
 ) {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
-    let text = build_patched_project(dir.path(), language, source, first, lines);
+    let text = build_patched_project(dir.path(), language, source, original, lines);
     for (case, message) in cases {
         let run = format!("muster plugin run own --target 127.0.0.1:1 --settings '{{\"send\":\"{case}\"}}'");
         let (success, output) = run_as_author(dir.path(), &run);
@@ -190,7 +193,7 @@ fn assert_errors_name_their_line(
 
 #[test]
 fn python_errors_include_the_source_line() {
-    let first = "    def check(self, target, settings):\n        told = dict(settings)\n";
+    let original = "    def check(self, target, settings):\n        told = dict(settings)\n";
     let lines = "    def check(self, target, settings):  # answered
         told = dict(settings)
         if told['send'] == 'typo':
@@ -208,12 +211,12 @@ fn python_errors_include_the_source_line() {
         ("raised", "probe.py, line LINE, in check: TypeError: Err.value is str, not Fault_BadSettings"),
         ("answered", "probe.py, line LINE, check: TypeError: answer.outcome is str, not Outcome"),
     ];
-    assert_errors_name_their_line("python", "probe.py", first, lines, &cases);
+    assert_errors_name_their_line("python", "probe.py", original, lines, &cases);
 }
 
 #[test]
 fn javascript_errors_include_the_source_line() {
-    let first = "  check(_target, settings) {\n    const told = new Map(settings);\n";
+    let original = "  check(_target, settings) {\n    const told = new Map(settings);\n";
     let lines = "  check(_target, settings) { // answered
     const told = new Map(settings);
     const send = told.get('send');
@@ -233,7 +236,7 @@ fn javascript_errors_include_the_source_line() {
             "probe.js:LINE, check: answer.outcome is none of passed, warning, failed, failed-now, inconclusive",
         ),
     ];
-    assert_errors_name_their_line("javascript", "probe.js", first, lines, &cases);
+    assert_errors_name_their_line("javascript", "probe.js", original, lines, &cases);
 }
 
 /// Build errors show the language's own diagnostic, without toolchain noise.
@@ -270,8 +273,8 @@ fn build_errors_include_the_source_line() {
 #[test]
 fn rollout_history_includes_the_source_line_of_a_trap() {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
-    let (first, lines) = ("    if (without) return without;\n", "    if (without) return without;\n");
-    build_patched_project(dir.path(), "javascript", "probe.js", first, lines);
+    let (original, lines) = ("    if (without) return without;\n", "    if (without) return without;\n");
+    build_patched_project(dir.path(), "javascript", "probe.js", original, lines);
     let plugins = dir.path().join("plugins");
     std::fs::create_dir(&plugins).expect("made");
     for file in ["own.wasm", "own.toml"] {
@@ -299,8 +302,8 @@ fn rollout_history_includes_the_source_line_of_a_trap() {
     let (success, output) = run_as_author(dir.path(), &script);
     let source = std::fs::read_to_string(dir.path().join("own/probe.js")).expect("a source");
     let location = format!("probe.js:{}:", line_of_comment(&source, "broken"));
-    let (waited, status) = output.split_once("---").expect("both commands");
-    for history in [waited, status] {
+    let (install_output, status) = output.split_once("---").expect("both commands");
+    for history in [install_output, status] {
         let has_entry =
             |text: &str| history.lines().any(|line| line.contains(" UTC  ") && line.contains(text));
         for text in [

@@ -1,6 +1,6 @@
 //! `/v3/admin/muster/access` and `/v3/admin/muster/audit`: routes without a Nacos equivalent.
 
-use super::{ALL_USERS, AccessControl, Call, user_place};
+use super::{ALL_USERS, AccessControl, Call, user_resource};
 use crate::accounts::KEY_ACCOUNT_PREFIX;
 use crate::users::{AccessError, NewApiKey};
 use http::StatusCode;
@@ -10,11 +10,11 @@ use muster_core::access::{
 };
 use muster_core::audit::AuditLogKind;
 use muster_protocols::access::AccessDenied;
+use muster_protocols::async_handler;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, RouteFamily};
 use muster_protocols::http::{RouteHandler, codes};
-use muster_protocols::later;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -25,17 +25,17 @@ const MAX_AUDIT_ENTRIES: usize = 1_000;
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
-    let path = |end: &str| format!("/v3/admin/muster/access/{end}");
+    let path = |suffix: &str| format!("/v3/admin/muster/access/{suffix}");
     table.public(V3, GET, path("file"), RouteHandler::Immediate(key_files));
     table.authenticated(V3, GET, path("me"), RouteHandler::Immediate(me));
     table.public(V3, GET, path("rights"), RouteHandler::Immediate(required_permissions));
     table.read(V3, GET, path("check"), RouteHandler::Immediate(check));
-    table.write(V3, POST, path("administrator"), later!(set_administrator, true));
-    table.write(V3, DELETE, path("administrator"), later!(set_administrator, false));
+    table.write(V3, POST, path("administrator"), async_handler!(set_administrator, true));
+    table.write(V3, DELETE, path("administrator"), async_handler!(set_administrator, false));
     table.read(V3, GET, path("keys"), RouteHandler::Immediate(keys));
-    table.write(V3, POST, path("key"), later!(create_key));
-    table.write(V3, DELETE, path("key"), later!(delete_key));
-    table.for_resource(ResourceKind::Audit).read(V3, GET, "/v3/admin/muster/audit", later!(audit));
+    table.write(V3, POST, path("key"), async_handler!(create_key));
+    table.write(V3, DELETE, path("key"), async_handler!(delete_key));
+    table.for_resource(ResourceKind::Audit).read(V3, GET, "/v3/admin/muster/audit", async_handler!(audit));
 }
 
 /// Returns the paths of the credential files for the local CLI. The paths are not secret, as only the node's
@@ -58,7 +58,7 @@ fn key_files(call: &Call<'_>) -> HttpResult {
 /// Lists the permission that each route and gRPC request requires.
 fn required_permissions(call: &Call<'_>) -> HttpResult {
     let row = |method: &str, path: &str, requirement: AccessRequirement| json!({"method": method, "path": path, "right": requirement.to_string()});
-    let routes = call.router.declared().map(|(method, path, requirement)| row(method, path, requirement));
+    let routes = call.router.requirements().map(|(method, path, requirement)| row(method, path, requirement));
     let requests = call
         .app
         .0
@@ -89,7 +89,7 @@ fn check(call: &Call<'_>) -> HttpResult {
              NAMESPACE:GROUP:naming/NAME, or a path such as plugins/NAME"
         ))
     })?;
-    call.authorize(if name.starts_with(KEY_ACCOUNT_PREFIX) { ALL_USERS } else { user_place(name) })?;
+    call.authorize(if name.starts_with(KEY_ACCOUNT_PREFIX) { ALL_USERS } else { user_resource(name) })?;
     let accounts = &call.app.0.accounts;
     let Some(account) = accounts.account(name, call.app.0.clock.date()) else {
         if name.strip_prefix(KEY_ACCOUNT_PREFIX).is_some_and(|key| accounts.keys().contains_key(key)) {
@@ -105,10 +105,10 @@ fn check(call: &Call<'_>) -> HttpResult {
         Some(Grant::Permission(role, permission)) => {
             (format!("{role}: {permission}"), Some(json!({"role": role, "permission": permission})))
         }
-        Some(Grant::Everybody) if principal.anonymous.with_logins_required().allows(action, target.kind) => {
+        Some(Grant::Anonymous) if principal.anonymous.with_logins_required().allows(action, target.kind) => {
             ("anyone is allowed: there is no administrator yet".into(), None)
         }
-        Some(Grant::Everybody) => ("no login is required: access.clients is \"open\"".into(), None),
+        Some(Grant::Anonymous) => ("no login is required: access.clients is \"open\"".into(), None),
         None => (format!("{name} has no matching permission"), None),
     };
     reply::data(&json!({"allowed": grant.is_some(), "why": reason, "by": by}))
@@ -136,12 +136,12 @@ async fn set_administrator(call: &Call<'_>, promote: bool) -> HttpResult {
 fn keys(call: &Call<'_>) -> HttpResult {
     call.authorize(ALL_USERS)?;
     let keys = call.app.0.accounts.keys();
-    let views = keys.into_values().map(|known| {
+    let views = keys.into_values().map(|entry| {
         json!({
-            "name": known.name,
-            "permissions": known.key.permissions,
-            "created": known.key.created,
-            "until": known.key.expires_at,
+            "name": entry.name,
+            "permissions": entry.key.permissions,
+            "created": entry.key.created,
+            "until": entry.key.expires_at,
         })
     });
     reply::data(&views.collect::<Vec<Value>>())
@@ -160,10 +160,10 @@ async fn create_key(call: &Call<'_>) -> HttpResult {
         check_may_grant(call, permission)?;
     }
     let days: Option<u64> = call.params.number("days")?;
-    let until = days.map(|days| call.app.0.clock.date() + Millis(days.saturating_mul(DAY_MS)));
+    let expires_at = days.map(|days| call.app.0.clock.date() + Millis(days.saturating_mul(DAY_MS)));
     let name = call.params.required("name")?.to_owned();
-    let key = call.app.create_key(NewApiKey { name, permissions, until }).await?;
-    reply::data(&json!({ "key": key, "until": until }))
+    let key = call.app.create_key(NewApiKey { name, permissions, expires_at }).await?;
+    reply::data(&json!({ "key": key, "until": expires_at }))
 }
 
 /// Prevents privilege escalation through API keys.
@@ -186,7 +186,7 @@ async fn delete_key(call: &Call<'_>) -> HttpResult {
 async fn audit(call: &Call<'_>) -> HttpResult {
     let before = call.params.number("before")?.unwrap_or(u64::MAX);
     let size = call.params.number("size")?.unwrap_or(100).min(MAX_AUDIT_ENTRIES);
-    let log_kind = match call.params.get("of").filter(|of| !of.is_empty()) {
+    let log_kind = match call.params.get("of").filter(|kind| !kind.is_empty()) {
         None | Some("changes") => AuditLogKind::Changes,
         Some("health") => AuditLogKind::Health,
         Some(other) => {

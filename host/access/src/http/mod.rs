@@ -16,7 +16,7 @@ type Call<'a> = muster_protocols::http::HttpCall<'a, AccessControl>;
 /// can grant any privilege.
 const ALL_USERS: ResourceRef<'static> = ResourceRef::global(ResourceKind::Users, "*");
 
-const fn user_place(name: &str) -> ResourceRef<'_> {
+const fn user_resource(name: &str) -> ResourceRef<'_> {
     ResourceRef::global(ResourceKind::Users, name)
 }
 

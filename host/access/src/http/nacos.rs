@@ -1,21 +1,21 @@
 //! `/v1/auth` and `/v3/auth`. Source: Nacos `UserController`, `RoleController`, `PermissionController` and those of v3.
 
-use super::{ALL_USERS, AccessControl, Call, user_place};
+use super::{ALL_USERS, AccessControl, Call, user_resource};
 use crate::DEFAULT_ADMIN;
-use crate::monitor::shortened;
+use crate::monitor::truncate_name;
 use http::header::{AUTHORIZATION, HeaderValue};
 use http::{HeaderMap, StatusCode};
 use muster_core::access::{ADMINISTRATOR, Action, Permission, Role};
 use muster_core::audit::AuditActor;
 use muster_core::config::WildcardPattern;
 use muster_protocols::access::{ANONYMOUS_TOKEN_PREFIX, AccessDenied};
+use muster_protocols::async_handler;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::reply::{self, HttpResponse};
 use muster_protocols::http::router::{
     ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily,
 };
 use muster_protocols::http::{RouteHandler, codes, page};
-use muster_protocols::later;
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -30,30 +30,30 @@ const ANONYMOUS_TOKEN_SECONDS: u64 = 20;
 pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
     for (family, path) in [(V1, "/v1/auth/login"), (V1, "/v1/auth/users/login"), (V3, "/v3/auth/user/login")]
     {
-        table.public(family, POST, path, later!(login));
+        table.public(family, POST, path, async_handler!(login));
     }
     for (family, users, bootstrap) in
         [(V1, "/v1/auth/users", "/v1/auth/users/admin"), (V3, "/v3/auth/user", "/v3/auth/user/admin")]
     {
-        table.public(family, POST, bootstrap, later!(bootstrap_admin));
-        table.write(family, POST, users, later!(create_user));
-        table.write(family, DELETE, users, later!(delete_user));
-        table.authenticated(family, PUT, users, later!(set_password));
+        table.public(family, POST, bootstrap, async_handler!(bootstrap_admin));
+        table.write(family, POST, users, async_handler!(create_user));
+        table.write(family, DELETE, users, async_handler!(delete_user));
+        table.authenticated(family, PUT, users, async_handler!(set_password));
         table.read(family, GET, format!("{users}/search"), RouteHandler::Immediate(search_users));
     }
-    table.authenticated(V1, PUT, "/v1/auth/users/password", later!(change_password));
+    table.authenticated(V1, PUT, "/v1/auth/users/password", async_handler!(change_password));
     table.read(V1, GET, "/v1/auth/users", RouteHandler::Immediate(users));
     table.read(V3, GET, "/v3/auth/user/list", RouteHandler::Immediate(users));
     for (family, roles) in [(V1, "/v1/auth/roles"), (V3, "/v3/auth/role")] {
-        table.write(family, POST, roles, later!(assign_role));
-        table.write(family, DELETE, roles, later!(unassign_role));
+        table.write(family, POST, roles, async_handler!(assign_role));
+        table.write(family, DELETE, roles, async_handler!(unassign_role));
         table.read(family, GET, format!("{roles}/search"), RouteHandler::Immediate(search_roles));
     }
     table.read(V1, GET, "/v1/auth/roles", RouteHandler::Immediate(roles));
     table.read(V3, GET, "/v3/auth/role/list", RouteHandler::Immediate(roles));
     for (family, permissions) in [(V1, "/v1/auth/permissions"), (V3, "/v3/auth/permission")] {
-        table.write(family, POST, permissions, later!(set_permission, true));
-        table.write(family, DELETE, permissions, later!(set_permission, false));
+        table.write(family, POST, permissions, async_handler!(set_permission, true));
+        table.write(family, DELETE, permissions, async_handler!(set_permission, false));
     }
     table.read(V1, GET, "/v1/auth/permissions", RouteHandler::Immediate(permissions));
     table.read(V3, GET, "/v3/auth/permission", RouteHandler::Immediate(has_permission));
@@ -65,7 +65,7 @@ fn data<T: Serialize + ?Sized>(call: &Call<'_>, data: &T) -> HttpResult {
     if call.version == ApiVersion::V1 { reply::rest(data) } else { reply::data(data) }
 }
 
-fn from(call: &Call<'_>) -> IpAddr {
+fn client_ip(call: &Call<'_>) -> IpAddr {
     call.client().parse().unwrap_or(call.peer.ip())
 }
 
@@ -97,14 +97,14 @@ impl LoginResponse<'_> {
 async fn login(call: &Call<'_>) -> HttpResult {
     let name = call.params.credential("username").map(str::trim).unwrap_or_default();
     let password = call.params.credential("password").unwrap_or_default();
-    match call.app.user_of(name, password, from(call)).await {
-        Ok(known) => {
-            let (token, ttl) = call.app.issue(&known, from(call)).await?;
+    match call.app.authenticate_password(name, password, client_ip(call)).await {
+        Ok(entry) => {
+            let (token, ttl) = call.app.issue_token(&entry, client_ip(call)).await?;
             let response = LoginResponse {
                 access_token: &token,
                 token_ttl: ttl,
-                global_admin: known.account.is_admin,
-                username: &known.account.name,
+                global_admin: entry.account.is_admin,
+                username: &entry.account.name,
                 anonymous: false,
             };
             response.reply()
@@ -119,7 +119,7 @@ async fn login(call: &Call<'_>) -> HttpResult {
                 access_token: &format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::random_token()),
                 token_ttl: ANONYMOUS_TOKEN_SECONDS,
                 global_admin: false,
-                username: shortened(name),
+                username: truncate_name(name),
                 anonymous: true,
             };
             response.reply()
@@ -160,8 +160,8 @@ async fn bootstrap_admin(call: &Call<'_>) -> HttpResult {
     let mut view = json!({"username": name, "password": password});
     // Until now any local user could create these.
     let users: Vec<_> =
-        call.app.0.accounts.users().into_values().filter(|known| !known.account.is_admin).collect();
-    let users: Vec<&str> = users.iter().map(|known| &*known.account.name).collect();
+        call.app.0.accounts.users().into_values().filter(|entry| !entry.account.is_admin).collect();
+    let users: Vec<&str> = users.iter().map(|entry| &*entry.account.name).collect();
     let keys: Vec<_> = call.app.0.accounts.keys().into_keys().collect();
     if !users.is_empty() || !keys.is_empty() {
         tracing::warn!(
@@ -180,7 +180,7 @@ fn password<'c>(call: &'c Call<'_>, name: &'static str) -> Result<&'c str, ApiEr
 
 async fn create_user(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
-    call.authorize(user_place(name.trim()))?;
+    call.authorize(user_resource(name.trim()))?;
     if name == DEFAULT_ADMIN && !call.app.has_administrator() {
         let text =
             "'nacos' is reserved for the first administrator: create it with `muster access bootstrap`";
@@ -192,7 +192,7 @@ async fn create_user(call: &Call<'_>) -> HttpResult {
 
 async fn delete_user(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
-    call.authorize(user_place(name))?;
+    call.authorize(user_resource(name))?;
     call.app.delete_user(name).await?;
     data(call, "delete user ok!")
 }
@@ -202,9 +202,9 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
     let is_self = call.principal.account.as_ref().is_some_and(|account| *account.name == *name);
     if !is_self {
-        call.authorize_action(Action::Write, user_place(name))?;
+        call.authorize_action(Action::Write, user_resource(name))?;
         // Setting an administrator's password would be a privilege escalation.
-        let is_administrator = call.app.0.accounts.user(name).is_some_and(|known| known.account.is_admin);
+        let is_administrator = call.app.0.accounts.user(name).is_some_and(|entry| entry.account.is_admin);
         if is_administrator && !call.principal.is_administrator() {
             return Err(AccessDenied::Forbidden.into());
         }
@@ -216,7 +216,7 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
 async fn change_password(call: &Call<'_>) -> HttpResult {
     let name = call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     let (old, new) = (password(call, "oldPassword")?, password(call, "newPassword")?);
-    if call.app.user_of(name, old, from(call)).await.is_err() {
+    if call.app.authenticate_password(name, old, client_ip(call)).await.is_err() {
         return reply::rest_failed(401, "Old password is invalid");
     }
     call.app.set_password(name, new).await?;
@@ -262,14 +262,14 @@ struct UserView {
 }
 
 fn visible_users(call: &Call<'_>) -> impl Iterator<Item = Box<str>> {
-    call.app.0.accounts.users().into_keys().filter(|name| call.may_read(user_place(name)))
+    call.app.0.accounts.users().into_keys().filter(|name| call.may_read(user_resource(name)))
 }
 
 /// Returns the roles of the users that the caller may read, each with only those users.
 fn visible_roles(call: &Call<'_>) -> BTreeMap<String, Role> {
     let mut roles = call.app.0.accounts.roles();
     roles.retain(|_, role| {
-        role.users.retain(|name| call.may_read(user_place(name)));
+        role.users.retain(|name| call.may_read(user_resource(name)));
         !role.users.is_empty()
     });
     roles

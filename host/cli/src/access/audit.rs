@@ -39,24 +39,24 @@ impl AuditArgs {
 
 pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
     run_async(async {
-        let (mut found, mut before) = (Vec::new(), None::<u64>);
-        while found.len() < audit.last {
-            let (size, at) = (PAGE_SIZE.to_string(), before.map(|number| number.to_string()));
+        let (mut entries, mut before) = (Vec::new(), None::<u64>);
+        while entries.len() < audit.last {
+            let (size, cursor) = (PAGE_SIZE.to_string(), before.map(|number| number.to_string()));
             let kind = if audit.health { "health" } else { "changes" };
             let mut fields = vec![("size", size.as_str()), ("of", kind)];
-            fields.extend(at.as_deref().map(|at| ("before", at)));
+            fields.extend(cursor.as_deref().map(|cursor| ("before", cursor)));
             let page = form(&audit.server, Method::GET, "/v3/admin/muster/audit", &fields).await?;
             let page = page.as_array().cloned().unwrap_or_default();
             before = page.last().and_then(|entry| entry["number"].as_u64());
             let is_last = page.len() < PAGE_SIZE;
-            found.extend(page.into_iter().filter(|entry| audit.matches(entry)));
+            entries.extend(page.into_iter().filter(|entry| audit.matches(entry)));
             if is_last {
                 break;
             }
         }
-        found.truncate(audit.last);
-        if !audit.output.print(&Value::Array(found.clone()))? {
-            found.iter().for_each(|entry| print_line(&format_entry(&crate::escaped(entry))));
+        entries.truncate(audit.last);
+        if !audit.output.print(&Value::Array(entries.clone()))? {
+            entries.iter().for_each(|entry| print_line(&format_entry(&crate::escaped(entry))));
         }
         Ok(exit::OK)
     })
@@ -64,12 +64,12 @@ pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
 
 fn format_entry(entry: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let by = entry["by"].as_str().unwrap_or("somebody");
+    let actor = entry["by"].as_str().unwrap_or("unknown");
     let from = match text(&entry["from"]) {
         from if from.is_empty() => from,
         from => format!(", from {from}"),
     };
-    let mut lines = vec![format!("{}  {by}{from}", date(&entry["at"]))];
+    let mut lines = vec![format!("{}  {actor}{from}", date(&entry["at"]))];
     if entry["note"].as_str().is_some_and(|note| !note.is_empty()) {
         lines.push(format!("    {}", text(&entry["note"])));
     }

@@ -66,21 +66,22 @@ impl Command {
 }
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
-    let found = form(server, Method::GET, "/v3/admin/muster/access/keys", &[]).await?;
-    if !output.print(&found)? {
-        let allowed = |key: &Value| {
-            let text = |one: &Value, name: &str| one[name].as_str().unwrap_or_default().to_owned();
+    let keys = form(server, Method::GET, "/v3/admin/muster/access/keys", &[]).await?;
+    if !output.print(&keys)? {
+        let format_permissions = |key: &Value| {
+            let text =
+                |permission: &Value, name: &str| permission[name].as_str().unwrap_or_default().to_owned();
             let permissions = key["permissions"].as_array().into_iter().flatten();
             permissions
-                .map(|one| format!("{}={}", text(one, "resource"), text(one, "action")))
+                .map(|permission| format!("{}={}", text(permission, "resource"), text(permission, "action")))
                 .collect::<Vec<_>>()
                 .join(", ")
         };
         let to_row = |key: &Value| {
             let until = if key["until"].is_null() { "never".into() } else { date(&key["until"]) };
-            vec![key["name"].as_str().unwrap_or_default().to_owned(), allowed(key), until]
+            vec![key["name"].as_str().unwrap_or_default().to_owned(), format_permissions(key), until]
         };
-        rows(["KEY", "PERMISSIONS", "EXPIRES"], found.as_array().into_iter().flatten().map(to_row));
+        rows(["KEY", "PERMISSIONS", "EXPIRES"], keys.as_array().into_iter().flatten().map(to_row));
     }
     Ok(())
 }

@@ -15,14 +15,14 @@ const MIN_OBSERVED_SECONDS: u64 = 60;
 pub(crate) struct AccessStatus {
     clients: String,
     observed_seconds: u64,
-    locked_out: Vec<Client>,
+    locked_out: Vec<LockedOutClient>,
     locked_out_count: usize,
     incomplete: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Client {
+struct LockedOutClient {
     address: String,
     agent: String,
     reason: String,
@@ -31,7 +31,7 @@ struct Client {
     resource: String,
 }
 
-impl Client {
+impl LockedOutClient {
     fn line(&self) -> String {
         let Self { address, agent, user, action, resource, .. } = self;
         let reason = match self.reason.as_str() {
@@ -51,7 +51,7 @@ pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     let reports = || members.iter().flatten();
     let is_open = reports().any(|report| report.clients == "open");
     let clients: BTreeSet<String> =
-        reports().flat_map(|report| &report.locked_out).map(Client::line).collect();
+        reports().flat_map(|report| &report.locked_out).map(LockedOutClient::line).collect();
     let unlisted: usize =
         reports().map(|report| report.locked_out_count.saturating_sub(report.locked_out.len())).sum();
     let more = unlisted + clients.len().saturating_sub(MAX_PRINTED);
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_of_several_members_is_listed_once_and_gaps_are_named() {
+    fn clients_are_deduplicated_and_missing_reports_are_noted() {
         let client =
             serde_json::json!({"address": "127.0.0.9", "agent": "a\u{1b}", "reason": "no-credentials"});
         let report = serde_json::json!({"clients": "open", "observedSeconds": 300, "lockedOut": [client]});

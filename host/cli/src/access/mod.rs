@@ -84,24 +84,24 @@ fn run_async(work: impl Future<Output = Result<u8, String>>) -> Result<u8, Failu
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
     run_async(async {
         match command {
-            Command::Bootstrap(first) => first.run().await?,
+            Command::Bootstrap(bootstrap) => bootstrap.run().await?,
             Command::Whoami { server } => {
-                let me = form(&server, Method::GET, "/v3/admin/muster/access/me", &[]).await?;
-                let name = me["name"].as_str().unwrap_or("anonymous");
-                let what = if me["administrator"] == true { " (administrator)" } else { "" };
-                server.print(&format!("{name}{what}"));
+                let principal = form(&server, Method::GET, "/v3/admin/muster/access/me", &[]).await?;
+                let name = principal["name"].as_str().unwrap_or("anonymous");
+                let target = if principal["administrator"] == true { " (administrator)" } else { "" };
+                server.print(&format!("{name}{target}"));
             }
             Command::Check { user, action, resource, server } => {
                 let fields = [("user", user.as_str()), ("action", &action), ("resource", &resource)];
                 let response = form(&server, Method::GET, "/v3/admin/muster/access/check", &fields).await?;
                 let is_allowed = response["allowed"] == true;
-                let word = if is_allowed { "yes" } else { "no" };
-                print_line(&format!("{word}: {}", response["why"].as_str().unwrap_or_default()));
+                let decision = if is_allowed { "yes" } else { "no" };
+                print_line(&format!("{decision}: {}", response["why"].as_str().unwrap_or_default()));
                 return Ok(if is_allowed { exit::OK } else { exit::FAILED });
             }
             Command::Permissions { text } => {
-                for ApiPermission { method: request, target: what, permission: right } in apis() {
-                    let line = format!("{request:<6}  {right:<18}  {what}");
+                for ApiPermission { method, target, permission } in apis() {
+                    let line = format!("{method:<6}  {permission:<18}  {target}");
                     if text.as_ref().is_none_or(|text| line.to_lowercase().contains(&text.to_lowercase())) {
                         print_line(&line);
                     }

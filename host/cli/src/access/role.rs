@@ -7,8 +7,8 @@ use crate::print_line;
 use http::Method;
 use serde_json::Value;
 
-const ROLE: &str = "/v3/auth/role";
-const PERMISSION: &str = "/v3/auth/permission";
+const ROLE_PATH: &str = "/v3/auth/role";
+const PERMISSION_PATH: &str = "/v3/auth/permission";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -72,14 +72,14 @@ async fn change_binding(
     method: Method,
     outcome: &str,
 ) -> Result<(), String> {
-    form(&server, method, ROLE, &[("role", &role), ("username", &user)]).await?;
+    form(&server, method, ROLE_PATH, &[("role", &role), ("username", &user)]).await?;
     print_line(&format!("{role}: {outcome} {user}"));
     Ok(())
 }
 
 async fn change_permission(permission: PermissionArgs, method: Method, outcome: &str) -> Result<(), String> {
     let PermissionArgs { role, resource, action, server } = permission;
-    form(&server, method, PERMISSION, &[("role", &role), ("resource", &resource), ("action", &action)])
+    form(&server, method, PERMISSION_PATH, &[("role", &role), ("resource", &resource), ("action", &action)])
         .await?;
     print_line(&format!("{role}: {outcome} {resource} {action}"));
     Ok(())
@@ -87,10 +87,10 @@ async fn change_permission(permission: PermissionArgs, method: Method, outcome: 
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
     let fields = [("pageSize", "1000000")];
-    let found = form(server, Method::GET, "/v3/auth/permission/list", &fields).await?;
-    if !output.print(&found["pageItems"])? {
+    let page = form(server, Method::GET, "/v3/auth/permission/list", &fields).await?;
+    if !output.print(&page["pageItems"])? {
         let text = |item: &Value, name: &str| item[name].as_str().unwrap_or_default().to_owned();
-        let items = found["pageItems"].as_array().into_iter().flatten();
+        let items = page["pageItems"].as_array().into_iter().flatten();
         rows(
             ["ROLE", "RESOURCE", "ACTION"],
             items.map(|item| ["role", "resource", "action"].map(|name| text(item, name)).to_vec()),

@@ -9,8 +9,8 @@ use http::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const USER: &str = "/v3/auth/user";
-const ADMINISTRATOR: &str = "/v3/admin/muster/access/administrator";
+const USER_PATH: &str = "/v3/auth/user";
+const ADMINISTRATOR_PATH: &str = "/v3/admin/muster/access/administrator";
 /// A page size large enough for any cluster.
 const SINGLE_PAGE: (&str, &str) = ("pageSize", "1000000");
 
@@ -50,17 +50,17 @@ impl Command {
         let (args, method, path, outcome) = match self {
             Self::List { server, output } => return list(&server, output).await,
             Self::Add(args) => {
-                (args, Method::POST, USER, "created; assign a role with `muster access role assign`")
+                (args, Method::POST, USER_PATH, "created; assign a role with `muster access role assign`")
             }
-            Self::Password(args) => (args, Method::PUT, USER, "password changed"),
-            Self::Remove(args) => (args, Method::DELETE, USER, "removed"),
-            Self::Promote(args) => (args, Method::POST, ADMINISTRATOR, "promoted to administrator"),
-            Self::Demote(args) => (args, Method::DELETE, ADMINISTRATOR, "no longer an administrator"),
+            Self::Password(args) => (args, Method::PUT, USER_PATH, "password changed"),
+            Self::Remove(args) => (args, Method::DELETE, USER_PATH, "removed"),
+            Self::Promote(args) => (args, Method::POST, ADMINISTRATOR_PATH, "promoted to administrator"),
+            Self::Demote(args) => (args, Method::DELETE, ADMINISTRATOR_PATH, "no longer an administrator"),
         };
         let UserArgs { name, server } = args;
         let field = match (&method, path) {
-            (&Method::POST, USER) => Some("password"),
-            (&Method::PUT, USER) => Some("newPassword"),
+            (&Method::POST, USER_PATH) => Some("password"),
+            (&Method::PUT, USER_PATH) => Some("newPassword"),
             _ => None,
         };
         let secret = field.map(|_| password(&format!("new password for {name}: "))).transpose()?;
@@ -76,15 +76,15 @@ async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
     let users = form(server, Method::GET, "/v3/auth/user/list", &[SINGLE_PAGE]).await?;
     let bindings = form(server, Method::GET, "/v3/auth/role/list", &[SINGLE_PAGE]).await?;
     let text = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
-    let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut roles_by_user: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for user in users["pageItems"].as_array().into_iter().flatten() {
-        all.entry(text(user, "username")).or_default();
+        roles_by_user.entry(text(user, "username")).or_default();
     }
     for role in bindings["pageItems"].as_array().into_iter().flatten() {
-        all.entry(text(role, "username")).or_default().push(text(role, "role"));
+        roles_by_user.entry(text(role, "username")).or_default().push(text(role, "role"));
     }
-    if !output.print(&json!(all))? {
-        rows(["USER", "ROLES"], all.into_iter().map(|(name, roles)| vec![name, roles.join(", ")]));
+    if !output.print(&json!(roles_by_user))? {
+        rows(["USER", "ROLES"], roles_by_user.into_iter().map(|(name, roles)| vec![name, roles.join(", ")]));
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigExportArgs {
     #[command(flatten)]
-    place: ConfigScopeArgs,
+    scope: ConfigScopeArgs,
     /// Zip archive to write
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -26,7 +26,7 @@ pub(crate) struct ConfigExportArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigImportArgs {
     #[command(flatten)]
-    place: ConfigScopeArgs,
+    scope: ConfigScopeArgs,
     /// Zip archive to read; - is standard input
     #[arg(value_name = "FILE|-")]
     file: PathBuf,
@@ -43,44 +43,44 @@ pub(crate) struct ConfigImportArgs {
 
 /// Exports to a file, which appears only once it is complete.
 pub(super) async fn export(
-    ConfigExportArgs { place, file, pattern }: ConfigExportArgs,
+    ConfigExportArgs { scope, file, pattern }: ConfigExportArgs,
 ) -> Result<(), String> {
-    let group = place.group.as_deref().unwrap_or_default();
-    let fields = [("dataId", pattern.as_str()), ("groupName", group), ("namespaceId", &place.namespace)];
+    let group = scope.group.as_deref().unwrap_or_default();
+    let fields = [("dataId", pattern.as_str()), ("groupName", group), ("namespaceId", &scope.namespace)];
     let path = format!("{PATH}/config/export?{}", encode_query(fields));
     let failed = |error: std::io::Error| format!("{}: {error}", file.display());
-    let mut new =
+    let mut output =
         super::follow_links(&file).and_then(|target| AtomicFile::create(&target, PRIVATE)).map_err(failed)?;
-    let mut on_chunk = |chunk: &[u8]| new.write_all(chunk).map_err(|error| error.to_string());
-    place.server.stream(&path, &mut on_chunk).await?;
-    let count = archive::count(BufReader::new(new.as_file()))
+    let mut on_chunk = |chunk: &[u8]| output.write_all(chunk).map_err(|error| error.to_string());
+    scope.server.stream(&path, &mut on_chunk).await?;
+    let count = archive::count(BufReader::new(output.as_file()))
         .map_err(|error| format!("the archive is truncated ({error}): see the node's log"))?;
     if count == 0 {
-        let id = &place.namespace;
-        return Err(match namespace::check(&place).await? {
+        let id = &scope.namespace;
+        return Err(match namespace::check(&scope).await? {
             Some(false) => format!("namespace {id} does not exist. Nothing was exported"),
             _ => format!("no configuration in namespace {id} matches. Nothing was exported"),
         });
     }
-    let bytes = new.as_file().metadata().map_err(failed)?.len();
-    new.commit(Fsync::File).map_err(failed)?;
+    let bytes = output.as_file().metadata().map_err(failed)?.len();
+    output.commit(Fsync::File).map_err(failed)?;
     let plural = if count == 1 { "" } else { "s" };
     print_line(&format!("{}: {count} configuration{plural}, {bytes} bytes", file.display()));
     Ok(())
 }
 
 pub(super) async fn import(
-    ConfigImportArgs { place, file, policy, dry_run, create_namespace }: ConfigImportArgs,
+    ConfigImportArgs { scope, file, policy, dry_run, create_namespace }: ConfigImportArgs,
 ) -> Result<(), String> {
-    if place.group.is_some() {
+    if scope.group.is_some() {
         return Err("import takes the groups from the archive's directories: omit --group".into());
     }
     let archive = read_bytes(Some(&file))?;
-    namespace::check(&place).await?;
+    namespace::check(&scope).await?;
     let create = create_namespace.to_string();
     let (policy, dry) = (policy.to_string(), dry_run.to_string());
     let fields = [
-        ("namespaceId", place.namespace.as_str()),
+        ("namespaceId", scope.namespace.as_str()),
         ("policy", &policy),
         ("dryRun", &dry),
         ("createNamespace", &create),
@@ -98,7 +98,7 @@ pub(super) async fn import(
         format!("multipart/form-data; boundary={boundary}"),
     );
     let report =
-        place.server.post_file(&path, &kind, body.into()).await.map_err(|reason| printable(&reason))?;
+        scope.server.post_file(&path, &kind, body.into()).await.map_err(|reason| printable(&reason))?;
     print_report(&report, dry_run)
 }
 
@@ -114,8 +114,8 @@ fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
         }
     };
     let is_aborted = !list("failData").is_empty();
-    let done = if dry_run { "to publish" } else { "published" };
-    print_line(&format!("{done}: {}", report["succCount"]));
+    let heading = if dry_run { "to publish" } else { "published" };
+    print_line(&format!("{heading}: {}", report["succCount"]));
     for (key, label) in [
         ("failData", "already exists"),
         ("skipData", if is_aborted { "not processed" } else { "skipped" }),

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigSetArgs {
     #[command(flatten)]
-    of: ConfigKeyArgs,
+    config: ConfigKeyArgs,
     /// File with the content; - is standard input (the default)
     #[arg(value_name = "FILE|-")]
     text: Option<PathBuf>,
@@ -42,8 +42,8 @@ pub(crate) struct ConfigSetArgs {
 
 /// Returns the Nacos name of a type. Validated here because a node, like Nacos, treats unknown types as
 /// `text`.
-fn kind(word: &str) -> Result<String, String> {
-    let kind = ConfigType::from_extension(&format!(".{word}"))
+fn kind(name: &str) -> Result<String, String> {
+    let kind = ConfigType::from_extension(&format!(".{name}"))
         .ok_or("expected text, properties, yaml, json, xml, html or toml")?;
     Ok(kind.as_str().to_owned())
 }
@@ -74,19 +74,23 @@ fn md5(text: &str) -> Result<String, &'static str> {
 }
 
 pub(super) async fn get(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), String> {
-    let found = config.request(Method::GET, "/config", Vec::new()).await?;
-    if output.print(&found)? { Ok(()) } else { print_raw(found["content"].as_str().unwrap_or_default()) }
+    let response = config.request(Method::GET, "/config", Vec::new()).await?;
+    if output.print(&response)? {
+        Ok(())
+    } else {
+        print_raw(response["content"].as_str().unwrap_or_default())
+    }
 }
 
 pub(super) async fn set(set: ConfigSetArgs) -> Result<(), String> {
     let text = read_text(set.text.as_ref())?;
-    namespace::check(&set.of.place).await?;
+    namespace::check(&set.config.scope).await?;
     let audience = [
         ("clients at", &set.for_ips),
         ("clients with the tag", &set.for_tag),
         ("clients with the labels", &set.for_labels),
     ];
-    let audience = audience.into_iter().find_map(|(words, rule)| Some(format!("{words} {}", rule.as_ref()?)));
+    let audience = audience.into_iter().find_map(|(label, rule)| Some(format!("{label} {}", rule.as_ref()?)));
     let extra = [
         ("type", set.kind),
         ("desc", set.description),
@@ -97,8 +101,8 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), String> {
     ];
     let headers = [("casMd5", set.cas), ("betaIps", set.for_ips)];
     let headers = headers.into_iter().filter_map(|(name, text)| Some((name, text?))).collect();
-    publish(&set.of, &text, &extra, headers).await?;
-    print_line(&format!("Published {} for {}.", set.of, audience.as_deref().unwrap_or("all clients")));
+    publish(&set.config, &text, &extra, headers).await?;
+    print_line(&format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients")));
     Ok(())
 }
 
@@ -119,7 +123,7 @@ async fn publish(
         read_envelope(response).await.map(|_| syntax_error)
     };
     if let Some(syntax_error) =
-        config.place.server.post_form(&path, encode_query(fields), headers, read).await?
+        config.scope.server.post_form(&path, encode_query(fields), headers, read).await?
     {
         crate::eprint_line(&format!("muster: published, but the content has a syntax error: {syntax_error}"));
     }
@@ -127,7 +131,7 @@ async fn publish(
 }
 
 pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result<(), String> {
-    namespace::check(&config.place).await?;
+    namespace::check(&config.scope).await?;
     let fields = [("mustExist", "true")].into_iter().chain(gray.map(|name| ("grayName", name)));
     let is_deleted = match config.request(Method::DELETE, "/config", fields.collect()).await {
         Ok(_) => true,
@@ -172,19 +176,21 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64) -> Result<(),
         return undo_creation(config, number).await;
     }
     let text = record["content"].as_str().ok_or("the history record has no content")?;
-    let notes: Value =
-        record["extInfo"].as_str().and_then(|notes| serde_json::from_str(notes).ok()).unwrap_or_default();
+    let ext_info: Value = record["extInfo"]
+        .as_str()
+        .and_then(|ext_info| serde_json::from_str(ext_info).ok())
+        .unwrap_or_default();
     let field = |config: &Value, name: &str| config[name].as_str().map(str::to_owned);
     let extra = [
         ("type", field(&record, "type")),
         ("encryptedDataKey", field(&record, "encryptedDataKey")),
         ("appName", field(&record, "appName")),
         // Omitting the field would keep the current tags.
-        ("configTags", Some(field(&notes, "config_tags").unwrap_or_default())),
-        ("desc", field(&notes, "c_desc")),
-        ("use", field(&notes, "c_use")),
-        ("effect", field(&notes, "effect")),
-        ("schema", field(&notes, "c_schema")),
+        ("configTags", Some(field(&ext_info, "config_tags").unwrap_or_default())),
+        ("desc", field(&ext_info, "c_desc")),
+        ("use", field(&ext_info, "c_use")),
+        ("effect", field(&ext_info, "effect")),
+        ("schema", field(&ext_info, "c_schema")),
     ];
     publish(config, text, &extra, Vec::new()).await?;
     print_line(&format!("Restored {config} to its content before change {number}."));

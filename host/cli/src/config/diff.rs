@@ -10,7 +10,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigDiffArgs {
     #[command(flatten)]
-    of: ConfigKeyArgs,
+    config: ConfigKeyArgs,
     /// History record to compare from [default: the newest]
     #[arg(value_name = "NUMBER", conflicts_with = "file")]
     one: Option<u64>,
@@ -39,7 +39,7 @@ async fn content_before(
 }
 
 pub(super) async fn run(
-    ConfigDiffArgs { of: config, one, other, file }: ConfigDiffArgs,
+    ConfigDiffArgs { config, one: from, other: to, file }: ConfigDiffArgs,
 ) -> Result<u8, String> {
     let (old, new, names) = if let Some(file) = &file {
         (config.content().await?, read_text(Some(file))?, [config.name.clone(), file.display().to_string()])
@@ -48,15 +48,13 @@ pub(super) async fn run(
         // Beta releases have their own history.
         records.retain(|record| record["publishType"] == "formal");
         let newest = || records.first()?["id"].as_str()?.parse().ok();
-        let one = one.or_else(newest).ok_or_else(|| format!("{} has no history", config.name))?;
-        let old = content_before(&config, one, &records).await?;
-        match other {
-            Some(other) => (
-                old,
-                content_before(&config, other, &records).await?,
-                [one, other].map(|n| format!("before {n}")),
-            ),
-            None => (old, config.content().await?, [format!("before {one}"), "now".into()]),
+        let from = from.or_else(newest).ok_or_else(|| format!("{} has no history", config.name))?;
+        let old = content_before(&config, from, &records).await?;
+        match to {
+            Some(to) => {
+                (old, content_before(&config, to, &records).await?, [from, to].map(|n| format!("before {n}")))
+            }
+            None => (old, config.content().await?, [format!("before {from}"), "now".into()]),
         }
     };
     if old == new {

@@ -14,20 +14,20 @@ const PAGE_SIZE: usize = 25_000;
 
 /// Fetches every page of a list.
 async fn fetch_all(server: &NodeClient, path: &str, fields: &[(&str, &str)]) -> Result<Vec<Value>, String> {
-    let (size, mut all) = (PAGE_SIZE.to_string(), Vec::new());
+    let (size, mut results) = (PAGE_SIZE.to_string(), Vec::new());
     for page in 1_u64.. {
         let number = page.to_string();
         let paging = [("pageNo", number.as_str()), ("pageSize", &size)];
         let path = format!("{PATH}{path}?{}", encode_query(fields.iter().copied().chain(paging)));
         let mut response = server.request(Method::GET, &path, Bytes::new()).await?;
         if let Some(Value::Array(items)) = response.get_mut("pageItems") {
-            all.append(items);
+            results.append(items);
         }
         if response["pagesAvailable"].as_u64().is_none_or(|pages| page >= pages) {
             break;
         }
     }
-    Ok(all)
+    Ok(results)
 }
 
 fn text(item: &Value, name: &str) -> String {
@@ -75,7 +75,8 @@ pub(super) async fn search(scope: &ConfigScopeArgs, needle: &str, output: Output
         let content = config["content"].as_str().unwrap_or_default();
         let matching = content.lines().enumerate().filter(|(_, line)| line.contains(needle));
         lines.extend(
-            matching.map(|(at, line)| json!({"group": group, "name": name, "line": at + 1, "text": line})),
+            matching
+                .map(|(index, line)| json!({"group": group, "name": name, "line": index + 1, "text": line})),
         );
     }
     if !output.print(&json!(lines))? {
@@ -89,7 +90,7 @@ pub(super) async fn search(scope: &ConfigScopeArgs, needle: &str, output: Output
 
 /// Returns the history of a configuration, newest first.
 pub(super) async fn history_records(config: &ConfigKeyArgs) -> Result<Vec<Value>, String> {
-    fetch_all(&config.place.server, "/history/list", &config.fields()).await
+    fetch_all(&config.scope.server, "/history/list", &config.fields()).await
 }
 
 pub(super) async fn history(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), String> {

@@ -17,7 +17,7 @@ use std::time::Duration;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListenArgs {
     #[command(flatten)]
-    of: ConfigKeyArgs,
+    config: ConfigKeyArgs,
     /// Write each new version to this file, atomically. An existing file keeps its owner and mode, and
     /// symbolic links are followed; a new file is readable only by you
     #[arg(long, value_name = "FILE")]
@@ -49,22 +49,22 @@ struct ListenedConfig {
 async fn state(config: &ConfigKeyArgs) -> Result<ListenedConfig, String> {
     let fields = encode_query(config.fields());
     let path = format!("/v3/client/cs/config?{fields}");
-    let found = match config.place.server.request(Method::GET, &path, hyper::body::Bytes::new()).await {
-        Ok(found) => found,
+    let response = match config.scope.server.request(Method::GET, &path, hyper::body::Bytes::new()).await {
+        Ok(response) => response,
         Err(reason) if reason.contains("resource not found") => return Ok(ListenedConfig::default()),
         Err(reason) => return Err(reason),
     };
-    let text = |name: &str| found[name].as_str().unwrap_or_default().to_owned();
+    let text = |name: &str| response[name].as_str().unwrap_or_default().to_owned();
     Ok(ListenedConfig {
         md5: text("md5"),
         content: text("content"),
-        modified: found["lastModified"].as_u64().unwrap_or_default(),
+        modified: response["lastModified"].as_u64().unwrap_or_default(),
     })
 }
 
 /// Returns when the content may have changed.
 async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), String> {
-    let line = [&config.name, config.group(), md5, &config.place.namespace].join("\u{2}") + "\u{1}";
+    let line = [&config.name, config.group(), md5, &config.scope.namespace].join("\u{2}") + "\u{1}";
     let form = encode_query([("Listening-Configs", line.as_str())]);
     let read = async |response: Response<Incoming>| {
         let status = response.status();
@@ -78,10 +78,10 @@ async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), String
         }
     };
     let headers = vec![("Long-Pulling-Timeout", LONG_POLL_TIMEOUT_MILLIS.to_owned())];
-    config.place.server.post_form("/v1/cs/configs/listener", form, headers, read).await
+    config.scope.server.post_form("/v1/cs/configs/listener", form, headers, read).await
 }
 
-fn write(file: &Path, text: &str) -> Result<(), String> {
+fn write_file(file: &Path, text: &str) -> Result<(), String> {
     let written = super::follow_links(file).and_then(|target| AtomicFile::create(&target, PRIVATE)).and_then(
         |mut new| {
             if let Ok(old) = std::fs::metadata(file) {
@@ -100,28 +100,34 @@ fn write(file: &Path, text: &str) -> Result<(), String> {
 
 fn report(listen: &ListenArgs, state: &ListenedConfig) -> Result<(), String> {
     if let Some(file) = listen.to.as_deref().filter(|_| !state.md5.is_empty()) {
-        write(file, &state.content)?;
+        write_file(file, &state.content)?;
     }
-    let ListenedConfig { md5, content: text, modified } = state;
+    let ListenedConfig { md5, content, modified } = state;
     if listen.json {
         print_line(
-            &json!({"name": listen.of.name, "md5": md5, "modified": modified, "text": text}).to_string(),
+            &json!({"name": listen.config.name, "md5": md5, "modified": modified, "text": content})
+                .to_string(),
         );
     } else if md5.is_empty() {
-        print_line(&format!("{} does not exist", listen.of.name));
+        print_line(&format!("{} does not exist", listen.config.name));
     } else {
-        print_line(&format!("{} {md5} {} bytes, {}", listen.of.name, text.len(), date(&json!(modified))));
+        print_line(&format!(
+            "{} {md5} {} bytes, {}",
+            listen.config.name,
+            content.len(),
+            date(&json!(modified))
+        ));
     }
     Ok(())
 }
 
 /// Reports the current state, then every change. Retries while the node is unreachable.
 pub(super) async fn run(listen: ListenArgs) -> Result<(), String> {
-    let mut current = state(&listen.of).await?;
+    let mut current = state(&listen.config).await?;
     report(&listen, &current)?;
     loop {
-        let latest = match wait_for_change(&listen.of, &current.md5).await {
-            Ok(()) => state(&listen.of).await,
+        let latest = match wait_for_change(&listen.config, &current.md5).await {
+            Ok(()) => state(&listen.config).await,
             Err(reason) => Err(reason),
         };
         match latest {

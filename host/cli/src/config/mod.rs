@@ -25,7 +25,7 @@ pub(super) enum Command {
     /// Print the content of a configuration, byte for byte
     Get {
         #[command(flatten)]
-        of: ConfigKeyArgs,
+        config: ConfigKeyArgs,
         /// Print the metadata as well
         #[command(flatten)]
         output: OutputArgs,
@@ -38,7 +38,7 @@ pub(super) enum Command {
     /// Delete a configuration; rollback can restore it
     Delete {
         #[command(flatten)]
-        of: ConfigKeyArgs,
+        config: ConfigKeyArgs,
         /// Delete only the beta release with this name; `muster explain config` lists them
         #[arg(long = "beta", alias = "gray", value_name = "VERSION", value_parser = content::non_blank)]
         gray: Option<String>,
@@ -46,7 +46,7 @@ pub(super) enum Command {
     /// List configurations
     List {
         #[command(flatten)]
-        place: ConfigScopeArgs,
+        scope: ConfigScopeArgs,
         /// Data IDs to list; * is a wildcard
         #[arg(value_name = "PATTERN", default_value = "*")]
         pattern: String,
@@ -59,7 +59,7 @@ pub(super) enum Command {
     /// Search all configurations and print the matching lines
     Search {
         #[command(flatten)]
-        place: ConfigScopeArgs,
+        scope: ConfigScopeArgs,
         /// Text to search for
         #[arg(value_name = "TEXT")]
         text: String,
@@ -69,7 +69,7 @@ pub(super) enum Command {
     /// Show the history of a configuration: who changed it, when and from where
     History {
         #[command(flatten)]
-        of: ConfigKeyArgs,
+        config: ConfigKeyArgs,
         /// Print the content of this record instead: the new content for I, the previous content for U and D
         #[arg(value_name = "NUMBER")]
         number: Option<u64>,
@@ -88,7 +88,7 @@ pub(super) enum Command {
     /// is rejected if the configuration has changed since.
     Rollback {
         #[command(flatten)]
-        of: ConfigKeyArgs,
+        config: ConfigKeyArgs,
         /// Record number, as shown by `muster config history`
         #[arg(value_name = "NUMBER")]
         number: u64,
@@ -123,7 +123,7 @@ pub(super) struct ConfigScopeArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct ConfigKeyArgs {
     #[command(flatten)]
-    place: ConfigScopeArgs,
+    scope: ConfigScopeArgs,
     /// Data ID of the configuration
     #[arg(value_name = "NAME")]
     name: String,
@@ -135,17 +135,17 @@ type Fields<'a> = Vec<(&'a str, &'a str)>;
 
 impl ConfigKeyArgs {
     fn group(&self) -> &str {
-        self.place.group.as_deref().unwrap_or(muster_core::ids::DEFAULT_GROUP)
+        self.scope.group.as_deref().unwrap_or(muster_core::ids::DEFAULT_GROUP)
     }
 
     fn fields(&self) -> Fields<'_> {
-        vec![("dataId", &self.name), ("groupName", self.group()), ("namespaceId", &self.place.namespace)]
+        vec![("dataId", &self.name), ("groupName", self.group()), ("namespaceId", &self.scope.namespace)]
     }
 
     /// Returns the content of the formal release, or an empty string if there is none.
     async fn content(&self) -> Result<String, String> {
         match self.request(Method::GET, "/config", Vec::new()).await {
-            Ok(found) => Ok(found["content"].as_str().unwrap_or_default().to_owned()),
+            Ok(response) => Ok(response["content"].as_str().unwrap_or_default().to_owned()),
             Err(reason) if reason.contains("Config not exist") => Ok(String::new()),
             Err(reason) => Err(reason),
         }
@@ -153,7 +153,7 @@ impl ConfigKeyArgs {
 
     async fn request(&self, method: Method, path: &str, extra: Fields<'_>) -> Result<Value, String> {
         let fields = self.fields().into_iter().chain(extra);
-        self.place
+        self.scope
             .server
             .request(method, &format!("{PATH}{path}?{}", encode_query(fields)), Bytes::new())
             .await
@@ -167,7 +167,7 @@ impl std::fmt::Display for ConfigKeyArgs {
             "{}/{} in namespace {}",
             self.group(),
             self.name,
-            canonical_namespace(&self.place.namespace)
+            canonical_namespace(&self.scope.namespace)
         )
     }
 }
@@ -179,19 +179,19 @@ fn encode_query<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Str
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
     let result = runtime()?.block_on(async {
         match command {
-            Command::Get { of: config, output } => content::get(&config, output).await,
+            Command::Get { config, output } => content::get(&config, output).await,
             Command::Set(set) => content::set(set).await,
-            Command::Delete { of: config, gray } => content::delete(&config, gray.as_deref()).await,
-            Command::List { place, pattern, containing, output } => {
-                list::list(&place, &pattern, containing.as_deref(), output).await
+            Command::Delete { config, gray } => content::delete(&config, gray.as_deref()).await,
+            Command::List { scope, pattern, containing, output } => {
+                list::list(&scope, &pattern, containing.as_deref(), output).await
             }
-            Command::Search { place, text, output } => list::search(&place, &text, output).await,
-            Command::History { of: config, number: Some(number), output } => {
+            Command::Search { scope, text, output } => list::search(&scope, &text, output).await,
+            Command::History { config, number: Some(number), output } => {
                 content::record(&config, number, output).await
             }
-            Command::History { of: config, number: None, output } => list::history(&config, output).await,
+            Command::History { config, number: None, output } => list::history(&config, output).await,
             Command::Diff(diff) => return diff::run(diff).await,
-            Command::Rollback { of: config, number } => content::roll_back(&config, number).await,
+            Command::Rollback { config, number } => content::roll_back(&config, number).await,
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,
             Command::Quota(quota) => quota::run(quota).await,
@@ -228,8 +228,8 @@ fn read_bytes(path: Option<&PathBuf>) -> Result<Vec<u8>, String> {
         Some(path) => std::fs::read(path).map_err(|error| format!("{}: {error}", path.display())),
         None => {
             let mut bytes = Vec::new();
-            let read_text = std::io::Read::read_to_end(&mut std::io::stdin().lock(), &mut bytes);
-            read_text.map(|_| bytes).map_err(|error| format!("standard input: {error}"))
+            let read = std::io::Read::read_to_end(&mut std::io::stdin().lock(), &mut bytes);
+            read.map(|_| bytes).map_err(|error| format!("standard input: {error}"))
         }
     }
 }

@@ -9,7 +9,7 @@ use muster_core::ids::PUBLIC;
 #[derive(Debug, clap::Args)]
 pub(crate) struct QuotaArgs {
     #[command(flatten)]
-    place: ConfigScopeArgs,
+    scope: ConfigScopeArgs,
     /// Maximum number of configurations; 0 means unlimited
     #[arg(long = "max-count", alias = "most", value_name = "COUNT")]
     most: Option<u64>,
@@ -20,31 +20,33 @@ pub(crate) struct QuotaArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn run(QuotaArgs { place, most: max, max_size, output }: QuotaArgs) -> Result<(), String> {
-    let scope: Fields<'_> = match (place.namespace.as_str(), place.group.as_deref()) {
+pub(super) async fn run(
+    QuotaArgs { scope: args, most: max_count, max_size, output }: QuotaArgs,
+) -> Result<(), String> {
+    let scope: Fields<'_> = match (args.namespace.as_str(), args.group.as_deref()) {
         (PUBLIC | "", group) => vec![("groupName", group.unwrap_or_default())],
         (namespace, None) => vec![("namespaceId", namespace)],
         (_, Some(_)) => return Err("a namespace has one quota for all its groups: omit --group".into()),
     };
-    let limits = [("quota", max), ("maxSize", max_size)];
+    let limits = [("quota", max_count), ("maxSize", max_size)];
     let limits = limits.map(|(name, number)| Some((name, number?.to_string())));
     let mut fields = scope.clone();
     fields.extend(limits.iter().flatten().map(|(name, number)| (*name, number.as_str())));
     let path = format!("{PATH}/capacity?");
     if fields.len() > scope.len() {
-        place.server.request(Method::POST, &format!("{path}{}", encode_query(fields)), Bytes::new()).await?;
+        args.server.request(Method::POST, &format!("{path}{}", encode_query(fields)), Bytes::new()).await?;
     }
-    let found =
-        place.server.request(Method::GET, &format!("{path}{}", encode_query(scope)), Bytes::new()).await?;
-    if output.print(&found)? {
+    let capacity =
+        args.server.request(Method::GET, &format!("{path}{}", encode_query(scope)), Bytes::new()).await?;
+    if output.print(&capacity)? {
         return Ok(());
     }
     // Nacos reports defaults for unset limits, but they are not enforced.
-    let set = |name: &str| match found["set"][name].as_u64() {
+    let limit = |name: &str| match capacity["set"][name].as_u64() {
         None | Some(0) => "any".to_owned(),
         Some(number) => number.to_string(),
     };
-    let row = vec![found["usage"].to_string(), set("quota"), set("maxSize")];
+    let row = vec![capacity["usage"].to_string(), limit("quota"), limit("maxSize")];
     rows(["CONFIGURATIONS", "MAX COUNT", "MAX SIZE"], std::iter::once(row));
     Ok(())
 }

@@ -64,11 +64,11 @@ pub(super) fn run_listener(listener: &ExplainListenerArgs) -> Result<u8, Failure
 
 fn show(
     server: &NodeClient,
-    what: &str,
+    path_and_query: &str,
     json: bool,
     as_text: fn(&Value, u64) -> String,
 ) -> Result<u8, Failure> {
-    let target = format!("/v3/admin/muster/explain/{what}");
+    let target = format!("/v3/admin/muster/explain/{path_and_query}");
     let request = server.request(Method::GET, &target, Bytes::new());
     let data = runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))?;
     if json {
@@ -87,8 +87,8 @@ fn name(name: &Value) -> &str {
     }
 }
 
-fn ago(at: &Value, now: u64) -> String {
-    at.as_u64().map_or_else(|| "-".into(), |at| format_duration(now.saturating_sub(at)))
+fn ago(timestamp: &Value, now: u64) -> String {
+    timestamp.as_u64().map_or_else(|| "-".into(), |timestamp| format_duration(now.saturating_sub(timestamp)))
 }
 
 fn header(names: &[&str]) -> Vec<String> {
@@ -96,14 +96,14 @@ fn header(names: &[&str]) -> Vec<String> {
 }
 
 /// Formats `columns` and the client's version for each entry. Returns `None` if there are no entries.
-fn listener_table(all: &Value, columns: &[(&str, &str)], now: u64) -> Option<String> {
+fn listener_table(entries: &Value, columns: &[(&str, &str)], now: u64) -> Option<String> {
     let headings: Vec<_> =
         columns.iter().map(|(heading, _)| *heading).chain(["has", "gets", "out of date for"]).collect();
     let mut rows = vec![header(&headings)];
-    rows.extend(all.as_array()?.iter().map(|entry| {
+    rows.extend(entries.as_array()?.iter().map(|entry| {
         let is_older = entry["version"].is_null() && entry["md5"] != "";
-        let has = if is_older { "older content" } else { name(&entry["version"]) };
-        let cells = [has.into(), name(&entry["gets"]).into(), ago(&entry["staleSince"], now)];
+        let current = if is_older { "older content" } else { name(&entry["version"]) };
+        let cells = [current.into(), name(&entry["gets"]).into(), ago(&entry["staleSince"], now)];
         columns.iter().map(|(_, field)| display_value(&entry[field])).chain(cells).collect()
     }));
     (rows.len() > 1).then(|| table(&rows))

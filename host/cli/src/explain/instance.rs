@@ -25,15 +25,15 @@ pub(super) fn as_text(data: &Value) -> String {
         rows.push(row("counts", counts(data)));
         rows.push(row("damping", damping(data)));
     }
-    let numbers = data["profile"].as_object().into_iter().flatten();
+    let parameters = data["profile"].as_object().into_iter().flatten();
     let number = |(name, number): (&String, &Value)| {
         vec![format!("  {name}"), display_value(&number["value"]), display_value(&number["source"])]
     };
-    let numbers: Vec<_> = numbers.map(number).collect();
+    let parameters: Vec<_> = parameters.map(number).collect();
     if data["checker"].is_null() {
         return table(&rows);
     }
-    format!("{}\n\nparameters (times in ms)\n{}", table(&rows), table(&numbers))
+    format!("{}\n\nparameters (times in ms)\n{}", table(&rows), table(&parameters))
 }
 
 fn row(name: &str, text: String) -> Vec<String> {
@@ -45,11 +45,11 @@ fn health_label(healthy: &Value) -> &'static str {
 }
 
 fn health(data: &Value) -> String {
-    let (own, effective) = (&data["healthy"], &data["effectiveHealthy"]);
-    if effective.is_boolean() && own != effective {
-        return format!("{}, shown as {}", health_label(own), health_label(effective));
+    let (reported, effective) = (&data["healthy"], &data["effectiveHealthy"]);
+    if effective.is_boolean() && reported != effective {
+        return format!("{}, shown as {}", health_label(reported), health_label(effective));
     }
-    health_label(own).to_owned()
+    health_label(reported).to_owned()
 }
 
 fn lists(data: &Value) -> String {
@@ -140,9 +140,9 @@ fn damping(data: &Value) -> String {
     let (suppress, reuse) =
         (&data["profile"]["flapSuppress"]["value"], &data["profile"]["flapReuse"]["value"]);
     match damping["heldForMillis"].as_u64() {
-        Some(left) => format!(
+        Some(remaining) => format!(
             "held unhealthy for {} more if it stays stable: penalty {penalty:.2}, released below {reuse}",
-            format_duration(left)
+            format_duration(remaining)
         ),
         None => format!("not held: penalty {penalty:.2}, threshold {suppress}"),
     }

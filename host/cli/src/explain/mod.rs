@@ -7,7 +7,7 @@ mod subscriber;
 use super::node_api::NodeClient;
 use super::plugin::pretty;
 use super::{Failure, exit, print_line, runtime};
-use crate::arguments::target;
+use crate::arguments::parse_host_port;
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC};
@@ -59,9 +59,9 @@ impl ExplainServiceArgs {
     /// Requests `path` for this service with additional `params`.
     fn request(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
         let mut query = form_urlencoded::Serializer::new(String::new());
-        let own =
+        let service_params =
             [("namespaceId", &self.namespace), ("groupName", &self.group), ("serviceName", &self.service)];
-        query.extend_pairs(own).extend_pairs(params);
+        query.extend_pairs(service_params).extend_pairs(params);
         let target = format!("{path}?{}", query.finish());
         let request = self.server.request(Method::GET, &target, Bytes::new());
         runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))
@@ -71,7 +71,7 @@ impl ExplainServiceArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct ExplainInstanceArgs {
     #[command(flatten)]
-    of: ExplainServiceArgs,
+    service: ExplainServiceArgs,
     /// Address of the instance
     #[arg(value_name = "HOST:PORT")]
     instance: String,
@@ -80,7 +80,7 @@ pub(super) struct ExplainInstanceArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct ExplainSubscriberArgs {
     #[command(flatten)]
-    of: ExplainServiceArgs,
+    service: ExplainServiceArgs,
     /// IP address of the subscriber
     ip: String,
     /// Application name [default: from its subscription]
@@ -99,24 +99,17 @@ pub(super) struct ExplainSubscriberArgs {
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
     let (service, data, as_text): (ExplainServiceArgs, Value, fn(&Value) -> String) = match command {
-        Command::Instance(ExplainInstanceArgs { of: service, instance }) => {
-            let (ip, port) = target(&instance)
+        Command::Instance(ExplainInstanceArgs { service, instance }) => {
+            let (ip, port) = parse_host_port(&instance)
                 .ok_or_else(|| Failure::new(exit::USAGE, format!("{instance:?} is not HOST:PORT")))?;
             let data =
                 service.request("/v3/admin/muster/explain", &[("ip", &ip), ("port", &port.to_string())])?;
             (service, data, instance::as_text)
         }
-        Command::Subscriber(ExplainSubscriberArgs {
-            of: service,
-            ip,
-            app,
-            agent,
-            clusters,
-            healthy_only,
-        }) => {
+        Command::Subscriber(ExplainSubscriberArgs { service, ip, app, agent, clusters, healthy_only }) => {
             let mut params = vec![("ip", ip.as_str())];
-            let given = [("app", &app), ("agent", &agent), ("clusters", &clusters)];
-            params.extend(given.iter().filter_map(|(key, value)| Some((*key, value.as_deref()?))));
+            let overrides = [("app", &app), ("agent", &agent), ("clusters", &clusters)];
+            params.extend(overrides.iter().filter_map(|(key, value)| Some((*key, value.as_deref()?))));
             params.push(("healthyOnly", if healthy_only { "true" } else { "false" }));
             let data = service.request("/v3/admin/muster/explain/subscriber", &params)?;
             (service, data, subscriber::as_text)
@@ -134,8 +127,9 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
 
 /// Fails if a member's data is missing from the explanation.
 fn exit_code(data: &Value) -> Result<u8, Failure> {
-    let describe =
-        |one: &Value| format!("\n  {}: {}", display_value(&one["member"]), display_value(&one["reason"]));
+    let describe = |member: &Value| {
+        format!("\n  {}: {}", display_value(&member["member"]), display_value(&member["reason"]))
+    };
     let members: String = data["missingMembers"].as_array().into_iter().flatten().map(describe).collect();
     // Older nodes only count them.
     if members.is_empty() && data["silentMembers"].as_u64().unwrap_or(0) == 0 {

@@ -12,9 +12,9 @@ pub(super) fn as_text(data: &Value) -> String {
     ]];
     let steps = data["steps"].as_array().map(Vec::as_slice).unwrap_or_default();
     rows.push(vec!["sees".into(), format!("{} of {}", data["shown"], data["known"])]);
-    for (nth, step) in steps.iter().enumerate() {
+    for (index, step) in steps.iter().enumerate() {
         rows.push(vec![
-            format!("{}. {}", nth + 1, display_value(&step["step"])),
+            format!("{}. {}", index + 1, display_value(&step["step"])),
             describe_step(step, &data["query"]),
         ]);
     }
@@ -35,18 +35,18 @@ fn subscribed(subscriber: &Value) -> String {
 }
 
 fn describe_step(step: &Value, query: &Value) -> String {
-    let counted = format!("{} left, {} removed", step["left"], step["leftOut"]);
+    let counts = format!("{} left, {} removed", step["left"], step["leftOut"]);
     match step["step"].as_str() {
         Some("clusters") => match query["clusters"].as_str().filter(|names| !names.trim().is_empty()) {
-            Some(names) => format!("{counted}: requested {names}"),
-            None => format!("{counted}: requested all"),
+            Some(names) => format!("{counts}: requested {names}"),
+            None => format!("{counts}: requested all"),
         },
         Some("unhealthy") if query["healthyOnly"] == false => {
-            format!("{counted}: unhealthy instances were requested too")
+            format!("{counts}: unhealthy instances were requested too")
         }
         Some("protection") => protection(step),
-        Some("filter") => format!("{counted}: {}", filter(step)),
-        _ => counted,
+        Some("filter") => format!("{counts}: {}", filter(step)),
+        _ => counts,
     }
 }
 
@@ -85,14 +85,14 @@ fn filter(step: &Value) -> String {
 /// Describes the subscriber attributes that the filter read. Subscribers with the same values get the same
 /// result.
 fn describe_inputs(inputs: &Value) -> String {
-    let own =
+    let attributes =
         ["address", "app", "agent"].into_iter().filter(|name| !inputs[*name].is_null()).map(str::to_owned);
     let labels = inputs["labels"].as_object().into_iter().flatten();
     let labels = labels.map(|(key, value)| match value {
         Value::Null => format!("label {key} (none)"),
         value => format!("label {key} ({})", display_value(value)),
     });
-    let all: Vec<String> = own.chain(labels).collect();
+    let all: Vec<String> = attributes.chain(labels).collect();
     if all.is_empty() {
         "; read no subscriber attributes".into()
     } else {
@@ -107,16 +107,16 @@ fn pairs(map: &Value) -> String {
 }
 
 fn instance(instance: &Value) -> Vec<String> {
-    let word = |healthy: &Value| if healthy == true { "healthy" } else { "unhealthy" };
-    let (own, seen) = (word(&instance["healthy"]), word(&instance["shownHealthy"]));
+    let health_label = |healthy: &Value| if healthy == true { "healthy" } else { "unhealthy" };
+    let (reported, shown) = (health_label(&instance["healthy"]), health_label(&instance["shownHealthy"]));
     let list = match &instance["leftOutBy"] {
         Value::String(step) => format!("out: {step}"),
-        _ if own != seen => format!("shown as {seen}"),
+        _ if reported != shown => format!("shown as {shown}"),
         _ => "shown".to_owned(),
     };
     let mark = if instance["shown"] == true { "*" } else { "" };
     let address = format!("{}:{}", display_value(&instance["ip"]), instance["port"]);
-    vec![mark.into(), address, display_value(&instance["clusterName"]), own.into(), list]
+    vec![mark.into(), address, display_value(&instance["clusterName"]), reported.into(), list]
 }
 
 #[cfg(test)]
@@ -125,9 +125,9 @@ mod tests {
     use serde_json::json;
 
     fn data() -> Value {
-        let instance = |port: u16, healthy: bool, out: Option<&str>| {
+        let instance = |port: u16, healthy: bool, removed_by: Option<&str>| {
             json!({"ip": "10.0.0.5", "port": port, "clusterName": "A", "healthy": healthy, "enabled": true,
-                "shown": out.is_none(), "shownHealthy": out.is_none().then_some(true), "leftOutBy": out})
+                "shown": removed_by.is_none(), "shownHealthy": removed_by.is_none().then_some(true), "leftOutBy": removed_by})
         };
         json!({
             "known": 4, "shown": 2, "query": {"clusters": "A", "healthyOnly": false},

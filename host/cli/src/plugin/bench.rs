@@ -38,24 +38,24 @@ impl Measurement {
     fn quantile(&self, percent: usize) -> Duration {
         let mut sorted = self.times.clone();
         sorted.sort();
-        let at = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
-        sorted.get(at).copied().unwrap_or_default()
+        let index = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
+        sorted.get(index).copied().unwrap_or_default()
     }
 }
 
 pub(super) fn run(bench: &BenchArgs) -> Result<u8, Failure> {
     let overrides = parse_plugin_settings(&bench.settings).map_err(super::usage)?;
-    let (lines, memory) = runtime()?.block_on(measure(bench, overrides))?;
+    let (measurements, memory) = runtime()?.block_on(measure(bench, overrides))?;
     if bench.json {
         let line = |line: &Measurement| {
             let us = |percent| line.quantile(percent).as_secs_f64() * 1e6;
             json!({"what": line.label, "count": line.times.len(), "p50-us": us(50), "p99-us": us(99)})
         };
-        let lines: Vec<Value> = lines.iter().map(line).collect();
-        print_line(&pretty(&json!({"lines": lines, "instance-memory": memory})));
+        let measurements: Vec<Value> = measurements.iter().map(line).collect();
+        print_line(&pretty(&json!({"lines": measurements, "instance-memory": memory})));
     } else {
         print_line(&format!("{:<44} {:>7} {:>12} {:>12}", "", "count", "p50", "p99"));
-        for line in &lines {
+        for line in &measurements {
             let show = |percent| format!("{:.1} us", line.quantile(percent).as_secs_f64() * 1e6);
             print_line(&format!(
                 "{:<44} {:>7} {:>12} {:>12}",
@@ -73,43 +73,43 @@ pub(super) fn run(bench: &BenchArgs) -> Result<u8, Failure> {
 async fn measure(bench: &BenchArgs, overrides: Settings) -> Result<(Vec<Measurement>, u64), Failure> {
     let loaded = LoadedPlugin::new(&bench.plugin).await?;
     let settings = Arc::new(loaded.descriptor.with_samples(overrides, SECRET_MARKER));
-    let mut lines =
+    let mut measurements =
         vec![Measurement { label: "load: compile, link, describe", times: load(&loaded, None).await? }];
     let cache = tempfile::tempdir().map_err(failed)?;
     load(&loaded, Some(&cache)).await?;
-    lines.push(Measurement {
+    measurements.push(Measurement {
         label: "load: from the compilation cache",
         times: load(&loaded, Some(&cache)).await?,
     });
     let target = closing_target().await.map_err(failed)?;
-    let question = || build_call(&loaded, &settings, target);
-    let first = loaded.host.record(loaded.name(), question(), false).await.map_err(failed)?;
-    for (what, reuse) in
+    let new_call = || build_call(&loaded, &settings, target);
+    let first = loaded.host.record(loaded.name(), new_call(), false).await.map_err(failed)?;
+    for (label, reuse) in
         [("call in a fresh instance, recorded", false), ("call in a reused instance, recorded", true)]
     {
         let mut times = Vec::new();
         for _ in 0..bench.calls {
-            times.push(loaded.host.record(loaded.name(), question(), reuse).await.map_err(failed)?.took);
+            times.push(loaded.host.record(loaded.name(), new_call(), reuse).await.map_err(failed)?.took);
         }
-        lines.push(Measurement { label: what, times });
+        measurements.push(Measurement { label, times });
     }
     if let Some(check) = loaded.host.health_check(loaded.name()) {
         let mut times = Vec::new();
         for _ in 0..bench.calls {
-            if let LiveCall::Check(call) = question() {
+            if let LiveCall::Check(call) = new_call() {
                 times.push(check.check(call).await.took);
             }
         }
-        lines.push(Measurement { label: "call as on a node, not recorded", times });
+        measurements.push(Measurement { label: "call as on a node, not recorded", times });
         let mut times = Vec::new();
         for _ in 0..bench.calls {
             let start = Instant::now();
             tokio::net::TcpStream::connect(target).await.map_err(failed)?;
             times.push(start.elapsed());
         }
-        lines.push(Measurement { label: "baseline: a native connect to the same target", times });
+        measurements.push(Measurement { label: "baseline: a native connect to the same target", times });
     }
-    Ok((lines, first.cost.memory))
+    Ok((measurements, first.cost.memory))
 }
 
 /// Times three loads, each into a new host.

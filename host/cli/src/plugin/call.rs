@@ -1,7 +1,7 @@
 //! Builds a plugin call from command-line arguments and formats its result.
 
 use super::{Failure, failed, load_with_grants, usage};
-use crate::arguments::{deadline, parse_plugin_settings, target};
+use crate::arguments::{deadline, parse_host_port, parse_plugin_settings};
 use crate::exit;
 use muster_core::ServiceKey;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
@@ -110,30 +110,30 @@ impl PluginCallArgs {
         let settings = settings.unwrap_or_default();
         let loaded = LoadedPlugin::with_grants(&self.plugin, &settings).await?;
         let call = self.call(&loaded, &settings, &secrets).await?;
-        let trial = loaded.host.record(loaded.name(), call, false).await.map_err(failed)?;
-        Ok((loaded, trial))
+        let report = loaded.host.record(loaded.name(), call, false).await.map_err(failed)?;
+        Ok((loaded, report))
     }
 
     async fn call(
         &self,
         loaded: &LoadedPlugin,
-        node: &Settings,
+        node_settings: &Settings,
         secrets: &SecretStore,
     ) -> Result<LiveCall, Failure> {
-        let settings = Arc::new(self.settings(loaded, &node.lookup, secrets).await?);
+        let settings = Arc::new(self.settings(loaded, &node_settings.lookup, secrets).await?);
         let deadline = self.deadline;
         Ok(match loaded.kind {
             PluginKind::HealthCheck => {
                 let target =
                     self.target.as_deref().ok_or_else(|| usage("a health check needs --target HOST:PORT"))?;
                 let (address, port) =
-                    self::target(target).ok_or_else(|| usage("--target must be HOST:PORT"))?;
-                let reach = muster_registry::probe::resolve_target(&address, port, deadline, None)
+                    self::parse_host_port(target).ok_or_else(|| usage("--target must be HOST:PORT"))?;
+                let resolved = muster_registry::probe::resolve_target(&address, port, deadline, None)
                     .await
                     .map_err(|verdict| failed(format!("{target}: {}", verdict.message)))?;
                 LiveCall::Check(CheckCall {
                     target: synthetic_target(&address, port),
-                    address: reach,
+                    address: resolved,
                     settings,
                     deadline,
                     trace: false,
@@ -146,9 +146,15 @@ impl PluginCallArgs {
                     // A manual run grants everything that the manifest requests.
                     settings: Arc::new(loaded.descriptor.with_defaults(&settings)),
                     cookie: None,
-                    files: LookupFiles { dir: self.lookup_directory(node), names: grants.files.clone() },
+                    files: LookupFiles {
+                        dir: self.lookup_directory(node_settings),
+                        names: grants.files.clone(),
+                    },
                     endpoints: grants.fetch.clone(),
-                    names: LookupNames { keys: grants.names.clone(), server: node.lookup.name_server },
+                    names: LookupNames {
+                        keys: grants.names.clone(),
+                        server: node_settings.lookup.name_server,
+                    },
                     denial_hint: None,
                     deadline,
                 })
@@ -166,9 +172,9 @@ impl PluginCallArgs {
         })
     }
 
-    fn lookup_directory(&self, node: &Settings) -> PathBuf {
+    fn lookup_directory(&self, node_settings: &Settings) -> PathBuf {
         let from_settings =
-            || if self.config.is_some() { node.directory.clone() } else { PathBuf::from(".") };
+            || if self.config.is_some() { node_settings.directory.clone() } else { PathBuf::from(".") };
         self.folder.clone().unwrap_or_else(from_settings)
     }
 
@@ -238,18 +244,18 @@ pub(super) fn code(end: &TraceEnd) -> u8 {
 }
 
 /// Formats a call's result, cost and host calls.
-pub(super) fn as_text(trial: &TestCallReport) -> String {
-    let head = &trial.trace.header;
-    let mut lines = vec![format!("{:<9} {} {}", "plugin", head.plugin, head.version)];
-    lines.extend(end_lines(&trial.trace.end));
-    if trial.leaks_secret {
+pub(super) fn as_text(report: &TestCallReport) -> String {
+    let header = &report.trace.header;
+    let mut lines = vec![format!("{:<9} {} {}", "plugin", header.plugin, header.version)];
+    lines.extend(end_lines(&report.trace.end));
+    if report.leaks_secret {
         lines.push(format!("{:<9} the result or the log contains a secret; it is redacted here", "LEAK"));
     }
-    if let Some(refused) = &trial.denial_hint {
-        lines.push(format!("{:<9} {refused}", "refused"));
+    if let Some(hint) = &report.denial_hint {
+        lines.push(format!("{:<9} {hint}", "refused"));
     }
-    let cost = &trial.cost;
-    lines.push(format!("{:<9} {}, of which {} CPU", "time", millis(trial.took), millis(cost.cpu_time)));
+    let cost = &report.cost;
+    lines.push(format!("{:<9} {}, of which {} CPU", "time", millis(report.took), millis(cost.cpu_time)));
     lines.push(format!(
         "{:<9} {} KiB of memory, {} connections, {} bytes of traffic",
         "cost",
@@ -257,7 +263,7 @@ pub(super) fn as_text(trial: &TestCallReport) -> String {
         cost.connections,
         cost.traffic
     ));
-    let steps = &trial.trace.steps;
+    let steps = &report.trace.steps;
     lines.push(format!("{:<9} {}", "calls", steps.len()));
     lines.extend(steps.iter().map(step_line));
     lines.join("\n")
@@ -278,7 +284,7 @@ fn end_lines(end: &TraceEnd) -> Vec<String> {
                     );
                 }
                 for fact in output["facts"].as_array().into_iter().flatten() {
-                    let part = |at: usize| fact[at].as_str().unwrap_or_default();
+                    let part = |index: usize| fact[index].as_str().unwrap_or_default();
                     lines.push(titled("fact", &format!("{} = {}", part(0), part(1))));
                 }
                 lines
@@ -306,18 +312,18 @@ pub(super) fn millis(took: Duration) -> String {
     format!("{:.2} ms", took.as_secs_f64() * 1_000.0)
 }
 
-pub(super) fn as_json(trial: &TestCallReport) -> Value {
-    let cost = &trial.cost;
+pub(super) fn as_json(report: &TestCallReport) -> Value {
+    let cost = &report.cost;
     json!({
-        "plugin": trial.trace.header.plugin, "version": trial.trace.header.version,
-        "end": trial.trace.end, "ms": trial.took.as_secs_f64() * 1_000.0, "shows-secret": trial.leaks_secret,
-        "refused": trial.denial_hint,
+        "plugin": report.trace.header.plugin, "version": report.trace.header.version,
+        "end": report.trace.end, "ms": report.took.as_secs_f64() * 1_000.0, "shows-secret": report.leaks_secret,
+        "refused": report.denial_hint,
         "cost": {
             "computing-ms": cost.cpu_time.as_secs_f64() * 1_000.0, "memory": cost.memory,
             "connections": cost.connections, "traffic": cost.traffic,
         },
-        "steps": trial.trace.steps,
-        "diverged": trial.diverged.as_ref().map(|divergence| json!({
+        "steps": report.trace.steps,
+        "diverged": report.diverged.as_ref().map(|divergence| json!({
             "step": divergence.step, "expected": divergence.expected, "found": divergence.found,
         })),
     })

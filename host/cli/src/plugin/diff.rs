@@ -22,15 +22,15 @@ pub(super) fn run(diff: &PluginDiffArgs) -> Result<u8, Failure> {
     let runtime = runtime()?;
     let (_, old, old_info) = runtime.block_on(load_component(&diff.old))?;
     let (_, new, new_info) = runtime.block_on(load_component(&diff.new))?;
-    let all = differences(&capabilities(&old, &old_info), &capabilities(&new, &new_info));
-    let more = all.iter().any(|one| one.change == CapabilityChange::More);
+    let changes = differences(&capabilities(&old, &old_info), &capabilities(&new, &new_info));
+    let requests_more = changes.iter().any(|difference| difference.change == CapabilityChange::More);
     let digest = digest(&diff.new)?;
     print_line(&if diff.json {
-        pretty(&json!({ "more": more, "differences": as_json(&all), "package": digest }))
+        pretty(&json!({ "more": requests_more, "differences": as_json(&changes), "package": digest }))
     } else {
-        as_text(&all, more, digest.as_deref())
+        as_text(&changes, requests_more, digest.as_deref())
     });
-    Ok(if more { exit::FAILED } else { exit::OK })
+    Ok(if requests_more { exit::FAILED } else { exit::OK })
 }
 
 fn capabilities<'a>(component: &'a PluginComponent, info: &'a PluginInfo) -> Capabilities<'a> {
@@ -47,18 +47,21 @@ fn digest(plugin: &str) -> Result<Option<String>, Failure> {
     }
 }
 
-fn as_json(all: &[CapabilityDifference]) -> Value {
-    let way = |way| match way {
+fn as_json(changes: &[CapabilityDifference]) -> Value {
+    let change = |change| match change {
         CapabilityChange::More => "more",
         CapabilityChange::Less => "less",
         CapabilityChange::Other => "other",
     };
-    all.iter().map(|one| json!({ "way": way(one.change), "text": one.text })).collect()
+    changes
+        .iter()
+        .map(|difference| json!({ "way": change(difference.change), "text": difference.text }))
+        .collect()
 }
 
-fn as_text(all: &[CapabilityDifference], more: bool, digest: Option<&str>) -> String {
-    let mut lines: Vec<String> = all.iter().map(ToString::to_string).collect();
-    lines.push(match (more, all.is_empty()) {
+fn as_text(changes: &[CapabilityDifference], requests_more: bool, digest: Option<&str>) -> String {
+    let mut lines: Vec<String> = changes.iter().map(ToString::to_string).collect();
+    lines.push(match (requests_more, changes.is_empty()) {
         (_, true) => "requests the same capabilities".into(),
         (false, _) => "requests no additional capabilities".into(),
         (true, _) => "requests additional capabilities".into(),

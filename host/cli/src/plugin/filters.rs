@@ -30,7 +30,7 @@ struct FilterScopeArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct FilterBindArgs {
     #[command(flatten)]
-    lists: FilterScopeArgs,
+    scope: FilterScopeArgs,
     /// Filter settings; `muster plugin inspect NAME` lists the keys
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
@@ -47,7 +47,7 @@ pub(crate) struct FilterBindArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct FilterUnbindArgs {
     #[command(flatten)]
-    lists: FilterScopeArgs,
+    scope: FilterScopeArgs,
     #[command(flatten)]
     server: NodeClient,
 }
@@ -71,7 +71,7 @@ impl FilterScopeArgs {
 }
 
 pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
-    let mut query = format!("{}&settings={}", bind.lists.query(), encode(&bind.settings));
+    let mut query = format!("{}&settings={}", bind.scope.query(), encode(&bind.settings));
     if let Some(policy) = &bind.on_fault {
         query.push_str(&format!("&onFault={policy}"));
     }
@@ -85,7 +85,7 @@ pub(super) fn unbind(unbind: &FilterUnbindArgs) -> Result<u8, Failure> {
     request_and_print(
         &unbind.server,
         Method::POST,
-        &format!("unbind?{}", unbind.lists.query()),
+        &format!("unbind?{}", unbind.scope.query()),
         false,
         FORMAT,
     )
@@ -125,10 +125,10 @@ fn as_text(binding: &Value) -> String {
         .filter_map(|key| Some(format!("{key} {}", text(key)?)))
         .collect();
     let scope = if scope.is_empty() { "every service".to_owned() } else { scope.join(", ") };
-    let by = if text("by") == Some("cluster") { "on all members" } else { "from this node's settings" };
+    let source = if text("by") == Some("cluster") { "on all members" } else { "from this node's settings" };
     let (plugin, policy) = (text("plugin").unwrap_or("-"), text("onFault").unwrap_or("-"));
     let (settings, timeout) = (&binding["settings"], &binding["timeoutMillis"]);
-    format!("{plugin:<20} {scope}; {settings}; on-fault {policy}; {timeout} ms; {by}")
+    format!("{plugin:<20} {scope}; {settings}; on-fault {policy}; {timeout} ms; {source}")
 }
 
 #[cfg(test)]

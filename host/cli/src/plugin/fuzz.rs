@@ -109,10 +109,10 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
         ));
     }
     for nth in 0..fuzz.runs {
-        let (what, trace) = mutate(&trace, &mut rng);
-        cases.push((format!("run {nth}: {what}"), true, trace));
+        let (mutation, trace) = mutate(&trace, &mut rng);
+        cases.push((format!("run {nth}: {mutation}"), true, trace));
     }
-    let (outcomes, violations) = runtime()?.block_on(try_all(fuzz, trace, cases, passed))?;
+    let (outcomes, violations) = runtime()?.block_on(run_cases(fuzz, trace, cases, passed))?;
     if let (Some(file), Some(first)) = (&fuzz.keep, violations.first()) {
         let text = first.trace.to_text();
         std::fs::write(file, text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
@@ -127,34 +127,34 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
 
 type OutcomeCounts = BTreeMap<String, u32>;
 
-async fn try_all(
+async fn run_cases(
     fuzz: &FuzzArgs,
-    good: CallTrace,
+    original: CallTrace,
     cases: Vec<(String, bool, CallTrace)>,
     passed: impl Fn(&TraceEnd) -> bool,
 ) -> Result<(OutcomeCounts, Vec<Violation>), Failure> {
     let loaded = LoadedPlugin::new(&fuzz.plugin).await?;
     let (mut outcomes, mut violations) = (OutcomeCounts::new(), Vec::new());
-    let now = loaded.host.replay_lenient(loaded.name(), &good).await.map_err(failed)?.trace.end;
-    if !passed(&now) {
-        let reason = format!("its healthy target no longer passes: {}", describe_end(&now));
-        violations.push(Violation { case: UNMODIFIED_TRACE.into(), reason, trace: good });
+    let baseline = loaded.host.replay_lenient(loaded.name(), &original).await.map_err(failed)?.trace.end;
+    if !passed(&baseline) {
+        let reason = format!("its healthy target no longer passes: {}", describe_end(&baseline));
+        violations.push(Violation { case: UNMODIFIED_TRACE.into(), reason, trace: original });
         return Ok((outcomes, violations));
     }
-    for (what, may_pass, trace) in cases {
-        let trial = loaded.host.replay_lenient(loaded.name(), &trace).await.map_err(failed)?;
-        let (word, reason) = match &trial.trace.end {
+    for (case, may_pass, trace) in cases {
+        let report = loaded.host.replay_lenient(loaded.name(), &trace).await.map_err(failed)?;
+        let (outcome, reason) = match &report.trace.end {
             TraceEnd::Error { code, message } => (code.clone(), Some(message.clone())),
             TraceEnd::TimedOut => ("timed-out".to_owned(), None),
             TraceEnd::Answer(output) => {
-                let word = output["outcome"].as_str().unwrap_or("nothing").to_owned();
-                let false_pass = passed(&trial.trace.end) && !may_pass;
-                (word, false_pass.then(|| "it passed".to_owned()))
+                let outcome = output["outcome"].as_str().unwrap_or("nothing").to_owned();
+                let false_pass = passed(&report.trace.end) && !may_pass;
+                (outcome, false_pass.then(|| "it passed".to_owned()))
             }
         };
-        *outcomes.entry(word).or_default() += 1;
+        *outcomes.entry(outcome).or_default() += 1;
         if let Some(reason) = reason {
-            violations.push(Violation { case: what, reason, trace });
+            violations.push(Violation { case, reason, trace });
         }
     }
     Ok((outcomes, violations))
@@ -163,7 +163,7 @@ async fn try_all(
 /// Returns advice if the unmodified trace fails. Only the author knows whether the plugin or the trace is
 /// wrong.
 fn advice(fuzz: &FuzzArgs, violations: &[Violation]) -> Option<String> {
-    violations.first().filter(|one| one.case == UNMODIFIED_TRACE)?;
+    violations.first().filter(|violation| violation.case == UNMODIFIED_TRACE)?;
     let (plugin, trace) = (&fuzz.plugin, fuzz.trace.display());
     Some(format!(
         "no mutations were run\n\
@@ -175,8 +175,8 @@ fn advice(fuzz: &FuzzArgs, violations: &[Violation]) -> Option<String> {
 fn describe_end(end: &TraceEnd) -> String {
     match end {
         TraceEnd::Answer(output) => {
-            let word = |key: &str| output[key].as_str().unwrap_or_default().to_owned();
-            [word("outcome"), word("code"), word("message")].join(" ").trim().to_owned()
+            let field = |key: &str| output[key].as_str().unwrap_or_default().to_owned();
+            [field("outcome"), field("code"), field("message")].join(" ").trim().to_owned()
         }
         TraceEnd::TimedOut => "timed-out".to_owned(),
         TraceEnd::Error { code, message } => format!("{code} {message}"),
@@ -193,17 +193,19 @@ fn inject_failure(trace: &CallTrace, failure: TargetFailure, rng: &mut StdRng) -
 /// Applies one random mutation to one response.
 fn mutate(trace: &CallTrace, rng: &mut StdRng) -> (String, CallTrace) {
     let mut trace = trace.clone();
-    let has_bytes =
-        |step: &TraceStep| step.output.as_ref().and_then(bytes_of).is_some_and(|bytes| !bytes.is_empty());
-    let candidates: Vec<usize> = (0..trace.steps.len()).filter(|at| has_bytes(&trace.steps[*at])).collect();
+    let has_bytes = |step: &TraceStep| {
+        step.output.as_ref().and_then(received_bytes).is_some_and(|bytes| !bytes.is_empty())
+    };
+    let candidates: Vec<usize> =
+        (0..trace.steps.len()).filter(|index| has_bytes(&trace.steps[*index])).collect();
     if candidates.is_empty() {
         return ("nothing to change".to_owned(), trace);
     }
-    let at = candidates[rng.random_range(0..candidates.len())];
-    let output = trace.steps[at].output.clone().unwrap_or_default();
-    let mut bytes = bytes_of(&output).unwrap_or_default();
+    let index = candidates[rng.random_range(0..candidates.len())];
+    let output = trace.steps[index].output.clone().unwrap_or_default();
+    let mut bytes = received_bytes(&output).unwrap_or_default();
     let offset = rng.random_range(0..bytes.len());
-    let what = match rng.random_range(0..7_u8) {
+    let mutation = match rng.random_range(0..7_u8) {
         0 => {
             bytes[offset] ^= 1 << rng.random_range(0..8_u8);
             "a bit flipped"
@@ -221,8 +223,8 @@ fn mutate(trace: &CallTrace, rng: &mut StdRng) -> (String, CallTrace) {
             "prefix removed"
         }
         4 => {
-            let again = bytes[offset..].to_vec();
-            bytes.extend(again);
+            let suffix = bytes[offset..].to_vec();
+            bytes.extend(suffix);
             "suffix repeated"
         }
         5 => {
@@ -238,12 +240,12 @@ fn mutate(trace: &CallTrace, rng: &mut StdRng) -> (String, CallTrace) {
             "four bytes set to a boundary value"
         }
     };
-    trace.steps[at].output = Some(with_bytes(&output, &bytes));
-    (format!("{} at step {}", what, at + 1), trace)
+    trace.steps[index].output = Some(with_bytes(&output, &bytes));
+    (format!("{} at step {}", mutation, index + 1), trace)
 }
 
 /// Returns the bytes received from the target: a read or an HTTP response body.
-fn bytes_of(output: &Value) -> Option<Vec<u8>> {
+fn received_bytes(output: &Value) -> Option<Vec<u8>> {
     let ok = output.get("ok")?;
     read_bytes(ok).or_else(|| read_bytes(ok.get("body")?))
 }
@@ -283,13 +285,13 @@ fn as_text(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) 
 /// Groups runs by reason, since one bug shows up in hundreds of them. Returns the first of each group and its
 /// size.
 fn group_violations(violations: &[Violation]) -> Vec<(&Violation, usize)> {
-    let is_run = |one: &Violation| one.case.starts_with("run ");
+    let is_run = |violation: &Violation| violation.case.starts_with("run ");
     let mut groups: Vec<(&Violation, usize)> = Vec::new();
-    for one in violations {
-        let same = |first: &Violation| is_run(first) && is_run(one) && first.reason == one.reason;
+    for violation in violations {
+        let same = |first: &Violation| is_run(first) && is_run(violation) && first.reason == violation.reason;
         match groups.iter_mut().find(|(first, _)| same(first)) {
             Some((_, count)) => *count += 1,
-            None => groups.push((one, 1)),
+            None => groups.push((violation, 1)),
         }
     }
     groups
@@ -298,7 +300,7 @@ fn group_violations(violations: &[Violation]) -> Vec<(&Violation, usize)> {
 fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> String {
     let advice = advice(fuzz, violations);
     let shown: Vec<Value> =
-        violations.iter().map(|one| json!({"what": one.case, "why": one.reason})).collect();
+        violations.iter().map(|violation| json!({"what": violation.case, "why": violation.reason})).collect();
     pretty(
         &json!({"ok": violations.is_empty(), "seed": fuzz.seed, "ends": outcomes, "broken": shown, "advice": advice}),
     )
@@ -311,11 +313,14 @@ mod tests {
     #[test]
     fn bytes_are_replaced_in_reads_and_response_bodies() {
         let read = json!({"ok": "+PONG"});
-        assert_eq!(bytes_of(&read).unwrap(), b"+PONG");
-        assert_eq!(bytes_of(&with_bytes(&read, b"\xff")).unwrap(), b"\xff");
+        assert_eq!(received_bytes(&read).unwrap(), b"+PONG");
+        assert_eq!(received_bytes(&with_bytes(&read, b"\xff")).unwrap(), b"\xff");
         let fetched = json!({"ok": {"status": 200, "headers": [], "body": "yes", "cut": false}});
-        let cases = with_bytes(&fetched, b"no");
-        assert_eq!((bytes_of(&cases).unwrap(), &cases["ok"]["status"]), (b"no".to_vec(), &json!(200)));
-        assert_eq!(bytes_of(&json!({"error": "refused"})), None);
+        let replaced = with_bytes(&fetched, b"no");
+        assert_eq!(
+            (received_bytes(&replaced).unwrap(), &replaced["ok"]["status"]),
+            (b"no".to_vec(), &json!(200))
+        );
+        assert_eq!(received_bytes(&json!({"error": "refused"})), None);
     }
 }

@@ -59,10 +59,10 @@ impl GrantChangeArgs {
         self.hosts.is_empty() && self.secrets.is_empty()
     }
 
-    async fn request(&self, what: &str, extra_query: &str) -> Result<Value, Failure> {
+    async fn request(&self, action: &str, extra_query: &str) -> Result<Value, Failure> {
         let (name, hosts) = (encode(&self.name), encode(&self.hosts.join(",")));
         let secrets = encode(&self.secrets.join(","));
-        let path = format!("{PATH}/{what}?name={name}&hosts={hosts}&secrets={secrets}{extra_query}");
+        let path = format!("{PATH}/{action}?name={name}&hosts={hosts}&secrets={secrets}{extra_query}");
         self.server.request(Method::POST, &path, Bytes::new()).await.map_err(failed)
     }
 }
@@ -98,8 +98,8 @@ pub(super) fn show(show: &GrantListArgs) -> Result<u8, Failure> {
         print_line(&pretty(&data));
         return Ok(exit::OK);
     }
-    let all: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();
-    show.server.print(&all.join("\n"));
+    let sections: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();
+    show.server.print(&sections.join("\n"));
     Ok(exit::OK)
 }
 

@@ -37,11 +37,11 @@ pub(super) fn list(config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
     } else {
         plugins::bundled().map_err(failed)?
     };
-    let named: Vec<_> = components.clone();
+    let listed: Vec<_> = components.clone();
     let infos = runtime()?.block_on(async { plugins::load(&host()?, components).await.map_err(failed) })?;
-    let both = || named.iter().zip(&infos);
+    let pairs = || listed.iter().zip(&infos);
     print_line(&if json {
-        pretty(&both().map(|(component, info)| describe_json(component, info)).collect())
+        pretty(&pairs().map(|(component, info)| describe_json(component, info)).collect())
     } else {
         table(&infos)
     });
@@ -82,9 +82,11 @@ impl SignatureSummary {
             Ok(signatures) => signatures,
             Err(error) => return Ok(none(digest, &format!("invalid signature file: {error}"))),
         };
-        let by = signatures.iter();
-        let by = by.map(|one| (one.key, one.verifies(&statement), trust.name(&one.key).map(str::to_owned)));
-        Ok(Self { package: digest, signers: by.collect(), fallback: String::new() })
+        let signers = signatures.iter();
+        let signers = signers.map(|signature| {
+            (signature.key, signature.verifies(&statement), trust.name(&signature.key).map(str::to_owned))
+        });
+        Ok(Self { package: digest, signers: signers.collect(), fallback: String::new() })
     }
 
     fn lines(&self) -> String {
@@ -100,8 +102,8 @@ impl SignatureSummary {
     }
 
     fn json(&self) -> Value {
-        let one = |(key, is_valid, name): &(PublicKey, bool, Option<String>)| json!({ "key": key.to_string(), "good": is_valid, "trusted": name.is_some(), "name": name });
-        self.signers.iter().map(one).collect()
+        let to_json = |(key, is_valid, name): &(PublicKey, bool, Option<String>)| json!({ "key": key.to_string(), "good": is_valid, "trusted": name.is_some(), "name": name });
+        self.signers.iter().map(to_json).collect()
     }
 }
 
@@ -148,7 +150,7 @@ fn kind(kind: &SettingKind) -> String {
         SettingKind::Text => "text".into(),
         SettingKind::Integer(low, high) => format!("number {low} to {high}"),
         SettingKind::Boolean => "true or false".into(),
-        SettingKind::Choice(words) => words.join(" | "),
+        SettingKind::Choice(choices) => choices.join(" | "),
         SettingKind::Secret => "secret".into(),
     }
 }

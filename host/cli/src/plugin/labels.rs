@@ -66,12 +66,12 @@ pub(super) fn show(show: &LabelListArgs) -> Result<u8, Failure> {
 
 const FORMAT: ListFormat = (as_text, "no subscriber labels are set");
 
-fn as_text(one: &Value) -> String {
-    let pairs = one["labels"].as_object().into_iter().flatten();
+fn as_text(entry: &Value) -> String {
+    let pairs = entry["labels"].as_object().into_iter().flatten();
     let labels: Vec<String> =
         pairs.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())).collect();
-    let by = if one["by"] == "cluster" { "on all members" } else { "from this node's settings" };
-    format!("{:<20} {}; {by}", one["network"].as_str().unwrap_or("-"), labels.join(" "))
+    let source = if entry["by"] == "cluster" { "on all members" } else { "from this node's settings" };
+    format!("{:<20} {}; {source}", entry["network"].as_str().unwrap_or("-"), labels.join(" "))
 }
 
 #[cfg(test)]
@@ -81,8 +81,9 @@ mod tests {
 
     #[test]
     fn line_shows_network_labels_and_source() {
-        let one = json!({"network": "10.1.0.0/16", "labels": {"zone": "a", "tier": "x=y"}, "by": "cluster"});
-        assert_eq!(as_text(&one), "10.1.0.0/16          tier=x=y zone=a; on all members");
+        let entry =
+            json!({"network": "10.1.0.0/16", "labels": {"zone": "a", "tier": "x=y"}, "by": "cluster"});
+        assert_eq!(as_text(&entry), "10.1.0.0/16          tier=x=y zone=a; on all members");
     }
 
     #[test]

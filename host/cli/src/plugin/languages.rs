@@ -40,7 +40,7 @@ struct KindTemplate {
     noun: &'static str,
     world: &'static str,
     /// Name of the world in generated bindings.
-    snake: &'static str,
+    binding_name: &'static str,
     /// Interface exported in addition to `about`.
     interface: &'static str,
     /// The only function of that interface.
@@ -51,7 +51,7 @@ struct KindTemplate {
     traces: &'static [EmbeddedFile],
     /// The Rust template of the same kind.
     rust: &'static embedded::RustTemplate,
-    fuzz: &'static str,
+    fuzz_hint: &'static str,
 }
 
 const COMMON: EmbeddedFile = ("common", include_str!("../../../../examples/probes/common"));
@@ -84,7 +84,7 @@ const IGNORE: &str = include_str!("../../../../sdk/templates/script/gitignore");
 const PROBE: KindTemplate = KindTemplate {
     noun: "probe",
     world: "health-check",
-    snake: "health_check",
+    binding_name: "health_check",
     interface: "checker",
     function: "check",
     description: EXAMPLES,
@@ -96,12 +96,12 @@ const PROBE: KindTemplate = KindTemplate {
         "traces/refused.trace",
     ),
     rust: &embedded::HEALTH_CHECK,
-    fuzz: "`muster plugin fuzz . traces/good-answer-in-pieces.trace` runs a thousand mutations of the responses.\n",
+    fuzz_hint: "`muster plugin fuzz . traces/good-answer-in-pieces.trace` runs a thousand mutations of the responses.\n",
 };
 const LOOKUP: KindTemplate = KindTemplate {
     noun: "lookup",
     world: "member-lookup",
-    snake: "member_lookup",
+    binding_name: "member_lookup",
     interface: "lookup",
     function: "find",
     description: include_str!("../../../../sdk/templates/script/member-lookup.md"),
@@ -112,12 +112,12 @@ const LOOKUP: KindTemplate = KindTemplate {
         "traces/the-same-list.trace",
     ),
     rust: &embedded::MEMBER_LOOKUP,
-    fuzz: "",
+    fuzz_hint: "",
 };
 const FILTER: KindTemplate = KindTemplate {
     noun: "filter",
     world: "push-filter",
-    snake: "push_filter",
+    binding_name: "push_filter",
     interface: "filter",
     function: "select",
     description: include_str!("../../../../sdk/templates/script/push-filter.md"),
@@ -128,7 +128,7 @@ const FILTER: KindTemplate = KindTemplate {
         "traces/without-a-zone.trace",
     ),
     rust: &embedded::PUSH_FILTER,
-    fuzz: "",
+    fuzz_hint: "",
 };
 
 pub(super) const C: LanguageTemplate = LanguageTemplate {
@@ -222,29 +222,29 @@ impl LanguageTemplate {
         let kind_template = KindTemplate::for_kind(kind);
         let verbatim = |(path, text): &EmbeddedFile| ((*path).to_owned(), (*text).to_owned());
         let filled = |(path, text): &EmbeddedFile| ((*path).to_owned(), self.substitute(text, name));
-        let mut all: Vec<_> = self.source(kind).iter().chain(kind_template.traces).map(filled).collect();
+        let mut files: Vec<_> = self.source(kind).iter().chain(kind_template.traces).map(filled).collect();
         let built = |(path, text): &EmbeddedFile| {
             ((*path).to_owned(), self.substitute(&self.adapt_to_kind(text, kind_template), name))
         };
-        all.extend(self.build.iter().map(built));
+        files.extend(self.build.iter().map(built));
         if kind != PluginKind::HealthCheck {
             let manifest = kind_template.rust.manifest.to_owned() + self.limits;
-            all.push(("plugin.toml".into(), self.substitute(&manifest, name)));
+            files.push(("plugin.toml".into(), self.substitute(&manifest, name)));
         }
-        all.push(verbatim(&COMMON));
-        all.push(("README.md".into(), self.readme(name, kind_template)));
-        all.push((".gitignore".into(), IGNORE.to_owned()));
-        all.extend(WIT.iter().map(|(path, text)| (format!("wit/{path}"), (*text).to_owned())));
+        files.push(verbatim(&COMMON));
+        files.push(("README.md".into(), self.readme(name, kind_template)));
+        files.push((".gitignore".into(), IGNORE.to_owned()));
+        files.extend(WIT.iter().map(|(path, text)| (format!("wit/{path}"), (*text).to_owned())));
         if kind == PluginKind::PushFilter {
-            all.push(verbatim(&embedded::INSTANCES));
+            files.push(verbatim(&embedded::INSTANCES));
         }
-        if self.has_own_world(kind_template) {
-            all.push(verbatim(&URL_LOOKUP));
+        if self.needs_custom_world(kind_template) {
+            files.push(verbatim(&URL_LOOKUP));
         }
         if self.uses_tool {
-            all.extend(TOOL.iter().map(verbatim));
+            files.extend(TOOL.iter().map(verbatim));
         }
-        all
+        files
     }
 
     const fn source(&self, kind: PluginKind) -> &'static [EmbeddedFile] {
@@ -269,15 +269,15 @@ impl LanguageTemplate {
             .replace("wit/since_v0.1.0", "wit")
     }
 
-    fn has_own_world(&self, kind_template: &KindTemplate) -> bool {
+    fn needs_custom_world(&self, kind_template: &KindTemplate) -> bool {
         self.imports_all && kind_template.world == LOOKUP.world
     }
 
     /// Rewrites text about the health check example for another plugin kind.
     fn adapt_to_kind(&self, text: &str, kind_template: &KindTemplate) -> String {
-        let world = if self.has_own_world(kind_template) { "url-lookup" } else { kind_template.world };
+        let world = if self.needs_custom_world(kind_template) { "url-lookup" } else { kind_template.world };
         text.replace(PROBE.world, world)
-            .replace(PROBE.snake, kind_template.snake)
+            .replace(PROBE.binding_name, kind_template.binding_name)
             .replace(PROBE.interface, kind_template.interface)
             .replace(&format!("\"{}\"", PROBE.function), &format!("\"{}\"", kind_template.function))
             .replace(PROBE.noun, kind_template.noun)
@@ -299,7 +299,7 @@ impl LanguageTemplate {
                 "{{how}}\n",
                 &self.adapt_to_kind(between(self.readme, "What `build` runs", "\n## "), kind_template),
             )
-            .replace("{{fuzz}}\n", kind_template.fuzz)
+            .replace("{{fuzz}}\n", kind_template.fuzz_hint)
             .replace("{{tool}}\n", tool);
         self.substitute(&readme, name)
     }
@@ -332,10 +332,10 @@ mod tests {
 
     /// Returns a project for every supported language and kind.
     fn projects() -> impl Iterator<Item = (&'static LanguageTemplate, PluginKind, Vec<(String, String)>)> {
-        let kind_template = |kind| LANGUAGES.map(|language| (language, kind));
+        let with_languages = |kind| LANGUAGES.map(|language| (language, kind));
         let all = KINDS
             .into_iter()
-            .flat_map(kind_template)
+            .flat_map(with_languages)
             .filter(|(language, kind)| language.unsupported_reason(*kind).is_none());
         all.map(|(language, kind)| (language, kind, language.project("redis-role", kind)))
     }
@@ -343,14 +343,14 @@ mod tests {
     #[test]
     fn all_example_template_and_wit_files_are_embedded() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let compare = |directory: &str, embedded: &[&[EmbeddedFile]], besides: &[&str]| {
+        let compare = |directory: &str, embedded: &[&[EmbeddedFile]], extra: &[&str]| {
             let directory = root.join(directory);
             let mut found = BTreeSet::new();
             collect_files(&directory, &directory, &mut found);
             // Ignore build artifacts.
             found.retain(|path| !path.contains("__pycache__") && !path.starts_with("target/"));
             let embedded = embedded.iter().flat_map(|files| files.iter().map(|(path, _)| *path));
-            let embedded: BTreeSet<_> = embedded.chain(besides.iter().copied()).map(str::to_owned).collect();
+            let embedded: BTreeSet<_> = embedded.chain(extra.iter().copied()).map(str::to_owned).collect();
             assert_eq!(embedded, found, "{}", directory.display());
         };
         for language in LANGUAGES {
@@ -376,17 +376,26 @@ mod tests {
     #[test]
     fn project_is_renamed_and_self_contained() {
         for (language, kind, project) in projects() {
-            let own = format!("line-{}", language.id);
-            let mut others =
-                vec!["LINE-", "\"LINE\"", "\"line.", "`line.", &own, "../../", "/../", "since_v", "{{name}}"];
+            let example_name = format!("line-{}", language.id);
+            let mut forbidden = vec![
+                "LINE-",
+                "\"LINE\"",
+                "\"line.",
+                "`line.",
+                &example_name,
+                "../../",
+                "/../",
+                "since_v",
+                "{{name}}",
+            ];
             if kind != PluginKind::HealthCheck {
-                others.extend(["health-check", "health_check", "checker", "probe"]);
+                forbidden.extend(["health-check", "health_check", "checker", "probe"]);
             }
-            let is_own =
+            let is_generated =
                 |path: &str| path != "common" && !path.starts_with("wit/") && !path.starts_with("tool/");
-            for (path, text) in project.iter().filter(|(path, _)| is_own(path)) {
-                for left in &others {
-                    assert!(!text.contains(left), "{} {kind:?}: {path} has {left}", language.title);
+            for (path, text) in project.iter().filter(|(path, _)| is_generated(path)) {
+                for fragment in &forbidden {
+                    assert!(!text.contains(fragment), "{} {kind:?}: {path} has {fragment}", language.title);
                 }
             }
             let manifest = PluginManifest::parse(text(&project, "plugin.toml")).unwrap();
@@ -409,13 +418,13 @@ mod tests {
     fn readme_describes_behavior_and_build() {
         for (language, kind, project) in projects() {
             let readme = text(&project, "README.md");
-            let does = match kind {
+            let behavior = match kind {
                 PluginKind::HealthCheck => "`redis-role.mismatch`",
                 PluginKind::MemberLookup => "| `interval` | `5000` |",
                 PluginKind::PushFilter => "| `key` | `zone` |",
             };
             let world = format!("A {} plugin for Muster in {}.", kind.world(), language.title);
-            for part in [does, &world, "What `build` runs", "plugin.toml", "muster plugin check ."] {
+            for part in [behavior, &world, "What `build` runs", "plugin.toml", "muster plugin check ."] {
                 assert!(readme.contains(part), "{}: {part} is missing in {readme}", language.title);
             }
             assert!(!readme.contains("{{") && !readme.contains("](../"), "{readme}");

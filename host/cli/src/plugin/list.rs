@@ -56,20 +56,20 @@ pub(super) fn read(text: &str) -> Result<CandidateList, String> {
 impl CandidateList {
     /// Generates `count` instances in three zones and two service clusters.
     pub(super) fn generate(count: u32, healthy: bool) -> Self {
-        let row = |at: u32| CandidateRow {
-            address: format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255),
+        let row = |index: u32| CandidateRow {
+            address: format!("10.{}.{}.{}", index >> 16, (index >> 8) & 255, index & 255),
             port: 8080,
-            cluster: ["a", "b"][at as usize % 2].to_owned(),
+            cluster: ["a", "b"][index as usize % 2].to_owned(),
             weight: 1.0,
             healthy,
             enabled: true,
             ephemeral: true,
-            metadata: [("zone".to_owned(), ["x", "y", "z"][at as usize % 3].to_owned())].into(),
+            metadata: [("zone".to_owned(), ["x", "y", "z"][index as usize % 3].to_owned())].into(),
         };
         Self((0..count).map(row).collect())
     }
 
-    fn each<T>(&self, read: impl Fn(&CandidateRow) -> T) -> Arc<[T]> {
+    fn map_rows<T>(&self, read: impl Fn(&CandidateRow) -> T) -> Arc<[T]> {
         self.0.iter().map(read).collect()
     }
 }
@@ -109,19 +109,19 @@ impl Candidates for CandidateList {
     }
 
     fn addresses(&self) -> Arc<[String]> {
-        self.each(|row| row.address.clone())
+        self.map_rows(|row| row.address.clone())
     }
 
     fn ports(&self) -> Arc<[u16]> {
-        self.each(|row| row.port)
+        self.map_rows(|row| row.port)
     }
 
     fn weights(&self) -> Arc<[f64]> {
-        self.each(|row| row.weight)
+        self.map_rows(|row| row.weight)
     }
 
     fn states(&self) -> Arc<[u8]> {
-        self.each(CandidateRow::state)
+        self.map_rows(CandidateRow::state)
     }
 
     fn instance(&self, index: u32) -> Option<Candidate> {

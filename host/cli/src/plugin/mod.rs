@@ -220,7 +220,7 @@ fn host_with(settings: &Settings, cache_dir: Option<PathBuf>) -> Result<PluginHo
     let name_server = settings.lookup.name_server;
     let defaults =
         PluginHostOptions { pool: 64, max_in_flight: 32, name_server, ..PluginHostOptions::default() };
-    PluginHost::new(PluginHostOptions { hosts, bounds, cache_dir, ..defaults })
+    PluginHost::new(PluginHostOptions { hosts, limit_caps: bounds, cache_dir, ..defaults })
         .map_err(|error| Failure::new(exit::FAILED, error))
 }
 
@@ -243,15 +243,15 @@ enum PluginLocation {
 /// Resolves a plugin argument: first as a bundled name, then as a project, then as a file.
 fn locate(plugin: &str) -> Result<PluginLocation, Failure> {
     let mut bundled = plugins::bundled().map_err(failed)?;
-    if let Some(at) = bundled.iter().position(|one| one.manifest.plugin.name == plugin) {
-        return Ok(PluginLocation::Bundled(Box::new(bundled.swap_remove(at))));
+    if let Some(index) = bundled.iter().position(|component| component.manifest.plugin.name == plugin) {
+        return Ok(PluginLocation::Bundled(Box::new(bundled.swap_remove(index))));
     }
     let mut path = PathBuf::from(plugin);
     if path.join(project::MANIFEST).is_file() {
         path = project::component_path(&path)?;
     }
     if !path.is_file() {
-        let names: Vec<_> = bundled.iter().map(|one| one.manifest.plugin.name.as_str()).collect();
+        let names: Vec<_> = bundled.iter().map(|component| component.manifest.plugin.name.as_str()).collect();
         let text = format!(
             "{plugin:?} is neither a file nor a bundled plugin; the bundled plugins are: {}",
             names.join(", ")

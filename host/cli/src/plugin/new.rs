@@ -82,11 +82,12 @@ fn name(text: &str) -> Result<String, String> {
 }
 
 pub(super) fn run(new: &NewProjectArgs) -> Result<u8, Failure> {
-    let other = new.lang.template();
-    if let Some(template) = other.filter(|_| new.sdk.is_some()) {
+    let language_template = new.lang.template();
+    if let Some(template) = language_template.filter(|_| new.sdk.is_some()) {
         return Err(usage(format!("--sdk applies only to Rust; there is no SDK for {}", template.title)));
     }
-    if let Some(reason) = other.and_then(|template| template.unsupported_reason(new.kind.kind())) {
+    if let Some(reason) = language_template.and_then(|template| template.unsupported_reason(new.kind.kind()))
+    {
         return Err(usage(reason));
     }
     let root = PathBuf::from(&new.name);
@@ -94,7 +95,7 @@ pub(super) fn run(new: &NewProjectArgs) -> Result<u8, Failure> {
         return Err(usage(format!("{} already exists; choose another name", root.display())));
     }
     let sdk = new.sdk.as_deref().map(resolve_sdk).transpose()?;
-    let written = match other {
+    let written = match language_template {
         None => write(new, &root, sdk.as_deref()),
         Some(template) => write_script_project(&template.project(&new.name, new.kind.kind()), &root),
     };
@@ -148,11 +149,11 @@ fn write(new: &NewProjectArgs, root: &Path, sdk: Option<&Path>) -> Result<(), Fi
     }
     let copy = root.join("muster-sdk");
     write_file(&copy.join("Cargo.toml"), &fill(embedded::SDK_CARGO))?;
-    let all = |files: &[EmbeddedFile], directory: &Path| {
+    let write_files = |files: &[EmbeddedFile], directory: &Path| {
         files.iter().try_for_each(|(path, text)| write_file(&directory.join(path), text))
     };
-    all(embedded::SDK, &copy)?;
-    all(embedded::WIT, &copy.join("wit"))
+    write_files(embedded::SDK, &copy)?;
+    write_files(embedded::WIT, &copy.join("wit"))
 }
 
 /// Writes a non-Rust project and makes its scripts executable.
@@ -168,9 +169,9 @@ fn write_script_project(files: &[(String, String)], root: &Path) -> Result<(), F
 }
 
 fn write_file(path: &Path, text: &str) -> Result<(), FileWriteError> {
-    let at = |error| (path.to_owned(), error);
-    path.parent().map_or(Ok(()), fs::create_dir_all).map_err(at)?;
-    fs::write(path, text).map_err(at)
+    let with_path = |error| (path.to_owned(), error);
+    path.parent().map_or(Ok(()), fs::create_dir_all).map_err(with_path)?;
+    fs::write(path, text).map_err(with_path)
 }
 
 fn substitute(text: &str, new: &NewProjectArgs, sdk: Option<&Path>) -> String {
@@ -249,13 +250,13 @@ mod tests {
         assert_eq!(type_name("target"), "TargetPlugin");
     }
 
-    fn parse_args(words: &str) -> NewProjectArgs {
+    fn parse_args(command_line: &str) -> NewProjectArgs {
         #[derive(clap::Parser)]
         struct TestCli {
             #[command(flatten)]
             new: NewProjectArgs,
         }
-        <TestCli as clap::Parser>::try_parse_from(words.split(' ')).unwrap().new
+        <TestCli as clap::Parser>::try_parse_from(command_line.split(' ')).unwrap().new
     }
 
     #[test]
@@ -271,8 +272,8 @@ mod tests {
 
     #[test]
     fn sdk_option_requires_rust() {
-        let refused = run(&parse_args("new mine --kind health-check --lang go --sdk x")).unwrap_err();
-        assert!(refused.message().contains("--sdk applies only to Rust; there is no SDK for Go"));
+        let error = run(&parse_args("new mine --kind health-check --lang go --sdk x")).unwrap_err();
+        assert!(error.message().contains("--sdk applies only to Rust; there is no SDK for Go"));
     }
 
     #[test]

@@ -92,8 +92,8 @@ fn spawn_error(script: &Path, error: &io::Error) -> Failure {
 /// repeatedly. The cache is never inside the project, which may be untrusted.
 pub(super) fn compile_cache_dir(component: &Path) -> Option<PathBuf> {
     let dist = component.canonicalize().ok()?.parent()?.to_owned();
-    let built = dist.ends_with("dist") && dist.parent()?.join(MANIFEST).is_file();
-    built.then(|| user_cache_dir(env_var("XDG_CACHE_HOME"), env_var("HOME"))).flatten()
+    let is_project = dist.ends_with("dist") && dist.parent()?.join(MANIFEST).is_file();
+    is_project.then(|| user_cache_dir(env_var("XDG_CACHE_HOME"), env_var("HOME"))).flatten()
 }
 
 /// Follows the XDG base directory specification, which ignores relative paths.
@@ -109,7 +109,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
     use tempfile::TempDir;
 
-    fn folder(files: &[(&str, &str)]) -> TempDir {
+    fn project_with(files: &[(&str, &str)]) -> TempDir {
         let directory = TempDir::new().unwrap();
         for (path, text) in files {
             let path = directory.path().join(path);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     fn built(text: &str) -> Result<Vec<u8>, String> {
-        let project = folder(&[("build", text), (SCRIPT_OUTPUT, "of yesterday")]);
+        let project = project_with(&[("build", text), (SCRIPT_OUTPUT, "of yesterday")]);
         let Toolchain::Script { script, output } = toolchain(project.path()).unwrap() else {
             panic!("no script")
         };
@@ -132,10 +132,10 @@ mod tests {
 
     #[test]
     fn toolchain_is_detected_from_files() {
-        let rust = folder(&[("Cargo.toml", ""), ("build", "")]);
+        let rust = project_with(&[("Cargo.toml", ""), ("build", "")]);
         assert_eq!(toolchain(rust.path()).unwrap(), Toolchain::Cargo);
-        let nothing = toolchain(folder(&[]).path()).unwrap_err();
-        assert!(nothing.message().contains("either Cargo.toml or a script `build`"), "{}", nothing.message());
+        let error = toolchain(project_with(&[]).path()).unwrap_err();
+        assert!(error.message().contains("either Cargo.toml or a script `build`"), "{}", error.message());
     }
 
     #[test]
@@ -148,21 +148,21 @@ mod tests {
     #[test]
     fn script_spawn_errors_include_a_hint() {
         assert!(built("#!/nowhere/bash\n").unwrap_err().contains("install bash"));
-        let project = folder(&[("build", "#!/bin/sh\n")]);
+        let project = project_with(&[("build", "#!/bin/sh\n")]);
         let script = project.path().join("build");
         fs::set_permissions(&script, fs::Permissions::from_mode(0o644)).unwrap();
-        let refused = run_script(&script, project.path().join(SCRIPT_OUTPUT)).unwrap_err();
-        assert!(refused.message().contains("chmod +x"), "{}", refused.message());
+        let error = run_script(&script, project.path().join(SCRIPT_OUTPUT)).unwrap_err();
+        assert!(error.message().contains("chmod +x"), "{}", error.message());
     }
 
     #[test]
     fn compile_cache_is_per_user_and_only_for_projects() {
         let text = |text: &str| Some(text.to_owned());
-        let of = |xdg, home| user_cache_dir(xdg, home).map(|path| path.to_string_lossy().into_owned());
-        assert_eq!(of(text("/c"), text("/home/a")).unwrap(), "/c/muster/compiled");
-        assert_eq!(of(text("c"), text("/home/a")).unwrap(), "/home/a/.cache/muster/compiled");
-        assert_eq!(of(None, None), None);
-        let project = folder(&[("dist/x.wasm", "")]);
+        let cache_dir = |xdg, home| user_cache_dir(xdg, home).map(|path| path.to_string_lossy().into_owned());
+        assert_eq!(cache_dir(text("/c"), text("/home/a")).unwrap(), "/c/muster/compiled");
+        assert_eq!(cache_dir(text("c"), text("/home/a")).unwrap(), "/home/a/.cache/muster/compiled");
+        assert_eq!(cache_dir(None, None), None);
+        let project = project_with(&[("dist/x.wasm", "")]);
         assert_eq!(compile_cache_dir(&project.path().join("dist/x.wasm")), None, "no manifest beside dist");
     }
 }

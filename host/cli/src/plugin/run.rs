@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 pub(crate) struct PluginRunArgs {
     #[command(flatten)]
-    ask: PluginCallArgs,
+    call: PluginCallArgs,
     /// Replay this trace instead of calling a live target
     #[arg(long, value_name = "FILE", conflicts_with = "target")]
     trace: Option<PathBuf>,
@@ -21,7 +21,7 @@ pub(crate) struct PluginRunArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecordArgs {
     #[command(flatten)]
-    ask: PluginCallArgs,
+    call: PluginCallArgs,
     /// Trace file to write; overwritten if it exists
     #[arg(long, short, value_name = "FILE")]
     out: PathBuf,
@@ -41,28 +41,28 @@ pub(crate) struct ReplayArgs {
 
 pub(super) fn run(run: &PluginRunArgs) -> Result<u8, Failure> {
     if let Some(trace) = &run.trace {
-        return replay_files(&run.ask.plugin, std::slice::from_ref(trace), run.json);
+        return replay_files(&run.call.plugin, std::slice::from_ref(trace), run.json);
     }
-    let (_, trial) = runtime()?.block_on(run.ask.record())?;
-    print_line(&if run.json { pretty(&as_json(&trial)) } else { as_text(&trial) });
-    Ok(code(&trial.trace.end))
+    let (_, report) = runtime()?.block_on(run.call.record())?;
+    print_line(&if run.json { pretty(&as_json(&report)) } else { as_text(&report) });
+    Ok(code(&report.trace.end))
 }
 
 pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
-    let (_, trial) = runtime()?.block_on(record.ask.record())?;
+    let (_, report) = runtime()?.block_on(record.call.record())?;
     let out = &record.out;
-    std::fs::write(out, trial.trace.to_text())
+    std::fs::write(out, report.trace.to_text())
         .map_err(|error| failed(format!("{}: {error}", out.display())))?;
-    print_line(&as_text(&trial));
+    print_line(&as_text(&report));
     print_line(&format!("{:<9} {}", "trace", out.display()));
-    if !trial.trace.header.withheld.is_empty() {
-        let keys = trial.trace.header.withheld.join(", ");
+    if !report.trace.header.withheld.is_empty() {
+        let keys = report.trace.header.withheld.join(", ");
         print_line(&format!(
             "{:<9} {keys}: the trace contains neither the secret nor the data sent",
             "withheld"
         ));
     }
-    Ok(code(&trial.trace.end))
+    Ok(code(&report.trace.end))
 }
 
 pub(super) fn replay(replay: &ReplayArgs) -> Result<u8, Failure> {
@@ -73,46 +73,49 @@ pub(super) fn replay(replay: &ReplayArgs) -> Result<u8, Failure> {
 struct ReplayResult<'a> {
     file: &'a Path,
     trace: CallTrace,
-    trial: TestCallReport,
+    report: TestCallReport,
 }
 
 fn replay_files(plugin: &str, files: &[PathBuf], json: bool) -> Result<u8, Failure> {
     let traces = files.iter().map(|file| Ok((file, read(file)?))).collect::<Result<Vec<_>, Failure>>()?;
-    let (loaded, all) = runtime()?.block_on(async {
+    let (loaded, results) = runtime()?.block_on(async {
         let loaded = LoadedPlugin::new(plugin).await?;
-        let mut all = Vec::new();
+        let mut results = Vec::new();
         for (file, trace) in traces {
-            let trial = loaded.host.replay(loaded.name(), &trace).await.map_err(failed)?;
-            all.push(ReplayResult { file, trace, trial });
+            let report = loaded.host.replay(loaded.name(), &trace).await.map_err(failed)?;
+            results.push(ReplayResult { file, trace, report });
         }
-        Ok::<_, Failure>((loaded, all))
+        Ok::<_, Failure>((loaded, results))
     })?;
-    match all.as_slice() {
-        [one] => show(one, loaded.name(), json),
+    match results.as_slice() {
+        [result] => show(result, loaded.name(), json),
         several if json => {
-            print_line(&pretty(&several.iter().map(|one| as_json(&one.trial)).collect()));
+            print_line(&pretty(&several.iter().map(|result| as_json(&result.report)).collect()));
         }
-        several => several.iter().for_each(|one| print_line(&one.line())),
+        several => several.iter().for_each(|result| print_line(&result.line())),
     }
-    let diverged: Vec<_> = all.iter().filter_map(ReplayResult::diverged).collect();
+    let diverged: Vec<_> = results.iter().filter_map(ReplayResult::diverged).collect();
     if diverged.is_empty() { Ok(exit::OK) } else { Err(failed(diverged.join("\n"))) }
 }
 
-fn show(one: &ReplayResult<'_>, name: &str, json: bool) {
+fn show(result: &ReplayResult<'_>, name: &str, json: bool) {
     if json {
-        print_line(&pretty(&as_json(&one.trial)));
+        print_line(&pretty(&as_json(&result.report)));
         return;
     }
-    print_line(&as_text(&one.trial));
-    if one.trial.diverged.is_some() {
+    print_line(&as_text(&result.report));
+    if result.report.diverged.is_some() {
         return;
     }
-    let head = &one.trace.header;
-    let build =
-        if one.trial.trace.header.sha256 == head.sha256 { "the same build" } else { "a different build" };
+    let header = &result.trace.header;
+    let build = if result.report.trace.header.sha256 == header.sha256 {
+        "the same build"
+    } else {
+        "a different build"
+    };
     let withheld =
-        if head.withheld.is_empty() { "" } else { " (the data sent was withheld and not compared)" };
-    print_line(&if head.scripted {
+        if header.withheld.is_empty() { "" } else { " (the data sent was withheld and not compared)" };
+    print_line(&if header.scripted {
         format!("{:<9} {name} matched the scripted trace{withheld}", "replay")
     } else {
         format!("{:<9} {build} of {name} matched the trace{withheld}", "replay")
@@ -122,17 +125,17 @@ fn show(one: &ReplayResult<'_>, name: &str, json: bool) {
 impl ReplayResult<'_> {
     /// Formats a summary line: `ok` or `OTHER`, the file, and the outcome.
     fn line(&self) -> String {
-        let word = if self.trial.diverged.is_some() { "OTHER" } else { "ok" };
-        let end = match &self.trial.trace.end {
+        let status = if self.report.diverged.is_some() { "OTHER" } else { "ok" };
+        let end = match &self.report.trace.end {
             TraceEnd::Answer(output) => output["outcome"].as_str().unwrap_or("answered").to_owned(),
             TraceEnd::TimedOut => "timed-out".to_owned(),
             TraceEnd::Error { code, .. } => code.clone(),
         };
-        format!("{word:<7} {}  {end}", self.file.display())
+        format!("{status:<7} {}  {end}", self.file.display())
     }
 
     fn diverged(&self) -> Option<String> {
-        self.trial.diverged.as_ref().map(|diverged| format!("{}: {diverged}", self.file.display()))
+        self.report.diverged.as_ref().map(|diverged| format!("{}: {diverged}", self.file.display()))
     }
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct UnpackArgs {
     /// Bundle from `pack`, or another OCI image layout tar file that contains plugins
     bundle: PathBuf,
     #[command(flatten)]
-    place: DestinationArgs,
+    destination: DestinationArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -50,7 +50,7 @@ pub(crate) struct PullArgs {
     #[command(flatten)]
     access: RegistryAccessArgs,
     #[command(flatten)]
-    place: DestinationArgs,
+    destination: DestinationArgs,
 }
 
 /// Where plugins are written.
@@ -63,7 +63,7 @@ struct DestinationArgs {
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
-    trusting: TrustArgs,
+    trust_args: TrustArgs,
 }
 
 /// Connection options for a registry.
@@ -95,8 +95,7 @@ impl RegistryAccessArgs {
             }
             _ => None,
         };
-        let options =
-            RegistryOptions { plain_http: self.plain_http, authorities: self.ca.clone(), credentials };
+        let options = RegistryOptions { plain_http: self.plain_http, ca_file: self.ca.clone(), credentials };
         RegistryClient::new(reference, options).map_err(usage)
     }
 }
@@ -118,7 +117,7 @@ pub(super) fn unpack(unpack: &UnpackArgs) -> Result<u8, Failure> {
         |error: &dyn std::fmt::Display| failed(format!("{}: {error}", unpack.bundle.display()));
     let file = File::open(&unpack.bundle).map_err(|error| bundle_error(&error))?;
     let plugins = ship::read(BufReader::new(file)).map_err(|error| bundle_error(&error))?;
-    unpack.place.write_all(&plugins)
+    unpack.destination.write_all(&plugins)
 }
 
 pub(super) fn push(push: &PushArgs) -> Result<u8, Failure> {
@@ -140,7 +139,7 @@ pub(super) fn pull(pull: &PullArgs) -> Result<u8, Failure> {
     let digest = reference.digest.as_ref().ok_or_else(not_pinned)?;
     let mut registry = pull.access.registry(reference)?;
     let plugin = runtime()?.block_on(registry.pull(digest)).map_err(failed)?;
-    pull.place.write_all(&[plugin])
+    pull.destination.write_all(&[plugin])
 }
 
 /// Loads a plugin as a node would, so that an invalid one is not distributed.
@@ -157,9 +156,9 @@ fn load_package(plugin: &str) -> Result<(NamedPackage, ComponentInfo), Failure> 
 /// Applies the trust policy and describes the signers.
 fn verify_signers(trust: &TrustPolicy, plugin: &NamedPackage) -> Result<String, Failure> {
     let trust_status = trust.admit(&plugin.package, PluginOrigin::Installed);
-    let refused = |error| failed(format!("{}: {error}", plugin.name));
+    let rejected = |error| failed(format!("{}: {error}", plugin.name));
     let list = |signers: Vec<String>| signers.join(", ");
-    Ok(match trust_status.map_err(refused)? {
+    Ok(match trust_status.map_err(rejected)? {
         TrustStatus::Trusted(keys) => {
             format!("signed by {}", list(keys.iter().map(ToString::to_string).collect()))
         }
@@ -174,7 +173,7 @@ fn verify_signers(trust: &TrustPolicy, plugin: &NamedPackage) -> Result<String, 
 impl DestinationArgs {
     /// Writes all plugins, or none if any is rejected.
     fn write_all(&self, plugins: &[NamedPackage]) -> Result<u8, Failure> {
-        let trust = self.trusting.trust()?;
+        let trust = self.trust_args.trust()?;
         let trust_statuses =
             plugins.iter().map(|plugin| verify_signers(&trust, plugin)).collect::<Result<Vec<_>, _>>()?;
         let mut names = BTreeSet::new();

@@ -32,7 +32,7 @@ pub(crate) struct VerifyArgs {
     #[arg(value_name = "FILE")]
     plugin: String,
     #[command(flatten)]
-    trusting: TrustArgs,
+    trust_args: TrustArgs,
 }
 
 /// Selects the trusted keys.
@@ -107,15 +107,16 @@ pub(super) fn sign(sign: &SignArgs) -> Result<u8, Failure> {
 
 pub(super) fn verify(verify: &VerifyArgs) -> Result<u8, Failure> {
     let path = component_file(&verify.plugin)?;
-    let mut keys = verify.trusting.keys()?;
-    if let Some(config) = &verify.trusting.config {
+    let mut keys = verify.trust_args.keys()?;
+    if let Some(config) = &verify.trust_args.config {
         keys.extend(Settings::load(config).map_err(usage)?.plugins.trust_keys);
     }
     let package = Package::read(&path).map_err(failed)?;
-    let name = |key: &PublicKey| keys.iter().find(|one| one.key == *key).map(|one| one.name.clone());
+    let name =
+        |key: &PublicKey| keys.iter().find(|trusted| trusted.key == *key).map(|trusted| trusted.name.clone());
     let trust = TrustPolicy::requiring(keys.clone());
-    let refused = |error| failed(format!("{}: {error}", path.display()));
-    trust.admit(&package, muster_trust::PluginOrigin::Directory).map_err(refused)?;
+    let rejected = |error| failed(format!("{}: {error}", path.display()));
+    trust.admit(&package, muster_trust::PluginOrigin::Directory).map_err(rejected)?;
     let Some(Ok(signatures)) = package.signature.as_ref().map(|text| Signatures::parse(text)) else {
         return Err(failed(format!("{}: it is not signed", path.display())));
     };
@@ -134,9 +135,9 @@ fn format_signers(
     name: impl Fn(&PublicKey) -> Option<String>,
 ) -> String {
     let mut lines = vec![format!("package    {}", statement.digest())];
-    lines.extend(signatures.iter().map(|one| {
-        let trust_note = name(&one.key).map(|name| format!("  trusted, {name}")).unwrap_or_default();
-        format!("signed by  {}{trust_note}", one.key)
+    lines.extend(signatures.iter().map(|signature| {
+        let trust_note = name(&signature.key).map(|name| format!("  trusted, {name}")).unwrap_or_default();
+        format!("signed by  {}{trust_note}", signature.key)
     }));
     lines.join("\n")
 }
@@ -153,8 +154,8 @@ pub(super) fn component_file(plugin: &str) -> Result<PathBuf, Failure> {
 
 fn trust_key(text: &str) -> Result<TrustKey, Failure> {
     let read = || std::fs::read_to_string(text).map_err(|error| usage(format!("{text}: {error}")));
-    let written = if text.starts_with("ed25519:") { text.to_owned() } else { read()? };
-    written.parse().map_err(|error| usage(format!("{text}: {error}")))
+    let encoded = if text.starts_with("ed25519:") { text.to_owned() } else { read()? };
+    encoded.parse().map_err(|error| usage(format!("{text}: {error}")))
 }
 
 /// Writes a file atomically.

@@ -109,24 +109,25 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
 async fn wait_for_rollout(server: &NodeClient, name: &str, stored: &Value) -> Result<u8, Failure> {
     // The same component with a different manifest is a different version.
     let is_installed_version =
-        |one: &Value| ["sha256", "manifestSha256"].iter().all(|key| one[*key] == stored[*key]);
+        |plugin: &Value| ["sha256", "manifestSha256"].iter().all(|key| plugin[*key] == stored[*key]);
     let (mut last, mut printed) = (String::new(), 0);
     loop {
-        let one = one(server, name).await?;
+        let plugin = fetch_plugin(server, name).await?;
         let installed =
-            one["versions"].as_array().into_iter().flatten().find(|version| is_installed_version(version));
-        let story: Vec<String> = installed.map(history_lines).unwrap_or_default();
-        story.iter().skip(printed).for_each(|line| print_line(line));
-        printed = story.len().max(printed);
-        let now = if story.is_empty() { step(&one) } else { waiting_for(&one["rollout"]) };
-        if now != last && !now.is_empty() {
-            print_line(&now);
+            plugin["versions"].as_array().into_iter().flatten().find(|version| is_installed_version(version));
+        let history: Vec<String> = installed.map(history_lines).unwrap_or_default();
+        history.iter().skip(printed).for_each(|line| print_line(line));
+        printed = history.len().max(printed);
+        let current = if history.is_empty() { step(&plugin) } else { waiting_for(&plugin["rollout"]) };
+        if current != last && !current.is_empty() {
+            print_line(&current);
         }
-        last = now;
-        if is_installed_version(&one["failed"]) && one["rollout"].is_null() {
+        last = current;
+        if is_installed_version(&plugin["failed"]) && plugin["rollout"].is_null() {
             return Ok(exit::FAILED);
         }
-        let is_active = one["versions"][0]["state"] == "active" && is_installed_version(&one["versions"][0]);
+        let is_active =
+            plugin["versions"][0]["state"] == "active" && is_installed_version(&plugin["versions"][0]);
         if is_active {
             return Ok(exit::OK);
         }
@@ -134,7 +135,7 @@ async fn wait_for_rollout(server: &NodeClient, name: &str, stored: &Value) -> Re
     }
 }
 
-async fn one(server: &NodeClient, name: &str) -> Result<Value, Failure> {
+async fn fetch_plugin(server: &NodeClient, name: &str) -> Result<Value, Failure> {
     let path = format!("{PATH}/versions?name={}", encode(name));
     let data = server.request(Method::GET, &path, Bytes::new()).await.map_err(failed)?;
     let not_found = || failed(format!("the node has no plugin {name:?}"));
@@ -142,24 +143,24 @@ async fn one(server: &NodeClient, name: &str) -> Result<Value, Failure> {
 }
 
 pub(super) fn promote(promote: &PromoteArgs) -> Result<u8, Failure> {
-    command(&promote.plugin, "rollout", &format!("&to={}", promote.to))
+    send_command(&promote.plugin, "rollout", &format!("&to={}", promote.to))
 }
 
 pub(super) fn rollback(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    command(plugin, "rollback", "")
+    send_command(plugin, "rollback", "")
 }
 
 pub(super) fn quarantine(quarantine: &QuarantineArgs) -> Result<u8, Failure> {
-    command(&quarantine.plugin, "quarantine", &format!("&on={}", !quarantine.release))
+    send_command(&quarantine.plugin, "quarantine", &format!("&on={}", !quarantine.release))
 }
 
 /// Sends a command and prints the plugin's resulting status.
-fn command(plugin: &PluginNameArgs, what: &str, extra_query: &str) -> Result<u8, Failure> {
+fn send_command(plugin: &PluginNameArgs, action: &str, extra_query: &str) -> Result<u8, Failure> {
     let kind = plugin.kind.as_deref().map(|kind| format!("&kind={}", encode(kind))).unwrap_or_default();
-    let path = format!("{PATH}/{what}?name={}{kind}{extra_query}", encode(&plugin.name));
+    let path = format!("{PATH}/{action}?name={}{kind}{extra_query}", encode(&plugin.name));
     runtime()?.block_on(async {
         plugin.server.request(Method::POST, &path, Bytes::new()).await.map_err(failed)?;
-        plugin.server.print(&as_text(&one(&plugin.server, &plugin.name).await?));
+        plugin.server.print(&as_text(&fetch_plugin(&plugin.server, &plugin.name).await?));
         Ok(exit::OK)
     })
 }
@@ -189,21 +190,22 @@ fn all_as_text(plugins: &Value) -> String {
 
 /// Formats each member with its plugins or its error.
 fn members_as_text(members: &Value) -> String {
-    let member = |one: &Value| {
-        let head = format!("member {} ({})", display_value(&one["member"]), display_value(&one["state"]));
-        let plugins = match one["error"].as_str() {
+    let member = |entry: &Value| {
+        let heading =
+            format!("member {} ({})", display_value(&entry["member"]), display_value(&entry["state"]));
+        let plugins = match entry["error"].as_str() {
             Some(error) => format!("{error}\n"),
-            None => all_as_text(&one["plugins"]) + "\n",
+            None => all_as_text(&entry["plugins"]) + "\n",
         };
-        plugins.lines().fold(head, |text, line| text + "\n  " + line)
+        plugins.lines().fold(heading, |text, line| text + "\n  " + line)
     };
     members.as_array().into_iter().flatten().map(member).collect::<Vec<_>>().join("\n")
 }
 
 /// Formats a version's rollout history, one line per event. Older nodes report none.
 fn history_lines(version: &Value) -> Vec<String> {
-    let line = |step: &Value| {
-        format!("{}  {}", date(step["time"].as_u64().unwrap_or_default()), display_value(&step["text"]))
+    let line = |event: &Value| {
+        format!("{}  {}", date(event["time"].as_u64().unwrap_or_default()), display_value(&event["text"]))
     };
     version["story"].as_array().into_iter().flatten().map(line).collect()
 }
@@ -218,19 +220,19 @@ fn waiting_for(rollout: &Value) -> String {
 }
 
 /// Describes the rollout stage for an older node, which reports no history.
-fn step(one: &Value) -> String {
-    let rollout = &one["rollout"];
-    let Some(stage) = rollout["stage"].as_str() else { return progress(one) };
+fn step(plugin: &Value) -> String {
+    let rollout = &plugin["rollout"];
+    let Some(stage) = rollout["stage"].as_str() else { return progress(plugin) };
     let unit = if stage == "shadow" { "probes" } else { "targets" };
     let share = rollout["share"].as_f64().map(|share| format!(" on {:.1} % of the {unit}", share * 100.0));
     let waits = waiting_for(rollout);
     let waits = if waits.is_empty() { waits } else { format!(", {}", waits.trim_start()) };
-    format!("{}: {stage}{}{waits}", display_value(&one["name"]), share.unwrap_or_default())
+    format!("{}: {stage}{}{waits}", display_value(&plugin["name"]), share.unwrap_or_default())
 }
 
-fn progress(one: &Value) -> String {
-    let (rollout, failed) = (&one["rollout"], &one["failed"]);
-    let name = display_value(&one["name"]);
+fn progress(plugin: &Value) -> String {
+    let (rollout, failed) = (&plugin["rollout"], &plugin["failed"]);
+    let name = display_value(&plugin["name"]);
     match (rollout["stage"].as_str(), failed.is_null()) {
         (Some(stage), _) => {
             let waiting_for =
@@ -252,40 +254,41 @@ fn rollback_reason(failed: &Value) -> String {
 }
 
 /// Formats the versions and rollout of one plugin.
-fn as_text(one: &Value) -> String {
-    let mut text = format!("{} {}", display_value(&one["kind"]), display_value(&one["name"]));
-    for version in one["versions"].as_array().into_iter().flatten() {
+fn as_text(plugin: &Value) -> String {
+    let mut text = format!("{} {}", display_value(&plugin["kind"]), display_value(&plugin["name"]));
+    for version in plugin["versions"].as_array().into_iter().flatten() {
         let (state, sha256) = (display_value(&version["state"]), short_digest(&version["sha256"]));
-        let story = history_lines(version);
+        let history = history_lines(version);
         let _ = match state.as_str() {
-            "failed" if !story.is_empty() => {
+            "failed" if !history.is_empty() => {
                 write!(text, "\n  {state:<12} {sha256}  {}", display_value(&version["version"]))
             }
             // Older nodes report only the latest failure.
             "failed" => {
-                let story = if version["failed"].is_null() { &one["failed"] } else { &version["failed"] };
-                write!(text, "\n  {state:<12} {sha256}  {}", rollback_reason(story))
+                let history =
+                    if version["failed"].is_null() { &plugin["failed"] } else { &version["failed"] };
+                write!(text, "\n  {state:<12} {sha256}  {}", rollback_reason(history))
             }
             _ => write!(text, "\n  {state:<12} {sha256}  {}", call_statistics(version)),
         };
-        story.iter().for_each(|line| text.extend(["\n      ", line]));
+        history.iter().for_each(|line| text.extend(["\n      ", line]));
     }
-    if !one["rollout"].is_null() {
-        let rollout = &one["rollout"];
+    if !plugin["rollout"].is_null() {
+        let rollout = &plugin["rollout"];
         let (agreed, disagreed) = (display_value(&rollout["agreed"]), display_value(&rollout["disagreed"]));
-        let stage = progress(one);
+        let stage = progress(plugin);
         let _ = write!(text, "\n  rollout      {stage}; {agreed} verdicts agree, {disagreed} disagree");
     }
-    for version in one["former"].as_array().into_iter().flatten().take(MAX_FORMER_VERSIONS) {
+    for version in plugin["former"].as_array().into_iter().flatten().take(MAX_FORMER_VERSIONS) {
         let (number, sha256) = (display_value(&version["version"]), short_digest(&version["sha256"]));
         let _ = write!(text, "\n  {:<12} {sha256}  {number}", "former");
         history_lines(version).iter().for_each(|line| text.extend(["\n      ", line]));
     }
-    if one["hasPrevious"] == true {
-        let previous = if one["previous"].is_null() {
+    if plugin["hasPrevious"] == true {
+        let previous = if plugin["previous"].is_null() {
             "the bundled version".into()
         } else {
-            short_digest(&one["previous"])
+            short_digest(&plugin["previous"])
         };
         let _ = write!(text, "\n  previous     {previous}");
     }
@@ -361,8 +364,8 @@ mod tests {
     #[test]
     fn each_rolled_back_version_shows_its_own_reason() {
         let failed = |sha: &str, message: &str| {
-            let history_lines = json!({"stage": "active", "message": message, "example": null});
-            json!({"state": "failed", "sha256": sha.repeat(16), "failed": history_lines})
+            let failure = json!({"stage": "active", "message": message, "example": null});
+            json!({"state": "failed", "sha256": sha.repeat(16), "failed": failure})
         };
         let data = json!({
             "kind": "health-check", "name": "PING",
@@ -394,14 +397,14 @@ mod tests {
 
     #[test]
     fn stage_line_does_not_change_with_progress() {
-        let at = |count: u64, share: f64| {
+        let line_at = |count: u64, share: f64| {
             let waiting_for = format!("{count} of 50 answers, at least 60 s");
             step(
                 &json!({"name": "PING", "rollout": {"stage": "canary", "share": share, "waitsFor": waiting_for}}),
             )
         };
         let line = "PING: canary on 10.0 % of the targets, waiting for 50 answers, at least 60 s";
-        assert_eq!((at(0, 0.1).as_str(), at(49, 0.1).as_str()), (line, line));
-        assert!(at(0, 0.3).contains("30.0 %"), "a larger share, since none of its targets was checked");
+        assert_eq!((line_at(0, 0.1).as_str(), line_at(49, 0.1).as_str()), (line, line));
+        assert!(line_at(0, 0.3).contains("30.0 %"), "a larger share, since none of its targets was checked");
     }
 }

@@ -10,14 +10,14 @@ use std::fmt::Write;
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
-    place: DataDirArgs,
+    data_dir: DataDirArgs,
     /// Print JSON, including the quarantined commands
     #[arg(long)]
     json: bool,
 }
 
 pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
-    let locked = doctor.place.lock_for_read()?;
+    let locked = doctor.data_dir.lock_for_read()?;
     let examination = match offline::examine(&locked.file) {
         Ok(examination) => examination,
         Err(OpenError::Corrupt { path, reason }) => unreadable(
@@ -40,8 +40,8 @@ pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
 }
 
 /// Returns the result for a file that cannot be opened.
-fn unreadable(what: String, remedy: String) -> Examination {
-    let finding = Finding { kind: FindingKind::Damage, what, remedy };
+fn unreadable(problem: String, remedy: String) -> Examination {
+    let finding = Finding { kind: FindingKind::Damage, description: problem, remedy };
     Examination { facts: DataFileFacts::default(), findings: vec![finding], quarantine: Vec::new() }
 }
 
@@ -60,7 +60,7 @@ fn as_text(file: &str, examination: &Examination) -> String {
     let _ = match examination.findings.len() {
         0 => write!(text, "\nno problems found"),
         1 => write!(text, "\n1 finding"),
-        all => write!(text, "\n{all} findings"),
+        count => write!(text, "\n{count} findings"),
     };
     text
 }
@@ -93,8 +93,8 @@ fn facts(text: &mut String, facts: &DataFileFacts) {
     }
     for member in &facts.members {
         let role = if member.voter { "voter" } else { "learner" };
-        let own = if member.id == facts.node { ", this node" } else { "" };
-        let _ = writeln!(text, "  {:<11} {} at {}, {role}{own}", "member", member.id, member.address);
+        let self_note = if member.id == facts.node { ", this node" } else { "" };
+        let _ = writeln!(text, "  {:<11} {} at {}, {role}{self_note}", "member", member.id, member.address);
     }
     if facts.changing {
         let _ = writeln!(text, "  {:<11} a membership change is in progress", "");

@@ -10,14 +10,14 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct RaftExportArgs {
     #[command(flatten)]
-    place: DataDirArgs,
+    data_dir: DataDirArgs,
     /// Output file, which must not exist [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
 pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
-    let locked = export.place.lock_for_read()?;
+    let locked = export.data_dir.lock_for_read()?;
     let written = match &export.out {
         None => offline::export(&locked.file, &mut BufWriter::new(io::stdout().lock())),
         Some(path) => {

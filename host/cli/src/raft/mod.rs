@@ -104,7 +104,7 @@ impl DataDirArgs {
             let text = format!("{}: not a node's data directory: {DATA_FILE} is missing", path.display());
             return Err(Failure::new(exit::USAGE, text));
         }
-        Ok(LockedData { file, _directory: open(&path).map_err(in_use)? })
+        Ok(LockedData { file, _directory: open(&path).map_err(lock_failure)? })
     }
 
     /// Returns the data directory and, for a standalone node, its configured id.
@@ -123,7 +123,7 @@ impl DataDirArgs {
 }
 
 /// Converts a failure to lock the data directory into a usage error.
-pub(crate) fn in_use(error: DataDirError) -> Failure {
+pub(crate) fn lock_failure(error: DataDirError) -> Failure {
     let text = match error {
         DataDirError::Locked { path, pid } => {
             let pid = pid.map(|pid| format!(" as process {pid}")).unwrap_or_default();

@@ -8,27 +8,27 @@ use hyper::body::Bytes;
 use muster_raft::offline;
 use serde_json::Value;
 
-const STATUS: &str = "/v3/admin/muster/status";
+const STATUS_PATH: &str = "/v3/admin/muster/status";
 /// The smallest group that has a quorum without one of its members.
 const MIN_VOTERS: usize = 3;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RebuildArgs {
     #[command(flatten)]
-    place: DataDirArgs,
+    data_dir: DataDirArgs,
     #[command(flatten)]
     server: NodeClient,
 }
 
 pub(super) fn run(rebuild: &RebuildArgs) -> Result<u8, Failure> {
-    let locked = rebuild.place.lock_for_write()?;
+    let locked = rebuild.data_dir.lock_for_write()?;
     let refused = |reason: String| Failure::new(exit::FAILED, format!("nothing was changed: {reason}"));
     // The group id may be unreadable in a damaged file.
     let group = offline::examine(&locked.file).ok().and_then(|examination| examination.facts.group);
-    let status = runtime()?.block_on(rebuild.server.request(Method::GET, STATUS, Bytes::new())).map_err(|reason| {
+    let status = runtime()?.block_on(rebuild.server.request(Method::GET, STATUS_PATH, Bytes::new())).map_err(|reason| {
         refused(format!("cannot ask another member whether the cluster has the data; pass its URL with --server. {reason}"))
     })?;
-    check_others(&status, group.as_deref()).map_err(refused)?;
+    check_quorum(&status, group.as_deref()).map_err(refused)?;
     let moved_to = offline::set_aside(&locked.file).map_err(|error| {
         Failure::new(exit::FAILED, format!("cannot move {} aside: {error}", locked.file.display()))
     })?;
@@ -41,7 +41,7 @@ pub(super) fn run(rebuild: &RebuildArgs) -> Result<u8, Failure> {
 }
 
 /// Checks that the member with this `status` belongs to a quorum of `group`. A quorum has every acknowledged write.
-fn check_others(status: &Value, group: Option<&str>) -> Result<(), String> {
+fn check_quorum(status: &Value, group: Option<&str>) -> Result<(), String> {
     let raft = &status["raft"];
     if let Some(group) = group.filter(|group| raft["group"] != *group) {
         return Err(format!("the node at --server does not belong to this member's Raft group {group}"));
@@ -54,11 +54,11 @@ fn check_others(status: &Value, group: Option<&str>) -> Result<(), String> {
              or `muster restore`"
         ));
     }
-    for fact in [&status["dataCurrent"], &status["writesPossible"]] {
-        if fact["ok"] != true {
+    for condition in [&status["dataCurrent"], &status["writesPossible"]] {
+        if condition["ok"] != true {
             return Err(format!(
                 "the other members cannot confirm that they have all data: {}. Start them and try again",
-                fact["reason"].as_str().unwrap_or("no reason was given")
+                condition["reason"].as_str().unwrap_or("no reason was given")
             ));
         }
     }
@@ -71,18 +71,18 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn data_is_only_moved_aside_while_a_quorum_of_the_same_group_is_up() {
+    fn rebuild_requires_a_quorum_of_the_same_group() {
         let voter = json!({"voter": true});
         let healthy = json!({
             "dataCurrent": {"ok": true}, "writesPossible": {"ok": true},
             "raft": {"group": "00ab", "members": [voter, voter, voter]},
         });
-        assert_eq!((check_others(&healthy, Some("00ab")), check_others(&healthy, None)), (Ok(()), Ok(())));
-        assert!(check_others(&healthy, Some("00cd")).is_err());
+        assert_eq!((check_quorum(&healthy, Some("00ab")), check_quorum(&healthy, None)), (Ok(()), Ok(())));
+        assert!(check_quorum(&healthy, Some("00cd")).is_err());
         for pointer in ["/dataCurrent/ok", "/writesPossible/ok", "/raft/members/2/voter"] {
             let mut status = healthy.clone();
             *status.pointer_mut(pointer).unwrap() = false.into();
-            assert!(check_others(&status, None).is_err(), "{pointer}");
+            assert!(check_quorum(&status, None).is_err(), "{pointer}");
         }
     }
 }

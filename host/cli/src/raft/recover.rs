@@ -7,7 +7,7 @@ use muster_raft::offline::{self, RecoverySummary};
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverArgs {
     #[command(flatten)]
-    place: DataDirArgs,
+    data_dir: DataDirArgs,
     /// Perform the recovery; without this flag, only describe it
     #[arg(long)]
     yes: bool,
@@ -21,7 +21,7 @@ const WARNING: &str = "This makes the node the only member of a new Raft group, 
  The data file is copied first. To proceed, repeat the command with --yes.";
 
 pub(super) fn run(recover: &RecoverArgs) -> Result<u8, Failure> {
-    let locked = recover.place.lock_for_write()?;
+    let locked = recover.data_dir.lock_for_write()?;
     if !recover.yes {
         return Err(Failure::new(exit::USAGE, format!("nothing was changed\n\n{WARNING}")));
     }

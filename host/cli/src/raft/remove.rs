@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::sleep;
 
-const RAFT: &str = "/v3/admin/core/ops/raft";
-const MEMBERS: &str = "/v3/admin/muster/status?scope=cluster";
+const RAFT_PATH: &str = "/v3/admin/core/ops/raft";
+const CLUSTER_STATUS_PATH: &str = "/v3/admin/muster/status?scope=cluster";
 /// Maximum number of polls for a leader.
 const MAX_LEADER_POLLS: usize = 40;
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -40,7 +40,7 @@ impl RemoveMemberArgs {
     async fn request_removal(&self) -> Result<Value, String> {
         let leader = self.leader().await?;
         let command = json!({"command": "removePeer", "value": self.member, "force": self.force});
-        leader.request(Method::POST, RAFT, Bytes::from(command.to_string())).await.map_err(|reason| {
+        leader.request(Method::POST, RAFT_PATH, Bytes::from(command.to_string())).await.map_err(|reason| {
             // Translate the API parameter in the message to the CLI flag.
             reason.replace("\"force\": true", "--force")
         })
@@ -59,12 +59,13 @@ impl RemoveMemberArgs {
     }
 
     async fn find_leader(&self) -> Result<Option<NodeClient>, String> {
-        let members = self.server.request(Method::GET, MEMBERS, Bytes::new()).await?;
+        let members = self.server.request(Method::GET, CLUSTER_STATUS_PATH, Bytes::new()).await?;
         let mut members = members.as_array().into_iter().flatten();
         let leader = members.find(|member| member["status"]["raft"]["role"] == "leader");
-        let Some(at) = leader.and_then(|member| member["member"].as_str()) else { return Ok(None) };
+        let Some(address) = leader.and_then(|member| member["member"].as_str()) else { return Ok(None) };
         let scheme = self.server.url.scheme_str().unwrap_or("http");
-        let url = Uri::builder().scheme(scheme).authority(at).path_and_query(self.server.url.path()).build();
-        Ok(Some(self.server.with_url(url.map_err(|error| format!("{at}: {error}"))?)))
+        let url =
+            Uri::builder().scheme(scheme).authority(address).path_and_query(self.server.url.path()).build();
+        Ok(Some(self.server.with_url(url.map_err(|error| format!("{address}: {error}"))?)))
     }
 }

@@ -30,25 +30,25 @@ pub(super) fn run(status: &RaftStatusArgs) -> Result<u8, Failure> {
 
 /// Formats the Raft status of a node.
 fn as_text(data: &Value) -> String {
-    let plain = |key: &str| display_value(&data[key]);
+    let field = |key: &str| display_value(&data[key]);
     let leader = match &data["leader"] {
         Value::Null => "none".into(),
         leader => format!("{} ({})", display_value(&leader["address"]), leader["id"]),
     };
     let log = format!(
         "last entry {}, applied {}, snapshot {}, purged up to {}",
-        plain("lastLog"),
-        plain("lastApplied"),
-        plain("snapshot"),
-        plain("purged")
+        field("lastLog"),
+        field("lastApplied"),
+        field("snapshot"),
+        field("purged")
     );
     let mut text = String::new();
     let lines = [
-        ("node", format!("{}, {}", plain("id"), plain("role"))),
-        ("group", plain("group")),
-        ("leader", format!("{leader}, term {}", plain("term"))),
+        ("node", format!("{}, {}", field("id"), field("role"))),
+        ("group", field("group")),
+        ("leader", format!("{leader}, term {}", field("term"))),
         ("log", log),
-        ("quarantine", format!("{} commands", plain("quarantined"))),
+        ("quarantine", format!("{} commands", field("quarantined"))),
     ];
     for (name, value) in lines {
         let _ = writeln!(text, "{name:<11} {value}");
@@ -56,13 +56,14 @@ fn as_text(data: &Value) -> String {
     for member in data["members"].as_array().into_iter().flatten() {
         let role = if member["voter"] == true { "voter" } else { "learner" };
         let leader_note = if member["id"] == data["leader"]["id"] { ", leader" } else { "" };
-        let own = if member["id"] == data["id"] { ", this node" } else { "" };
+        let self_note = if member["id"] == data["id"] { ", this node" } else { "" };
         let address = display_value(&member["address"]);
-        let _ = writeln!(text, "{:<11} {} at {address}, {role}{leader_note}{own}", "member", member["id"]);
+        let _ =
+            writeln!(text, "{:<11} {} at {address}, {role}{leader_note}{self_note}", "member", member["id"]);
     }
-    for one in data["quarantine"].as_array().into_iter().flatten() {
-        let (index, number) = (&one["index"], &one["number"]);
-        let reason = display_value(&one["reason"]);
+    for command in data["quarantine"].as_array().into_iter().flatten() {
+        let (index, number) = (&command["index"], &command["number"]);
+        let reason = display_value(&command["reason"]);
         let _ = writeln!(text, "{:<11} command {number} of log entry {index}: {reason}", "quarantined");
     }
     text.trim_end().to_owned()

@@ -12,9 +12,9 @@ use zip::{CompressionMethod, ZipArchive};
 pub(super) const IGNORED_NAMES: [&str; 8] =
     ["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".ignore", ".git", ".gitkeep", ".keep"];
 /// The first bytes of the `._NAME` files in which macOS stores attributes.
-const APPLE_DOUBLE: &[u8] = b"\x00\x05\x16\x07";
+const APPLE_DOUBLE_MAGIC: &[u8] = b"\x00\x05\x16\x07";
 /// The first bytes of a zip archive.
-const ZIP: &[u8] = b"PK\x03\x04";
+const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 /// Maximum number of enclosing directories to strip.
 const MAX_ENCLOSING_DIRECTORIES: usize = 8;
 
@@ -50,8 +50,10 @@ pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<ArchiveEntry>, 
         let read = read_entry(&mut archive, index, remaining + 1, &mut content);
         remaining = remaining.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge(max_bytes))?;
         let text = match read {
-            Ok(_) if content.starts_with(APPLE_DOUBLE) => continue,
-            Ok(_) if content.starts_with(ZIP) => Err("nested archive: unpack it and import that".to_owned()),
+            Ok(_) if content.starts_with(APPLE_DOUBLE_MAGIC) => continue,
+            Ok(_) if content.starts_with(ZIP_MAGIC) => {
+                Err("nested archive: unpack it and import that".to_owned())
+            }
             Ok(_) => decode(content).map_err(|error| error.to_string()),
             Err(reason) => Err(reason),
         };

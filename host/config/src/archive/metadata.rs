@@ -15,27 +15,27 @@ const MAX_LOOKAHEAD: usize = 256 << 10;
 /// The fields of an item that are read.
 const FIELDS: [&str; 7] = ["group", "dataId", "type", "appName", "configTags", "desc", "encryptedDataKey"];
 /// The separators of legacy metadata, and their escapes in an application name.
-const OLD_ESCAPES: [(&str, &str); 4] = [("=", "%3D"), ("|", "%7C"), ("\r", "%0D"), ("\n", "%0A")];
+const LEGACY_ESCAPES: [(&str, &str); 4] = [("=", "%3D"), ("|", "%7C"), ("\r", "%0D"), ("\n", "%0A")];
 
 /// Why metadata cannot be read.
 #[derive(Debug)]
-pub(super) enum Unreadable {
+pub(super) enum MetadataError {
     Malformed,
     TooManyItems,
     LongValue,
 }
 
 /// Reads the list under the first key, whatever that is called (E004, E005).
-pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, Unreadable> {
+pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, MetadataError> {
     let (mut metadata, mut item, mut items) = (ArchiveMetadata::new(), None::<BTreeMap<String, String>>, 0);
     let (mut depth, mut key, mut root_keys, mut is_map) = (0_usize, None::<String>, 0, false);
     let lookahead = Cell::new(0);
     let characters = text.chars().take_while(|_| lookahead.replace(lookahead.get() + 1) < MAX_LOOKAHEAD);
     for event in Parser::new_from_iter(characters) {
         if lookahead.take() > MAX_LOOKAHEAD {
-            return Err(Unreadable::LongValue);
+            return Err(MetadataError::LongValue);
         }
-        let (event, _) = event.map_err(|_| Unreadable::Malformed)?;
+        let (event, _) = event.map_err(|_| MetadataError::Malformed)?;
         match event {
             Event::MappingStart(..) => {
                 depth += 1;
@@ -44,7 +44,7 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, Unre
                     (item, items) = (Some(BTreeMap::new()), items + 1);
                 }
                 if items > max_items {
-                    return Err(Unreadable::TooManyItems);
+                    return Err(MetadataError::TooManyItems);
                 }
                 key = None;
             }
@@ -53,9 +53,9 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, Unre
                 key = None;
             }
             Event::MappingEnd | Event::SequenceEnd => {
-                depth = depth.checked_sub(1).ok_or(Unreadable::Malformed)?;
+                depth = depth.checked_sub(1).ok_or(MetadataError::Malformed)?;
                 if let Some(item) = item.take_if(|_| depth < 3) {
-                    metadata.extend([parse_item(item).ok_or(Unreadable::Malformed)?]);
+                    metadata.extend([parse_item(item).ok_or(MetadataError::Malformed)?]);
                 }
                 key = None;
             }
@@ -67,17 +67,17 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, Unre
                         style == ScalarStyle::Plain && ["~", "null", "Null", "NULL"].contains(&&*text);
                     // A group or data id is never absent, so `null` is a name there.
                     if !is_null || name == "group" || name == "dataId" {
-                        item.as_mut().ok_or(Unreadable::Malformed)?.insert(name, text.into_owned());
+                        item.as_mut().ok_or(MetadataError::Malformed)?.insert(name, text.into_owned());
                     }
                 }
                 _ => {}
             },
             // Aliases are not expanded, and skipping one would pair the following keys with the wrong values.
-            Event::Alias(_) if root_keys == 1 => return Err(Unreadable::Malformed),
+            Event::Alias(_) if root_keys == 1 => return Err(MetadataError::Malformed),
             _ => {}
         }
     }
-    if root_keys > 0 { Ok(metadata) } else { Err(Unreadable::Malformed) }
+    if root_keys > 0 { Ok(metadata) } else { Err(MetadataError::Malformed) }
 }
 
 fn parse_item(mut item: BTreeMap<String, String>) -> Option<((String, String), PublishMetadata)> {
@@ -96,16 +96,17 @@ fn parse_item(mut item: BTreeMap<String, String>) -> Option<((String, String), P
 
 /// Parses lines of the form `<group>.<dataId with its last dot turned into ~>.app=<application>` (E002,
 /// E003).
-pub(super) fn read_legacy(text: &str, max_items: usize) -> Result<BTreeMap<String, String>, Unreadable> {
+pub(super) fn read_legacy(text: &str, max_items: usize) -> Result<BTreeMap<String, String>, MetadataError> {
     let lines = text.split(['\n', '\r', '|']).map(str::trim).filter(|line| !line.is_empty());
     let pair = |(index, line): (usize, &str)| {
         if index >= max_items {
-            return Err(Unreadable::TooManyItems);
+            return Err(MetadataError::TooManyItems);
         }
         let (name, app) =
-            line.split_once('=').filter(|(_, app)| !app.contains('=')).ok_or(Unreadable::Malformed)?;
-        let app =
-            OLD_ESCAPES.iter().fold(app.trim().to_owned(), |app, (raw, escaped)| app.replace(escaped, raw));
+            line.split_once('=').filter(|(_, app)| !app.contains('=')).ok_or(MetadataError::Malformed)?;
+        let app = LEGACY_ESCAPES
+            .iter()
+            .fold(app.trim().to_owned(), |app, (raw, escaped)| app.replace(escaped, raw));
         Ok((name.trim().to_owned(), app))
     };
     lines.enumerate().map(pair).collect()
@@ -113,8 +114,9 @@ pub(super) fn read_legacy(text: &str, max_items: usize) -> Result<BTreeMap<Strin
 
 /// Returns a configuration's key in legacy metadata.
 pub(super) fn legacy_key(group: &str, data_id: &str) -> String {
-    let data_id =
-        data_id.rsplit_once('.').map_or_else(|| data_id.to_owned(), |(name, end)| format!("{name}~{end}"));
+    let data_id = data_id
+        .rsplit_once('.')
+        .map_or_else(|| data_id.to_owned(), |(name, extension)| format!("{name}~{extension}"));
     format!("{group}.{data_id}.app")
 }
 
@@ -124,19 +126,19 @@ pub(super) fn render(items: &[ArchiveItem]) -> String {
     if items.is_empty() {
         return "metadata: []\n".into();
     }
-    for ArchiveItem { group, data_id, metadata: parse_item, .. } in items {
-        let kind = parse_item.kind.unwrap_or_default();
+    for ArchiveItem { group, data_id, metadata, .. } in items {
+        let kind = metadata.kind.unwrap_or_default();
         // Nacos cannot import an item without a type (E012).
         let kind = if kind == ConfigType::Unset { ConfigType::Text } else { kind };
-        let tags = parse_item.tags.as_ref().map(|tags| tags.join(","));
+        let tags = metadata.tags.as_ref().map(|tags| tags.join(","));
         let fields = [
-            ("appName", parse_item.app.as_deref()),
+            ("appName", metadata.app.as_deref()),
             ("configTags", tags.as_deref()),
             ("dataId", Some(data_id.as_str())),
-            ("desc", parse_item.description.as_deref()),
+            ("desc", metadata.description.as_deref()),
             ("group", Some(group.as_str())),
             ("type", Some(kind.as_str())),
-            ("encryptedDataKey", Some(&*parse_item.encrypted_key)),
+            ("encryptedDataKey", Some(&*metadata.encrypted_key)),
         ];
         let fields =
             fields.into_iter().filter_map(|(name, text)| Some((name, text.filter(|text| !text.is_empty())?)));
@@ -166,7 +168,7 @@ fn quoted(value: &str) -> String {
 pub(super) fn render_legacy(items: &[ArchiveItem]) -> String {
     let line = |item: &ArchiveItem| {
         let app = item.metadata.app.as_deref().filter(|app| !app.is_empty())?;
-        let app = OLD_ESCAPES.iter().fold(app.to_owned(), |app, (raw, escaped)| app.replace(raw, escaped));
+        let app = LEGACY_ESCAPES.iter().fold(app.to_owned(), |app, (raw, escaped)| app.replace(raw, escaped));
         Some(format!("{}={app}\r\n", legacy_key(&item.group, &item.data_id)))
     };
     items.iter().filter_map(line).collect()

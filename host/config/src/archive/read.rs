@@ -1,7 +1,7 @@
 //! Reads the configurations of an archive.
 
 use super::entries::{ArchiveEntry, strip_enclosing_directories, unpack};
-use super::metadata::{self, ArchiveMetadata, Unreadable};
+use super::metadata::{self, ArchiveMetadata, MetadataError};
 use super::{
     ArchiveError, ArchiveItem, BASE_UNPACKED_BYTES, LEGACY_METADATA, MAX_EXPANSION, MAX_UNPACKED_BYTES,
     METADATA, names,
@@ -47,9 +47,9 @@ pub fn read_within(archive: &[u8], max_bytes: u64) -> Result<ArchiveContents, Ar
     let mut take = |name: &str| {
         entries.iter().position(|entry| entry.name == name).map(|index| entries.remove(index).content)
     };
-    let (new, old) = (take(METADATA), take(LEGACY_METADATA));
-    let mut listed = parse(METADATA, new, |text| metadata::read(text, max_items))?;
-    let apps = parse(LEGACY_METADATA, old.filter(|_| listed.is_none()), |text| {
+    let (current, legacy) = (take(METADATA), take(LEGACY_METADATA));
+    let mut listed = parse(METADATA, current, |text| metadata::read(text, max_items))?;
+    let apps = parse(LEGACY_METADATA, legacy.filter(|_| listed.is_none()), |text| {
         metadata::read_legacy(text, max_items)
     })?
     .unwrap_or_default();
@@ -82,21 +82,23 @@ pub fn count(archive: impl Read + Seek) -> io::Result<usize> {
 fn parse<T>(
     name: &'static str,
     text: Option<Result<String, String>>,
-    parser: impl Fn(&str) -> Result<T, Unreadable>,
+    parser: impl Fn(&str) -> Result<T, MetadataError>,
 ) -> Result<Option<T>, ArchiveError> {
     let parse = |text: String| {
         let text = text.trim_start_matches('\u{feff}');
         parser(text).map_err(|error| match error {
-            Unreadable::TooManyItems => "it lists far more configurations than the archive has files".into(),
-            Unreadable::LongValue => {
+            MetadataError::TooManyItems => {
+                "it lists far more configurations than the archive has files".into()
+            }
+            MetadataError::LongValue => {
                 "a value or bracketed list is too long: write one `- ` item per configuration".into()
             }
-            Unreadable::Malformed if name == METADATA => syntax::find_error(ConfigType::Yaml, text)
+            MetadataError::Malformed if name == METADATA => syntax::find_error(ConfigType::Yaml, text)
                 .map_or_else(
                     || "expected a list under `metadata:` whose items have a dataId and a group".into(),
                     |syntax_error| syntax_error.to_string(),
                 ),
-            Unreadable::Malformed => "expected lines such as GROUP.NAME~yaml.app=APPLICATION".into(),
+            MetadataError::Malformed => "expected lines such as GROUP.NAME~yaml.app=APPLICATION".into(),
         })
     };
     text.map(|text| text.and_then(parse)).transpose().map_err(|reason| ArchiveError::Metadata(name, reason))

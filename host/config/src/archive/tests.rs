@@ -37,9 +37,9 @@ fn pack_bytes(entries: &[(&str, &[u8])]) -> Bytes {
     archive.finish().unwrap().into_inner().into()
 }
 
-fn export(style: MetadataFormat, items: &[ArchiveItem]) -> Bytes {
+fn export(format: MetadataFormat, items: &[ArchiveItem]) -> Bytes {
     let (mut out, mut items) = (Vec::new(), items.iter().cloned());
-    write(&mut out, style, || Ok(items.next())).unwrap();
+    write(&mut out, format, || Ok(items.next())).unwrap();
     out.into()
 }
 
@@ -60,8 +60,8 @@ fn e001_e004_e008_nacos_exports_are_read() {
     assert!(shop.content.starts_with("server:\n  port: 80"), "{}", shop.content);
     assert_eq!((shop.metadata.kind, shop.metadata.app.as_deref()), (Some(ConfigType::Yaml), Some("shop")));
     assert_eq!(found.unrecognised, [""; 0]);
-    let old = read(bytes(EXPORTED_LEGACY)).unwrap();
-    assert_eq!(old.items[0].metadata.kind, Some(ConfigType::Yaml), "from its name (E015)");
+    let legacy = read(bytes(EXPORTED_LEGACY)).unwrap();
+    assert_eq!(legacy.items[0].metadata.kind, Some(ConfigType::Yaml), "from its name (E015)");
 }
 
 #[test]
@@ -81,8 +81,8 @@ fn e002_e003_legacy_metadata_sets_applications() {
 fn e005_e007_any_root_key_and_unknown_keys_are_accepted() {
     let yaml = "anything:\n- dataId: cipher-a\n  group: G\n  type: json\n  encryptedDataKey: k\n  new: 1\nmore: [1]\n";
     let found = read(pack(&[(".metadata.yml", yaml), ("G/cipher-a", "…")])).unwrap();
-    let [one] = &found.items[..] else { panic!("{found:?}") };
-    assert_eq!((&*one.metadata.encrypted_key, one.metadata.kind), ("k", Some(ConfigType::Json)));
+    let [imported] = &found.items[..] else { panic!("{found:?}") };
+    assert_eq!((&*imported.metadata.encrypted_key, imported.metadata.kind), ("k", Some(ConfigType::Json)));
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn names(found: &ArchiveContents) -> Vec<String> {
 }
 
 #[test]
-fn documents_and_clutter_are_never_published() {
+fn documents_and_ignored_files_are_never_published() {
     let found = read(pack(&[
         ("shop/README.md", "# Shop"),
         ("shop/G/a.yml", "a: 1"),
@@ -195,16 +195,16 @@ fn an_export_keeps_byte_order_marks() {
 }
 
 #[test]
-fn metadata_follow_yaml_for_nulls_and_control_characters() {
+fn metadata_follows_yaml_for_nulls_and_control_characters() {
     let description = |value: &str| {
         let listed = format!("\u{feff}metadata:\n- dataId: a\n  desc: {value}\n  group: G\n");
         read(pack(&[(METADATA, &listed), ("G/a", "x")])).unwrap().items.remove(0).metadata.description
     };
     assert_eq!(["null", "~", "", "'null'"].map(description), [None, None, None, Some("null".into())]);
 
-    let mut one = item("G", "a", "x");
-    one.metadata.description = Some("a\u{96}\u{7f}\u{85}\u{2028}b".into());
-    let items = [one];
+    let mut sample = item("G", "a", "x");
+    sample.metadata.description = Some("a\u{96}\u{7f}\u{85}\u{2028}b".into());
+    let items = [sample];
     assert!(metadata::render(&items).contains(r#"desc: "a\u0096\u007f\u0085\u2028b""#));
     assert_eq!(
         read(export(MetadataFormat::Current, &items)).unwrap().items[0].metadata.description,
@@ -227,20 +227,20 @@ fn e002_legacy_metadata_is_written_only_with_applications() {
             zip::ZipArchive::new(std::io::Cursor::new(export(MetadataFormat::Legacy, items))).unwrap();
         archive.file_names().map(|name| name.unwrap().into_owned()).collect::<Vec<_>>()
     };
-    let mut one = item("G", "a.yaml", "x");
-    assert_eq!(names(std::slice::from_ref(&one)), ["G/a.yaml"]);
-    one.metadata.app = Some("shop".into());
-    assert_eq!(names(&[one]), ["G/a.yaml", ".meta.yml"]);
+    let mut sample = item("G", "a.yaml", "x");
+    assert_eq!(names(std::slice::from_ref(&sample)), ["G/a.yaml"]);
+    sample.metadata.app = Some("shop".into());
+    assert_eq!(names(&[sample]), ["G/a.yaml", ".meta.yml"]);
 }
 
 #[test]
-fn every_name_stays_in_its_folder_and_is_imported_again() {
+fn names_cannot_escape_their_directory_and_round_trip() {
     let names =
         [".", "..", "C:", "__MACOSX", ".ignore", ".git", ".meta.yml", ".metadata.yml", ".profile", "G"];
     for (group, data_id) in names.iter().flat_map(|group| names.map(|data_id| (*group, data_id))) {
-        for style in [MetadataFormat::Current, MetadataFormat::Legacy] {
+        for format in [MetadataFormat::Current, MetadataFormat::Legacy] {
             let metadata = PublishMetadata { app: Some("a=b|c\nd".into()), ..PublishMetadata::default() };
-            let archive = export(style, &[ArchiveItem { metadata, ..item(group, data_id, "x") }]);
+            let archive = export(format, &[ArchiveItem { metadata, ..item(group, data_id, "x") }]);
             for name in zip::ZipArchive::new(std::io::Cursor::new(&archive)).unwrap().file_names_raw() {
                 let name = String::from_utf8_lossy(name);
                 assert!(
@@ -256,13 +256,13 @@ fn every_name_stays_in_its_folder_and_is_imported_again() {
 }
 
 #[test]
-fn metadata_are_read_within_bounds() {
+fn metadata_size_is_limited() {
     let list = |count| format!("metadata:\n{}", "- {dataId: a, group: G}\n".repeat(count));
     assert!(metadata::read(&list(3), 3).is_ok() && metadata::read_legacy("a=b\nc=d", 2).is_ok());
-    assert!(matches!(metadata::read(&list(4), 3), Err(metadata::Unreadable::TooManyItems)));
-    assert!(matches!(metadata::read_legacy("a=b\nc=d", 1), Err(metadata::Unreadable::TooManyItems)));
+    assert!(matches!(metadata::read(&list(4), 3), Err(metadata::MetadataError::TooManyItems)));
+    assert!(matches!(metadata::read_legacy("a=b\nc=d", 1), Err(metadata::MetadataError::TooManyItems)));
     let bracketed = format!("{{metadata: [], more: [{}]}}", "a,".repeat(200_000));
-    assert!(matches!(metadata::read(&bracketed, 3), Err(metadata::Unreadable::LongValue)));
+    assert!(matches!(metadata::read(&bracketed, 3), Err(metadata::MetadataError::LongValue)));
 }
 
 proptest! {

@@ -40,9 +40,9 @@ pub(super) struct BatchListenRequest {
 /// Rejects an overlong list while parsing it: in memory, an item takes 40 times the size of its shortest
 /// JSON.
 fn bounded_contexts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ListenContext>, D::Error> {
-    struct Bounded;
+    struct BoundedListVisitor;
 
-    impl<'de> Visitor<'de> for Bounded {
+    impl<'de> Visitor<'de> for BoundedListVisitor {
         type Value = Vec<ListenContext>;
 
         fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -61,7 +61,7 @@ fn bounded_contexts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Li
         }
     }
 
-    deserializer.deserialize_seq(Bounded)
+    deserializer.deserialize_seq(BoundedListVisitor)
 }
 
 impl Default for BatchListenRequest {
@@ -130,14 +130,14 @@ pub(super) async fn listen(
     }
     let (connection, index) = (ctx.connection, ctx.app.configs.index());
     let new = || ConnectionListener::new(index, connection, ctx.app.clock.clone());
-    let listener = ctx.app.subscribers.entry(connection.id.clone()).or_insert_with(new).clone();
+    let listener = ctx.app.listeners.entry(connection.id.clone()).or_insert_with(new).clone();
     // A longer tag cannot match any version.
     let tag = ctx.request.header("Vipserver-Tag").filter(|tag| tag.chars().nth(MAX_GRAY_TAG_LEN).is_none());
     let (reader, owned_tag) = (ConfigReader { tag, ..reader(connection) }, tag.map(ArcStr::from));
-    let (mut changed, mut refusal) = (Vec::new(), None);
+    let (mut changed, mut rejection) = (Vec::new(), None);
     for (context, key) in allowed {
         if !listen {
-            listener.leave(index, &key);
+            listener.unregister(index, &key);
             continue;
         }
         let version =
@@ -145,9 +145,9 @@ pub(super) async fn listen(
         let (tenant, reported_md5) = (context.tenant().map(Into::into), version.md5().clone());
         let lease =
             || ctx.app.configs.listener_limit.lease(&connection.ip, 1).map_err(|error| error.to_string());
-        let registrations = Registration { tenant, tag: owned_tag.clone(), reported_md5, version };
-        if let Err(text) = listener.join(index, &key, registrations, lease) {
-            refusal =
+        let registration = ListenerRegistration { tenant, tag: owned_tag.clone(), reported_md5, version };
+        if let Err(text) = listener.register(index, &key, registration, lease) {
+            rejection =
                 Some(HandlerError::Typed(GrpcFailure { error_code: codes::OVER_THRESHOLD, ..invalid(text) }));
             break;
         }
@@ -160,7 +160,7 @@ pub(super) async fn listen(
         // The connection closed meanwhile, possibly before this registration, so clean up again.
         ctx.app.on_disconnect(connection, false).await;
     }
-    refusal.map_or_else(|| Ok(ctx.reply(BatchListenResponse { changed_configs: changed })), Err)
+    rejection.map_or_else(|| Ok(ctx.reply(BatchListenResponse { changed_configs: changed })), Err)
 }
 
 /// The listener registrations of one connection.
@@ -168,7 +168,7 @@ pub(super) struct ConnectionListener {
     id: u64,
     connection: Weak<Connection>,
     clock: Clock,
-    registrations: Mutex<HashMap<ConfigKey, Vec<Registration>>>,
+    registrations: Mutex<HashMap<ConfigKey, Vec<ListenerRegistration>>>,
     /// One lease per key of `registrations`, modified only under its lock.
     leases: Mutex<Vec<ListenerLease>>,
 }
@@ -180,7 +180,7 @@ impl std::fmt::Debug for ConnectionListener {
 }
 
 /// A registration under one spelling of the tenant.
-struct Registration {
+struct ListenerRegistration {
     /// `None` if blank. Clients match notifications by their own spelling (C-085, C-086).
     tenant: Option<ArcStr>,
     /// The tag from the request header.
@@ -191,7 +191,7 @@ struct Registration {
     version: ClientVersion,
 }
 
-impl Registration {
+impl ListenerRegistration {
     fn reader<'a>(&'a self, connection: &'a Connection) -> ConfigReader<'a> {
         ConfigReader { tag: self.tag.as_deref(), ..reader(connection) }
     }
@@ -209,7 +209,7 @@ impl ConnectionListener {
         })
     }
 
-    fn registrations(&self) -> MutexGuard<'_, HashMap<ConfigKey, Vec<Registration>>> {
+    fn registrations(&self) -> MutexGuard<'_, HashMap<ConfigKey, Vec<ListenerRegistration>>> {
         self.registrations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -218,11 +218,11 @@ impl ConnectionListener {
     }
 
     /// Listens to `key`, or returns which limit prevents that.
-    fn join(
+    fn register(
         self: &Arc<Self>,
         index: &ConfigIndex,
         key: &ConfigKey,
-        mut new: Registration,
+        mut new: ListenerRegistration,
         lease: impl FnOnce() -> Result<ListenerLease, String>,
     ) -> Result<(), String> {
         let too_many = || {
@@ -239,7 +239,7 @@ impl ConnectionListener {
             self.leases().push(lease()?);
         }
         let spellings = registrations.entry(key.clone()).or_default();
-        let before = spellings.extract_if(.., |name| name.tenant == new.tenant).next();
+        let before = spellings.extract_if(.., |registration| registration.tenant == new.tenant).next();
         if let Some(before) = before.filter(|before| before.version.md5() == new.version.md5()) {
             // Preserve the earlier timestamp.
             new.version = before.version;
@@ -256,12 +256,12 @@ impl ConnectionListener {
 
     /// Records that the client was sent this version of `key`, or that it does not exist.
     pub(super) fn record_sent(&self, key: &ConfigKey, md5: Option<Md5>) {
-        for name in self.registrations().get_mut(key).into_iter().flatten() {
-            name.version = ClientVersion::sent(md5, self.clock.date());
+        for registration in self.registrations().get_mut(key).into_iter().flatten() {
+            registration.version = ClientVersion::sent(md5, self.clock.date());
         }
     }
 
-    fn leave(&self, index: &ConfigIndex, key: &ConfigKey) {
+    fn unregister(&self, index: &ConfigIndex, key: &ConfigKey) {
         let mut registrations = self.registrations();
         registrations.remove(key);
         self.leases().truncate(registrations.len());
@@ -270,7 +270,7 @@ impl ConnectionListener {
     }
 
     /// Removes all registrations after the connection has closed.
-    pub(super) fn leave_all(&self, index: &ConfigIndex) {
+    pub(super) fn unregister_all(&self, index: &ConfigIndex) {
         let mut locked = self.registrations();
         let registrations = std::mem::take(&mut *locked);
         self.leases().clear();
@@ -297,10 +297,12 @@ impl ConfigListener for ConnectionListener {
             return;
         }
         let may_read = connection.may_read(key);
-        for name in self.registrations().get_mut(key).into_iter().flatten() {
-            name.version.record_change(visible_md5(before, name.reader(&connection)), self.clock.date());
+        for registration in self.registrations().get_mut(key).into_iter().flatten() {
+            registration
+                .version
+                .record_change(visible_md5(before, registration.reader(&connection)), self.clock.date());
             if may_read {
-                let (tenant, clock) = (name.tenant.clone(), self.clock.clone());
+                let (tenant, clock) = (registration.tenant.clone(), self.clock.clone());
                 connection.send_request(
                     self.clock.now(),
                     Arc::new(ChangeNotification { key: key.clone(), tenant, attempts: 1, clock }),
@@ -315,12 +317,12 @@ impl ConfigListener for ConnectionListener {
 
     fn describe(&self, key: &ConfigKey, config: Option<&Config>) -> Option<ListenerInfo> {
         let (connection, registrations) = (self.connection.upgrade()?, self.registrations());
-        let name = registrations.get(key)?.first()?;
-        let status = Some(name.version.status(config, name.reader(&connection)));
+        let registration = registrations.get(key)?.first()?;
+        let status = Some(registration.version.status(config, registration.reader(&connection)));
         Some(ListenerInfo {
             key: key.clone(),
             ip: connection.ip.to_string(),
-            md5: name.reported_md5.to_string(),
+            md5: registration.reported_md5.to_string(),
             status,
         })
     }

@@ -17,11 +17,11 @@ use muster_base::incident::incident;
 use muster_core::access::ResourceKind;
 use muster_core::config::{ConfigKey, ConfigReader, GrayRule, PublishMetadata, parse_tags};
 use muster_core::validate;
-use muster_protocols::answers;
 use muster_protocols::grpc::{
     Connection, ConnectionObserver, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, GrpcRouteTable,
     HandlerError, Payload, codes, lenient,
 };
+use muster_protocols::grpc_handler;
 use muster_raft::ProposeError;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -40,7 +40,7 @@ const MAX_NOTIFY_ATTEMPTS: u8 = 5;
 pub struct ConfigGrpcService {
     configs: ConfigService,
     clock: Clock,
-    subscribers: DashMap<ArcStr, Arc<ConnectionListener>>,
+    listeners: DashMap<ArcStr, Arc<ConnectionListener>>,
     watches: Arc<FuzzyWatches>,
 }
 
@@ -48,28 +48,28 @@ impl ConfigGrpcService {
     /// Creates the service without listeners.
     pub fn new(configs: ConfigService, clock: Clock) -> Arc<Self> {
         let watches = FuzzyWatches::new(configs.index(), &clock);
-        Arc::new(Self { configs, clock, subscribers: DashMap::new(), watches })
+        Arc::new(Self { configs, clock, listeners: DashMap::new(), watches })
     }
 
     /// Registers all configuration handlers.
     pub fn register_handlers(self: &Arc<Self>, table: &mut GrpcRouteTable) {
         let mut handlers = table.scope(self, ResourceKind::Configs);
-        handlers.read("ConfigQueryRequest", "ConfigQueryResponse", answers!(query));
-        handlers.write("ConfigPublishRequest", "ConfigPublishResponse", answers!(publish));
-        handlers.write("ConfigRemoveRequest", "ConfigRemoveResponse", answers!(remove));
+        handlers.read("ConfigQueryRequest", "ConfigQueryResponse", grpc_handler!(query));
+        handlers.write("ConfigPublishRequest", "ConfigPublishResponse", grpc_handler!(publish));
+        handlers.write("ConfigRemoveRequest", "ConfigRemoveResponse", grpc_handler!(remove));
         handlers.read(
             "ConfigBatchListenRequest",
             "ConfigChangeBatchListenResponse",
-            answers!(listen::listen),
+            grpc_handler!(listen::listen),
         );
-        handlers.read("ConfigFuzzyWatchRequest", "ConfigFuzzyWatchResponse", answers!(watch::watch));
+        handlers.read("ConfigFuzzyWatchRequest", "ConfigFuzzyWatchResponse", grpc_handler!(watch::watch));
     }
 }
 
 impl ConnectionObserver for ConfigGrpcService {
     fn on_disconnect<'a>(&'a self, connection: &'a Arc<Connection>, _: bool) -> BoxFuture<'a, ()> {
-        if let Some((_, subscriber)) = self.subscribers.remove(&connection.id) {
-            subscriber.leave_all(self.configs.index());
+        if let Some((_, listener)) = self.listeners.remove(&connection.id) {
+            listener.unregister_all(self.configs.index());
         }
         self.watches.remove_connection(&connection.id);
         Box::pin(std::future::ready(()))
@@ -149,9 +149,12 @@ impl WriteRequest {
     fn additions(&self) -> Result<BTreeMap<String, Option<String>>, HandlerError> {
         let json = self.addition_map.as_deref().map_or("{}", RawValue::get);
         if json.len() > MAX_ADDITION_BYTES {
-            return Err(HandlerError::Typed(invalid(format!("additionMap is larger than {MAX_ADDITION_BYTES} bytes"))));
+            return Err(HandlerError::Typed(invalid(format!(
+                "additionMap is larger than {MAX_ADDITION_BYTES} bytes"
+            ))));
         }
-        serde_json::from_str(json).map_err(|error| HandlerError::Typed(invalid(format!("additionMap is malformed: {error}"))))
+        serde_json::from_str(json)
+            .map_err(|error| HandlerError::Typed(invalid(format!("additionMap is malformed: {error}"))))
     }
 }
 
@@ -226,15 +229,15 @@ fn reader(connection: &Connection) -> ConfigReader<'_> {
 
 /// `ConfigQueryRequest`.
 async fn query(ctx: &GrpcContext<'_, ConfigGrpcService>, name: ConfigName) -> GrpcResult {
-    let (tag, wanted_tag) = tag(ctx.request, &name);
-    let reader = ConfigReader { tag, required_tag: wanted_tag, ..reader(ctx.connection) };
+    let (tag, required_tag) = tag(ctx.request, &name);
+    let reader = ConfigReader { tag, required_tag, ..reader(ctx.connection) };
     let key = validated_key(&name.tenant, &name.group, &name.data_id)?;
     ctx.authorize(&key)?;
     let found = ctx.app.configs.read(&key, reader).await?;
     let found = found.as_ref().and_then(|found| Some((found, found.version()?)));
     // A version requested by explicit tag is not the one that the client runs with.
-    if let (None, Some(subscriber)) = (wanted_tag, ctx.app.subscribers.get(&ctx.connection.id)) {
-        subscriber.record_sent(&key, found.map(|(_, version)| version.md5));
+    if let (None, Some(listener)) = (required_tag, ctx.app.listeners.get(&ctx.connection.id)) {
+        listener.record_sent(&key, found.map(|(_, version)| version.md5));
     }
     let Some((found, version)) = found else {
         let message = "config data not exist";
@@ -282,7 +285,10 @@ async fn publish(ctx: &GrpcContext<'_, ConfigGrpcService>, write: WriteRequest) 
     let fields = extra.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
     let (gray, cas_md5) = guards(ctx, &write, fields)?.for_publish()?;
     let publisher = author(ctx, trimmed("src_user"));
-    ctx.app.configs.publish(Publication { key, content: write.content, metadata, gray, cas_md5 }, publisher).await?;
+    ctx.app
+        .configs
+        .publish(Publication { key, content: write.content, metadata, gray, cas_md5 }, publisher)
+        .await?;
     Ok(ctx.reply(EmptyBody {}))
 }
 
@@ -304,13 +310,15 @@ impl From<PublishError> for HandlerError {
         Self::Typed(match error {
             PublishError::Invalid(invalid_config) => invalid(invalid_config.to_string()),
             PublishError::Syntax { .. } => invalid(error.to_string()),
-            PublishError::Quota(exceeded) => {
-                GrpcFailure::fixed(quota_error_code(&exceeded).number.cast_signed(), exceeded.to_string())
-            }
-            PublishError::Conflict | PublishError::TooMany | PublishError::Judge | PublishError::Torn => {
-                GrpcFailure::fixed(codes::FAIL, error.to_string())
-            }
-            PublishError::Propose(error) => GrpcFailure::fixed(codes::FAIL, client_message(&error)),
+            PublishError::Quota(exceeded) => GrpcFailure::with_error_code(
+                quota_error_code(&exceeded).number.cast_signed(),
+                exceeded.to_string(),
+            ),
+            PublishError::Conflict
+            | PublishError::TooManyGrayVersions
+            | PublishError::TaskFailed
+            | PublishError::IncompleteUpload => GrpcFailure::with_error_code(codes::FAIL, error.to_string()),
+            PublishError::Propose(error) => GrpcFailure::with_error_code(codes::FAIL, client_message(&error)),
         })
     }
 }
@@ -322,11 +330,11 @@ fn client_message(error: &ProposeError) -> String {
 impl From<ReadError> for HandlerError {
     fn from(error: ReadError) -> Self {
         Self::Typed(match error {
-            ReadError::Get(error) => GrpcFailure::fixed(codes::FAIL, incident(&error)),
+            ReadError::Get(error) => GrpcFailure::with_error_code(codes::FAIL, incident(&error)),
             ReadError::Busy => invalid(error.to_string()),
             // After this code SDKs connect to another member.
-            ReadError::NotCurrent => {
-                return Self::Generic(GrpcFailure::fixed(codes::UNREGISTERED, error.to_string()));
+            ReadError::NotCaughtUp => {
+                return Self::Generic(GrpcFailure::with_error_code(codes::UNREGISTERED, error.to_string()));
             }
         })
     }

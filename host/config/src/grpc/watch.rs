@@ -26,7 +26,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 const MAX_NODE_PATTERNS: usize = 2_000;
 /// Maximum number of patterns that one caller may add. Source: Nacos
 /// `nacos.config.fuzzy.watch.max.pattern.count`.
-const MAX_PATTERNS: usize = 20;
+const MAX_CALLER_PATTERNS: usize = 20;
 /// Maximum number of matches per pattern. Source: Nacos
 /// `nacos.config.fuzzy.watch.max.pattern.match.config.count`.
 const MAX_MATCHES: usize = 500;
@@ -85,9 +85,9 @@ impl FuzzyWatches {
     /// Adds a watch. Returns `false` if there are too many patterns.
     fn add(&self, pattern: &FuzzyPattern, caller: &str, connection: &Arc<Connection>) -> bool {
         let mut patterns = self.patterns();
-        let own = || patterns.values().filter(|watched| *watched.caller == *caller).count();
+        let caller_patterns = || patterns.values().filter(|watched| *watched.caller == *caller).count();
         if !patterns.contains_key(pattern.text())
-            && (patterns.len() >= MAX_NODE_PATTERNS || own() >= MAX_PATTERNS)
+            && (patterns.len() >= MAX_NODE_PATTERNS || caller_patterns() >= MAX_CALLER_PATTERNS)
         {
             return false;
         }
@@ -130,8 +130,10 @@ impl FuzzyWatches {
         let change_type = if exists { CHANGED } else { DELETED };
         let message =
             Arc::new(ConfigWatchMessage::Change { group_key: key.group_key(key.namespace()), change_type });
-        for connection in
-            recipients.values().filter_map(|connection| connection.upgrade()).filter(|to| to.may_read(key))
+        for connection in recipients
+            .values()
+            .filter_map(|connection| connection.upgrade())
+            .filter(|recipient| recipient.may_read(key))
         {
             self.notify(&connection, message.clone(), None);
         }

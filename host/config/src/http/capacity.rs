@@ -6,12 +6,12 @@ use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::config::{Quota, QuotaScope, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
+use muster_protocols::async_handler;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{
     ApiVersion, CompatSwitch, GET, HttpResult, HttpRoutes, POST, RouteFamily, RouteHandler,
 };
-use muster_protocols::later;
 use serde_json::{Value, json};
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
@@ -34,7 +34,7 @@ const MAX_AGGR_SIZE: u64 = 1_024;
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     for (family, path) in [(V1, "/v1/cs/capacity"), (V3, "/v3/admin/cs/capacity")] {
         table.read(family, GET, path, RouteHandler::Immediate(get));
-        table.write(family, POST, path, later!(set));
+        table.write(family, POST, path, async_handler!(set));
     }
 }
 
@@ -62,9 +62,9 @@ fn parse_scope<'c>(call: &'c Call<'_>) -> Result<(QuotaScope, &'static str, &'c 
         validate::group(group)?;
         return Ok((QuotaScope::Group(group.to_owned()), group_param, group));
     }
-    let both =
+    let message =
         || format!("The parameter {group_param} and {namespace_param} cannot be empty at the same time");
-    let namespace = call.params.raw(namespace_param).ok_or_else(|| ApiError::illegal(both()))?;
+    let namespace = call.params.raw(namespace_param).ok_or_else(|| ApiError::illegal(message()))?;
     if namespace.is_empty() {
         return Err(ApiError::illegal(format!("{namespace_param} cannot be an empty string")));
     }
@@ -77,22 +77,22 @@ fn parse_scope<'c>(call: &'c Call<'_>) -> Result<(QuotaScope, &'static str, &'c 
 
 fn get(call: &Call<'_>) -> HttpResult {
     let (scope, param, name) = authorized_scope(call)?;
-    let (set, usage) = call.app.configs.index().quota(&scope);
-    let or = |number: u64, default: u64| if number == 0 { default } else { number };
+    let (configured, usage) = call.app.configs.index().quota(&scope);
+    let or_default = |number: u64, default: u64| if number == 0 { default } else { number };
     let mut view = json!({
         "id": "0",
-        "quota": or(set.quota, default_quota(&scope)),
+        "quota": or_default(configured.quota, default_quota(&scope)),
         "usage": usage,
-        "maxSize": or(set.max_size, MAX_SIZE),
-        "maxAggrCount": or(set.max_aggr_count, MAX_AGGR_COUNT),
-        "maxAggrSize": or(set.max_aggr_size, MAX_AGGR_SIZE),
+        "maxSize": or_default(configured.max_size, MAX_SIZE),
+        "maxAggrCount": or_default(configured.max_aggr_count, MAX_AGGR_COUNT),
+        "maxAggrSize": or_default(configured.max_aggr_size, MAX_AGGR_SIZE),
         "gmtCreate": null,
         "gmtModified": null,
         param: name,
     });
     // Adds the enforced values to the Nacos fields.
-    if set != Quota::default() {
-        view["set"] = json!({"quota": set.quota, "maxSize": set.max_size});
+    if configured != Quota::default() {
+        view["set"] = json!({"quota": configured.quota, "maxSize": configured.max_size});
     }
     match call.version {
         ApiVersion::V3 => reply::data(&view),

@@ -40,7 +40,7 @@ pub(super) async fn v2(call: &Call<'_>) -> HttpResult {
     let (key, number) = (common::key(call)?, call.params.required_number("nid")?);
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "history record not found");
     let configs = &call.app.configs;
-    let record = configs.past_record(&key, number).await?.ok_or_else(missing)?;
+    let record = configs.history_record(&key, number).await?.ok_or_else(missing)?;
     let is_update = record.operation == HistoryOp::Update;
     let next = if is_update { next_record(call, &key, number, &record).await? } else { None };
     let next_size = match &next {
@@ -65,13 +65,13 @@ fn describe(
     (record, text): (HistoryRecord, String),
     result: Option<(HistoryRecord, String)>,
 ) -> Value {
-    let this = ChangeSide::new(&record, text);
+    let recorded = ChangeSide::new(&record, text);
     // An insert records the new content; other operations record the previous content.
     let (before, after) = match record.operation {
-        HistoryOp::Insert => (ChangeSide::default(), this),
-        HistoryOp::Delete => (this, ChangeSide::default()),
+        HistoryOp::Insert => (ChangeSide::default(), recorded),
+        HistoryOp::Delete => (recorded, ChangeSide::default()),
         HistoryOp::Update => {
-            (this, result.map(|(record, text)| ChangeSide::new(&record, text)).unwrap_or_default())
+            (recorded, result.map(|(record, text)| ChangeSide::new(&record, text)).unwrap_or_default())
         }
     };
     let at = date(record.at.0);

@@ -96,13 +96,13 @@ pub(super) async fn publish(call: &Call<'_>, mut response: HttpResponse) -> Http
     if call.params.flag("keepNotes", BoolSyntax::Strict)? == Some(true) {
         let version = gray.as_ref().map(GrayRule::name).unwrap_or_default();
         let config = call.app.configs.index().get(&key);
-        if let Some(notes) =
+        if let Some(annotations) =
             config.as_deref().and_then(|config| version_of(config, &version)?.annotations.clone())
         {
-            metadata.description = metadata.description.or(notes.description);
-            metadata.usage = metadata.usage.or(notes.usage);
-            metadata.effect = metadata.effect.or(notes.effect);
-            metadata.schema = metadata.schema.or(notes.schema);
+            metadata.description = metadata.description.or(annotations.description);
+            metadata.usage = metadata.usage.or(annotations.usage);
+            metadata.effect = metadata.effect.or(annotations.effect);
+            metadata.schema = metadata.schema.or(annotations.schema);
         }
     }
     let publication = Publication { key, content: text.to_owned(), metadata, gray, cas_md5 };

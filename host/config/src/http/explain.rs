@@ -9,21 +9,21 @@ use muster_cluster::Aggregated;
 use muster_core::config::{
     ClientVersion, ClientVersionStatus, Config, ConfigReader, ConfigVersion, GrayRule,
 };
+use muster_protocols::async_handler;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{ApiVersion as Generation, GET, HttpResult, HttpRoutes, RouteFamily};
-use muster_protocols::later;
+use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, RouteFamily};
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-const V3: RouteFamily = RouteFamily::new(Generation::V3, ErrorFormat::Envelope);
+const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, super::ConfigHttpState>) {
-    table.read(V3, GET, "/v3/admin/muster/explain/config", later!(explain_config));
-    table.read(V3, GET, "/v3/admin/muster/explain/listener", later!(explain_listener));
+    table.read(V3, GET, "/v3/admin/muster/explain/config", async_handler!(explain_config));
+    table.read(V3, GET, "/v3/admin/muster/explain/listener", async_handler!(explain_listener));
 }
 
 /// A version and whether it matches the client. Listed in evaluation order.
@@ -76,10 +76,11 @@ struct ListenedConfig {
 /// The listeners at an address.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct AtAddress {
+struct ListenersAtAddress {
     ip: String,
     configs: Vec<ListenedConfig>,
-    silent_members: usize,
+    #[serde(rename = "silentMembers")]
+    missing_members: usize,
 }
 
 /// Returns the status reported by the client's member, which knows its tag and labels. For a member of an
@@ -133,8 +134,8 @@ async fn explain_config(call: &Call<'_>) -> HttpResult {
     let mut listeners: Vec<_> = found
         .map(|found| ListenerView { version_status: version_status(&call.app.configs, &found), ip: found.ip })
         .collect();
-    listeners.sort_by(|one, other| {
-        (&one.ip, &one.version_status.md5).cmp(&(&other.ip, &other.version_status.md5))
+    listeners.sort_by(|left, right| {
+        (&left.ip, &left.version_status.md5).cmp(&(&right.ip, &right.version_status.md5))
     });
     let visible_version = config.visible(reader).map(|visible| visible.name().to_owned());
     let value = json!({
@@ -160,14 +161,14 @@ async fn explain_listener(call: &Call<'_>) -> HttpResult {
     let ip = address.to_canonical().to_string();
     let configs = call.app.configs.clone();
     reply_for_client(call, &ip.clone(), move |Aggregated { value: mut found, missing }| {
-        found.sort_by(|one, other| (&one.key, &one.md5).cmp(&(&other.key, &other.md5)));
+        found.sort_by(|left, right| (&left.key, &left.md5).cmp(&(&right.key, &right.md5)));
         let listened = found.into_iter().map(|found| ListenedConfig {
             namespace_id: found.key.namespace().to_owned(),
             group_name: found.key.group().to_owned(),
             data_id: found.key.data_id().to_owned(),
             version_status: version_status(&configs, &found),
         });
-        let value = AtAddress { ip, configs: listened.collect(), silent_members: missing.len() };
+        let value = ListenersAtAddress { ip, configs: listened.collect(), missing_members: missing.len() };
         reply::enveloped(Aggregated { value, missing })
     })
     .await

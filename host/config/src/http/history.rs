@@ -2,11 +2,11 @@
 
 use super::Call;
 use super::lists::{ListFormat, send_json};
-use super::slots::Slot;
+use super::slots::RequestSlot;
 use super::views::{ConfigBasicInfo, ConfigPage, tenant};
 use super::{common, search};
 use crate::cache::LARGE_CONTENT_BYTES;
-use crate::syntax::find_error as mistake_in;
+use crate::syntax::find_error;
 use ::http::StatusCode;
 use muster_base::date::format_utc;
 use muster_core::Millis;
@@ -82,19 +82,19 @@ pub(super) fn ext_info(history: &HistoryRecord, text: Option<&str>) -> String {
     let syntax_error =
         text.filter(|text| text.len() <= MAX_CHECKED_BYTES && history.version.encrypted_key.is_empty());
     let syntax_error = syntax_error
-        .and_then(|text| mistake_in(history.version.kind, text))
+        .and_then(|text| find_error(history.version.kind, text))
         .map(|syntax_error| syntax_error.to_string());
-    let notes = history.version.annotations.as_deref();
+    let annotations = history.version.annotations.as_deref();
     let tags = history.version.tags().join(",");
     let rule = history.gray.as_ref().map(|(_, rule)| rule.to_json());
     let fields = [
         ("type", Some(history.version.kind.as_str())),
         ("config_tags", Some(tags.as_str()).filter(|tags| !tags.is_empty())),
         ("src_user", history.version.user.as_deref()),
-        ("c_desc", notes.and_then(|notes| notes.description.as_deref())),
-        ("c_use", notes.and_then(|notes| notes.usage.as_deref())),
-        ("effect", notes.and_then(|notes| notes.effect.as_deref())),
-        ("c_schema", notes.and_then(|notes| notes.schema.as_deref())),
+        ("c_desc", annotations.and_then(|annotations| annotations.description.as_deref())),
+        ("c_use", annotations.and_then(|annotations| annotations.usage.as_deref())),
+        ("effect", annotations.and_then(|annotations| annotations.effect.as_deref())),
+        ("c_schema", annotations.and_then(|annotations| annotations.schema.as_deref())),
         ("gray_name", Some(gray_name(history)).filter(|name| !name.is_empty())),
         ("gray_rule", rule.as_deref()),
         ("syntax", syntax_error.as_deref()),
@@ -172,7 +172,7 @@ fn render_v1(
     json(&HistoryViewV1::new(key, number, history, content))
 }
 
-fn new(
+fn render_v3(
     key: &ConfigKey,
     number: u64,
     history: &HistoryRecord,
@@ -194,15 +194,15 @@ async fn list(call: &Call<'_>, render: RenderRecord) -> Result<ConfigPage<Value>
 }
 
 /// A record with its content.
-struct Loaded {
+struct LoadedRecord {
     key: ConfigKey,
     id: u64,
-    history: HistoryRecord,
-    text: Option<String>,
-    slot: Option<Slot>,
+    record: HistoryRecord,
+    content: Option<String>,
+    slot: Option<RequestSlot>,
 }
 
-impl Loaded {
+impl LoadedRecord {
     async fn read(
         call: &Call<'_>,
         key: ConfigKey,
@@ -211,13 +211,13 @@ impl Loaded {
     ) -> Result<Self, ApiError> {
         let slot = slot_for(call, history.version.size).await?;
         let text = call.app.configs.history_content(&key, number).await?.map(|(_, text)| text);
-        Ok(Self { key, id: number, history, text, slot })
+        Ok(Self { key, id: number, record: history, content: text, slot })
     }
 
     /// Sends the record, in the envelope of v2 and v3 if `is_enveloped`. Rendering checks the syntax, which
     /// can be slow.
     async fn send(self, render: RenderRecord, is_enveloped: bool) -> HttpResult {
-        let Self { key, id: number, history, text, slot } = self;
+        let Self { key, id: number, record: history, content: text, slot } = self;
         let record =
             super::offload_if(true, move || render(&key, number, &history, text.as_deref())).await??;
         if is_enveloped {
@@ -229,12 +229,11 @@ impl Loaded {
 }
 
 /// Returns the record with the id `nid`, if it exists.
-async fn find_record(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
+async fn find_record(call: &Call<'_>) -> Result<Option<LoadedRecord>, ApiError> {
     let (key, number) = (common::key(call)?, call.params.required_number("nid")?);
-    if let Some(history) = call.app.configs.past_record(&key, number).await? {
-        return Ok(
-            Some(Loaded::read(call, key, number, history).await?).filter(|record| record.text.is_some())
-        );
+    if let Some(history) = call.app.configs.history_record(&key, number).await? {
+        return Ok(Some(LoadedRecord::read(call, key, number, history).await?)
+            .filter(|record| record.content.is_some()));
     }
     match call.app.configs.history_owner(number).await? {
         None => Ok(None),
@@ -251,19 +250,19 @@ async fn find_record(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
 const MAX_SCANNED_RECORDS: usize = 100;
 
 /// Returns the newest record with earlier content of the configuration `id` (C-049).
-async fn previous(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
+async fn previous(call: &Call<'_>) -> Result<Option<LoadedRecord>, ApiError> {
     let (key, id): (_, u64) = (common::key(call)?, call.params.required_number("id")?);
     let mut newest = call.app.configs.history(&key, 0, MAX_SCANNED_RECORDS).await?.records.into_iter();
     let changed = |history: &HistoryRecord| {
         history.id == id && history.gray.is_none() && history.operation != HistoryOp::Insert
     };
     let Some((number, history)) = newest.find(|(_, history)| changed(history)) else { return Ok(None) };
-    Loaded::read(call, key, number, history).await.map(Some)
+    LoadedRecord::read(call, key, number, history).await.map(Some)
 }
 
 /// Acquires a slot if history content of `bytes` is large. It is not shared between readers, so the slot is
 /// held until it is sent.
-pub(super) async fn slot_for(call: &Call<'_>, bytes: u64) -> Result<Option<Slot>, ApiError> {
+pub(super) async fn slot_for(call: &Call<'_>, bytes: u64) -> Result<Option<RequestSlot>, ApiError> {
     if bytes > LARGE_CONTENT_BYTES as u64 {
         call.app.history_reads.acquire(call).await.map(Some)
     } else {
@@ -271,12 +270,12 @@ pub(super) async fn slot_for(call: &Call<'_>, bytes: u64) -> Result<Option<Slot>
     }
 }
 
-async fn record_or_not_found(found: Option<Loaded>, render: RenderRecord) -> HttpResult {
+async fn record_or_not_found(found: Option<LoadedRecord>, render: RenderRecord) -> HttpResult {
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "history record not found");
     found.ok_or_else(missing)?.send(render, true).await
 }
 
-async fn record_or_empty(found: Option<Loaded>, render: RenderRecord) -> HttpResult {
+async fn record_or_empty(found: Option<LoadedRecord>, render: RenderRecord) -> HttpResult {
     match found {
         Some(record) => record.send(render, false).await,
         None => Ok(reply::text(StatusCode::OK, "")),
@@ -307,15 +306,15 @@ pub(super) async fn v2_previous(call: &Call<'_>) -> HttpResult {
 }
 
 pub(super) async fn v3(call: &Call<'_>) -> HttpResult {
-    record_or_not_found(find_record(call).await?, new).await
+    record_or_not_found(find_record(call).await?, render_v3).await
 }
 
 pub(super) async fn v3_list(call: &Call<'_>) -> HttpResult {
-    reply::data(&list(call, new).await?)
+    reply::data(&list(call, render_v3).await?)
 }
 
 pub(super) async fn v3_previous(call: &Call<'_>) -> HttpResult {
-    record_or_not_found(previous(call).await?, new).await
+    record_or_not_found(previous(call).await?, render_v3).await
 }
 
 /// Lists all configurations of a namespace in the v1 format.

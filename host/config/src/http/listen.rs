@@ -187,10 +187,10 @@ pub(super) async fn reply_for_client<T: serde::Serialize>(
     view: impl FnOnce(Aggregated<Vec<ListenerInfo>>) -> T + Send + 'static,
 ) -> HttpResult {
     let _scan = call.app.listener_scans.acquire(call).await?;
-    let heard = listeners(call, ListenerQuery::Client(ip.to_owned())).await?;
+    let found = listeners(call, ListenerQuery::Client(ip.to_owned())).await?;
     let slot =
-        if is_large(heard.value.len(), 0) { Some(call.app.large_lists.acquire(call).await?) } else { None };
-    send_json(slot, move || view(heard)).await
+        if is_large(found.value.len(), 0) { Some(call.app.large_lists.acquire(call).await?) } else { None };
+    send_json(slot, move || view(found)).await
 }
 
 /// Returns the configurations that the client at `ip` listens to, in the requested namespace or in all.
@@ -200,13 +200,13 @@ async fn listeners_by_client<T: serde::Serialize>(
 ) -> HttpResult {
     let ip = call.params.required("ip")?;
     let (all, namespace) = (common::is_set(call, "all"), common::namespace(call)?.to_owned());
-    let status = move |heard: Vec<ListenerInfo>| {
-        let found = heard.into_iter().filter(|heard| all || heard.key.namespace() == namespace);
-        let stale =
+    let status = move |reported: Vec<ListenerInfo>| {
+        let found = reported.into_iter().filter(|reported| all || reported.key.namespace() == namespace);
+        let group_key =
             |key: &ConfigKey| key.group_key(if key.namespace() == PUBLIC { "" } else { key.namespace() });
-        found.map(|heard| (stale(&heard.key), heard.md5)).collect()
+        found.map(|reported| (group_key(&reported.key), reported.md5)).collect()
     };
-    reply_for_client(call, ip, move |heard| view(heard.map(status))).await
+    reply_for_client(call, ip, move |reported| view(reported.map(status))).await
 }
 
 /// Renders the v1 format, including its misspelt key (C-071).
@@ -239,11 +239,11 @@ pub(super) async fn v3_by_client(call: &Call<'_>) -> HttpResult {
 mod tests {
     use super::*;
 
-    use super::all_changed as answered;
+    use super::all_changed;
 
     #[test]
     fn c057_c058_c059_c060_c061_response_echoes_the_requested_names() {
-        let respond = |text: &str| answered(text).unwrap();
+        let respond = |text: &str| all_changed(text).unwrap();
         assert_eq!(respond("a.yaml\u{2}G\u{2}123\u{1}"), "a.yaml%02G%01");
         assert_eq!(respond("a\u{2}G\u{2}\u{2}dev\u{1}"), "a%02G%02dev%01");
         assert_eq!(respond("a\u{2}G\u{2}\u{2}\u{1}"), "a%02G%01");
@@ -260,12 +260,12 @@ mod tests {
                 request.extend([name, "\u{2}", md5, tenant, "\u{1}"]);
                 query.extend([name, tenant, "\u{1}"]);
             }
-            assert_eq!(percent_encoding::percent_decode_str(&answered(&request).unwrap()).decode_utf8_lossy(), query);
+            assert_eq!(percent_encoding::percent_decode_str(&all_changed(&request).unwrap()).decode_utf8_lossy(), query);
         }
 
         #[test]
         fn c068_any_input_is_rejected_or_answered_line_by_line(text in "(?s)(a\u{2}G|a\u{2}|\u{1}|\u{2}|.){0,8}") {
-            if let Ok(poll_response) = answered(&text) {
+            if let Ok(poll_response) = all_changed(&text) {
                 assert_eq!(poll_response.matches("%01").count(), text.split(LINE_SEPARATOR).filter(|line| !line.is_empty()).count());
             }
         }
@@ -274,12 +274,13 @@ mod tests {
     #[test]
     fn c068_malformed_list_is_rejected() {
         for malformed in ["", "a", "a\u{2}b\u{2}c\u{2}d\u{2}e\u{1}"] {
-            assert_eq!(answered(malformed), Err("invalid probeModify".into()), "{malformed:?}");
+            assert_eq!(all_changed(malformed), Err("invalid probeModify".into()), "{malformed:?}");
         }
-        assert!(answered("a b\u{2}G\u{2}\u{1}").unwrap_err().starts_with("Param 'dataId' is illegal"));
+        assert!(all_changed("a b\u{2}G\u{2}\u{1}").unwrap_err().starts_with("Param 'dataId' is illegal"));
         let many = |count: usize| "a\u{2}G\u{2}\u{1}".repeat(count);
         assert!(
-            answered(&many(MAX_POLLED_CONFIGS)).is_ok() && answered(&many(MAX_POLLED_CONFIGS + 1)).is_err()
+            all_changed(&many(MAX_POLLED_CONFIGS)).is_ok()
+                && all_changed(&many(MAX_POLLED_CONFIGS + 1)).is_err()
         );
     }
 }

@@ -4,7 +4,7 @@
 //! request one without reading it.
 
 use super::search_result::ConfigList;
-use super::slots::Slot;
+use super::slots::RequestSlot;
 use super::views::{ConfigBasicInfo, ConfigListItem, HistoryConfigView};
 use muster_protocols::http::ApiError;
 use muster_protocols::http::reply::{self, ResponseBody, enveloped};
@@ -19,16 +19,16 @@ pub(super) const fn is_large(count: usize, bytes: u64) -> bool {
 
 /// Encodes a response on a blocking thread. A large one is streamed, and holds `slot` until it is sent.
 pub(super) async fn send_json<T: Serialize>(
-    slot: Option<Slot>,
-    make: impl FnOnce() -> T + Send + 'static,
+    slot: Option<RequestSlot>,
+    build: impl FnOnce() -> T + Send + 'static,
 ) -> HttpResult {
     if slot.is_some() {
-        return Ok(reply::json_streamed(move |source| {
+        return Ok(reply::json_streamed(move |writer| {
             let _slot = slot;
-            serde_json::to_writer(source, &make())
+            serde_json::to_writer(writer, &build())
         }));
     }
-    super::offload_if(true, move || reply::json(&make())).await?
+    super::offload_if(true, move || reply::json(&build())).await?
 }
 
 /// Response format of a list.
@@ -49,8 +49,8 @@ pub(super) enum ListFormat {
 impl ConfigList {
     /// Builds the response, which is streamed if the list is large.
     pub(super) fn reply(self, format: ListFormat) -> HttpResult {
-        if self.turn.is_some() {
-            return Ok(reply::json_streamed(move |source| self.write(format, source)));
+        if self.slot.is_some() {
+            return Ok(reply::json_streamed(move |writer| self.write(format, writer)));
         }
         let mut json = Vec::new();
         self.write(format, &mut json).map_err(|error| ApiError::server_error(&error))?;

@@ -34,7 +34,7 @@ use muster_core::config::{QuotaExceeded, QuotaScope};
 use muster_protocols::http::codes::{self, ResultCode};
 use muster_protocols::http::reply::HttpResponse;
 use muster_protocols::http::{ApiError, HttpRouteTable, HttpRoutes, Unchanged};
-use slots::Slots;
+use slots::RequestSlots;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -44,13 +44,13 @@ type Call<'a> = muster_protocols::http::HttpCall<'a, ConfigHttpState>;
 pub struct ConfigHttpState {
     configs: ConfigService,
     /// Limits large exports, imports, clones and content searches.
-    content_searches: Slots,
+    content_scans: RequestSlots,
     /// Limits large lists that are being sent.
-    large_lists: Slots,
+    large_lists: RequestSlots,
     /// Limits large history records that are being sent.
-    history_reads: Slots,
+    history_reads: RequestSlots,
     /// Limits searches for the listeners at an address.
-    listener_scans: Slots,
+    listener_scans: RequestSlots,
     status: Arc<NodeStatus>,
     /// Returns the namespaces in use outside the configuration centre.
     used_namespaces: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
@@ -70,10 +70,10 @@ impl ConfigHttpState {
         Arc::new(Self {
             configs,
             // Nacos has two workers for all callers together (`ConfigControllerV3`).
-            content_searches: Slots::new(5, 2),
-            large_lists: Slots::new(12, 4),
-            history_reads: Slots::new(12, 4),
-            listener_scans: Slots::new(5, 2),
+            content_scans: RequestSlots::new(5, 2),
+            large_lists: RequestSlots::new(12, 4),
+            history_reads: RequestSlots::new(12, 4),
+            listener_scans: RequestSlots::new(5, 2),
             status,
             used_namespaces: Box::new(used_namespaces),
             peers,
@@ -122,15 +122,15 @@ impl From<PublishError> for ApiError {
         match error {
             PublishError::Invalid(invalid) => Self::illegal(invalid.to_string()),
             PublishError::Syntax { .. } => Self::illegal(error.to_string()),
-            PublishError::Judge => Self::server_error(&error),
+            PublishError::TaskFailed => Self::server_error(&error),
             PublishError::Quota(exceeded) => {
                 Self::bad_request(quota_error_code(&exceeded), exceeded.to_string())
             }
-            PublishError::Torn => Self::unavailable(&error),
+            PublishError::IncompleteUpload => Self::unavailable(&error),
             PublishError::Conflict => {
                 Self::coded(StatusCode::INTERNAL_SERVER_ERROR, codes::RESOURCE_CONFLICT, error.to_string())
             }
-            PublishError::TooMany => {
+            PublishError::TooManyGrayVersions => {
                 Self::bad_request(codes::CONFIG_GRAY_OVER_MAX_VERSION_COUNT, error.to_string())
             }
             PublishError::Propose(error) if error.is_internal() => Self::internal(&error),
@@ -153,7 +153,7 @@ impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Get(error) => Self::internal(&error),
-            ReadError::NotCurrent => Self::unavailable(&error),
+            ReadError::NotCaughtUp => Self::unavailable(&error),
             ReadError::Busy => Self::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, error.to_string()),
         }
     }

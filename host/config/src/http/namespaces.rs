@@ -10,6 +10,7 @@ use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::config::{Namespace, NamespaceOp, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
+use muster_protocols::async_handler;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::params::is_true;
@@ -17,7 +18,6 @@ use muster_protocols::http::reply;
 use muster_protocols::http::router::{
     ApiVersion, CompatSwitch, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily, RouteHandler,
 };
-use muster_protocols::later;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -32,16 +32,16 @@ const QUOTA: u32 = 200;
 pub(crate) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     let path = "/v1/console/namespaces";
     table.read(V1, GET, path, RouteHandler::Immediate(v1_get));
-    table.write(V1, POST, path, later!(v1_create));
-    table.write(V1, PUT, path, later!(v1_update));
-    table.write(V1, DELETE, path, later!(v1_delete));
-    let later =
+    table.write(V1, POST, path, async_handler!(v1_create));
+    table.write(V1, PUT, path, async_handler!(v1_update));
+    table.write(V1, DELETE, path, async_handler!(v1_delete));
+    let newer_apis =
         [(V2, "/v2/console/namespace"), (V3, "/v3/admin/core/namespace"), (V3, "/v3/console/core/namespace")];
-    for (family, path) in later {
+    for (family, path) in newer_apis {
         table.read(family, GET, path, RouteHandler::Immediate(get));
-        table.write(family, POST, path, later!(create));
-        table.write(family, PUT, path, later!(update));
-        table.write(family, DELETE, path, later!(delete));
+        table.write(family, POST, path, async_handler!(create));
+        table.write(family, PUT, path, async_handler!(update));
+        table.write(family, DELETE, path, async_handler!(delete));
         table.read(
             family,
             GET,
@@ -125,10 +125,10 @@ fn exists(call: &Call<'_>) -> bool {
 }
 
 fn find(call: &Call<'_>) -> Result<NamespaceView, ApiError> {
-    let wanted = canonical_namespace(id(call));
-    let found = all(call).into_iter().find(|view| canonical_namespace(&view.namespace) == wanted);
+    let requested = canonical_namespace(id(call));
+    let found = all(call).into_iter().find(|view| canonical_namespace(&view.namespace) == requested);
     let missing =
-        || ApiError::not_found(codes::NAMESPACE_NOT_EXIST, format!("namespaceId [ {wanted} ] not exist"));
+        || ApiError::not_found(codes::NAMESPACE_NOT_EXIST, format!("namespaceId [ {requested} ] not exist"));
     found.ok_or_else(missing)
 }
 

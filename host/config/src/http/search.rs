@@ -5,7 +5,7 @@ use super::common::{apply_consistency, group_param, missing, namespace};
 use super::lists::is_large;
 use super::offload_if;
 use super::search_result::ConfigList;
-use super::slots::Slot;
+use super::slots::RequestSlot;
 use ::http::StatusCode;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::config::{Config, ConfigKey, ConfigSearch, ConfigType, WildcardPattern, split_list};
@@ -77,22 +77,22 @@ pub(super) async fn find_readable(
         (Arc::clone(call.app.configs.index()), search.clone(), call.principal.clone());
     let everything =
         ResourceRef { kind: ResourceKind::Configs, namespace: &search.namespace, group: "*", name: "*" };
-    let takes_all = search.is_unfiltered() && call.may_read(everything);
-    let visits = index.count_in(&search.namespace).min(if takes_all { range.end } else { usize::MAX });
+    let matches_all = search.is_unfiltered() && call.may_read(everything);
+    let visits = index.count_in(&search.namespace).min(if matches_all { range.end } else { usize::MAX });
     let find = move || {
-        if takes_all {
+        if matches_all {
             return index.list(&search.namespace, range);
         }
         let (_, mut all) = index.list(&search.namespace, ALL);
         all.retain(|(key, config)| {
             search.matches(key, config) && principal.allows(Action::Read, &key.into())
         });
-        cut(all, range)
+        paginate(all, range)
     };
     offload_if(visits > MAX_INLINE_VISITS, find).await
 }
 
-fn cut(all: Matches, range: Range<usize>) -> (usize, Matches) {
+fn paginate(all: Matches, range: Range<usize>) -> (usize, Matches) {
     (all.len(), all.iter().skip(range.start).take(range.len()).cloned().collect())
 }
 
@@ -102,10 +102,10 @@ pub(super) fn content_bytes(configs: &[(ConfigKey, Arc<Config>)]) -> u64 {
 }
 
 /// Acquires a slot for reading many contents. Hold it for the duration of the scan.
-pub(super) fn acquire_scan_permit(call: &Call<'_>) -> Result<Slot, ApiError> {
+pub(super) fn acquire_scan_permit(call: &Call<'_>) -> Result<RequestSlot, ApiError> {
     let text = "too many concurrent content scans: server limit match. Try again in a moment.";
     let busy = || ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::SERVER_ERROR, text);
-    call.app.content_searches.try_acquire(call).ok_or_else(busy)
+    call.app.content_scans.try_acquire(call).ok_or_else(busy)
 }
 
 /// Searches in the requested mode, or else in `default`. Also searches the contents if requested.
@@ -141,16 +141,19 @@ async fn gather(
     let start = page.number.saturating_sub(1).saturating_mul(page.size);
     let range = start..start.saturating_add(page.size);
     let mut listed = loop {
-        let (total, on_page) = match detail {
+        let (total, page_items) = match detail {
             None => find_readable(call, search, range.clone()).await?,
             Some(detail) => {
                 let (count, all) = find_readable(call, search, ALL).await?;
                 let _slot =
                     is_large(count, content_bytes(&all)).then(|| acquire_scan_permit(call)).transpose()?;
-                cut(configs.filter_by_content(&all, WildcardPattern::wildcard(detail)).await?, range.clone())
+                paginate(
+                    configs.filter_by_content(&all, WildcardPattern::wildcard(detail)).await?,
+                    range.clone(),
+                )
             }
         };
-        let (count, bytes) = (on_page.len(), if with_content { content_bytes(&on_page) } else { 0 });
+        let (count, bytes) = (page_items.len(), if with_content { content_bytes(&page_items) } else { 0 });
         if requested_page.is_some() {
             check_page_size(count, bytes)?;
         }
@@ -159,16 +162,16 @@ async fn gather(
             permit = permits.try_acquire(call);
         }
         if !needs_permit || permit.is_some() {
-            let items = on_page.into_iter().map(|(key, config)| (key, config, None)).collect();
-            break ConfigList { total, page, items, turn: permit };
+            let items = page_items.into_iter().map(|(key, config)| (key, config, None)).collect();
+            break ConfigList { total, page, items, slot: permit };
         }
         // Release the results while waiting, and search again afterwards.
-        drop(on_page);
+        drop(page_items);
         permit = Some(permits.acquire(call).await?);
     };
     if with_content {
         for (key, _, text) in &mut listed.items {
-            *text = configs.version(key, "").await?.map(|matches| matches.content().clone());
+            *text = configs.version(key, "").await?.map(|loaded| loaded.content().clone());
         }
     }
     Ok(listed)

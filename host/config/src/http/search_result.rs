@@ -1,6 +1,6 @@
 //! One page of the configurations that a search has found.
 
-use super::slots::Slot;
+use super::slots::RequestSlot;
 use muster_core::config::{Config, ConfigKey};
 use muster_protocols::http::PageRequest;
 use std::sync::Arc;
@@ -11,5 +11,5 @@ pub(super) struct ConfigList {
     pub(super) page: PageRequest,
     pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
     /// Held by a large list until it is sent.
-    pub(super) turn: Option<Slot>,
+    pub(super) slot: Option<RequestSlot>,
 }

@@ -1,7 +1,7 @@
 //! Export, import and clone.
 
 use super::namespaces::is_used;
-use super::slots::Slot;
+use super::slots::RequestSlot;
 use super::{Call, common, offload_if, search, unchanged};
 use crate::Author;
 use crate::archive::{self, ArchiveError, ArchiveItem, MetadataFormat};
@@ -37,7 +37,7 @@ const MAX_CLONED: usize = 100_000;
 fn slot_for<'k>(
     call: &Call<'_>,
     keys: impl Iterator<Item = &'k ConfigKey>,
-) -> Result<Option<Slot>, ApiError> {
+) -> Result<Option<RequestSlot>, ApiError> {
     let size = |key| {
         let config = call.app.configs.index().get(key);
         let formal = config.as_ref().and_then(|config| config.formal.as_ref());
@@ -365,7 +365,7 @@ pub(super) async fn export(call: &Call<'_>, format: MetadataFormat) -> HttpResul
     let count = keys.len();
     // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
-        let _turn = permit;
+        let _turn_guard = permit;
         match configs.export(keys, format, &mut writer).and_then(|()| writer.finish()) {
             Ok(()) => tracing::info!(count, "exported configurations"),
             Err(error) => tracing::warn!(%error, "failed to complete an export"),

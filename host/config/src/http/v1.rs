@@ -14,7 +14,7 @@ use muster_protocols::http::reply::{self, HttpResponse};
 use muster_protocols::http::router::{
     ApiVersion, CompatSwitch, DELETE, GET, HttpResult, HttpRoutes, POST, RouteFamily, RouteHandler,
 };
-use muster_protocols::{later, soon};
+use muster_protocols::{async_handler, fast_path_handler};
 use serde::Serialize;
 use serde_json::json;
 
@@ -27,16 +27,16 @@ const ADMIN: RouteFamily = CLIENT.with_switch(CompatSwitch::Admin, "/v3/admin/cs
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     let path = "/v1/cs/configs";
-    table.write(CLIENT.with_file(), POST, path, later!(publish));
-    table.read(CLIENT, GET, path, soon!(get_cached, get));
-    table.write(CLIENT, DELETE, path, later!(delete));
+    table.write(CLIENT.with_file(), POST, path, async_handler!(publish));
+    table.read(CLIENT, GET, path, fast_path_handler!(get_cached, get));
+    table.write(CLIENT, DELETE, path, async_handler!(delete));
     table.read(CLIENT, POST, "/v1/cs/configs/listener", RouteHandler::LongPoll(listen::poll));
-    table.read(ADMIN, GET, "/v1/cs/configs/listener", later!(listen::v1_by_config));
-    table.read(ADMIN, GET, "/v1/cs/listener", later!(listen::v1_by_client));
-    table.read(ADMIN, GET, "/v1/cs/configs/catalog", later!(catalog));
-    table.read(ADMIN, GET, "/v1/cs/history", later!(history::v1));
-    table.read(ADMIN, GET, "/v1/cs/history/previous", later!(history::v1_previous));
-    table.read(ADMIN, GET, "/v1/cs/history/configs", later!(history::v1_configs));
+    table.read(ADMIN, GET, "/v1/cs/configs/listener", async_handler!(listen::v1_by_config));
+    table.read(ADMIN, GET, "/v1/cs/listener", async_handler!(listen::v1_by_client));
+    table.read(ADMIN, GET, "/v1/cs/configs/catalog", async_handler!(catalog));
+    table.read(ADMIN, GET, "/v1/cs/history", async_handler!(history::v1));
+    table.read(ADMIN, GET, "/v1/cs/history/previous", async_handler!(history::v1_previous));
+    table.read(ADMIN, GET, "/v1/cs/history/configs", async_handler!(history::v1_configs));
     table.read(ADMIN, GET, "/v1/cs/health", RouteHandler::Immediate(health));
 }
 

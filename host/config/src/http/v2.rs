@@ -11,7 +11,7 @@ use muster_protocols::http::reply;
 use muster_protocols::http::router::{
     ApiVersion, CompatSwitch, DELETE, GET, HttpResult, HttpRoutes, POST, RouteFamily,
 };
-use muster_protocols::{later, soon};
+use muster_protocols::{async_handler, fast_path_handler};
 
 const CLIENT: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
     .with_switch(CompatSwitch::Client, "/v3/client/cs/config");
@@ -19,15 +19,15 @@ const ADMIN: RouteFamily = CLIENT.with_switch(CompatSwitch::Admin, "/v3/admin/cs
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     let path = "/v2/cs/config";
-    table.read(CLIENT, GET, path, soon!(get_cached, get));
-    table.write(CLIENT, POST, path, later!(publish));
-    table.write(CLIENT, DELETE, path, later!(delete));
-    table.read(ADMIN, GET, "/v2/cs/config/searchDetail", later!(search));
-    table.read(ADMIN, GET, "/v2/cs/history", later!(history::v2));
-    table.read(ADMIN, GET, "/v2/cs/history/detail", later!(change::v2));
-    table.read(ADMIN, GET, "/v2/cs/history/list", later!(history::v2_list));
-    table.read(ADMIN, GET, "/v2/cs/history/previous", later!(history::v2_previous));
-    table.read(ADMIN, GET, "/v2/cs/history/configs", later!(history::v2_configs));
+    table.read(CLIENT, GET, path, fast_path_handler!(get_cached, get));
+    table.write(CLIENT, POST, path, async_handler!(publish));
+    table.write(CLIENT, DELETE, path, async_handler!(delete));
+    table.read(ADMIN, GET, "/v2/cs/config/searchDetail", async_handler!(search));
+    table.read(ADMIN, GET, "/v2/cs/history", async_handler!(history::v2));
+    table.read(ADMIN, GET, "/v2/cs/history/detail", async_handler!(change::v2));
+    table.read(ADMIN, GET, "/v2/cs/history/list", async_handler!(history::v2_list));
+    table.read(ADMIN, GET, "/v2/cs/history/previous", async_handler!(history::v2_previous));
+    table.read(ADMIN, GET, "/v2/cs/history/configs", async_handler!(history::v2_configs));
 }
 
 async fn get(call: &Call<'_>) -> HttpResult {

@@ -15,42 +15,42 @@ use muster_protocols::http::reply;
 use muster_protocols::http::router::{
     ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily,
 };
-use muster_protocols::{later, soon};
+use muster_protocols::{async_handler, fast_path_handler};
 use serde::Serialize;
 use serde_json::Value;
 
 const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
-    table.read(V3, GET, "/v3/client/cs/config", soon!(client_get_cached, client_get));
-    table.write(V3, PUT, "/v3/admin/cs/config/metadata", later!(update_metadata));
-    table.write(V3, POST, "/v3/admin/cs/ops/localCache", later!(refresh_cache));
+    table.read(V3, GET, "/v3/client/cs/config", fast_path_handler!(client_get_cached, client_get));
+    table.write(V3, PUT, "/v3/admin/cs/config/metadata", async_handler!(update_metadata));
+    table.write(V3, POST, "/v3/admin/cs/ops/localCache", async_handler!(refresh_cache));
     for base in ["/v3/admin/cs", "/v3/console/cs"] {
         let path = |suffix: &str| format!("{base}/{suffix}");
-        table.read(V3, GET, path("config"), later!(get));
-        table.write(V3, POST, path("config"), later!(v2::publish));
-        table.write(V3, DELETE, path("config"), later!(v2::delete));
+        table.read(V3, GET, path("config"), async_handler!(get));
+        table.write(V3, POST, path("config"), async_handler!(v2::publish));
+        table.write(V3, DELETE, path("config"), async_handler!(v2::delete));
         for suffix in ["config/list", "config/searchDetail"] {
-            table.read(V3, GET, path(suffix), later!(list));
+            table.read(V3, GET, path(suffix), async_handler!(list));
         }
         for suffix in ["config/batch", "config/batchDelete"] {
-            table.write(V3, DELETE, path(suffix), later!(delete_by_ids));
+            table.write(V3, DELETE, path(suffix), async_handler!(delete_by_ids));
         }
-        table.write(V3.with_file(), POST, path("config/import"), later!(transfer::import));
-        table.write(V3, POST, path("config/clone"), later!(transfer::clone));
+        table.write(V3.with_file(), POST, path("config/import"), async_handler!(transfer::import));
+        table.write(V3, POST, path("config/clone"), async_handler!(transfer::clone));
         for suffix in ["config/export", "config/export2"] {
-            table.read(V3, GET, path(suffix), later!(export));
+            table.read(V3, GET, path(suffix), async_handler!(export));
         }
-        table.read(V3, GET, path("config/beta"), later!(beta));
-        table.write(V3, DELETE, path("config/beta"), later!(stop_beta));
-        table.read(V3, GET, path("config/listener"), later!(listen::v3_by_config));
+        table.read(V3, GET, path("config/beta"), async_handler!(beta));
+        table.write(V3, DELETE, path("config/beta"), async_handler!(stop_beta));
+        table.read(V3, GET, path("config/listener"), async_handler!(listen::v3_by_config));
         for suffix in ["listener", "config/listener/ip"] {
-            table.read(V3, GET, path(suffix), later!(listen::v3_by_client));
+            table.read(V3, GET, path(suffix), async_handler!(listen::v3_by_client));
         }
-        table.read(V3, GET, path("history"), later!(history::v3));
-        table.read(V3, GET, path("history/list"), later!(history::v3_list));
-        table.read(V3, GET, path("history/previous"), later!(history::v3_previous));
-        table.read(V3, GET, path("history/configs"), later!(history::v3_configs));
+        table.read(V3, GET, path("history"), async_handler!(history::v3));
+        table.read(V3, GET, path("history/list"), async_handler!(history::v3_list));
+        table.read(V3, GET, path("history/previous"), async_handler!(history::v3_previous));
+        table.read(V3, GET, path("history/configs"), async_handler!(history::v3_configs));
     }
 }
 

@@ -154,17 +154,17 @@ fn tags(version: &ConfigVersion) -> Option<String> {
 
 impl<'a> AdvanceInfo<'a> {
     pub(super) fn new(config: &'a Config, version: &'a ConfigVersion) -> Self {
-        let notes = version.annotations.as_deref();
+        let annotations = version.annotations.as_deref();
         Self {
             create_time: config.created.0,
             modify_time: version.modified.0,
             create_user: version.user.as_deref(),
             create_ip: &version.ip,
-            desc: notes.and_then(|notes| notes.description.as_deref()),
-            usage: notes.and_then(|notes| notes.usage.as_deref()),
-            effect: notes.and_then(|notes| notes.effect.as_deref()),
+            desc: annotations.and_then(|annotations| annotations.description.as_deref()),
+            usage: annotations.and_then(|annotations| annotations.usage.as_deref()),
+            effect: annotations.and_then(|annotations| annotations.effect.as_deref()),
             kind: version.kind.as_str(),
-            schema: notes.and_then(|notes| notes.schema.as_deref()),
+            schema: annotations.and_then(|annotations| annotations.schema.as_deref()),
             config_tags: tags(version),
         }
     }
@@ -280,7 +280,7 @@ impl<'a> ConfigDetailInfo<'a> {
         Self {
             basic: ConfigBasicInfo::new(key, config.id, config.created.0, version),
             content,
-            desc: version.annotations.as_ref().and_then(|notes| notes.description.as_deref()),
+            desc: version.annotations.as_ref().and_then(|annotations| annotations.description.as_deref()),
             encrypted_data_key: &version.encrypted_key,
             create_user: version.user.as_deref(),
             create_ip: &version.ip,

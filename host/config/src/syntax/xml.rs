@@ -11,7 +11,7 @@ const BARE_AMPERSAND: &str = "'&' starts a reference that ends with ';'; write &
 
 pub(super) fn check(text: &str) -> ParseResult {
     let mut parser =
-        XmlParser { text, at: 0, entities: HashSet::new(), has_unread_dtd: false, is_xml_1_1: false };
+        XmlParser { text, offset: 0, entities: HashSet::new(), has_unread_dtd: false, is_xml_1_1: false };
     if let Some(offset) = text.find(|c| !is_allowed(c)) {
         return fail(offset, "XML does not allow this control character");
     }
@@ -20,7 +20,7 @@ pub(super) fn check(text: &str) -> ParseResult {
 
 struct XmlParser<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
     entities: HashSet<&'a str>,
     /// An external DTD or a parameter entity may declare more entities.
     has_unread_dtd: bool,
@@ -37,19 +37,19 @@ impl<'a> XmlParser<'a> {
             self.skip_misc()?;
         }
         if !self.rest().starts_with('<') {
-            return fail(self.at, "expected the root element");
+            return fail(self.offset, "expected the root element");
         }
         self.root()?;
         self.skip_misc()?;
         if self.rest().is_empty() {
             Ok(())
         } else {
-            fail(self.at, "only comments may follow the root element")
+            fail(self.offset, "only comments may follow the root element")
         }
     }
 
     fn declaration(&mut self) -> ParseResult {
-        let start = self.at;
+        let start = self.offset;
         if !self.rest().strip_prefix("<?xml").is_some_and(|rest| rest.starts_with([' ', '\t', '\r', '\n'])) {
             return Ok(());
         }
@@ -65,7 +65,7 @@ impl<'a> XmlParser<'a> {
     }
 
     fn doctype(&mut self) -> ParseResult {
-        let (start, mut is_in_subset) = (self.at, false);
+        let (start, mut is_in_subset) = (self.offset, false);
         self.eat("<!DOCTYPE");
         loop {
             self.skip_misc()?;
@@ -78,7 +78,7 @@ impl<'a> XmlParser<'a> {
                     self.has_unread_dtd = true;
                 }
             }
-            let at = self.at;
+            let at = self.offset;
             match self.next() {
                 None => return fail(start, "the DOCTYPE is not closed"),
                 Some('>') if !is_in_subset => return Ok(()),
@@ -99,7 +99,7 @@ impl<'a> XmlParser<'a> {
         let mut open = Vec::from_iter(self.start_tag()?);
         while let Some(&name_at) = open.last() {
             self.character_data()?;
-            let start = self.at;
+            let start = self.offset;
             if self.rest().is_empty() {
                 return fail(name_at - 1, "this element is not closed");
             } else if self.eat("</") {
@@ -121,7 +121,7 @@ impl<'a> XmlParser<'a> {
     /// Returns the offset of the element's name, unless the tag closes itself.
     fn start_tag(&mut self) -> ParseResult<Option<usize>> {
         self.eat("<");
-        let name_at = self.at;
+        let name_at = self.offset;
         self.name()?;
         self.attributes()?;
         if self.eat("/>") {
@@ -133,7 +133,7 @@ impl<'a> XmlParser<'a> {
     fn attributes(&mut self) -> ParseResult {
         let mut names = HashSet::new();
         while self.skip_spaces() && self.rest().starts_with(is_name_char) {
-            let start = self.at;
+            let start = self.offset;
             let (name, _) = self.attribute()?;
             let is_new =
                 if names.len() < MAX_TRACKED_NAMES { names.insert(name) } else { !names.contains(name) };
@@ -150,12 +150,12 @@ impl<'a> XmlParser<'a> {
         self.skip_spaces();
         self.expect("=", "expected '=' after the name of an attribute")?;
         self.skip_spaces();
-        let start = self.at;
+        let start = self.offset;
         let Some(quote @ ('"' | '\'')) = self.next() else {
             return fail(start, "the value of an attribute needs quotes");
         };
         loop {
-            let at = self.at;
+            let at = self.offset;
             match self.next() {
                 None => return fail(start, "the quote is not closed"),
                 Some('<') => return fail(at, "'<' in an attribute: close the quote, or write &lt;"),
@@ -169,7 +169,7 @@ impl<'a> XmlParser<'a> {
     fn character_data(&mut self) -> ParseResult {
         loop {
             self.take_while(|c| !matches!(c, '<' | '&' | ']'));
-            let at = self.at;
+            let at = self.offset;
             if self.eat("]]>") {
                 return fail(at, "']]>' outside a CDATA section; write ]]&gt;");
             } else if self.eat("&") {
@@ -209,7 +209,7 @@ impl<'a> XmlParser<'a> {
 
     /// Skips a comment or processing instruction, and returns whether there was one.
     fn comment_or_instruction(&mut self) -> ParseResult<bool> {
-        let start = self.at;
+        let start = self.offset;
         if self.eat("<!--") {
             self.skip_past("--", start, "the comment is not closed")?;
             self.expect(">", "a comment cannot contain '--'")?;
@@ -219,40 +219,40 @@ impl<'a> XmlParser<'a> {
             }
             self.skip_past("?>", start, "the processing instruction is not closed")?;
         }
-        Ok(self.at > start)
+        Ok(self.offset > start)
     }
 
     fn name(&mut self) -> ParseResult<&'a str> {
         if !self.rest().starts_with(|c| is_name_char(c) && !matches!(c, '0'..='9' | '-' | '.')) {
-            return fail(self.at, "expected a name; write &lt; for the character '<'");
+            return fail(self.offset, "expected a name; write &lt; for the character '<'");
         }
         Ok(self.take_while(is_name_char))
     }
 
     fn rest(&self) -> &'a str {
-        &self.text[self.at..]
+        &self.text[self.offset..]
     }
 
     fn next(&mut self) -> Option<char> {
-        self.rest().chars().next().inspect(|c| self.at += c.len_utf8())
+        self.rest().chars().next().inspect(|c| self.offset += c.len_utf8())
     }
 
     fn eat(&mut self, prefix: &str) -> bool {
         let exists = self.rest().starts_with(prefix);
         if exists {
-            self.at += prefix.len();
+            self.offset += prefix.len();
         }
         exists
     }
 
     fn expect(&mut self, prefix: &str, message: &'static str) -> ParseResult {
-        if self.eat(prefix) { Ok(()) } else { fail(self.at, message) }
+        if self.eat(prefix) { Ok(()) } else { fail(self.offset, message) }
     }
 
     fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> &'a str {
         let rest = self.rest();
         let length = rest.find(|c| !predicate(c)).unwrap_or(rest.len());
-        self.at += length;
+        self.offset += length;
         &rest[..length]
     }
 
@@ -266,7 +266,7 @@ impl<'a> XmlParser<'a> {
 
     fn skip_past(&mut self, end: &str, start: usize, message: &'static str) -> ParseResult {
         let Some(length) = self.rest().find(end) else { return fail(start, message) };
-        self.at += length + end.len();
+        self.offset += length + end.len();
         Ok(())
     }
 }

@@ -119,7 +119,7 @@ impl<'a> YamlParser<'a> {
     fn block_node(&mut self, indent: usize, after: BlockContext) -> ParseResult<Node<'a>> {
         let mut properties = NodeProperties::default();
         loop {
-            let start = self.scanner.at;
+            let start = self.scanner.mark;
             let is_compact = matches!(after, BlockContext::Dash | BlockContext::ExplicitIndicator)
                 && properties.is_empty();
             let may_open = self.starts_line() || is_compact;
@@ -135,20 +135,20 @@ impl<'a> YamlParser<'a> {
                 return Ok(self.finish(properties, Node::Other));
             }
             // Properties on the line of a key belong to the key, and earlier ones to its mapping.
-            let own = self.properties(true)?;
-            if !own.is_empty() && self.starts_line() {
-                properties = Self::combine(properties, own, start)?;
+            let same_line = self.properties(true)?;
+            if !same_line.is_empty() && self.starts_line() {
+                properties = Self::combine(properties, same_line, start)?;
                 continue;
             }
-            let node = self.block_content(indent, own)?;
+            let node = self.block_content(indent, same_line)?;
             if !self.scanner.is_at(":") || self.starts_line() {
-                return Ok(self.finish(Self::combine(properties, own, start)?, node));
+                return Ok(self.finish(Self::combine(properties, same_line, start)?, node));
             }
             if !may_open || !self.is_at_colon_of(start) {
                 return self
                     .fail("unexpected ':'; quote a value that contains ': ', or check the indentation");
             }
-            let key = self.finish(own, node);
+            let key = self.finish(same_line, node);
             self.nested(|parser| parser.block_mapping(start.column, Some((start, key))))?;
             return Ok(self.finish(properties, Node::Other));
         }
@@ -156,7 +156,7 @@ impl<'a> YamlParser<'a> {
 
     /// Returns whether the next token still belongs to a node of the block collection at column `indent`.
     fn continues_block(&self, indent: usize, after: BlockContext) -> bool {
-        let column = self.scanner.at.column;
+        let column = self.scanner.mark.column;
         let needs_no_indentation = matches!(self.scanner.peek(), Some('|' | '>'))
             || (after != BlockContext::Dash && self.scanner.is_at("-"));
         !self.scanner.is_at_document_end() && (column > indent || (column == indent && needs_no_indentation))
@@ -181,7 +181,7 @@ impl<'a> YamlParser<'a> {
             self.explicit_entry(&mut keys, column)?;
         }
         while self.is_at_entry(column)? {
-            let start = self.scanner.at;
+            let start = self.scanner.mark;
             if self.scanner.is_at("?") {
                 self.explicit_entry(&mut keys, column)?;
                 continue;
@@ -202,11 +202,11 @@ impl<'a> YamlParser<'a> {
 
     /// Parses `? key` and its optional `: value`.
     fn explicit_entry(&mut self, keys: &mut HashSet<Node<'a>>, column: usize) -> ParseResult {
-        let start = self.scanner.at;
+        let start = self.scanner.mark;
         self.consume(1)?;
         let key = self.block_node(column, BlockContext::ExplicitIndicator)?;
         self.entry(keys, start, key, |parser| {
-            if parser.scanner.at.column == column && parser.starts_line() && parser.scanner.is_at(":") {
+            if parser.scanner.mark.column == column && parser.starts_line() && parser.scanner.is_at(":") {
                 parser.consume(1)?;
                 parser.block_node(column, BlockContext::ExplicitIndicator)
             } else if parser.continues_block(column, BlockContext::Dash) {
@@ -220,10 +220,10 @@ impl<'a> YamlParser<'a> {
 
     /// Returns whether the block collection at `column` has another entry.
     fn is_at_entry(&self, column: usize) -> ParseResult<bool> {
-        if self.scanner.is_at_document_end() || self.scanner.at.column < column {
+        if self.scanner.is_at_document_end() || self.scanner.mark.column < column {
             return Ok(false);
         }
-        if self.scanner.at.column > column { self.fail(MISPLACED) } else { Ok(true) }
+        if self.scanner.mark.column > column { self.fail(MISPLACED) } else { Ok(true) }
     }
 
     /// Checks the key of a mapping's entry, and parses its value.
@@ -270,7 +270,7 @@ impl<'a> YamlParser<'a> {
         is_in_flow: bool,
         properties: NodeProperties<'a>,
     ) -> ParseResult<Node<'a>> {
-        let start = self.scanner.at;
+        let start = self.scanner.mark;
         let node = match self.scanner.peek() {
             Some('[') => self.nested(|parser| parser.flow_collection(']')).map(|()| Node::Other)?,
             Some('{') => self.nested(|parser| parser.flow_collection('}')).map(|()| Node::Other)?,
@@ -304,7 +304,7 @@ impl<'a> YamlParser<'a> {
 
     /// Parses `[…]` or `{…}`, whose lines need no indentation.
     fn flow_collection(&mut self, close: char) -> ParseResult {
-        let (open, mut keys) = (self.scanner.at, HashSet::new());
+        let (open, mut keys) = (self.scanner.mark, HashSet::new());
         self.consume(1)?;
         while !self.scanner.eat(close) {
             if self.scanner.is_at_document_end() {
@@ -325,7 +325,7 @@ impl<'a> YamlParser<'a> {
     }
 
     fn flow_entry(&mut self, keys: &mut HashSet<Node<'a>>, close: char) -> ParseResult {
-        let start = self.scanner.at;
+        let start = self.scanner.mark;
         let is_explicit = self.scanner.peek() == Some('?');
         if is_explicit {
             self.consume(1)?;
@@ -404,7 +404,7 @@ impl<'a> YamlParser<'a> {
 
     /// Parses `&name` or `*name`.
     fn anchor_name(&mut self) -> ParseResult<&'a str> {
-        let start = self.scanner.at.offset;
+        let start = self.scanner.mark.offset;
         self.scanner.advance();
         let name = self.scanner.take_while(|c| !is_blank(c) && !":,[]{}/.*&".contains(c));
         if name.is_empty() || self.scanner.peek().is_some_and(|c| "[{/.*&".contains(c)) {
@@ -414,7 +414,7 @@ impl<'a> YamlParser<'a> {
     }
 
     fn tag(&mut self) -> ParseResult {
-        let start = self.scanner.at.offset;
+        let start = self.scanner.mark.offset;
         let tag = self.scanner.take_while(|c| !is_blank(c));
         let verbatim = || tag.strip_prefix("!<tag:yaml.org,2002:")?.strip_suffix('>');
         let is_standard =
@@ -440,22 +440,22 @@ impl<'a> YamlParser<'a> {
         for _ in 0..characters {
             self.scanner.advance();
         }
-        self.last_line = self.scanner.at.line;
+        self.last_line = self.scanner.mark.line;
         self.scanner.skip_to_token()
     }
 
     /// Returns whether the next token is the first on its line, or there is none.
     fn starts_line(&self) -> bool {
-        self.scanner.at.line > self.last_line || self.scanner.peek().is_none()
+        self.scanner.mark.line > self.last_line || self.scanner.peek().is_none()
     }
 
     /// Returns whether the next colon is close enough to `start` for the text in between to be a key.
     fn is_at_colon_of(&self, start: Mark) -> bool {
-        let at = self.scanner.at;
+        let at = self.scanner.mark;
         at.line == start.line && at.column - start.column <= MAX_KEY_COLUMNS
     }
 
     fn fail<T>(&self, message: &'static str) -> ParseResult<T> {
-        fail(self.scanner.at.offset, message)
+        fail(self.scanner.mark.offset, message)
     }
 }

@@ -2,9 +2,9 @@ use super::*;
 use crate::tests::test_service;
 use muster_core::config::{ConfigType, Quota, SyntaxCheck};
 
-fn item(data_id: &str, text: &str) -> ArchiveItem {
+fn item(data_id: &str, content: &str) -> ArchiveItem {
     let metadata = PublishMetadata { kind: Some(ConfigType::Text), ..PublishMetadata::default() };
-    ArchiveItem { group: "G".into(), data_id: data_id.into(), content: text.into(), metadata }
+    ArchiveItem { group: "G".into(), data_id: data_id.into(), content: content.into(), metadata }
 }
 
 fn names(keys: &[ConfigKey]) -> Vec<&str> {
@@ -13,7 +13,7 @@ fn names(keys: &[ConfigKey]) -> Vec<&str> {
 
 #[tokio::test]
 async fn c051_e016_e017_conflicts_abort_skip_or_overwrite() {
-    let (_folder, configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     let author = Author::default();
     let read = async |name: &str| {
         let found = configs.version(&ConfigKey::new("dev", "G", name), "").await.unwrap();
@@ -43,7 +43,7 @@ async fn c051_e016_e017_conflicts_abort_skip_or_overwrite() {
 
 #[tokio::test]
 async fn invalid_item_is_reported_and_nothing_is_written() {
-    let (_folder, configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     for invalid in [item("a b", "x"), item("blank", " ")] {
         let items = vec![item("fine", "x"), invalid.clone()];
         let error =
@@ -55,7 +55,7 @@ async fn invalid_item_is_reported_and_nothing_is_written() {
 
 #[tokio::test]
 async fn syntax_is_checked_before_anything_is_written_and_in_a_dry_run() {
-    let (_folder, mut configs) = test_service().await;
+    let (_dir, mut configs) = test_service().await;
     let author = Author::default();
     let json = |name, text| ArchiveItem {
         metadata: PublishMetadata { kind: Some(ConfigType::Json), ..PublishMetadata::default() },
@@ -81,7 +81,7 @@ async fn syntax_is_checked_before_anything_is_written_and_in_a_dry_run() {
 
 #[tokio::test]
 async fn quotas_and_repeated_names_are_checked_for_the_whole_import() {
-    let (_folder, configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     let quota = Quota { quota: 2, max_size: 3, ..Quota::default() };
     configs.set_quota(QuotaScope::Namespace("dev".into()), Some(quota)).await.unwrap();
     let author = Author::default();
@@ -110,7 +110,7 @@ async fn quotas_and_repeated_names_are_checked_for_the_whole_import() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn c050_archive_restores_content_type_and_metadata() {
-    let (_folder, configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     let metadata = PublishMetadata {
         kind: Some(ConfigType::Yaml),
         app: Some("shop".into()),
@@ -118,8 +118,11 @@ async fn c050_archive_restores_content_type_and_metadata() {
         description: Some("\u{5f20}: \"x\"".into()),
         ..PublishMetadata::default()
     };
-    let one = ArchiveItem { metadata, ..item("a.yaml", "a: 1\r\n") };
-    configs.import("", vec![one.clone()], ConflictPolicy::Abort, false, &Author::default()).await.unwrap();
+    let original = ArchiveItem { metadata, ..item("a.yaml", "a: 1\r\n") };
+    configs
+        .import("", vec![original.clone()], ConflictPolicy::Abort, false, &Author::default())
+        .await
+        .unwrap();
     let keys = vec![ConfigKey::new("", "G", "a.yaml"), ConfigKey::new("", "G", "gone")];
     let exporter = configs.clone();
     let archive = tokio::task::spawn_blocking(move || {
@@ -127,5 +130,5 @@ async fn c050_archive_restores_content_type_and_metadata() {
         exporter.export(keys, MetadataFormat::Current, &mut out).map(|()| out)
     });
     let found = archive::read(archive.await.unwrap().unwrap().into()).unwrap();
-    assert_eq!(format!("{:?}", found.items), format!("{:?}", [one]));
+    assert_eq!(format!("{:?}", found.items), format!("{:?}", [original]));
 }

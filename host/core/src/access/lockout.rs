@@ -46,15 +46,15 @@ pub struct MissingPermission {
 }
 
 impl MissingPermission {
-    pub(super) fn new(user: Arc<str>, action: Action, place: &ResourceRef<'_>) -> Self {
+    pub(super) fn new(user: Arc<str>, action: Action, resource: &ResourceRef<'_>) -> Self {
         // Longer than any valid name, so that only unvalidated names are truncated.
         let part = |text: &str| text.chars().take(512).collect();
-        let ResourceRef { kind: thing, namespace, group, name } = *place;
-        Self { user, action, kind: thing, namespace: part(namespace), group: part(group), name: part(name) }
+        let ResourceRef { kind, namespace, group, name } = *resource;
+        Self { user, action, kind, namespace: part(namespace), group: part(group), name: part(name) }
     }
 
     /// Returns the resource that was accessed.
-    pub fn sort_key(&self) -> ResourceRef<'_> {
+    pub fn resource(&self) -> ResourceRef<'_> {
         ResourceRef { kind: self.kind, namespace: &self.namespace, group: &self.group, name: &self.name }
     }
 }
@@ -155,8 +155,8 @@ mod tests {
     fn missing_permissions_in_one_namespace_share_an_entry() {
         let mut table = LockoutTable::default();
         for (namespace, name) in [("dev", "a"), ("dev", "b"), ("prod", "a")] {
-            let place = ResourceRef { kind: ResourceKind::Configs, namespace, group: "G", name };
-            let missing = MissingPermission::new("dana".into(), Action::Read, &place);
+            let resource = ResourceRef { kind: ResourceKind::Configs, namespace, group: "G", name };
+            let missing = MissingPermission::new("dana".into(), Action::Read, &resource);
             table.insert(Millis(0), ADDRESS, "", &Lockout::Forbidden(Box::new(missing)));
         }
         assert_eq!(table.entries().len(), 2);

@@ -5,18 +5,18 @@ mod command;
 mod lockout;
 mod login;
 mod permission;
-mod place;
 mod principal;
 mod record;
-mod resource;
+mod resource_pattern;
+mod resource_ref;
 
 pub use command::AccessCommand;
 pub use lockout::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission};
 pub use login::{Credential, Login, LoginEnded};
 pub use permission::{Actions, InvalidPermission, Permission, PermissionSet};
-pub use place::ResourceRef;
 pub use principal::{Account, AnonymousAccess, Grant, Principal};
 pub use record::{ADMINISTRATOR, AccessKey, AccessRow, ApiKey, AuthPolicy, RedactedString, Role, User};
+pub use resource_ref::ResourceRef;
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! Permissions and resource matching. Source: Nacos `PermissionInfo`, `AbstractCheckedRoleService`.
 
-use super::place::{CONFIG, NAMING, ResourceRef};
-use super::resource::Resource;
+use super::resource_pattern::ResourcePattern;
+use super::resource_ref::{CONFIG, NAMING, ResourceRef};
 use super::{Action, ResourceKind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -110,15 +110,16 @@ impl Permission {
     /// # Errors
     /// Returns [`InvalidPermission::Resource`] if it can match none.
     pub fn check_grantable(&self) -> Result<(), InvalidPermission> {
-        Resource::parse(&self.resource)
+        ResourcePattern::parse(&self.resource)
             .map(drop)
             .ok_or_else(|| InvalidPermission::Resource(self.resource.clone()))
     }
 
     /// Returns the resource kind if this permission is for a global resource.
     fn global_kind(&self) -> Option<ResourceKind> {
-        let (word, _) = self.resource.split_once('/').filter(|(word, _)| !word.contains([':', '*']))?;
-        ResourceKind::ALL.into_iter().find(|kind| !kind.is_namespaced() && kind.as_str() == word)
+        let (kind_name, _) =
+            self.resource.split_once('/').filter(|(kind_name, _)| !kind_name.contains([':', '*']))?;
+        ResourceKind::ALL.into_iter().find(|kind| !kind.is_namespaced() && kind.as_str() == kind_name)
     }
 }
 
@@ -127,7 +128,7 @@ fn is_namespaced_pattern(text: &str) -> bool {
     let kind = |part: &str| part == "*" || part.contains('*') || part == NAMING || part == CONFIG;
     match text.split_once('/') {
         Some((before, _)) => {
-            before.rsplit_once(':').map_or_else(|| before.contains('*'), |(_, word)| kind(word))
+            before.rsplit_once(':').map_or_else(|| before.contains('*'), |(_, kind_name)| kind(kind_name))
         }
         None => text.ends_with('*') && (text == "*" || text.contains(':')),
     }
@@ -138,7 +139,7 @@ fn is_namespaced_pattern(text: &str) -> bool {
 struct PermissionRule {
     holder: Arc<str>,
     permission: Permission,
-    resource: Resource,
+    resource: ResourcePattern,
 }
 
 /// All permissions of a principal.
@@ -151,7 +152,7 @@ impl PermissionSet {
     pub fn with<'p>(mut self, holder: &str, permissions: impl IntoIterator<Item = &'p Permission>) -> Self {
         let holder: Arc<str> = holder.into();
         self.0.extend(permissions.into_iter().filter_map(|permission| {
-            let resource = Resource::parse(&permission.resource)?;
+            let resource = ResourcePattern::parse(&permission.resource)?;
             Some(PermissionRule { holder: holder.clone(), permission: permission.clone(), resource })
         }));
         self
@@ -162,7 +163,7 @@ impl PermissionSet {
     /// Any permission on a namespace or on something in it allows seeing that the namespace exists.
     pub fn find_match(&self, action: Action, resource: &ResourceRef<'_>) -> Option<(&str, &Permission)> {
         let allows = |rule: &&PermissionRule| match (action, resource.kind) {
-            (Action::Read, ResourceKind::Namespaces) => rule.resource.reaches(resource.name),
+            (Action::Read, ResourceKind::Namespaces) => rule.resource.matches_namespace(resource.name),
             _ => rule.permission.action.includes(action) && rule.resource.matches(resource),
         };
         self.0.iter().find(allows).map(|rule| (&*rule.holder, &rule.permission))
@@ -175,7 +176,7 @@ impl PermissionSet {
 
     /// Returns whether `action` could be allowed on some resource of this kind.
     pub fn allows_any(&self, action: Action, kind: ResourceKind) -> bool {
-        self.0.iter().any(|rule| rule.permission.action.includes(action) && rule.resource.covers(kind))
+        self.0.iter().any(|rule| rule.permission.action.includes(action) && rule.resource.matches_kind(kind))
     }
 }
 
@@ -208,42 +209,52 @@ mod tests {
 
     #[test]
     fn a025_a026_only_star_is_a_wildcard() {
-        let rights = permission_set(&[("dev:G:config/a*", "r"), ("dev:G:naming/o.ders", "r")]);
+        let permissions = permission_set(&[("dev:G:config/a*", "r"), ("dev:G:naming/o.ders", "r")]);
         let allows =
-            |group: &str, name: &str| rights.allows(Action::Read, &(&config("dev", group, name)).into());
+            |group: &str, name: &str| permissions.allows(Action::Read, &(&config("dev", group, name)).into());
         assert!(allows("G", "ab") && !allows("H", "ab") && !allows("G", "ba"));
         let service = |name: &str| ServiceKey::new("dev", "G", name);
-        assert!(rights.allows(Action::Read, &(&service("o.ders")).into()));
-        assert!(!rights.allows(Action::Read, &(&service("orders")).into()));
+        assert!(permissions.allows(Action::Read, &(&service("o.ders")).into()));
+        assert!(!permissions.allows(Action::Read, &(&service("orders")).into()));
     }
 
     #[test]
     fn a027_both_spellings_of_the_default_namespace_are_read() {
         for text in [":*:*", "public:*:*"] {
-            let rights = permission_set(&[(text, "r")]);
-            assert!(rights.allows(Action::Read, &(&config("", "G", "a")).into()), "{text}");
-            assert!(!rights.allows(Action::Read, &(&config("dev", "G", "a")).into()), "{text}");
+            let permissions = permission_set(&[(text, "r")]);
+            assert!(permissions.allows(Action::Read, &(&config("", "G", "a")).into()), "{text}");
+            assert!(!permissions.allows(Action::Read, &(&config("dev", "G", "a")).into()), "{text}");
         }
     }
 
     #[test]
     fn a028_nacos_wildcards_do_not_grant_administration() {
         for text in ["*:*:*", "*", "*/*"] {
-            let rights = permission_set(&[(text, "rw")]);
+            let permissions = permission_set(&[(text, "rw")]);
             for kind in ResourceKind::ALL {
                 let resource = if kind.is_namespaced() {
                     ResourceRef::all_in(kind, "dev")
                 } else {
                     ResourceRef::global(kind, "x")
                 };
-                assert_eq!(rights.allows(Action::Write, &resource), kind.is_namespaced(), "{text} {kind:?}");
-                assert_eq!(rights.allows_any(Action::Write, kind), kind.is_namespaced(), "{text} {kind:?}");
+                assert_eq!(
+                    permissions.allows(Action::Write, &resource),
+                    kind.is_namespaced(),
+                    "{text} {kind:?}"
+                );
+                assert_eq!(
+                    permissions.allows_any(Action::Write, kind),
+                    kind.is_namespaced(),
+                    "{text} {kind:?}"
+                );
             }
         }
-        let rights = permission_set(&[("plugins/tcp-*", "rw")]);
-        assert!(rights.allows(Action::Write, &ResourceRef::global(ResourceKind::Plugins, "tcp-check")));
-        assert!(!rights.allows(Action::Write, &ResourceRef::global(ResourceKind::Plugins, "http-check")));
-        assert!(!rights.allows(Action::Write, &ResourceRef::global(ResourceKind::Users, "tcp-check")));
+        let permissions = permission_set(&[("plugins/tcp-*", "rw")]);
+        assert!(permissions.allows(Action::Write, &ResourceRef::global(ResourceKind::Plugins, "tcp-check")));
+        assert!(
+            !permissions.allows(Action::Write, &ResourceRef::global(ResourceKind::Plugins, "http-check"))
+        );
+        assert!(!permissions.allows(Action::Write, &ResourceRef::global(ResourceKind::Users, "tcp-check")));
     }
 
     #[test]
@@ -273,9 +284,9 @@ mod tests {
 
     #[test]
     fn find_match_returns_the_granting_permission() {
-        let rights = permission_set(&[("dev:*:config/*", "r"), ("dev:*:*", "rw")]);
+        let permissions = permission_set(&[("dev:*:config/*", "r"), ("dev:*:*", "rw")]);
         let key = config("dev", "G", "a");
-        let (role, permission) = rights.find_match(Action::Write, &(&key).into()).unwrap();
+        let (role, permission) = permissions.find_match(Action::Write, &(&key).into()).unwrap();
         assert_eq!((role, permission.to_string()), ("readers", "dev:*:* rw".into()));
     }
 }

@@ -74,7 +74,7 @@ pub enum Grant<'a> {
     /// The named role or key has this permission.
     Permission(&'a str, &'a Permission),
     /// No login is required for it.
-    Everybody,
+    Anonymous,
 }
 
 impl Principal {
@@ -86,24 +86,24 @@ impl Principal {
     /// Returns why the access is allowed, or `None` if it is denied. Requests, lists, pushes and
     /// `muster access check` all use this.
     pub fn decide(&self, action: Action, resource: &ResourceRef<'_>) -> Option<Grant<'_>> {
-        let personal = self.account.as_ref().and_then(|account| {
+        let account_grant = self.account.as_ref().and_then(|account| {
             if account.is_admin {
                 return Some(Grant::Administrator);
             }
             account
                 .permissions
                 .find_match(action, resource)
-                .map(|(of, permission)| Grant::Permission(of, permission))
+                .map(|(holder, permission)| Grant::Permission(holder, permission))
         });
-        personal.or_else(|| self.anonymous.allows(action, resource.kind).then_some(Grant::Everybody))
+        account_grant.or_else(|| self.anonymous.allows(action, resource.kind).then_some(Grant::Anonymous))
     }
 
     /// Returns the permission that an authenticated caller would lack for this access if clients had to log in.
     pub fn lockout(&self, action: Action, resource: &ResourceRef<'_>) -> Option<Lockout> {
         let account = self.account.as_ref().filter(|_| self.anonymous.clients)?;
-        let is_lost = self.decide(action, resource) == Some(Grant::Everybody)
+        let would_be_denied = self.decide(action, resource) == Some(Grant::Anonymous)
             && !self.anonymous.with_logins_required().allows(action, resource.kind);
-        is_lost.then(|| {
+        would_be_denied.then(|| {
             Lockout::Forbidden(Box::new(MissingPermission::new(account.name.clone(), action, resource)))
         })
     }

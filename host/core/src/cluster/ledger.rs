@@ -1,7 +1,7 @@
 //! The latest known version of every publication, including tombstones.
 
 use super::owner::{NodeId, mix};
-use super::record::{Gone, PublicationKey};
+use super::record::{PublicationKey, RemovalReason};
 use super::version::Version;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ pub struct LedgerEntry {
     /// Its latest version.
     pub version: Version,
     /// Why it was removed, or `None` if it is live.
-    pub removed: Option<Gone>,
+    pub removed: Option<RemovalReason>,
 }
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl VersionLedger {
         now: Millis,
         key: &PublicationKey,
         version: Version,
-        removed: Option<Gone>,
+        removed: Option<RemovalReason>,
     ) -> bool {
         if !self.is_newer(key, version) {
             return false;
@@ -84,11 +84,11 @@ impl VersionLedger {
 
     fn update_digest(&mut self, key: &PublicationKey, version: Version, add: bool) {
         let hash = key.hash();
-        let weight = mix(hash ^ mix(version.stamp ^ mix(version.node.0)));
-        let fresh = || WriterDigests { total: Digest::default(), buckets: Box::new([0; BUCKETS]) };
-        let digests = self.digests.entry(version.node).or_insert_with(fresh);
-        digests.total.hash ^= weight;
-        digests.buckets[bucket(hash)] ^= weight;
+        let entry_hash = mix(hash ^ mix(version.stamp ^ mix(version.node.0)));
+        let new_digests = || WriterDigests { total: Digest::default(), buckets: Box::new([0; BUCKETS]) };
+        let digests = self.digests.entry(version.node).or_insert_with(new_digests);
+        digests.total.hash ^= entry_hash;
+        digests.buckets[bucket(hash)] ^= entry_hash;
         digests.total.count =
             if add { digests.total.count + 1 } else { digests.total.count.saturating_sub(1) };
         if digests.total.count == 0 {
@@ -185,18 +185,18 @@ mod tests {
     fn stale_version_is_ignored_even_after_removal() {
         let mut ledger = VersionLedger::default();
         assert!(ledger.put(Millis(0), &key(1), version(5, 1), None));
-        assert!(ledger.put(Millis(0), &key(1), version(9, 2), Some(Gone::Withdrawn)));
+        assert!(ledger.put(Millis(0), &key(1), version(9, 2), Some(RemovalReason::Withdrawn)));
         assert!(!ledger.put(Millis(0), &key(1), version(5, 1), None));
         assert!(!ledger.put(Millis(0), &key(1), version(9, 2), None));
-        assert_eq!(ledger.get(&key(1)).unwrap().removed, Some(Gone::Withdrawn));
+        assert_eq!(ledger.get(&key(1)).unwrap().removed, Some(RemovalReason::Withdrawn));
         assert_eq!(ledger.len(), (0, 1));
     }
 
     #[test]
     fn expired_tombstone_removes_only_its_own_entry() {
         let mut ledger = VersionLedger::default();
-        ledger.put(Millis(0), &key(1), version(1, 1), Some(Gone::Expired));
-        ledger.put(Millis(1), &key(2), version(2, 1), Some(Gone::Expired));
+        ledger.put(Millis(0), &key(1), version(1, 1), Some(RemovalReason::Expired));
+        ledger.put(Millis(1), &key(2), version(2, 1), Some(RemovalReason::Expired));
         ledger.put(Millis(2), &key(2), version(3, 1), None);
         assert_eq!(ledger.next_purge(), Some(TOMBSTONE_TTL));
         ledger.purge(TOMBSTONE_TTL + Millis(1));
@@ -213,37 +213,37 @@ mod tests {
             order in proptest::collection::vec(0usize..1_000, 80),
         ) {
             let put = |ledger: &mut VersionLedger, (port, stamp, node): (u16, u64, u64)| {
-                let removed = (stamp % 3 == 0).then_some(Gone::Expired);
+                let removed = (stamp % 3 == 0).then_some(RemovalReason::Expired);
                 ledger.put(Millis(0), &key(port), version(stamp, node), removed);
             };
-            let (mut one, mut other) = (VersionLedger::default(), VersionLedger::default());
-            writes.iter().for_each(|write| put(&mut one, *write));
+            let (mut left, mut right) = (VersionLedger::default(), VersionLedger::default());
+            writes.iter().for_each(|write| put(&mut left, *write));
             let mut shuffled: Vec<_> = writes.iter().zip(&order).collect();
-            shuffled.sort_by_key(|(_, place)| **place);
-            shuffled.iter().chain(shuffled.iter().take(7)).for_each(|(write, _)| put(&mut other, **write));
-            prop_assert_eq!(&one.entries, &other.entries);
+            shuffled.sort_by_key(|(_, position)| **position);
+            shuffled.iter().chain(shuffled.iter().take(7)).for_each(|(write, _)| put(&mut right, **write));
+            prop_assert_eq!(&left.entries, &right.entries);
             for writer in [1, 2, 3].map(NodeId) {
-                prop_assert_eq!(one.digest(writer), other.digest(writer));
-                prop_assert_eq!(one.buckets(writer), other.buckets(writer));
+                prop_assert_eq!(left.digest(writer), right.digest(writer));
+                prop_assert_eq!(left.buckets(writer), right.buckets(writer));
                 let all: BTreeSet<u8> = (0..=255).collect();
-                prop_assert_eq!(one.versions(writer, &all).len() as u64, one.digest(writer).count);
+                prop_assert_eq!(left.versions(writer, &all).len() as u64, left.digest(writer).count);
             }
-            prop_assert_eq!(one.writers().collect::<Vec<_>>(), other.writers().collect::<Vec<_>>());
+            prop_assert_eq!(left.writers().collect::<Vec<_>>(), right.writers().collect::<Vec<_>>());
         }
 
         #[test]
         fn a_difference_shows_in_the_digest_and_in_its_bucket(ports in proptest::collection::btree_set(0u16..500, 1..60)) {
-            let (mut one, mut other) = (VersionLedger::default(), VersionLedger::default());
+            let (mut left, mut right) = (VersionLedger::default(), VersionLedger::default());
             for port in &ports {
-                one.put(Millis(0), &key(*port), version(u64::from(*port) + 1, 1), None);
-                other.put(Millis(0), &key(*port), version(u64::from(*port) + 1, 1), None);
+                left.put(Millis(0), &key(*port), version(u64::from(*port) + 1, 1), None);
+                right.put(Millis(0), &key(*port), version(u64::from(*port) + 1, 1), None);
             }
-            other.put(Millis(0), &key(1_000), version(9_999, 1), None);
-            prop_assert_ne!(one.digest(NodeId(1)), other.digest(NodeId(1)));
-            let (a, b) = (one.buckets(NodeId(1)), other.buckets(NodeId(1)));
-            let differ: BTreeSet<u8> = (0..=255).filter(|at| a[usize::from(*at)] != b[usize::from(*at)]).collect();
-            prop_assert_eq!(differ.len(), 1);
-            prop_assert!(other.versions(NodeId(1), &differ).iter().any(|(found, _)| *found == key(1_000)));
+            right.put(Millis(0), &key(1_000), version(9_999, 1), None);
+            prop_assert_ne!(left.digest(NodeId(1)), right.digest(NodeId(1)));
+            let (a, b) = (left.buckets(NodeId(1)), right.buckets(NodeId(1)));
+            let differing: BTreeSet<u8> = (0..=255).filter(|at| a[usize::from(*at)] != b[usize::from(*at)]).collect();
+            prop_assert_eq!(differing.len(), 1);
+            prop_assert!(right.versions(NodeId(1), &differing).iter().any(|(found, _)| *found == key(1_000)));
         }
     }
 }

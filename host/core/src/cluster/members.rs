@@ -206,12 +206,12 @@ mod tests {
         let mut members = members();
         assert_eq!(members.next_deadline(), None);
         members.start_reports(Millis(0));
-        let mut notified = Vec::new();
+        let mut reported = Vec::new();
         for second in 0..=12 {
-            notified.extend(members.tick(Millis::from_secs(second)).into_iter().map(|to| (second, to)));
+            reported.extend(members.tick(Millis::from_secs(second)).into_iter().map(|to| (second, to)));
         }
         let expected = [(5, B), (7, C), (9, B), (11, C)].map(|(second, to)| (second, to.to_owned()));
-        assert_eq!(notified, expected);
+        assert_eq!(reported, expected);
     }
 
     #[test]
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn n324_suspicious_members_serve_those_that_are_down_or_starting_do_not() {
+    fn n324_suspicious_members_serve_but_down_or_starting_ones_do_not() {
         let mut members = members();
         members.record_success(B, NodeId(2), false);
         members.record_success(C, NodeId(3), true);
@@ -285,10 +285,13 @@ mod tests {
     }
 
     #[test]
-    fn n307_this_node_is_never_one_of_the_others() {
+    fn n307_this_node_is_never_its_own_peer() {
         let mut members = members();
         assert!(!members.peers().contains_key(A));
-        assert!(!members.record_success(B, NodeId(1), false), "a response from this node under another address");
+        assert!(
+            !members.record_success(B, NodeId(1), false),
+            "a response from this node under another address"
+        );
         assert!(!members.set_addresses(&[A, B, C].map(str::to_owned)));
     }
 }

@@ -20,7 +20,8 @@ pub const MAX_KEYS: usize = 4_096;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LivenessInquiry {
     /// The originating member, which is not the sender if the inquiry was relayed.
-    pub asker: NodeId,
+    #[serde(rename = "asker")]
+    pub originator: NodeId,
     /// Each publication with the time since its last heartbeat known to the originator.
     pub silent: Vec<(PublicationKey, Millis)>,
 }
@@ -70,7 +71,8 @@ pub enum DistroMessage {
     /// Forwards heartbeats to the member that owns their clients.
     Renew {
         /// Each publication with the age of its last heartbeat.
-        heard: Vec<(PublicationKey, Millis)>,
+        #[serde(rename = "heard")]
+        heartbeats: Vec<(PublicationKey, Millis)>,
         /// Clients that a member is about to expire. The receiver responds with a renewal for those that are
         /// alive.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,8 +101,8 @@ pub enum DistroMessage {
 
 impl DistroMessage {
     /// Returns a plain renewal.
-    pub fn renew(heard: Vec<(PublicationKey, Millis)>) -> Self {
-        Self::Renew { heard, inquiry: None, relay_to: None }
+    pub fn renew(heartbeats: Vec<(PublicationKey, Millis)>) -> Self {
+        Self::Renew { heartbeats, inquiry: None, relay_to: None }
     }
 }
 
@@ -113,7 +115,10 @@ mod tests {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     enum OlderMessage {
-        Renew { heard: Vec<(PublicationKey, Millis)> },
+        Renew {
+            #[serde(rename = "heard")]
+            heartbeats: Vec<(PublicationKey, Millis)>,
+        },
     }
 
     #[test]
@@ -122,17 +127,17 @@ mod tests {
             &ClientId::address("127.0.0.1", 80, true),
             &ServiceKey::new("", "", "orders"),
         );
-        let heard = vec![(key, Millis(7))];
-        let older = serde_json::to_string(&OlderMessage::Renew { heard: heard.clone() }).unwrap();
+        let heartbeats = vec![(key, Millis(7))];
+        let older = serde_json::to_string(&OlderMessage::Renew { heartbeats: heartbeats.clone() }).unwrap();
         assert_eq!(
             serde_json::from_str::<DistroMessage>(&older).unwrap(),
-            DistroMessage::renew(heard.clone())
+            DistroMessage::renew(heartbeats.clone())
         );
-        assert_eq!(serde_json::to_string(&DistroMessage::renew(heard.clone())).unwrap(), older);
+        assert_eq!(serde_json::to_string(&DistroMessage::renew(heartbeats.clone())).unwrap(), older);
 
-        let inquiry = Some(LivenessInquiry { asker: NodeId(1), silent: heard });
-        let newer = DistroMessage::Renew { heard: Vec::new(), inquiry, relay_to: Some(NodeId(2)) };
+        let inquiry = Some(LivenessInquiry { originator: NodeId(1), silent: heartbeats });
+        let newer = DistroMessage::Renew { heartbeats: Vec::new(), inquiry, relay_to: Some(NodeId(2)) };
         let read: OlderMessage = serde_json::from_str(&serde_json::to_string(&newer).unwrap()).unwrap();
-        assert_eq!(read, OlderMessage::Renew { heard: Vec::new() });
+        assert_eq!(read, OlderMessage::Renew { heartbeats: Vec::new() });
     }
 }

@@ -20,5 +20,5 @@ pub mod version;
 pub use members::{MemberList, MemberState};
 pub use message::DistroMessage;
 pub use owner::{MemberView, NodeId};
-pub use record::{Gone, PublicationKey, PublicationRecord, PublicationState};
+pub use record::{PublicationKey, PublicationRecord, PublicationState, RemovalReason};
 pub use version::Version;

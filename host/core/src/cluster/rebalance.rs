@@ -50,13 +50,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_member_fills_up_the_others() {
+    fn connections_move_from_the_busy_member_to_the_others() {
         let expected = [Transfer { from: 1, to: 0, count: 2 }, Transfer { from: 1, to: 2, count: 2 }];
         assert_eq!(plan(&[0, 6, 0], 0.1), expected);
     }
 
     #[test]
-    fn counts_within_the_tolerance_stay() {
+    fn counts_within_the_tolerance_need_no_transfers() {
         for counts in [&[][..], &[7], &[0, 0], &[1, 0, 0], &[109, 100, 91]] {
             assert_eq!(plan(counts, 0.1), [], "{counts:?}");
         }
@@ -64,9 +64,9 @@ mod tests {
     }
 
     #[test]
-    fn any_counts_end_even_and_no_member_both_gives_and_takes() {
+    fn plan_balances_any_counts_and_no_member_both_sends_and_receives() {
         for digits in 0..10_000 {
-            let mut counts = [1, 10, 100, 1_000].map(|place| digits / place % 10);
+            let mut counts = [1, 10, 100, 1_000].map(|divisor| digits / divisor % 10);
             let transfers = plan(&counts, 0.0);
             for transfer in &transfers {
                 assert!(transfers.iter().all(|other| other.to != transfer.from), "{digits}: {transfers:?}");

@@ -48,15 +48,16 @@ pub enum PublicationState {
     /// Live, with these instances.
     Live(Vec<Arc<Instance>>),
     /// Removed.
-    Gone(Gone),
+    #[serde(rename = "gone")]
+    Removed(RemovalReason),
 }
 
 impl PublicationState {
     /// Returns why it was removed, or `None` if it is live.
-    pub fn removal_reason(&self) -> Option<Gone> {
+    pub fn removal_reason(&self) -> Option<RemovalReason> {
         match self {
             Self::Live(_) => None,
-            Self::Gone(reason) => Some(*reason),
+            Self::Removed(reason) => Some(*reason),
         }
     }
 
@@ -64,7 +65,7 @@ impl PublicationState {
     pub fn weight(&self) -> usize {
         match self {
             Self::Live(instances) => instances.len().max(1),
-            Self::Gone(_) => 1,
+            Self::Removed(_) => 1,
         }
     }
 }
@@ -72,7 +73,7 @@ impl PublicationState {
 /// Why a publication was removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Gone {
+pub enum RemovalReason {
     /// The client deregistered it or disconnected.
     Withdrawn,
     /// One node saw its heartbeat time out. A node that still receives heartbeats may object.
@@ -94,7 +95,7 @@ mod tests {
         let version = Version { stamp: u64::MAX >> 1, node: NodeId(u64::MAX) };
         for state in [
             PublicationState::Live(vec![Arc::new(Instance::new("10.0.0.5", 8080))]),
-            PublicationState::Gone(Gone::Expired),
+            PublicationState::Removed(RemovalReason::Expired),
         ] {
             let record = PublicationRecord { key: key.clone(), version, state };
             let text = serde_json::to_string(&record).unwrap();

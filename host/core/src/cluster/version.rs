@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_later_write_has_a_higher_version_also_when_the_clock_lags() {
+    fn later_write_has_a_higher_version_even_if_the_clock_lags() {
         let (mut ahead, mut behind) = (HybridClock::new(NodeId(1)), HybridClock::new(NodeId(2)));
         let first = ahead.next(Millis(5_000));
         assert!(ahead.next(Millis(5_000)) > first);

@@ -216,7 +216,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn lists_accept_the_separators_that_people_type() {
+    fn lists_accept_common_separators() {
         for separator in [",", "\u{ff0c}", "\u{3001}", ";", "\u{ff1b}", " ", ",\u{a0}", "\r\n"] {
             let rule = GrayRule::beta(&format!("127.0.0.7{separator}0:0:0:0:0:0:0:1")).unwrap();
             assert_eq!(rule.expression(), "127.0.0.7,::1", "{separator:?}");
@@ -228,16 +228,16 @@ pub(super) mod tests {
     fn stored_beta_rules_load_and_are_compared_as_addresses() {
         let stored = r#"{"beta":["localhost","0:0:0:0:0:0:0:1","127.0.0.7"]}"#;
         let rule: GrayRule = serde_json::from_str(stored).unwrap();
-        let fits = |ip| rule.matches(ConfigReader { ip, ..ConfigReader::default() });
-        assert_eq!(["::1", "127.0.0.7", "::ffff:127.0.0.7"].map(fits), [true; 3]);
-        assert_eq!(["::2", "127.0.0.1", ""].map(fits), [false; 3]);
+        let matches = |ip| rule.matches(ConfigReader { ip, ..ConfigReader::default() });
+        assert_eq!(["::1", "127.0.0.7", "::ffff:127.0.0.7"].map(matches), [true; 3]);
+        assert_eq!(["::2", "127.0.0.1", ""].map(matches), [false; 3]);
     }
 
     #[test]
     fn rule_serializes_in_nacos_format() {
-        let to_json: serde_json::Value = serde_json::from_str(&GrayRule::Tag("t".into()).to_json()).unwrap();
-        assert_eq!(to_json["expr"], "t");
-        assert_eq!(to_json["priority"], 2_147_483_646);
+        let json: serde_json::Value = serde_json::from_str(&GrayRule::Tag("t".into()).to_json()).unwrap();
+        assert_eq!(json["expr"], "t");
+        assert_eq!(json["priority"], 2_147_483_646);
         assert_eq!(GrayRule::beta(" , "), None);
     }
 }

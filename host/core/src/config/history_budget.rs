@@ -34,10 +34,10 @@ impl HistoryUsage {
     pub fn plan(self, target: u64) -> TrimPlan {
         let mut sizes: Vec<_> = self.0.into_iter().collect();
         sizes.sort_by_key(|(_, bytes)| *bytes);
-        let (mut left, mut excess) = (target, BTreeMap::new());
+        let (mut budget, mut excess) = (target, BTreeMap::new());
         for (remaining, (namespace, bytes)) in (1..=sizes.len() as u64).rev().zip(sizes) {
-            let share = bytes.min(left / remaining);
-            left -= share;
+            let share = bytes.min(budget / remaining);
+            budget -= share;
             if bytes > share {
                 excess.insert(namespace, bytes - share);
             }
@@ -54,7 +54,7 @@ pub struct TrimPlan {
 
 impl TrimPlan {
     /// Returns whether to remove a record. Records must be passed oldest first.
-    pub fn takes(&mut self, key: &ConfigKey, bytes: u64) -> bool {
+    pub fn should_remove(&mut self, key: &ConfigKey, bytes: u64) -> bool {
         match self.excess.get_mut(key.namespace()) {
             None => return false,
             Some(excess) if *excess > bytes => *excess -= bytes,
@@ -74,21 +74,22 @@ mod tests {
     use super::*;
 
     /// Returns how many one-byte records each namespace keeps.
-    fn kept(sizes: [u64; 3], target: u64) -> [usize; 3] {
+    fn retained(sizes: [u64; 3], target: u64) -> [usize; 3] {
         let keys = ["a", "b", "c"].map(|namespace| ConfigKey::new(namespace, "G", "x"));
         let mut usage = HistoryUsage::default();
         keys.iter().zip(sizes).for_each(|(key, bytes)| usage.add(key, bytes));
         let mut plan = usage.plan(target);
-        let kept = [0, 1, 2].map(|at| (0..sizes[at]).filter(|_| !plan.takes(&keys[at], 1)).count());
+        let retained =
+            [0, 1, 2].map(|at| (0..sizes[at]).filter(|_| !plan.should_remove(&keys[at], 1)).count());
         assert!(plan.is_done());
-        kept
+        retained
     }
 
     #[test]
-    fn the_largest_namespaces_lose_first() {
-        assert_eq!(kept([100, 2, 30], 200), [100, 2, 30]);
-        assert_eq!(kept([100, 2, 30], 100), [68, 2, 30]);
-        assert_eq!(kept([100, 2, 30], 42), [20, 2, 20]);
-        assert_eq!(kept([100, 2, 30], 0), [0, 0, 0]);
+    fn largest_namespaces_are_trimmed_first() {
+        assert_eq!(retained([100, 2, 30], 200), [100, 2, 30]);
+        assert_eq!(retained([100, 2, 30], 100), [68, 2, 30]);
+        assert_eq!(retained([100, 2, 30], 42), [20, 2, 20]);
+        assert_eq!(retained([100, 2, 30], 0), [0, 0, 0]);
     }
 }

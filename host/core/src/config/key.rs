@@ -124,8 +124,8 @@ impl ConfigKey {
 /// Normalizes the spellings of the default namespace that client releases use (C-003, C-004, C-005).
 pub fn canonical_namespace(text: &str) -> &str {
     let text = trimmed(text);
-    let is = |word: &str| text.eq_ignore_ascii_case(word);
-    if text.is_empty() || is(PUBLIC) || is("null") { PUBLIC } else { text }
+    let equals = |word: &str| text.eq_ignore_ascii_case(word);
+    if text.is_empty() || equals(PUBLIC) || equals("null") { PUBLIC } else { text }
 }
 
 impl fmt::Display for ConfigKey {

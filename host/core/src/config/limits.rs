@@ -56,14 +56,14 @@ pub fn check(
         return Err(InvalidConfig::ContentTooLong(MAX_CONTENT_LEN));
     }
     gray.map_or(Ok(()), check_rule)?;
-    check_notes(metadata)
+    check_metadata(metadata)
 }
 
 /// Validates the metadata of a configuration.
 ///
 /// # Errors
 /// Returns [`InvalidConfig`] for the first field that is too long.
-pub fn check_notes(metadata: &PublishMetadata) -> Result<(), InvalidConfig> {
+pub fn check_metadata(metadata: &PublishMetadata) -> Result<(), InvalidConfig> {
     let tags = metadata.tags.as_deref().unwrap_or_default();
     if tags.len() > MAX_TAGS {
         return Err(InvalidConfig::TooManyTags);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_that_match_no_client_are_refused() {
+    fn addresses_that_match_no_client_are_rejected() {
         let check = |list: &str| check_rule(&GrayRule::beta(list).unwrap());
         for invalid in
             ["127.0.0.0/24", "127.0.0.*", "127.0.0.7:8080", "localhost", "127.0.0.07", "0.0.0.0", "224.0.0.1"]

@@ -21,7 +21,7 @@ pub use command::{ConfigEdit, ConfigOp, NamespaceOp, StagedPieces};
 pub use gray::{BETA, ConfigReader, GrayRule};
 pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
-pub use limits::{InvalidConfig, check, check_notes, check_rule};
+pub use limits::{InvalidConfig, check, check_metadata, check_rule};
 pub use quota::{Quota, QuotaExceeded, QuotaScope, Quotas};
 pub use record::{
     AppendedHistory, Config, ConfigAnnotations, ConfigCounters, ConfigType, ConfigVersion, GrayVersion,

@@ -96,7 +96,7 @@ impl Quotas {
     }
 
     /// Records that `key` was created or deleted.
-    pub fn count(&mut self, key: &ConfigKey, exists: bool) {
+    pub fn update_usage(&mut self, key: &ConfigKey, exists: bool) {
         self.reserved.remove(key);
         for scope in [QuotaScope::Cluster, QuotaScope::for_key(key)] {
             let count = self.usage.entry(scope.clone()).or_default();
@@ -132,9 +132,9 @@ impl Quotas {
     }
 
     fn reserved_by_others(&self, scope: &QuotaScope, key: &ConfigKey) -> usize {
-        let is_inside =
+        let is_in_scope =
             |other: &ConfigKey| *scope == QuotaScope::Cluster || QuotaScope::for_key(other) == *scope;
-        self.reserved.keys().filter(|other| *other != key && is_inside(other)).count()
+        self.reserved.keys().filter(|other| *other != key && is_in_scope(other)).count()
     }
 
     /// Checks whether content of `bytes` bytes may be published as `key`.
@@ -170,8 +170,8 @@ mod tests {
     fn quotas_apply_only_when_set_and_within_their_scope() {
         let (app, other) = (ConfigKey::new("", "G", "app"), ConfigKey::new("dev", "G", "app"));
         let mut quotas = Quotas::default();
-        quotas.count(&app, true);
-        quotas.count(&other, true);
+        quotas.update_usage(&app, true);
+        quotas.update_usage(&other, true);
         assert_eq!(quotas.check(&app, true, u64::MAX), Ok(()));
         let group = QuotaScope::Group("G".into());
         quotas.set(group.clone(), quota(1, 4));
@@ -184,7 +184,7 @@ mod tests {
             quotas.check(&other, true, 5),
             Err(QuotaExceeded::Count { scope: QuotaScope::Cluster, limit: 2 })
         );
-        quotas.count(&app, false);
+        quotas.update_usage(&app, false);
         quotas.set(QuotaScope::Cluster, None);
         assert_eq!((quotas.get(&group).1, quotas.check(&app, true, 1)), (0, Ok(())));
     }
@@ -196,7 +196,7 @@ mod tests {
         quotas.set(QuotaScope::for_key(&a), quota(2, 0));
         [&a, &b, &b].into_iter().for_each(|key| quotas.reserve(key));
         assert!(quotas.check(&b, true, 1).is_ok() && quotas.check(&c, true, 1).is_err());
-        quotas.count(&a, true);
+        quotas.update_usage(&a, true);
         quotas.release(&b);
         assert!(quotas.check(&b, true, 1).is_ok() && quotas.check(&c, true, 1).is_err());
         quotas.release(&b);

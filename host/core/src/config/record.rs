@@ -204,16 +204,16 @@ pub struct PublishMetadata {
 
 /// Splits a comma-separated list, trimming items and dropping empty ones.
 pub fn split_list(text: &str) -> Vec<Box<str>> {
-    words(text).collect()
+    list_items(text).collect()
 }
 
 /// Parses a comma-separated tag list. Stops at one more than [`MAX_TAGS`], which is enough to reject it.
 pub fn parse_tags(text: &str) -> Vec<Box<str>> {
-    words(text).take(MAX_TAGS + 1).collect()
+    list_items(text).take(MAX_TAGS + 1).collect()
 }
 
-fn words(text: &str) -> impl Iterator<Item = Box<str>> {
-    text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(Into::into)
+fn list_items(text: &str) -> impl Iterator<Item = Box<str>> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(Into::into)
 }
 
 /// A version for the clients that match a rule.

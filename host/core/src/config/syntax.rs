@@ -63,9 +63,9 @@ mod tests {
             rules: vec![rule("*.json", SyntaxCheck::Reject), rule("a*", SyntaxCheck::Off)],
             fallback: SyntaxCheck::Warn,
         };
-        let of = |data_id| rules.resolve(&ConfigKey::new("", "G", data_id));
+        let check_for = |data_id| rules.resolve(&ConfigKey::new("", "G", data_id));
         assert_eq!(
-            [of("a.json"), of("a.yaml"), of("b.yaml")],
+            [check_for("a.json"), check_for("a.yaml"), check_for("b.yaml")],
             [SyntaxCheck::Reject, SyntaxCheck::Off, SyntaxCheck::Warn]
         );
     }

@@ -57,12 +57,15 @@ fn third_quick_transition_suppresses_until_stable() {
     assert!(instance.damping.suppressed());
     let remaining = instance.damping.suppressed_for(instance.now, &ON).unwrap();
     assert!(remaining > MINUTE && remaining < Millis::from_secs(120), "{remaining:?}");
-    let mut steady = 0;
+    let mut stable_secs = 0;
     while !instance.record(Passed) {
-        steady += 1;
-        assert!(steady < 300, "never released");
+        stable_secs += 1;
+        assert!(stable_secs < 300, "never released");
     }
-    assert!(Millis::from_secs(steady + 1) >= remaining, "released after {steady} s, expected {remaining:?}");
+    assert!(
+        Millis::from_secs(stable_secs + 1) >= remaining,
+        "released after {stable_secs} s, expected {remaining:?}"
+    );
     assert_eq!(
         (instance.damping.suppressed(), instance.damping.suppressed_for(instance.now, &ON)),
         (false, None)
@@ -139,13 +142,13 @@ proptest! {
     ) {
         let mut damped = CheckedInstance::new(ON);
         let (mut counts, mut healthy) = (VerdictCounts::default(), true);
-        let mut was = true;
+        let mut was_published_healthy = true;
         for outcome in outcomes {
             healthy = counts.record(healthy, outcome, &profile()).unwrap_or(healthy);
             let published = damped.record(outcome);
             prop_assert!(healthy || !published, "published as healthy although the checks fail");
-            prop_assert!(published || !was || !healthy, "marked unhealthy by damping alone");
-            was = published;
+            prop_assert!(published || !was_published_healthy || !healthy, "marked unhealthy by damping alone");
+            was_published_healthy = published;
         }
         for _ in 0..150 {
             damped.record(Passed);

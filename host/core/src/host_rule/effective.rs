@@ -7,44 +7,46 @@ use ipnet::IpNet;
 ///
 /// A name intersected with a network applies only while it resolves to an address in that network.
 pub fn effective_hosts(requested: &[HostRule], granted: &[HostRule]) -> Vec<String> {
-    let pairs = requested.iter().flat_map(|one| granted.iter().map(move |other| (one, other)));
-    let mut all: Vec<String> = pairs.filter_map(|(one, other)| intersect(one, other)).collect();
+    let pairs = requested.iter().flat_map(|left| granted.iter().map(move |right| (left, right)));
+    let mut all: Vec<String> = pairs.filter_map(|(left, right)| intersect(left, right)).collect();
     all.sort_unstable();
     all.dedup();
     all
 }
 
-fn intersect(one: &HostRule, other: &HostRule) -> Option<String> {
-    let (low, high) = (one.low.max(other.low), one.high.min(other.high));
+fn intersect(left: &HostRule, right: &HostRule) -> Option<String> {
+    let (low, high) = (left.low.max(right.low), left.high.min(right.high));
     if low > high {
         return None;
     }
     let rule = |host: &HostPattern| HostRule { host: host.clone(), low, high }.to_string();
-    match (&one.host, &other.host) {
-        (HostPattern::Name(name), HostPattern::Name(same)) => (name == same).then(|| rule(&one.host)),
-        (HostPattern::Network(net), HostPattern::Network(other)) => {
-            overlap(net, other).map(|net| rule(&HostPattern::Network(net)))
+    match (&left.host, &right.host) {
+        (HostPattern::Name(name), HostPattern::Name(other_name)) => {
+            (name == other_name).then(|| rule(&left.host))
+        }
+        (HostPattern::Network(net), HostPattern::Network(right)) => {
+            overlap(net, right).map(|net| rule(&HostPattern::Network(net)))
         }
         (HostPattern::Name(_), HostPattern::Network(net)) => {
-            is_reachable_by_name(net).then(|| format!("{} within {net}", rule(&one.host)))
+            is_reachable_by_name(net).then(|| format!("{} within {net}", rule(&left.host)))
         }
         (HostPattern::Network(net), HostPattern::Name(_)) => {
-            is_reachable_by_name(net).then(|| format!("{} within {net}", rule(&other.host)))
+            is_reachable_by_name(net).then(|| format!("{} within {net}", rule(&right.host)))
         }
     }
 }
 
 /// Returns the narrower network, unless it is restricted and the wider one does not list it explicitly.
-fn overlap(one: &IpNet, other: &IpNet) -> Option<IpNet> {
-    let narrow = if one.contains(other) {
-        other
-    } else if other.contains(one) {
-        one
+fn overlap(left: &IpNet, right: &IpNet) -> Option<IpNet> {
+    let narrow = if left.contains(right) {
+        right
+    } else if right.contains(left) {
+        left
     } else {
         return None;
     };
-    let is_explicit =
-        enclosing_restricted(narrow).is_none_or(|special| special.contains(one) && special.contains(other));
+    let is_explicit = enclosing_restricted(narrow)
+        .is_none_or(|restricted| restricted.contains(left) && restricted.contains(right));
     is_explicit.then_some(*narrow)
 }
 
@@ -54,7 +56,7 @@ fn is_reachable_by_name(net: &IpNet) -> bool {
 
 /// Returns the restricted network that contains all of `net`.
 fn enclosing_restricted(net: &IpNet) -> Option<IpNet> {
-    restricted_network(net.addr()).filter(|special| special.contains(net))
+    restricted_network(net.addr()).filter(|restricted| restricted.contains(net))
 }
 
 #[cfg(test)]

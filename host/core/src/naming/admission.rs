@@ -1,7 +1,7 @@
 //! Checks requests against the [`Quotas`](super::Quotas) before they change anything.
 
 use super::Naming;
-use super::quota::{QuotaExceeded, Resource, Usage};
+use super::quota::{QuotaExceeded, QuotaResource, Usage};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Metadata;
 use crate::persist::RowKey;
@@ -17,9 +17,9 @@ impl Naming {
         if self.registry.services.contains_key(service) {
             return Ok(());
         }
-        let wanted = self.registry.usage.namespace(service.namespace()).services + 1;
+        let needed = self.registry.usage.namespace(service.namespace()).services + 1;
         let limit = self.options.quotas.services_per_namespace;
-        QuotaExceeded::check(wanted, limit, "services in this namespace", "max-services-per-namespace")
+        QuotaExceeded::check(needed, limit, "services in this namespace", "max-services-per-namespace")
     }
 
     /// Checks that `cluster` has stored settings, or that the quota of its service allows another cluster.
@@ -31,10 +31,10 @@ impl Naming {
         if stored.is_some_and(|clusters| clusters.contains_key(cluster)) {
             return Ok(());
         }
-        let wanted = stored.map_or(0, |clusters| clusters.len()) + 1;
+        let needed = stored.map_or(0, |clusters| clusters.len()) + 1;
         let limit = self.options.quotas.clusters_per_service;
         QuotaExceeded::check(
-            wanted,
+            needed,
             limit,
             "clusters with settings in this service",
             "max-clusters-per-service",
@@ -107,12 +107,12 @@ impl Naming {
         &mut self,
         address: Option<&str>,
         client: &ClientId,
-        resource: Resource,
-        more: usize,
+        resource: QuotaResource,
+        additional: usize,
     ) -> Result<Option<Arc<Usage>>, QuotaExceeded> {
-        let Some(address) = address.filter(|_| more > 0) else { return Ok(None) };
-        let usage = self.registry.usage.of(address, client);
-        let checked = usage.check(&self.options.quotas, resource, more);
+        let Some(address) = address.filter(|_| additional > 0) else { return Ok(None) };
+        let usage = self.registry.usage.get_or_create(address, client);
+        let checked = usage.check(&self.options.quotas, resource, additional);
         if let Err(error) = &checked
             && usage.should_warn()
         {

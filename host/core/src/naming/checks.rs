@@ -56,13 +56,13 @@ impl Naming {
                 }
             }
             Some(id) if !needs_target => {
-                let is_ours = self.checks_here(id);
+                let is_checked_here = self.checks_here(id);
                 self.unpark(id);
                 self.probes.remove(id);
                 if let Some(publication) = self.registry.publication(client, service) {
                     publication.target = None;
                 }
-                if is_ours {
+                if is_checked_here {
                     self.show_warning(service, &instance, None);
                     if !self.is_healthy(service, &instance) {
                         self.record_transition(service.clone(), &instance, true, "health check was disabled");
@@ -75,8 +75,8 @@ impl Naming {
 
     /// Updates the targets of all ephemeral instances of a service after its settings changed.
     pub(super) fn sync_targets(&mut self, now: Millis, service: &ServiceKey) {
-        let Some(known) = self.registry.services.get(service).filter(|known| known.ephemeral) else { return };
-        let clients: Vec<ClientId> = known.sorted().map(|(client, _)| client.clone()).collect();
+        let Some(entry) = self.registry.services.get(service).filter(|entry| entry.ephemeral) else { return };
+        let clients: Vec<ClientId> = entry.sorted().map(|(client, _)| client.clone()).collect();
         clients.iter().for_each(|client| self.sync_target(now, client, service));
     }
 
@@ -103,7 +103,8 @@ impl Naming {
                 .or_default()
                 .push((instance.metadata_id(), Some(transition)));
         } else {
-            self.flips.push((HealthTransition { service, address: instance.address(), healthy }, transition));
+            self.pending_transitions
+                .push((HealthTransition { service, address: instance.address(), healthy }, transition));
         }
     }
 
@@ -118,15 +119,15 @@ impl Naming {
     pub(super) fn probe_due(&mut self, now: Millis, id: TargetId) {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let check = self.resolve_check(&service, &instance.cluster);
-        let is_off = !self.checks_enabled(&service) || check.checker.is_none();
-        if is_off || !self.checks_here(id) {
+        let is_disabled = !self.checks_enabled(&service) || check.checker.is_none();
+        if is_disabled || !self.checks_here(id) {
             self.probes.clear_warning(id);
             if check.checker.is_none() && self.checks_here(id) {
                 self.show_warning(&service, &instance, None);
             }
             // A warning that is shown, or that a running probe may return, still has to be cleared.
             let is_running = self.probes.get(id).is_some_and(|probe| probe.running);
-            if is_off && !is_running && !self.shows_warning(&service, &instance) {
+            if is_disabled && !is_running && !self.shows_warning(&service, &instance) {
                 return self.park(id, service);
             }
             return self.schedule_next_probe(now, id, &check.profile);
@@ -204,8 +205,8 @@ impl Naming {
 
     /// Returns the members that must probe a target before it is marked unhealthy.
     fn second_opinion_members(&self, id: TargetId, check: &ResolvedCheck) -> Vec<NodeId> {
-        let wanted = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
-        self.probes.get(id).map(|probe| self.fallback_owners(&probe.client, wanted)).unwrap_or_default()
+        let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
+        self.probes.get(id).map(|probe| self.fallback_owners(&probe.client, count)).unwrap_or_default()
     }
 
     /// Handles the second opinions on a target. A member that did not respond counts as inconclusive.
@@ -324,10 +325,10 @@ fn probe_job(
     service: &ServiceKey,
     check: &ResolvedCheck,
 ) -> Box<ProbeJob> {
-    let own_port = check.settings.use_instance_port || check.checker.kind == "MYSQL"; // N297
+    let uses_instance_port = check.settings.use_instance_port || check.checker.kind == "MYSQL"; // N297
     let target = Target {
         address: instance.ip.to_string(),
-        port: if own_port { instance.port } else { check.settings.check_port },
+        port: if uses_instance_port { instance.port } else { check.settings.check_port },
         namespace: service.namespace().to_owned(),
         group: service.group().to_owned(),
         service: service.name().to_owned(),

@@ -34,13 +34,13 @@ impl ListDraft {
         overlays: Option<&Overlays>,
     ) -> Self {
         let (instances, contested) =
-            InstanceList::deduplicate(published.map(|one| with_overlay(overlays, one)).collect());
+            InstanceList::deduplicate(published.map(|instance| with_overlay(overlays, instance)).collect());
         Self { instances, contested, overlay_presence: BTreeMap::new() }
     }
 
     /// Returns whether another client also publishes one of `instances`.
     pub(super) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
-        instances.iter().any(|one| self.contested.get(one.sort_key()).is_some())
+        instances.iter().any(|instance| self.contested.get(instance.sort_key()).is_some())
     }
 
     /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
@@ -51,18 +51,20 @@ impl ListDraft {
         new: &[Arc<Instance>],
         overlays: Option<&Overlays>,
     ) -> bool {
-        let mut put = |at: &Instance, removed: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>| {
-            if let Some((id, _)) = overlays.and_then(|all| all.get_key_value(&at.metadata_id())) {
+        let mut put = |changed: &Instance, removed: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>| {
+            if let Some((id, _)) = overlays.and_then(|all| all.get_key_value(&changed.metadata_id())) {
                 self.overlay_presence.insert(id.clone(), new.is_some());
             }
-            let [removed, new] = [removed, new].map(|one| one.map(|one| with_overlay(overlays, one)));
-            self.contested.get(at.sort_key()).is_none() && self.instances.put(at.sort_key(), new) == removed
+            let [removed, new] =
+                [removed, new].map(|instance| instance.map(|instance| with_overlay(overlays, instance)));
+            self.contested.get(changed.sort_key()).is_none()
+                && self.instances.put(changed.sort_key(), new) == removed
         };
         match (removed, new) {
             ([removed], [new]) if removed.sort_key() == new.sort_key() => put(new, Some(removed), Some(new)),
             _ => {
-                removed.iter().all(|one| put(one, Some(one), None))
-                    && new.iter().all(|one| put(one, None, Some(one)))
+                removed.iter().all(|instance| put(instance, Some(instance), None))
+                    && new.iter().all(|instance| put(instance, None, Some(instance)))
             }
         }
     }

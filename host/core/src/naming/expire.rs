@@ -59,8 +59,9 @@ impl Naming {
 
     /// Starts a publication's heartbeat timer, or advances it if the timeouts became shorter.
     pub(super) fn expect_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
-        let pulse = self.registry.publication(client, service).and_then(|known| known.heartbeat_state());
-        self.expect_beat_with(now, client, service, pulse);
+        let heartbeat_state =
+            self.registry.publication(client, service).and_then(|publication| publication.heartbeat_state());
+        self.expect_beat_with(now, client, service, heartbeat_state);
     }
 
     /// Like [`Naming::expect_beat`], for a caller that has already looked up the publication.
@@ -69,12 +70,12 @@ impl Naming {
         now: Millis,
         client: &ClientId,
         service: &ServiceKey,
-        pulse: Option<HeartbeatState>,
+        heartbeat_state: Option<HeartbeatState>,
     ) {
         if !matches!(client, ClientId::Address { ephemeral: true, .. }) || !self.owns(client) {
             return;
         }
-        let Some(HeartbeatState { instance, last, armed }) = pulse else { return };
+        let Some(HeartbeatState { instance, last, armed }) = heartbeat_state else { return };
         let mut due = self.beat_deadline(now, last, service, &instance);
         // A new owner has not queried the other members yet, however long the client seems to have been
         // silent.

@@ -37,7 +37,9 @@ fn spliced<T: Clone>(all: &[T], removed: Range<usize>, new: impl IntoIterator<It
 
 /// Returns the range of the instance in a leaf, or an empty range at its insertion point.
 fn leaf_range(instances: &[Arc<Instance>], key: InstanceSortKey<'_>) -> Range<usize> {
-    instances.binary_search_by(|one| one.sort_key().cmp(&key)).map_or_else(|at| at..at, |at| at..at + 1)
+    instances
+        .binary_search_by(|instance| instance.sort_key().cmp(&key))
+        .map_or_else(|at| at..at, |at| at..at + 1)
 }
 
 /// Returns the index of the child that covers the key.
@@ -111,7 +113,7 @@ impl InstanceList {
     pub(super) fn deduplicate(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
         all.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         let groups = all.chunk_by(|a, b| a.sort_key() == b.sort_key());
-        let nth = |at: usize| groups.clone().filter_map(|here| here.get(at)).cloned().collect();
+        let nth = |at: usize| groups.clone().filter_map(|group| group.get(at)).cloned().collect();
         (nth(0), nth(1))
     }
 
@@ -138,7 +140,7 @@ impl InstanceList {
 
     /// Returns whether any service cluster has an instance at `ip:port`.
     pub(super) fn has_address(&self, ip: &str, port: u16) -> bool {
-        self.root.ceiling((ip, port, "")).is_some_and(|one| &*one.ip == ip && one.port == port)
+        self.root.ceiling((ip, port, "")).is_some_and(|instance| &*instance.ip == ip && instance.port == port)
     }
 
     /// Inserts or removes the instance with this key, and returns the previous one.
@@ -164,9 +166,9 @@ impl InstanceList {
 impl From<Vec<Arc<Instance>>> for InstanceList {
     fn from(all: Vec<Arc<Instance>>) -> Self {
         let mut level: Vec<TreeNode> =
-            all.chunks(MAX_NODE_WIDTH).map(|some| TreeNode::Leaf(some.into())).collect();
+            all.chunks(MAX_NODE_WIDTH).map(|chunk| TreeNode::Leaf(chunk.into())).collect();
         while level.len() > 1 {
-            level = level.chunks(MAX_NODE_WIDTH).map(|some| TreeNode::Branch(some.into())).collect();
+            level = level.chunks(MAX_NODE_WIDTH).map(|chunk| TreeNode::Branch(chunk.into())).collect();
         }
         Self { root: level.pop().unwrap_or_default(), len: all.len() }
     }
@@ -265,11 +267,11 @@ mod tests {
             let mut list: InstanceList = map.values().cloned().collect();
             for (first, length, insert) in changes.into_iter().chain([(0, 1_400, false), (7, 1, true)]) {
                 let (before, previous_map) = (list.clone(), map.clone());
-                for one in (first..first + length).map(at) {
-                    prop_assert_eq!(list.get(one.sort_key()), map.get(&one.port));
-                    prop_assert_eq!(list.has_address(&one.ip, one.port), map.contains_key(&one.port));
-                    let previous = if insert { map.insert(one.port, one.clone()) } else { map.remove(&one.port) };
-                    prop_assert_eq!(list.put(one.sort_key(), insert.then(|| one.clone())), previous);
+                for instance in (first..first + length).map(at) {
+                    prop_assert_eq!(list.get(instance.sort_key()), map.get(&instance.port));
+                    prop_assert_eq!(list.has_address(&instance.ip, instance.port), map.contains_key(&instance.port));
+                    let previous = if insert { map.insert(instance.port, instance.clone()) } else { map.remove(&instance.port) };
+                    prop_assert_eq!(list.put(instance.sort_key(), insert.then(|| instance.clone())), previous);
                 }
                 prop_assert!(list.iter().map(Arc::as_ptr).eq(map.values().map(Arc::as_ptr)));
                 prop_assert_eq!(list.len(), map.len());
@@ -281,12 +283,12 @@ mod tests {
     #[test]
     fn unchanged_nodes_are_shared() {
         let mut before = InstanceList::default();
-        for one in (0..10_000).map(at) {
-            before.put(one.sort_key(), Some(one.clone()));
+        for instance in (0..10_000).map(at) {
+            before.put(instance.sort_key(), Some(instance.clone()));
         }
         let mut after = before.clone();
         after.put(at(5_000).sort_key(), None);
-        let copied = after.iter().filter(|one| Arc::strong_count(one) > 1).count();
+        let copied = after.iter().filter(|instance| Arc::strong_count(instance) > 1).count();
         assert!((1..MAX_NODE_WIDTH).contains(&copied), "{copied}");
     }
 

@@ -98,12 +98,9 @@ fn take_address(
     port: u16,
 ) -> Vec<Arc<Instance>> {
     let from: OwnedInstanceKey = (ip.clone(), port, "".into());
-    let keys = all
-        .range(from..)
-        .map(|(instance_key, _)| instance_key)
-        .take_while(|instance_key| instance_key.0 == *ip && instance_key.1 == port);
+    let keys = all.range(from..).map(|(key, _)| key).take_while(|key| key.0 == *ip && key.1 == port);
     let keys: Vec<OwnedInstanceKey> = keys.cloned().collect();
-    keys.iter().filter_map(|instance_key| all.remove(instance_key)).collect()
+    keys.iter().filter_map(|key| all.remove(key)).collect()
 }
 
 impl Naming {

@@ -52,7 +52,7 @@ use crate::wheel::TimerWheel;
 use distro::{Distro, WriteOrigin};
 use probe::ProbeScheduler;
 use push::{PendingPush, PushScheduler};
-use quota::Resource;
+use quota::QuotaResource;
 use registry::{OptionalDeadline, Publication, Registry};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -195,7 +195,7 @@ pub struct Naming {
     parked_targets: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     checks: ServiceMap<BTreeMap<String, Arc<ResolvedCheck>>>,
     dirty: BTreeSet<ServiceKey>,
-    flips: Vec<(HealthTransition, ResourceChange)>,
+    pending_transitions: Vec<(HealthTransition, ResourceChange)>,
     /// Check results waiting to be proposed as overlays.
     findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<CheckFinding>>,
     effects: Vec<Effect>,
@@ -234,7 +234,7 @@ impl Naming {
             parked_targets: BTreeMap::new(),
             checks: ServiceMap::default(),
             dirty: BTreeSet::new(),
-            flips: Vec::new(),
+            pending_transitions: Vec::new(),
             findings: BTreeMap::new(),
             effects: Vec::new(),
             orphans: BTreeMap::new(),
@@ -295,38 +295,45 @@ impl Naming {
         if previous.is_none() {
             self.check_service_quota(service)?;
         }
-        let more = instances.len().max(1).saturating_sub(previous.as_ref().map_or(0, Publication::weight));
-        let usage = self.check_client_quota(address, client, Resource::Instances, more)?;
-        let known = previous.as_ref().map_or(&[][..], |previous| &previous.instances);
-        let ids = known.iter().rev().filter(|one| one.id.is_some());
-        let ids: BTreeMap<_, _> = ids.map(|one| ((one.ip.as_str(), one.port), one)).collect();
+        let additional =
+            instances.len().max(1).saturating_sub(previous.as_ref().map_or(0, Publication::weight));
+        let usage = self.check_client_quota(address, client, QuotaResource::Instances, additional)?;
+        let current = previous.as_ref().map_or(&[][..], |previous| &previous.instances);
+        let ids = current.iter().rev().filter(|existing_instance| existing_instance.id.is_some());
+        let ids: BTreeMap<_, _> = ids
+            .map(|existing_instance| {
+                ((existing_instance.ip.as_str(), existing_instance.port), existing_instance)
+            })
+            .collect();
         let mut with_ids = Vec::with_capacity(instances.len());
         for instance in instances {
-            let existing = ids.get(&(instance.ip.as_str(), instance.port)).map(|one| Arc::clone(one));
+            let existing = ids
+                .get(&(instance.ip.as_str(), instance.port))
+                .map(|existing_instance| Arc::clone(existing_instance));
             let instance = Instance { ephemeral: true, ..instance };
             with_ids.push(Arc::new(self.with_id(now, service, instance, existing.as_ref())?));
         }
         self.touch_client(now, client);
-        let pulse = if with_ids == known {
-            self.registry.publication(client, service).and_then(|same| {
-                same.touch(now);
-                same.heartbeat_state()
+        let heartbeat_state = if with_ids == current {
+            self.registry.publication(client, service).and_then(|unchanged| {
+                unchanged.touch(now);
+                unchanged.heartbeat_state()
             })
         } else {
             let (beat_due, target) =
                 previous.map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
             let publication = Publication { beat_due, target, usage, ..Publication::new(now, with_ids) };
-            let pulse = self.registry.publish(now, client, service, true, publication);
+            let heartbeat_state = self.registry.publish(now, client, service, true, publication);
             // Without stored metadata no cluster has a checker.
             if target.is_some() || self.registry.metadata.contains_key(service) {
                 self.sync_target(now, client, service);
             }
             self.mark_changed(now, service);
-            pulse
+            heartbeat_state
         };
         // Record the write even if nothing changed: a deregistration from another member may be in flight.
         self.record_write(now, client, service, WriteOrigin::Client);
-        self.expect_beat_with(now, client, service, pulse);
+        self.expect_beat_with(now, client, service, heartbeat_state);
         Ok(())
     }
 
@@ -359,7 +366,8 @@ impl Naming {
         self.record_write(now, client, service, WriteOrigin::Client);
         if self.distro.is_some() && client.is_ephemeral() {
             let published = previous.iter().flat_map(|previous| previous.instances.iter());
-            let addresses: HashSet<_> = published.map(|one| (&*one.ip, one.port)).chain(address).collect();
+            let addresses: HashSet<_> =
+                published.map(|instance| (&*instance.ip, instance.port)).chain(address).collect();
             self.remove_deregistered_copies(now, client, service, &addresses);
         }
     }
@@ -401,9 +409,9 @@ impl Naming {
         publication.touch(now);
         let interval = publication.instances.first().and_then(|i| custom_beat_interval(i)).unwrap_or(default);
         if publication.all_have_health(true) {
-            let pulse = publication.heartbeat_state();
+            let heartbeat_state = publication.heartbeat_state();
             self.forward_heartbeat(now, &client, service);
-            self.expect_beat_with(now, &client, service, pulse);
+            self.expect_beat_with(now, &client, service, heartbeat_state);
         } else {
             self.registry.set_health(&client, service, true);
             self.mark_changed(now, service);
@@ -441,7 +449,7 @@ impl Naming {
                 return Ok(());
             }
         }
-        let usage = self.check_client_quota(address, &id, Resource::Subscriptions, is_new.into())?;
+        let usage = self.check_client_quota(address, &id, QuotaResource::Subscriptions, is_new.into())?;
         self.touch_client(now, &id);
         let service = self.registry.intern(&subscription.service);
         let subscription = Subscription { service: service.clone(), ..subscription };
@@ -455,8 +463,8 @@ impl Naming {
 
     /// Removes a subscription.
     pub fn unsubscribe(&mut self, client: &ClientId, service: &ServiceKey) {
-        if let Some(known) = self.registry.clients.get_mut(client) {
-            known.unsubscribe(service);
+        if let Some(entry) = self.registry.clients.get_mut(client) {
+            entry.unsubscribe(service);
         }
         if let Some(all) = self.registry.subscribers.get_mut(service) {
             all.remove(client);
@@ -477,7 +485,8 @@ impl Naming {
             if matches!(id, ClientId::Connection(_)) { WriteOrigin::Client } else { WriteOrigin::Node };
         let Some(client) = self.registry.clients.get(id) else { return };
         let services: Vec<ServiceKey> = client.services.iter().cloned().collect();
-        let subscriptions: Vec<ServiceKey> = client.subscriptions().map(|one| one.service.clone()).collect();
+        let subscriptions: Vec<ServiceKey> =
+            client.subscriptions().map(|subscription| subscription.service.clone()).collect();
         for service in services {
             if let Some(previous) = self.registry.unpublish(now, id, &service) {
                 self.remove_target(&previous);
@@ -512,10 +521,10 @@ impl Naming {
     /// Returns a [`RegisterError`] if it holds the other kind.
     pub fn admit(&self, service: &ServiceKey, ephemeral: bool) -> Result<(), RegisterError> {
         match self.registry.services.get(service) {
-            Some(known) if known.ephemeral && !ephemeral => {
+            Some(entry) if entry.ephemeral && !ephemeral => {
                 Err(RegisterError::ServiceIsEphemeral(service.grouped()))
             }
-            Some(known) if !known.ephemeral && ephemeral => {
+            Some(entry) if !entry.ephemeral && ephemeral => {
                 Err(RegisterError::ServiceIsPersistent(service.grouped()))
             }
             _ => Ok(()),
@@ -549,7 +558,7 @@ impl Naming {
 
     /// Returns whether a service is ephemeral, or `None` if it does not exist.
     pub fn is_ephemeral(&self, service: &ServiceKey) -> Option<bool> {
-        self.registry.services.get(service).map(|known| known.ephemeral)
+        self.registry.services.get(service).map(|entry| entry.ephemeral)
     }
 
     /// Removes an empty service. The caller must delete its stored metadata.
@@ -557,11 +566,11 @@ impl Naming {
     /// # Errors
     /// Fails if the service does not exist or has instances.
     pub fn delete_service(&mut self, service: &ServiceKey) -> Result<(), DeleteServiceError> {
-        let remembered = self.registry.last_known.contains_service(service);
+        let has_last_known = self.registry.last_known.contains_service(service);
         match self.registry.services.get(service) {
-            _ if remembered => Err(DeleteServiceError::NotEmpty(service.grouped())),
+            _ if has_last_known => Err(DeleteServiceError::NotEmpty(service.grouped())),
             None => Err(DeleteServiceError::NotFound(service.grouped())),
-            Some(known) if !known.publications.is_empty() => {
+            Some(entry) if !entry.publications.is_empty() => {
                 Err(DeleteServiceError::NotEmpty(service.grouped()))
             }
             Some(_) => {
@@ -608,8 +617,8 @@ impl Naming {
                 self.drop_empty_client(&client);
             }
             (RowKey::Overlay(service, id), row) => self.put_overlay(now, &service, id, row),
-            (RowKey::Plugin(kind, name), Some(Row::Plugin(wanted))) => {
-                self.effects.push(Effect::Plugin(kind, name, wanted));
+            (RowKey::Plugin(kind, name), Some(Row::Plugin(desired))) => {
+                self.effects.push(Effect::Plugin(kind, name, desired));
             }
             (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
             // Such rows are never removed.
@@ -624,9 +633,9 @@ impl Naming {
         let client = persistent_client(address);
         let instance = Arc::new(instance);
         let previous = self.registry.publication(&client, service);
-        let (target, same) =
+        let (target, is_unchanged) =
             previous.map_or((None, false), |p| (p.target, *p.instances == [instance.clone()]));
-        if same {
+        if is_unchanged {
             return;
         }
         let target = target.unwrap_or_else(|| self.add_target(now, &client, service, &instance));
@@ -641,7 +650,7 @@ impl Naming {
         self.orphans.remove(&RowKey::Overlay(service.clone(), id.clone()));
         match row {
             Some(Row::Overlay(overlay)) => {
-                self.rearm_for(&overlay, service, &id);
+                self.rearm_heartbeat_timer(&overlay, service, &id);
                 if overlay.metadata.get(KEY_WARNING).is_some() {
                     self.wake_all(now, Some(service));
                 }
@@ -665,7 +674,7 @@ impl Naming {
     }
 
     /// Re-arms the heartbeat timer, since an overlay may shorten the timeouts.
-    fn rearm_for(&mut self, overlay: &Overlay, service: &ServiceKey, metadata_id: &str) {
+    fn rearm_heartbeat_timer(&mut self, overlay: &Overlay, service: &ServiceKey, metadata_id: &str) {
         if overlay.metadata.iter().any(|(key, _)| key.starts_with("preserved.")) {
             let Some((address, _)) = metadata_id.rsplit_once(':') else { return };
             let client = ClientId::Address { address: address.into(), ephemeral: true };
@@ -683,7 +692,7 @@ impl Naming {
         self.checks.remove(service);
         self.wake_all(now, Some(service));
         match self.registry.services.get(service) {
-            Some(known) if known.publications.is_empty() => self.drop_service(service),
+            Some(entry) if entry.publications.is_empty() => self.drop_service(service),
             Some(_) => {
                 self.sync_targets(now, service);
                 self.mark_changed(now, service);
@@ -712,8 +721,8 @@ impl Naming {
         if !self.registry.subscribers.contains_key(service) {
             return;
         }
-        let known = self.registry.services.get(service);
-        let is_empty = known.is_none_or(|known| known.publications.is_empty());
+        let entry = self.registry.services.get(service);
+        let is_empty = entry.is_none_or(|entry| entry.publications.is_empty());
         if is_empty && !self.registry.last_known.contains_service(service) {
             // A client that re-registers first deregisters. Delay the empty list so that subscribers never
             // see that gap.
@@ -807,9 +816,9 @@ impl Naming {
     }
 
     fn push(&mut self, now: Millis, since: Millis, service: &ServiceKey, to: Vec<Arc<Subscription>>) {
-        let known = self.registry.services.get(service);
-        let was_published = known.is_some_and(|known| known.ever_published);
-        let snapshot = match known.and_then(|known| known.snapshot.clone()) {
+        let entry = self.registry.services.get(service);
+        let was_published = entry.is_some_and(|entry| entry.ever_published);
+        let snapshot = match entry.and_then(|entry| entry.snapshot.clone()) {
             Some(snapshot) if !self.dirty.contains(service) => Some(snapshot),
             _ => self.refresh(now, service),
         };
@@ -850,10 +859,13 @@ impl Naming {
             self.refresh(now, &service);
         }
         self.suspect_replaced(now);
-        if !self.flips.is_empty() {
-            let (flips, transitions) = std::mem::take(&mut self.flips).into_iter().unzip();
-            self.effects
-                .push(Effect::Propose { command: Command::SetHealth { transitions: flips }, transitions });
+        if !self.pending_transitions.is_empty() {
+            let (health_transitions, transitions) =
+                std::mem::take(&mut self.pending_transitions).into_iter().unzip();
+            self.effects.push(Effect::Propose {
+                command: Command::SetHealth { transitions: health_transitions },
+                transitions,
+            });
         }
         for ((service, edit), found) in std::mem::take(&mut self.findings) {
             let (metadata_ids, transitions): (_, Vec<_>) = found.into_iter().unzip();

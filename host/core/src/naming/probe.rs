@@ -175,8 +175,9 @@ impl ProbeScheduler {
     pub(super) fn remove(&mut self, id: TargetId) {
         self.clear_warning(id);
         let Some(probe) = self.get_mut(id) else { return };
-        let (running, held, host) = (probe.running, probe.state.damping.suppressed(), probe.host.clone());
-        self.suppressed -= usize::from(held);
+        let (running, is_suppressed, host) =
+            (probe.running, probe.state.damping.suppressed(), probe.host.clone());
+        self.suppressed -= usize::from(is_suppressed);
         if running {
             self.release(&host);
         }
@@ -271,12 +272,12 @@ impl ProbeScheduler {
         probe.state.history.record(now, &verdict);
         probe.state.last = Some((now, verdict));
         let state = &mut probe.state;
-        let was_held = state.damping.suppressed();
+        let was_suppressed = state.damping.suppressed();
         let transition = state.counts.record(state.damping.undamped_health(healthy), outcome, profile);
         let transition = state.damping.apply(now, healthy, outcome, transition, &profile.damping());
-        let held = state.damping.suppressed();
-        self.suppressed = self.suppressed + usize::from(held) - usize::from(was_held);
-        self.suppressions += u64::from(held && !was_held);
+        let is_suppressed = state.damping.suppressed();
+        self.suppressed = self.suppressed + usize::from(is_suppressed) - usize::from(was_suppressed);
+        self.suppressions += u64::from(is_suppressed && !was_suppressed);
         if was_running {
             self.release(&host);
         }
@@ -299,10 +300,10 @@ impl ProbeScheduler {
         let requested = probe.opinions_deadline.take().is_some();
         if requested && !confirmed {
             let state = &mut probe.state;
-            let was_held = state.damping.suppressed();
+            let was_suppressed = state.damping.suppressed();
             state.unconfirmed_failures += 1;
             state.damping.revert_transition();
-            self.suppressed -= usize::from(was_held);
+            self.suppressed -= usize::from(was_suppressed);
         }
         requested
     }

@@ -67,9 +67,9 @@ impl PushScheduler {
     }
 
     /// Keeps the earliest due time, so that a stream of changes cannot postpone a push forever (N261).
-    fn merge(&mut self, due: Millis, since: Millis, service: &ServiceKey, more: Recipients) {
+    fn merge(&mut self, due: Millis, since: Millis, service: &ServiceKey, recipients: Recipients) {
         let Some(push) = self.pending.get_mut(service) else {
-            self.pending.insert(service.clone(), PendingPush { due, since, to: more });
+            self.pending.insert(service.clone(), PendingPush { due, since, to: recipients });
             self.by_time.entry(due).or_default().push(service.clone());
             return;
         };
@@ -77,10 +77,10 @@ impl PushScheduler {
             push.due = due;
             self.by_time.entry(due).or_default().push(service.clone());
         }
-        match (&mut push.to, more) {
+        match (&mut push.to, recipients) {
             (Recipients::All, _) => {}
             (to, Recipients::All) => *to = Recipients::All,
-            (Recipients::Only(all), Recipients::Only(more)) => all.extend(more),
+            (Recipients::Only(all), Recipients::Only(recipients)) => all.extend(recipients),
         }
     }
 

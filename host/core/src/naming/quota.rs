@@ -60,9 +60,9 @@ impl Default for Quotas {
 
 /// A request would exceed a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many {field}: the limit is {limit}. Use fewer, or raise the setting naming.{setting}")]
+#[error("too many {subject}: the limit is {limit}. Use fewer, or raise the setting naming.{setting}")]
 pub struct QuotaExceeded {
-    field: &'static str,
+    subject: &'static str,
     setting: &'static str,
     limit: usize,
 }
@@ -70,12 +70,12 @@ pub struct QuotaExceeded {
 impl QuotaExceeded {
     /// Fails if `needed` is above `limit`.
     pub(super) fn check(
-        wanted: usize,
+        needed: usize,
         limit: usize,
-        field: &'static str,
+        subject: &'static str,
         setting: &'static str,
     ) -> Result<(), Self> {
-        if wanted > limit { Err(Self { field, setting, limit }) } else { Ok(()) }
+        if needed > limit { Err(Self { subject, setting, limit }) } else { Ok(()) }
     }
 }
 
@@ -104,7 +104,7 @@ impl Quotas {
 
 /// What is counted per connection and address.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Resource {
+pub(super) enum QuotaResource {
     Instances,
     Subscriptions,
 }
@@ -122,7 +122,7 @@ pub(super) struct Usage {
 
 impl Usage {
     /// Replaces a charge of `old` by one of `new`.
-    pub(super) fn adjust(&self, resource: Resource, old: usize, new: usize) {
+    pub(super) fn adjust(&self, resource: QuotaResource, old: usize, new: usize) {
         let count = &self.counts[resource as usize];
         count.store((count.load(Relaxed) + new).saturating_sub(old), Relaxed);
         if let Some(address) = &self.address {
@@ -134,31 +134,36 @@ impl Usage {
     pub(super) fn check(
         &self,
         quotas: &Quotas,
-        resource: Resource,
-        more: usize,
+        resource: QuotaResource,
+        additional: usize,
     ) -> Result<(), QuotaExceeded> {
-        let (limit, what, setting) = match (resource, &self.address) {
-            (Resource::Instances, Some(_)) => (
+        let (limit, subject, setting) = match (resource, &self.address) {
+            (QuotaResource::Instances, Some(_)) => (
                 quotas.instances_per_connection,
                 "instances of this connection",
                 "max-instances-per-connection",
             ),
-            (Resource::Instances, None) => {
+            (QuotaResource::Instances, None) => {
                 (quotas.instances_per_address, "instances from this address", "max-instances-per-address")
             }
-            (Resource::Subscriptions, Some(_)) => (
+            (QuotaResource::Subscriptions, Some(_)) => (
                 quotas.subscriptions_per_connection,
                 "subscriptions of this connection",
                 "max-subscriptions-per-connection",
             ),
-            (Resource::Subscriptions, None) => (
+            (QuotaResource::Subscriptions, None) => (
                 quotas.subscriptions_per_address,
                 "subscriptions from this address",
                 "max-subscriptions-per-address",
             ),
         };
-        QuotaExceeded::check(self.counts[resource as usize].load(Relaxed) + more, limit, what, setting)?;
-        self.address.as_ref().map_or(Ok(()), |address| address.check(quotas, resource, more))
+        QuotaExceeded::check(
+            self.counts[resource as usize].load(Relaxed) + additional,
+            limit,
+            subject,
+            setting,
+        )?;
+        self.address.as_ref().map_or(Ok(()), |address| address.check(quotas, resource, additional))
     }
 
     /// Returns true the first time, so that a client at its limit is logged once.
@@ -186,13 +191,13 @@ impl UsageTable {
     /// Returns the usage to charge for a request of `client` from `address`.
     ///
     /// An HTTP caller chooses its client id freely, so only its address counts.
-    pub(super) fn of(&mut self, address: &str, client: &ClientId) -> Arc<Usage> {
-        let mut of_address = || match self.addresses.get(address) {
+    pub(super) fn get_or_create(&mut self, address: &str, client: &ClientId) -> Arc<Usage> {
+        let mut address_usage = || match self.addresses.get(address) {
             Some(usage) => usage.clone(),
             None => self.addresses.entry(address.into()).or_default().clone(),
         };
-        let ClientId::Connection(id) = client else { return of_address() };
-        let new = || Arc::new(Usage { address: Some(of_address()), ..Usage::default() });
+        let ClientId::Connection(id) = client else { return address_usage() };
+        let new = || Arc::new(Usage { address: Some(address_usage()), ..Usage::default() });
         self.connections.entry(id.clone()).or_insert_with(new).clone()
     }
 

@@ -4,7 +4,7 @@ use super::draft::{ListDraft, Overlays, with_overlay};
 use super::effect::{Subscription, TargetId};
 use super::last_known::LastKnownInstances;
 use super::published::PublishedInstances;
-use super::quota::{Resource, Usage, UsageTable};
+use super::quota::{QuotaResource, Usage, UsageTable};
 use super::service_set::ServiceSet;
 use super::snapshot::ServiceSnapshot;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
@@ -165,7 +165,9 @@ impl ServiceEntry {
     /// Returns the publications that share an instance with another one; none while the list is being rebuilt.
     pub(super) fn contested_publications(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
         let draft = self.draft.iter().filter(|draft| !draft.contested.is_empty());
-        draft.flat_map(|draft| self.publications.iter().filter(|(_, one)| draft.is_contested(&one.instances)))
+        draft.flat_map(|draft| {
+            self.publications.iter().filter(|(_, publication)| draft.is_contested(&publication.instances))
+        })
     }
 
     /// Returns false if it is certain that no instance at `ip:port` is listed.
@@ -210,22 +212,22 @@ impl ClientEntry {
     }
 
     pub(super) fn subscriptions(&self) -> impl Iterator<Item = &Arc<Subscription>> {
-        self.subscriptions.iter().flat_map(|all| all.values()).map(|one| &one.subscription)
+        self.subscriptions.iter().flat_map(|all| all.values()).map(|charged| &charged.subscription)
     }
 
     pub(super) fn subscription(&self, service: &ServiceKey) -> Option<&Arc<Subscription>> {
-        self.subscriptions.as_ref()?.get(service).map(|one| &one.subscription)
+        self.subscriptions.as_ref()?.get(service).map(|charged| &charged.subscription)
     }
 
     /// Adds or replaces the subscription to a service. A new subscription is charged to `usage`.
     pub(super) fn subscribe(&mut self, subscription: &Arc<Subscription>, usage: Option<Arc<Usage>>) {
         let all = self.subscriptions.get_or_insert_default();
-        if let Some(known) = all.get_mut(&subscription.service) {
-            known.subscription = subscription.clone();
+        if let Some(existing) = all.get_mut(&subscription.service) {
+            existing.subscription = subscription.clone();
             return;
         }
         if let Some(usage) = &usage {
-            usage.adjust(Resource::Subscriptions, 0, 1);
+            usage.adjust(QuotaResource::Subscriptions, 0, 1);
         }
         all.insert(
             subscription.service.clone(),
@@ -235,7 +237,7 @@ impl ClientEntry {
 
     pub(super) fn unsubscribe(&mut self, service: &ServiceKey) {
         if let Some(usage) = self.subscriptions.as_mut().and_then(|all| all.remove(service)?.usage) {
-            usage.adjust(Resource::Subscriptions, 1, 0);
+            usage.adjust(QuotaResource::Subscriptions, 1, 0);
         }
         self.subscriptions.take_if(|all| all.is_empty());
     }
@@ -279,7 +281,7 @@ fn replace_publication(entry: Entry<'_, ClientId, Publication>, mut new: Publica
         new.usage = Some(usage.clone());
     }
     if let Some(usage) = &new.usage {
-        usage.adjust(Resource::Instances, charged, new.weight());
+        usage.adjust(QuotaResource::Instances, charged, new.weight());
     }
     match entry {
         Entry::Occupied(mut previous) => Some(previous.insert(new)),
@@ -395,7 +397,7 @@ impl Registry {
         let service = self.services.get_mut(key)?;
         let previous = service.publications.remove(id)?;
         if let Some(usage) = &previous.usage {
-            usage.adjust(Resource::Instances, previous.weight(), 0);
+            usage.adjust(QuotaResource::Instances, previous.weight(), 0);
         }
         if !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances -= 1;
@@ -467,7 +469,7 @@ impl Registry {
                 .then(|| snapshot_of(&ListDraft::build(last_known, overlays), true));
         };
         let draft = service.draft.take().unwrap_or_else(|| {
-            let published = service.newest_first().flat_map(|(_, known)| known.instances.iter());
+            let published = service.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             ListDraft::build(published.chain(last_known.filter(|_| service.ephemeral)), overlays)
         });
         service.snapshot = Some(snapshot_of(&draft, service.ephemeral));
@@ -484,8 +486,8 @@ mod tests {
     fn last_contact_round_trips() {
         for source in [ContactSource::Direct, ContactSource::Relayed, ContactSource::Assumed] {
             for at in [Millis(0), Millis(7), Millis(1 << 52)] {
-                let sign = LastContact::new(at, source);
-                assert_eq!((sign.at(), sign.source()), (at, source));
+                let contact = LastContact::new(at, source);
+                assert_eq!((contact.at(), contact.source()), (at, source));
             }
         }
     }

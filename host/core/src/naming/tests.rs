@@ -165,7 +165,7 @@ fn persistent(port: u16) -> Instance {
 }
 
 #[test]
-fn n061_registering_twice_leaves_the_later_data_once() {
+fn n061_second_registration_replaces_the_first() {
     let mut node = node();
     node.register(at(80));
     node.register(Instance { weight: 2.0, ..at(80) });
@@ -191,7 +191,7 @@ fn a_renewal_that_changes_nothing_publishes_nothing() {
 }
 
 #[test]
-fn n096_n097_silence_makes_unhealthy_after_15_s_and_removes_after_30() {
+fn n096_n097_silent_instance_is_unhealthy_after_15_s_and_removed_after_30_s() {
     let mut node = node();
     node.register(at(80));
     node.run_to(15_000);
@@ -241,7 +241,7 @@ fn n098_timing_keys_change_the_times_of_one_instance() {
 }
 
 #[test]
-fn n099_timing_keys_of_the_overlay_come_first() {
+fn n099_timing_keys_of_the_overlay_take_precedence() {
     let mut node = node();
     node.register(with(80, &[(KEY_BEAT_TIMEOUT, "20000")]));
     let metadata = Metadata::from([(KEY_BEAT_TIMEOUT.into(), "1000".into())]);
@@ -265,7 +265,7 @@ fn n101_instances_stay_when_expiry_is_off() {
 }
 
 #[test]
-fn n102_nothing_happens_while_checks_are_switched_off() {
+fn n102_instances_do_not_expire_while_checks_are_disabled() {
     let mut node = node();
     let switches = Switches { health_check_enabled: false, ..Switches::default() };
     node.step(|naming, now| naming.override_switches(now, switches));
@@ -287,7 +287,7 @@ fn n089_n090_an_unknown_instance_is_registered_by_a_full_beat_only() {
 }
 
 #[test]
-fn n093_n094_the_interval_is_the_instances_own_or_the_switch() {
+fn n093_n094_heartbeat_interval_comes_from_the_instance_or_the_switch() {
     let mut node = node();
     node.register(with(80, &[(crate::instance::KEY_BEAT_INTERVAL, "700")]));
     node.register(at(81));
@@ -325,7 +325,7 @@ fn n065_n066_a_service_holds_one_kind_of_instance() {
 }
 
 #[test]
-fn n010_a_snowflake_id_is_made_once_and_kept() {
+fn n010_snowflake_id_is_generated_once() {
     let mut node = node();
     node.register(with(80, &[(KEY_ID_GENERATOR, "snowflake")]));
     let id = node.published[&web()].instances[0].instance_id(&web());
@@ -339,7 +339,7 @@ fn n010_a_snowflake_id_is_made_once_and_kept() {
 }
 
 #[test]
-fn n259_n260_a_change_is_pushed_at_once_and_those_inside_the_delay_together() {
+fn n259_n260_first_change_is_pushed_at_once_and_later_ones_are_batched() {
     let mut node = node();
     node.register(at(80));
     node.subscribe("");
@@ -509,7 +509,7 @@ fn n086_n087_overlay_expires_60_s_after_its_instance() {
 }
 
 #[test]
-fn n087_an_overlay_stays_when_the_return_of_its_instance_is_pushed_at_once() {
+fn n087_overlay_is_kept_when_its_instance_returns_and_is_pushed_at_once() {
     let (mut node, client) = (node(), ClientId::Connection("1_x_1".into()));
     let overlay = Some(Overlay { enabled: Some(false), ..Overlay::default() });
     node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
@@ -574,15 +574,15 @@ fn n103_instance_of_a_connection_needs_no_heartbeats_and_ends_with_it() {
 
 #[test]
 fn n287_the_first_check_comes_after_2_to_7_s() {
-    let mut firsts = vec![];
+    let mut first_probe_times = vec![];
     for seed in 0..200 {
         let mut node = TestNode::new(NamingOptions { seed, ..NamingOptions::default() });
         node.register_persistent(persistent(80));
         node.run_to(8_000);
-        firsts.push(node.probes[0].0.0);
+        first_probe_times.push(node.probes[0].0.0);
     }
-    assert!(firsts.iter().all(|first| (2_000..=7_010).contains(first)), "{firsts:?}");
-    let early = firsts.iter().filter(|first| **first < 4_500).count();
+    assert!(first_probe_times.iter().all(|first| (2_000..=7_010).contains(first)), "{first_probe_times:?}");
+    let early = first_probe_times.iter().filter(|first| **first < 4_500).count();
     assert!(early > 120, "biased to the low end: {early} of 200 in the first half");
 }
 
@@ -631,9 +631,9 @@ fn node_with_second_opinions() -> TestNode {
     node_with_second_opinions_and(CheckOverrides::default())
 }
 
-fn node_with_second_opinions_and(layer: CheckOverrides) -> TestNode {
-    let layer = CheckOverrides { fall: Some(2), second_opinions: Some(2), ..layer };
-    let rules = CheckRules::new(vec![CheckRule { overrides: layer, ..CheckRule::default() }]);
+fn node_with_second_opinions_and(overrides: CheckOverrides) -> TestNode {
+    let overrides = CheckOverrides { fall: Some(2), second_opinions: Some(2), ..overrides };
+    let rules = CheckRules::new(vec![CheckRule { overrides, ..CheckRule::default() }]);
     let mut node = TestNode::new(NamingOptions { rules, ..NamingOptions::default() });
     node.naming.join(NodeId(1));
     let others = [NodeId(2), NodeId(3)].map(|id| (id, true)).into();
@@ -720,7 +720,7 @@ fn n299_n298_switched_off_checks_and_none_checkers_start_nothing() {
 }
 
 #[test]
-fn n150_n297_the_checked_port_is_the_clusters_but_mysql_uses_the_instances() {
+fn n150_n297_checks_use_the_cluster_port_but_mysql_uses_the_instance_port() {
     for (kind, port) in [("TCP", 9000), ("MYSQL", 80)] {
         let mut node = node();
         node.register_persistent(persistent(80));
@@ -781,7 +781,7 @@ fn one_host_cannot_take_all_checks() {
 }
 
 #[test]
-fn a_result_for_an_instance_that_is_gone_changes_nothing() {
+fn probe_result_for_a_removed_instance_is_ignored() {
     let mut node = node();
     node.register_persistent(persistent(80));
     run_until_probe(&mut node);

@@ -129,8 +129,8 @@ impl Naming {
     pub fn responsible_counts(&self) -> (usize, usize) {
         let clients = self.registry.clients.keys().filter(|id| self.is_responsible_for(id)).count();
         let publications = self.registry.services.values().flat_map(|service| &service.publications);
-        let own = publications.filter(|(id, _)| self.is_responsible_for(id));
-        (clients, own.map(|(_, publication)| publication.instances.len()).sum())
+        let owned = publications.filter(|(id, _)| self.is_responsible_for(id));
+        (clients, owned.map(|(_, publication)| publication.instances.len()).sum())
     }
 
     /// An HTTP client with instances belongs to its owner; a connection or a subscriber to the member that it
@@ -160,7 +160,11 @@ impl Naming {
     /// Returns whether a client publishes in, or subscribes to, a service for which `is_visible` holds.
     pub fn is_client_of(&self, id: &ClientId, is_visible: impl Fn(&ServiceKey) -> bool) -> bool {
         self.registry.clients.get(id).is_some_and(|client| {
-            client.services.iter().chain(client.subscriptions().map(|one| &one.service)).any(is_visible)
+            client
+                .services
+                .iter()
+                .chain(client.subscriptions().map(|subscription| &subscription.service))
+                .any(is_visible)
         })
     }
 
@@ -188,8 +192,8 @@ impl Naming {
 
     /// Returns the instances of a service with their publishers.
     pub fn publishers(&self, service: &ServiceKey) -> Vec<PublisherView> {
-        let Some(known) = self.registry.services.get(service) else { return Vec::new() };
-        known
+        let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
+        entry
             .sorted()
             .flat_map(|(id, p)| p.instances.iter().map(|i| publisher_view(id, service, i)))
             .collect()
@@ -209,10 +213,11 @@ impl Naming {
         port: u16,
     ) -> Option<HealthExplanation> {
         let publications = &self.registry.services.get(service)?.publications;
-        let here = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
-        let found = publications.iter().filter(|(_, p)| p.instances.iter().any(here));
+        let has_address = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
+        let found = publications.iter().filter(|(_, p)| p.instances.iter().any(has_address));
         let (client, publication) = found.min_by_key(|(client, one)| one.rank(client))?;
-        let instance = self.registry.with_overlay(service, publication.instances.iter().find(|i| here(i))?);
+        let instance =
+            self.registry.with_overlay(service, publication.instances.iter().find(|i| has_address(i))?);
         let (profile, origins) = self.explain_profile(service, &instance.cluster);
         let settings = self.cluster_settings(service, &instance.cluster);
         let (is_responsible, responsible) = match publication.target {

@@ -16,11 +16,11 @@ pub(super) struct WarningCounts(BTreeMap<ServiceKey, usize>);
 impl WarningCounts {
     pub(super) fn change(&mut self, service: ServiceKey, is_warned: bool) {
         match self.0.entry(service) {
-            Entry::Vacant(none) if is_warned => drop(none.insert(1)),
+            Entry::Vacant(vacant) if is_warned => drop(vacant.insert(1)),
             Entry::Vacant(_) => {}
-            Entry::Occupied(mut some) if is_warned => *some.get_mut() += 1,
-            Entry::Occupied(some) if *some.get() == 1 => drop(some.remove()),
-            Entry::Occupied(mut some) => *some.get_mut() -= 1,
+            Entry::Occupied(mut occupied) if is_warned => *occupied.get_mut() += 1,
+            Entry::Occupied(occupied) if *occupied.get() == 1 => drop(occupied.remove()),
+            Entry::Occupied(mut occupied) => *occupied.get_mut() -= 1,
         }
     }
 

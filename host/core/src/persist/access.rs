@@ -69,12 +69,12 @@ impl<R: Rows> AccessTransaction<'_, R> {
         Ok(())
     }
 
-    fn apply(&mut self, act: &AccessCommand) -> Result<Reply, R::Error> {
-        match act {
-            AccessCommand::Initialize { token_secret: tokens, policy } => {
+    fn apply(&mut self, command: &AccessCommand) -> Result<Reply, R::Error> {
+        match command {
+            AccessCommand::Initialize { token_secret, policy } => {
                 for (row_key, row) in [
                     (AccessKey::Policy, AccessRow::Policy(*policy)),
-                    (AccessKey::TokenSecret, AccessRow::TokenSecret(tokens.clone())),
+                    (AccessKey::TokenSecret, AccessRow::TokenSecret(token_secret.clone())),
                 ] {
                     if self.get(&row_key)?.is_none() {
                         self.changed.insert(row_key, Some(row));
@@ -129,19 +129,19 @@ impl<R: Rows> AccessTransaction<'_, R> {
                 }
             }
             AccessCommand::Grant { role, permission } => {
-                let mut allowed = self.role(role)?;
-                if allowed.users.is_empty() {
+                let mut record = self.role(role)?;
+                if record.users.is_empty() {
                     return Ok(Reply::Missing);
                 }
-                allowed.permissions.insert(permission.clone());
-                self.put_role(role, allowed);
+                record.permissions.insert(permission.clone());
+                self.put_role(role, record);
             }
             AccessCommand::Revoke { role, permission } => {
-                let mut denied = self.role(role)?;
-                if !denied.permissions.remove(permission) {
+                let mut record = self.role(role)?;
+                if !record.permissions.remove(permission) {
                     return Ok(Reply::Missing);
                 }
-                self.put_role(role, denied);
+                self.put_role(role, record);
             }
             AccessCommand::CreateKey { name, key } => {
                 let row_key = AccessKey::Key(name.clone());
@@ -166,9 +166,9 @@ impl<R: Rows> AccessTransaction<'_, R> {
 ///
 /// # Errors
 /// Fails if `rows` cannot be read.
-pub(super) fn run<R: Rows>(rows: &R, act: &AccessCommand) -> Result<(Reply, Vec<RowChange>), R::Error> {
+pub(super) fn run<R: Rows>(rows: &R, command: &AccessCommand) -> Result<(Reply, Vec<RowChange>), R::Error> {
     let mut transaction = AccessTransaction { rows, changed: BTreeMap::new() };
-    let reply = transaction.apply(act)?;
+    let reply = transaction.apply(command)?;
     if reply != Reply::Done {
         return Ok((reply, Vec::new()));
     }
@@ -195,12 +195,12 @@ mod tests {
         }
     }
 
-    fn act(rows: &mut MemoryRows, act: AccessCommand) -> Reply {
-        rows.run(&Command::Access(Box::new(act))).0
+    fn apply_command(rows: &mut MemoryRows, command: AccessCommand) -> Reply {
+        rows.run(&Command::Access(Box::new(command))).0
     }
 
     fn create(rows: &mut MemoryRows, name: &str, roles: &[&str]) -> Reply {
-        act(rows, AccessCommand::CreateUser { name: name.into(), user: user(roles) })
+        apply_command(rows, AccessCommand::CreateUser { name: name.into(), user: user(roles) })
     }
 
     fn role(rows: &MemoryRows, name: &str) -> Option<Role> {
@@ -231,34 +231,40 @@ mod tests {
             role: ADMINISTRATOR.into(),
             user: user.map(Into::into),
         };
-        assert_eq!(act(&mut rows, AccessCommand::DeleteUser { name: "nacos".into() }), Reply::Forbidden);
-        assert_eq!(act(&mut rows, unassign_role(None)), Reply::Forbidden);
         assert_eq!(
-            act(&mut rows, AccessCommand::AssignRole { role: ADMINISTRATOR.into(), user: "dana".into() }),
+            apply_command(&mut rows, AccessCommand::DeleteUser { name: "nacos".into() }),
+            Reply::Forbidden
+        );
+        assert_eq!(apply_command(&mut rows, unassign_role(None)), Reply::Forbidden);
+        assert_eq!(
+            apply_command(
+                &mut rows,
+                AccessCommand::AssignRole { role: ADMINISTRATOR.into(), user: "dana".into() }
+            ),
             Reply::Done
         );
-        assert_eq!(act(&mut rows, unassign_role(Some("nacos"))), Reply::Done);
-        assert_eq!(act(&mut rows, unassign_role(Some("dana"))), Reply::Forbidden);
-        assert_eq!(act(&mut rows, AccessCommand::DeleteUser { name: "nacos".into() }), Reply::Done);
+        assert_eq!(apply_command(&mut rows, unassign_role(Some("nacos"))), Reply::Done);
+        assert_eq!(apply_command(&mut rows, unassign_role(Some("dana"))), Reply::Forbidden);
+        assert_eq!(apply_command(&mut rows, AccessCommand::DeleteUser { name: "nacos".into() }), Reply::Done);
     }
 
     #[test]
     fn a033_role_exists_only_while_it_has_users() {
         let mut rows = MemoryRows::default();
         create(&mut rows, "dana", &[]);
-        let allow = || AccessCommand::Grant {
+        let grant = || AccessCommand::Grant {
             role: "r".into(),
             permission: Permission::new("dev:*:*", "r").unwrap(),
         };
-        assert_eq!(act(&mut rows, allow()), Reply::Missing);
+        assert_eq!(apply_command(&mut rows, grant()), Reply::Missing);
         let assign_role = || AccessCommand::AssignRole { role: "r".into(), user: "dana".into() };
         assert_eq!(
-            (act(&mut rows, assign_role()), act(&mut rows, assign_role())),
+            (apply_command(&mut rows, assign_role()), apply_command(&mut rows, assign_role())),
             (Reply::Done, Reply::Exists)
         );
-        assert_eq!(act(&mut rows, allow()), Reply::Done);
+        assert_eq!(apply_command(&mut rows, grant()), Reply::Done);
         assert_eq!(role(&rows, "r").unwrap().permissions.len(), 1);
-        assert_eq!(act(&mut rows, AccessCommand::DeleteUser { name: "dana".into() }), Reply::Done);
+        assert_eq!(apply_command(&mut rows, AccessCommand::DeleteUser { name: "dana".into() }), Reply::Done);
         assert_eq!(role(&rows, "r"), None);
         assert_eq!(rows, MemoryRows::default());
     }
@@ -266,19 +272,19 @@ mod tests {
     #[test]
     fn initialize_keeps_existing_rows() {
         let mut rows = MemoryRows::default();
-        let begin = |tokens: &str, login| AccessCommand::Initialize {
-            token_secret: RedactedString(tokens.into()),
+        let initialize = |secret: &str, login| AccessCommand::Initialize {
+            token_secret: RedactedString(secret.into()),
             policy: AuthPolicy { login_required: login },
         };
-        act(&mut rows, begin("a", true));
+        apply_command(&mut rows, initialize("a", true));
         let first = rows.clone();
-        assert_eq!(act(&mut rows, begin("b", false)), Reply::Done);
+        assert_eq!(apply_command(&mut rows, initialize("b", false)), Reply::Done);
         assert_eq!(rows, first);
     }
 
     #[test]
     fn debug_output_redacts_secrets() {
-        let act = AccessCommand::CreateUser { name: "dana".into(), user: user(&[]) };
-        assert!(format!("{act:?}").contains("password: hidden"));
+        let command = AccessCommand::CreateUser { name: "dana".into(), user: user(&[]) };
+        assert!(format!("{command:?}").contains("password: hidden"));
     }
 }

@@ -54,11 +54,11 @@ pub(super) fn run<R: Rows>(
 ) -> Result<(Reply, Vec<RowChange>), R::Error> {
     let mut changes = Vec::new();
     if let Some(command) = &audited.command {
-        let (reply, done) = apply(rows, command)?;
-        if reply != Reply::Done || done.is_empty() {
-            return Ok((reply, done));
+        let (reply, applied) = apply(rows, command)?;
+        if reply != Reply::Done || applied.is_empty() {
+            return Ok((reply, applied));
         }
-        changes = done;
+        changes = applied;
     }
     let mut range = match rows.get(&range_key(log))? {
         Some(Row::AuditRange(range)) => range,
@@ -84,8 +84,9 @@ pub(super) fn run<R: Rows>(
 }
 
 fn split_entry(entry: &AuditEntry) -> Vec<AuditEntry> {
-    let one = |altered: &ResourceChange| AuditEntry { changes: vec![altered.clone()], ..entry.clone() };
-    entry.changes.iter().map(one).collect()
+    let single_entry =
+        |change: &ResourceChange| AuditEntry { changes: vec![change.clone()], ..entry.clone() };
+    entry.changes.iter().map(single_entry).collect()
 }
 
 /// Describes what `command` would change, for the audit log. Also returns the number of omitted rows.
@@ -95,20 +96,20 @@ fn split_entry(entry: &AuditEntry) -> Vec<AuditEntry> {
 pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<ResourceChange>, u32), R::Error> {
     let (_, changes) = apply(rows, command)?;
     let named = || changes.iter().filter_map(|change| Some((name(&change.key)?, change)));
-    let mut altered = Vec::new();
+    let mut described = Vec::new();
     for (resource, RowChange { key, row }) in named().take(MAX_ROWS_PER_ENTRY) {
         let before = rows.get(key)?;
         let fields = diff_fields(&fields(before.as_ref()), &fields(row.as_ref()));
         let fields =
             fields.into_iter().flat_map(|field| itemized(field, before.as_ref(), row.as_ref())).collect();
-        altered.push(ResourceChange {
+        described.push(ResourceChange {
             resource: resource.into(),
             existed: before.is_some(),
             exists: row.is_some(),
             fields,
         });
     }
-    Ok((altered, u32::try_from(named().count().saturating_sub(MAX_ROWS_PER_ENTRY)).unwrap_or(u32::MAX)))
+    Ok((described, u32::try_from(named().count().saturating_sub(MAX_ROWS_PER_ENTRY)).unwrap_or(u32::MAX)))
 }
 
 /// Returns the display name of a row, or `None` for an auxiliary row.
@@ -265,8 +266,8 @@ mod tests {
     use crate::time::Millis;
 
     fn entry() -> AuditEntry {
-        let by = AuditActor { name: Some("dana".into()), from: "127.0.0.1".into() };
-        AuditEntry { at: Millis(1), actor: by, note: "".into(), changes: Vec::new(), omitted: 0 }
+        let actor = AuditActor { name: Some("dana".into()), from: "127.0.0.1".into() };
+        AuditEntry { at: Millis(1), actor, note: "".into(), changes: Vec::new(), omitted: 0 }
     }
 
     fn create(name: &str) -> Command {
@@ -296,27 +297,27 @@ mod tests {
     #[test]
     fn entry_lists_changes_and_redacts_secrets() {
         let rows = MemoryRows::default();
-        let Ok((altered, omitted)) = describe(&rows, &create("lee"));
-        let user = altered.iter().find(|altered| &*altered.resource == "user lee").unwrap();
+        let Ok((changed, omitted)) = describe(&rows, &create("lee"));
+        let user = changed.iter().find(|changed| &*changed.resource == "user lee").unwrap();
         assert_eq!((user.existed, user.exists, omitted), (false, true, 0));
         let roles = user.fields.iter().find(|field| &*field.name == "roles").unwrap();
         assert_eq!((&*roles.before, &*roles.after), ("", "readers"));
-        assert!(!serde_json::to_string(&altered).unwrap().contains("marker"), "{altered:?}");
+        assert!(!serde_json::to_string(&changed).unwrap().contains("marker"), "{changed:?}");
     }
 
     #[test]
     fn health_transitions_get_separate_entries_in_their_own_log() {
         let service = ServiceKey::new("", "", "web");
-        let altered =
+        let changed =
             |port: u16| health_transition(&service, &format!("127.0.0.1:{port}"), false, "tcp.refused");
-        let entry = AuditEntry { changes: vec![altered(1), altered(2)], ..entry() };
+        let entry = AuditEntry { changes: vec![changed(1), changed(2)], ..entry() };
         let mut rows = MemoryRows::default();
         rows.run(&audited(create("lee")));
         let command = Some(create("kim"));
         rows.run(&Command::AuditedHealth(Box::new(AuditedCommand { entry: entry.clone(), command })));
         for number in 0..2 {
-            let altered = vec![entry.changes[usize::try_from(number).unwrap()].clone()];
-            let expected = Row::Audit(Box::new(AuditEntry { changes: altered, ..entry.clone() }));
+            let changed = vec![entry.changes[usize::try_from(number).unwrap()].clone()];
+            let expected = Row::Audit(Box::new(AuditEntry { changes: changed, ..entry.clone() }));
             assert_eq!(rows.0.get(&RowKey::HealthTransition(number)), Some(&expected));
         }
         assert_eq!(rows.0.get(&RowKey::AuditRange), Some(&Row::AuditRange(AuditRange { first: 0, next: 1 })));

@@ -24,10 +24,10 @@ pub struct AuditTrim {
 impl AuditTrim {
     /// Applying a trim twice changes nothing more.
     pub(super) fn changes<R: Rows>(&self, rows: &R) -> Result<Vec<RowChange>, R::Error> {
-        let Some(Row::AuditRange(ends)) = rows.get(&range_key(self.log))? else { return Ok(Vec::new()) };
-        let ends = AuditRange { first: self.first.max(ends.first).min(ends.next), ..ends };
+        let Some(Row::AuditRange(range)) = rows.get(&range_key(self.log))? else { return Ok(Vec::new()) };
+        let range = AuditRange { first: self.first.max(range.first).min(range.next), ..range };
         let removed = self.numbers.iter().map(|number| remove(entry_key(self.log, *number)));
-        Ok(removed.chain([put(range_key(self.log), Row::AuditRange(ends))]).collect())
+        Ok(removed.chain([put(range_key(self.log), Row::AuditRange(range))]).collect())
     }
 }
 
@@ -43,8 +43,8 @@ pub struct AuditUsage {
 
 impl AuditUsage {
     /// Creates an empty tally for `log`.
-    pub const fn new(book: AuditLogKind) -> Self {
-        Self { log: book, owners: BTreeMap::new(), count: 0, next: 0 }
+    pub const fn new(log: AuditLogKind) -> Self {
+        Self { log, owners: BTreeMap::new(), count: 0, next: 0 }
     }
 
     /// Counts an entry that is older than all that were counted before.
@@ -71,9 +71,9 @@ impl AuditUsage {
 }
 
 /// A change counts against its user, or its address if it is anonymous. A health transition counts against its service.
-fn owner(book: AuditLogKind, entry: &AuditEntry) -> &str {
+fn owner(log: AuditLogKind, entry: &AuditEntry) -> &str {
     let service = || Some(entry.changes.first()?.resource.split_once(" of ")?.1);
-    match book {
+    match log {
         AuditLogKind::Changes => entry.actor.name.as_deref().unwrap_or(&entry.actor.from),
         AuditLogKind::Health => service().unwrap_or_default(),
     }
@@ -86,18 +86,18 @@ mod tests {
     use crate::ids::ServiceKey;
     use crate::time::Millis;
 
-    fn trim(book: AuditLogKind, owners: &str, keep: u64) -> (Vec<u64>, u64) {
-        let mut usage = AuditUsage::new(book);
+    fn trim(log: AuditLogKind, owners: &str, keep: u64) -> (Vec<u64>, u64) {
+        let mut usage = AuditUsage::new(log);
         for (number, owner) in owners.char_indices().rev() {
             let name = owner.to_string();
-            let by = match book {
+            let actor = match log {
                 AuditLogKind::Changes if owner.is_ascii_digit() => {
                     AuditActor { name: None, from: name.as_str().into() }
                 }
                 AuditLogKind::Changes => AuditActor { name: Some(name.as_str().into()), from: "1".into() },
                 AuditLogKind::Health => AuditActor::default(),
             };
-            let altered = vec![health_transition(
+            let changes = vec![health_transition(
                 &ServiceKey::new("", "", &name),
                 &format!("127.0.0.1:{number}"),
                 true,
@@ -105,7 +105,7 @@ mod tests {
             )];
             usage.add_older(
                 number as u64,
-                &AuditEntry { at: Millis(1), actor: by, note: "".into(), changes: altered, omitted: 0 },
+                &AuditEntry { at: Millis(1), actor, note: "".into(), changes, omitted: 0 },
             );
         }
         let AuditTrim { numbers, first, .. } = usage.trim_to(keep);
@@ -114,11 +114,11 @@ mod tests {
 
     #[test]
     fn the_oldest_entries_of_the_heaviest_owner_go_first() {
-        for book in [AuditLogKind::Changes, AuditLogKind::Health] {
-            assert_eq!(trim(book, "abbcbbb", 4), (vec![1, 2, 4], 3));
-            assert_eq!(trim(book, "a2111", 3), (vec![2, 3], 2));
-            assert_eq!(trim(book, "abcabc", 3), (vec![0, 1, 2], 3));
-            assert_eq!(trim(book, "ab", 3), (vec![], 0));
+        for log in [AuditLogKind::Changes, AuditLogKind::Health] {
+            assert_eq!(trim(log, "abbcbbb", 4), (vec![1, 2, 4], 3));
+            assert_eq!(trim(log, "a2111", 3), (vec![2, 3], 2));
+            assert_eq!(trim(log, "abcabc", 3), (vec![0, 1, 2], 3));
+            assert_eq!(trim(log, "ab", 3), (vec![], 0));
         }
     }
 }

@@ -26,14 +26,14 @@ impl ConfigEdit {
 type ApplyOutput = (Reply, Vec<RowChange>);
 
 /// Fields common to all publish operations.
-struct Publication<'a> {
+struct PublishParams<'a> {
     md5: Md5,
     metadata: &'a PublishMetadata,
     gray: Option<&'a GrayRule>,
     expected_md5: Option<&'a str>,
 }
 
-impl<'a> Publication<'a> {
+impl<'a> PublishParams<'a> {
     fn new(
         md5: Md5,
         metadata: &'a PublishMetadata,
@@ -48,18 +48,18 @@ impl<'a> Publication<'a> {
 pub(super) fn edit<R: Rows>(rows: &R, edit: &ConfigEdit) -> Result<ApplyOutput, R::Error> {
     match &edit.op {
         ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5 } => {
-            let publication = Publication::new(*md5, metadata, gray, expected_md5);
-            publish(rows, edit, &publication, text.len() as u64, Row::Text(text.clone()))
+            let params = PublishParams::new(*md5, metadata, gray, expected_md5);
+            publish(rows, edit, &params, text.len() as u64, Row::Text(text.clone()))
         }
         ConfigOp::PublishPieces { pieces, md5, metadata, gray, expected_md5 } => {
             let Some(text) = pieces.join(rows)? else { return Ok((Reply::IncompleteUpload, Vec::new())) };
-            let publication = Publication::new(*md5, metadata, gray, expected_md5);
-            let (reply, mut changes) = publish(rows, edit, &publication, text.len() as u64, Row::Text(text))?;
+            let params = PublishParams::new(*md5, metadata, gray, expected_md5);
+            let (reply, mut changes) = publish(rows, edit, &params, text.len() as u64, Row::Text(text))?;
             changes.extend(pieces.keys().map(remove));
             Ok((reply, changes))
         }
         ConfigOp::CommitUpload { upload, md5, metadata, gray, expected_md5 } => {
-            commit(rows, edit, &Publication::new(*md5, metadata, gray, expected_md5), *upload)
+            commit(rows, edit, &PublishParams::new(*md5, metadata, gray, expected_md5), *upload)
         }
         ConfigOp::Annotate { description, tags } => {
             annotate(rows, edit, description.as_deref(), tags.as_deref())
@@ -80,7 +80,7 @@ fn read_config<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Config>>
 fn publish<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
-    &Publication { md5, metadata, gray, expected_md5 }: &Publication<'_>,
+    &PublishParams { md5, metadata, gray, expected_md5 }: &PublishParams<'_>,
     size: u64,
     content: Row,
 ) -> Result<ApplyOutput, R::Error> {
@@ -111,14 +111,14 @@ fn publish<R: Rows>(
         }
         None => config.formal.replace(new.clone()),
     };
-    let (operation, kept, history_content) = match (before, &content) {
+    let (operation, retained, history_content) = match (before, &content) {
         (None, Row::Chunked(chunks)) => {
             (HistoryOp::Insert, new, Row::Chunked(ChunksRef { shared: true, ..*chunks }))
         }
         (None, _) => (HistoryOp::Insert, new, content.clone()),
         (Some(before), _) => (HistoryOp::Update, before, read_content(rows, &edit.key, &name)?),
     };
-    history.record(edit, operation, &mut config, (kept, gray.cloned()), history_content);
+    history.record(edit, operation, &mut config, (retained, gray.cloned()), history_content);
     let mut changes = history.finish(rows, edit.retention)?;
     changes.push(put(RowKey::Config(edit.key.clone()), Row::Config(config)));
     changes.push(put(RowKey::ConfigContent(edit.key.clone(), name), content));
@@ -129,12 +129,12 @@ fn publish<R: Rows>(
 fn commit<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
-    publication: &Publication<'_>,
+    params: &PublishParams<'_>,
     id: u64,
 ) -> Result<ApplyOutput, R::Error> {
     let Some(pending) = upload::pending(rows, id)? else { return Ok((Reply::IncompleteUpload, Vec::new())) };
     let (reply, mut changes) = if pending.received == pending.chunks {
-        publish(rows, edit, publication, pending.bytes, Row::Chunked(pending.reference(id)))?
+        publish(rows, edit, params, pending.bytes, Row::Chunked(pending.reference(id)))?
     } else {
         (Reply::IncompleteUpload, Vec::new())
     };
@@ -153,10 +153,10 @@ fn annotate<R: Rows>(
 ) -> Result<ApplyOutput, R::Error> {
     let Some(mut config) = read_config(rows, &edit.key)? else { return Ok((Reply::Missing, Vec::new())) };
     let Some(formal) = &mut config.formal else { return Ok((Reply::Missing, Vec::new())) };
-    let mut notes = formal.annotations.take().unwrap_or_default();
-    notes.description = description.map(Into::into).or(notes.description);
-    notes.tags = tags.map_or(notes.tags, <[_]>::to_vec);
-    formal.annotations = (*notes != ConfigAnnotations::default()).then_some(notes);
+    let mut annotations = formal.annotations.take().unwrap_or_default();
+    annotations.description = description.map(Into::into).or(annotations.description);
+    annotations.tags = tags.map_or(annotations.tags, <[_]>::to_vec);
+    formal.annotations = (*annotations != ConfigAnnotations::default()).then_some(annotations);
     formal.modified = edit.at;
     Ok((Reply::Done, vec![put(RowKey::Config(edit.key.clone()), Row::Config(config))]))
 }
@@ -236,7 +236,7 @@ fn new_version(
         metadata.tags.clone().unwrap_or_else(|| before.map_or(Vec::new(), |before| before.tags().to_vec()));
     let PublishMetadata { kind, app, description, usage, effect, schema, encrypted_key, .. } =
         metadata.clone();
-    let notes = ConfigAnnotations { tags, description, usage, effect, schema };
+    let annotations = ConfigAnnotations { tags, description, usage, effect, schema };
     ConfigVersion {
         md5,
         size,
@@ -246,15 +246,15 @@ fn new_version(
         encrypted_key,
         user: edit.user.clone(),
         ip: edit.ip.clone(),
-        annotations: (notes != ConfigAnnotations::default()).then(|| Box::new(notes)),
+        annotations: (annotations != ConfigAnnotations::default()).then(|| Box::new(annotations)),
     }
 }
 
 /// Computes the reply and the row changes for an operation on namespace `id`.
-pub(super) fn namespace<R: Rows>(rows: &R, id: &str, act: &NamespaceOp) -> Result<ApplyOutput, R::Error> {
+pub(super) fn namespace<R: Rows>(rows: &R, id: &str, op: &NamespaceOp) -> Result<ApplyOutput, R::Error> {
     let key = RowKey::Namespace(id.to_owned());
     let exists = rows.get(&key)?.is_some();
-    Ok(match act {
+    Ok(match op {
         NamespaceOp::Create(_) if exists => (Reply::Exists, Vec::new()),
         NamespaceOp::Create(new) => (Reply::Done, vec![put(key, Row::Namespace(new.clone()))]),
         NamespaceOp::Update(new) if exists => (Reply::Done, vec![put(key, Row::Namespace(new.clone()))]),
@@ -276,10 +276,10 @@ mod tests {
         ConfigKey::new("", "G", "app.yaml")
     }
 
-    fn act(at: u64, act: ConfigOp) -> Command {
+    fn edit_command(at: u64, op: ConfigOp) -> Command {
         let edit = ConfigEdit {
             key: key(),
-            op: act,
+            op,
             at: Millis(at),
             user: None,
             ip: "127.0.0.1".into(),
@@ -307,9 +307,7 @@ mod tests {
 
     fn history_content(rows: &MemoryRows) -> Vec<(&'static str, String)> {
         let texts = rows.0.iter().filter_map(|(key, row)| match (key, row) {
-            (RowKey::History(_, number), Row::History(history_content)) => {
-                Some((number, history_content.operation.as_str()))
-            }
+            (RowKey::History(_, number), Row::History(record)) => Some((number, record.operation.as_str())),
             _ => None,
         });
         let text = |number: &u64| match &rows.0[&RowKey::HistoryContent(*number)] {
@@ -322,12 +320,12 @@ mod tests {
     #[test]
     fn c047_history_records_inserted_replaced_and_deleted_content() {
         let mut rows = MemoryRows::default();
-        rows.run(&act(1, publish("one")));
-        rows.run(&act(2, publish("two")));
-        rows.run(&act(3, ConfigOp::Remove { gray: None }));
+        rows.run(&edit_command(1, publish("one")));
+        rows.run(&edit_command(2, publish("two")));
+        rows.run(&edit_command(3, ConfigOp::Remove { gray: None }));
         assert_eq!(history_content(&rows), [("I", "one".into()), ("U", "one".into()), ("D", "two".into())]);
         assert_eq!(config(&rows), None);
-        assert_eq!(rows.run(&act(4, ConfigOp::Remove { gray: None })), (Reply::Done, vec![]));
+        assert_eq!(rows.run(&edit_command(4, ConfigOp::Remove { gray: None })), (Reply::Done, vec![]));
     }
 
     #[test]
@@ -335,7 +333,7 @@ mod tests {
         let mut rows = MemoryRows::default();
         let mut publish_with = |metadata: PublishMetadata| {
             let ConfigOp::Publish { content: text, md5, .. } = publish("x") else { unreachable!() };
-            rows.run(&act(
+            rows.run(&edit_command(
                 1,
                 ConfigOp::Publish {
                     content: text,
@@ -355,9 +353,9 @@ mod tests {
             description: Some("d".into()),
             ..PublishMetadata::default()
         });
-        let kept = publish_with(PublishMetadata::default());
-        assert_eq!((kept.kind, &*kept.app, kept.tags().len()), (ConfigType::Yaml, "shop", 1));
-        assert_eq!(kept.annotations.unwrap().description, None);
+        let retained = publish_with(PublishMetadata::default());
+        assert_eq!((retained.kind, &*retained.app, retained.tags().len()), (ConfigType::Yaml, "shop", 1));
+        assert_eq!(retained.annotations.unwrap().description, None);
         let cleared = publish_with(PublishMetadata {
             app: Some("".into()),
             tags: Some(vec![]),
@@ -374,7 +372,11 @@ mod tests {
                 unreachable!()
             };
             let expected_md5 = Some(expected_md5.to_owned());
-            rows.run(&act(1, ConfigOp::Publish { content: text, md5, metadata, gray: None, expected_md5 })).0
+            rows.run(&edit_command(
+                1,
+                ConfigOp::Publish { content: text, md5, metadata, gray: None, expected_md5 },
+            ))
+            .0
         };
         assert_eq!(set("a", "nothing there"), Reply::Done);
         assert_eq!(set("b", &md5("a").to_string()), Reply::Done);
@@ -390,19 +392,19 @@ mod tests {
                 unreachable!()
             };
             let gray = Some(GrayRule::Tag(tag.to_string().into()));
-            act(1, ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5: None })
+            edit_command(1, ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5: None })
         };
-        rows.run(&act(1, publish("formal")));
+        rows.run(&edit_command(1, publish("formal")));
         for tag in 0..MAX_GRAY_VERSIONS {
             assert_eq!(rows.run(&gray(tag)).0, Reply::Done);
         }
         assert_eq!(rows.run(&gray(MAX_GRAY_VERSIONS)), (Reply::TooMany, vec![]));
         assert_eq!(rows.run(&gray(0)).0, Reply::Done, "an existing version can be replaced");
-        rows.run(&act(2, ConfigOp::Remove { gray: None }));
+        rows.run(&edit_command(2, ConfigOp::Remove { gray: None }));
         let left = config(&rows).unwrap();
         assert_eq!((left.formal, left.gray.len()), (None, MAX_GRAY_VERSIONS));
         for tag in 0..MAX_GRAY_VERSIONS {
-            rows.run(&act(2, ConfigOp::Remove { gray: Some(format!("tag_{tag}")) }));
+            rows.run(&edit_command(2, ConfigOp::Remove { gray: Some(format!("tag_{tag}")) }));
         }
         assert_eq!(config(&rows), None);
     }
@@ -412,18 +414,19 @@ mod tests {
         let mut rows = MemoryRows::default();
         rows.run(&Command::EnableHistoryAppend);
         for _ in 0..33 {
-            rows.run(&act(1, publish("x")));
+            rows.run(&edit_command(1, publish("x")));
         }
         assert_eq!((history_content(&rows).len(), config(&rows).unwrap().appended.len()), (2, 1));
-        let Ok((altered, _)) = describe(&rows, &act(1, publish("x")));
-        assert_eq!(altered[0].fields, []);
+        let Ok((changes, _)) = describe(&rows, &edit_command(1, publish("x")));
+        assert_eq!(changes[0].fields, []);
     }
 
     #[test]
     fn rows_keep_the_old_format_until_appending_is_enabled() {
         let mut rows = MemoryRows::default();
         for at in 0..3 {
-            let written = serde_json::to_string(&rows.run(&act(at, publish("x"))).1).unwrap().to_lowercase();
+            let written =
+                serde_json::to_string(&rows.run(&edit_command(at, publish("x"))).1).unwrap().to_lowercase();
             assert!(!written.contains("append") && !written.contains("oldest"), "{written}");
         }
     }
@@ -431,23 +434,16 @@ mod tests {
     #[test]
     fn history_is_bounded_by_age_and_size() {
         let mut rows = MemoryRows::default();
-        let mut publish_at = |at: u64, keep: HistoryRetention| {
+        let mut publish_at = |at: u64, retention: HistoryRetention| {
             let text = "x".repeat(100);
-            let act = ConfigOp::Publish {
+            let op = ConfigOp::Publish {
                 md5: md5("x"),
                 content: text,
                 metadata: Box::default(),
                 gray: None,
                 expected_md5: None,
             };
-            let edit = ConfigEdit {
-                key: key(),
-                op: act,
-                at: Millis(at),
-                user: None,
-                ip: "".into(),
-                retention: keep,
-            };
+            let edit = ConfigEdit { key: key(), op, at: Millis(at), user: None, ip: "".into(), retention };
             rows.run(&Command::Config(Box::new(edit)));
             history_content(&rows).len()
         };
@@ -468,7 +464,7 @@ mod tests {
         let mut full = MemoryRows::default();
         full.run(&Command::EnableHistoryAppend);
         for _ in 0..40 {
-            full.run(&act(1, publish("x")));
+            full.run(&edit_command(1, publish("x")));
         }
         // The configuration has the number 1, and its records 2 to 41.
         for through in 1..=41 {
@@ -479,8 +475,8 @@ mod tests {
             for row in &rows.0 {
                 match row {
                     (RowKey::HistoryContent(number), _) => stored.push(*number),
-                    (RowKey::History(_, number), Row::History(history_content)) => {
-                        referenced.extend(history_content.appended.iter().chain([number]).copied());
+                    (RowKey::History(_, number), Row::History(record)) => {
+                        referenced.extend(record.appended.iter().chain([number]).copied());
                     }
                     (_, Row::ConfigCounters(counters)) => bytes = counters.history_bytes,
                     _ => {}
@@ -497,21 +493,21 @@ mod tests {
         let (mut rows, text) = (MemoryRows::default(), "\u{1F600}x".repeat(MAX_INLINE / 2));
         let (pieces, commands) = StagedPieces::stage("1-0".into(), 7, &split(&text));
         assert!(commands.len() > 2 && commands.iter().all(|command| command.level() == 2));
-        let gather = ConfigOp::PublishPieces {
+        let publish_pieces = ConfigOp::PublishPieces {
             pieces,
             md5: md5(&text),
             metadata: Box::default(),
             gray: None,
             expected_md5: None,
         };
-        let Command::Config(publish) = act(1, gather) else { unreachable!() };
+        let Command::Config(publish) = edit_command(1, publish_pieces) else { unreachable!() };
         let publish = publish.command();
         assert_eq!((publish.level(), rows.run(&publish)), (2, (Reply::IncompleteUpload, Vec::new())));
         commands.iter().for_each(|command| assert_eq!(rows.run(command).0, Reply::Done));
         // A piece of an earlier upload arrives late.
-        let mut torn = rows.clone();
-        torn.run(&StagedPieces::stage("1-0".into(), 6, &["late"]).1[0]);
-        assert_eq!(torn.run(&publish).0, Reply::IncompleteUpload);
+        let mut overwritten = rows.clone();
+        overwritten.run(&StagedPieces::stage("1-0".into(), 6, &["late"]).1[0]);
+        assert_eq!(overwritten.run(&publish).0, Reply::IncompleteUpload);
         assert_eq!(rows.run(&publish).0, Reply::Done);
         assert_eq!(read_content(&rows, &key(), ""), Ok(Row::Text(text)));
         let left = rows.0.keys().filter(|row| matches!(row, RowKey::ConfigContent(..)));
@@ -519,14 +515,14 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_is_declared_once() {
+    fn namespace_can_be_created_only_once() {
         let mut rows = MemoryRows::default();
         let new = || Namespace { name: "Development".into(), description: None };
-        let mut act = |act| rows.run(&Command::Namespace { id: "dev".into(), act }).0;
-        assert_eq!(act(NamespaceOp::Create(new())), Reply::Done);
-        assert_eq!(act(NamespaceOp::Create(new())), Reply::Exists);
-        assert_eq!(act(NamespaceOp::Delete), Reply::Done);
-        assert_eq!(act(NamespaceOp::Update(new())), Reply::Done);
+        let mut op = |op| rows.run(&Command::Namespace { id: "dev".into(), op }).0;
+        assert_eq!(op(NamespaceOp::Create(new())), Reply::Done);
+        assert_eq!(op(NamespaceOp::Create(new())), Reply::Exists);
+        assert_eq!(op(NamespaceOp::Delete), Reply::Done);
+        assert_eq!(op(NamespaceOp::Update(new())), Reply::Done);
         assert!(rows.0.is_empty());
     }
 }

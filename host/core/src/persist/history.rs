@@ -78,16 +78,16 @@ impl HistoryWriter {
         let (number, key, at) = (self.next_id(), edit.key.clone(), edit.at);
         let gray = rule.map(|rule| (rule.name().into(), rule));
         let (user, ip) = (edit.user.clone(), edit.ip.clone());
-        let past =
+        let record =
             HistoryRecord { id: config.id, operation, at, user, ip, version, gray, appended: Vec::new() };
         let can_append = operation != HistoryOp::Delete && config.appended.len() < MAX_APPENDED;
-        let size = past.version.size;
+        let size = record.version.size;
         let (bytes, locator) = if self.counters.append_enabled && can_append {
             config.appended.push(number);
-            (size, Row::Appended(Box::new(AppendedHistory { key, record: past })))
+            (size, Row::Appended(Box::new(AppendedHistory { key, record })))
         } else {
-            let past = HistoryRecord { appended: std::mem::take(&mut config.appended), ..past };
-            self.changes.push(put(RowKey::History(key.clone(), number), Row::History(Box::new(past))));
+            let record = HistoryRecord { appended: std::mem::take(&mut config.appended), ..record };
+            self.changes.push(put(RowKey::History(key.clone(), number), Row::History(Box::new(record))));
             let bytes = if let Row::Text(text) = &content { text.len() as u64 } else { size };
             (bytes, Row::HistoryLocator(HistoryLocator { key, at, bytes }))
         };
@@ -122,8 +122,8 @@ impl HistoryWriter {
         let is_complete = keyed.len() <= MAX_PURGED;
         let mut numbers = if is_complete { appended.to_vec() } else { Vec::new() };
         for key in keyed.iter().take(MAX_PURGED) {
-            if let (RowKey::History(_, number), Some(Row::History(past))) = (key, rows.get(key)?) {
-                numbers.extend(past.appended.iter().chain([number]));
+            if let (RowKey::History(_, number), Some(Row::History(record))) = (key, rows.get(key)?) {
+                numbers.extend(record.appended.iter().chain([number]));
             }
         }
         self.remove_all(rows, numbers)?;
@@ -134,11 +134,11 @@ impl HistoryWriter {
     /// listed record to exist unless it is older than the whole history.
     fn trim<R: Rows>(&mut self, rows: &R, config: &ConfigKey, through: u64) -> Result<(), R::Error> {
         let keyed = rows.history_of(config, HistoryTrim::MAX_RECORDS + 1)?;
-        let own_row = (keyed.len() <= HistoryTrim::MAX_RECORDS).then(|| RowKey::Config(config.clone()));
-        for key in keyed.into_iter().chain(own_row) {
+        let config_row = (keyed.len() <= HistoryTrim::MAX_RECORDS).then(|| RowKey::Config(config.clone()));
+        for key in keyed.into_iter().chain(config_row) {
             let Some(mut row) = rows.get(&key)? else { continue };
             let appended = match &mut row {
-                Row::History(past) => &mut past.appended,
+                Row::History(record) => &mut record.appended,
                 Row::Config(config) => &mut config.appended,
                 _ => continue,
             };

@@ -21,7 +21,7 @@ pub use audit_trim::{AuditTrim, AuditUsage};
 pub use memory::MemoryRows;
 pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, split};
 
-use crate::access::{AccessCommand as AccessAct, AccessKey, AccessRow};
+use crate::access::{AccessCommand, AccessKey, AccessRow};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigKey, HistoryLocator, HistoryRecord,
@@ -310,7 +310,8 @@ pub enum Command {
         /// Plugin name.
         name: String,
         /// The operation.
-        act: PluginOp,
+        #[serde(rename = "act")]
+        op: PluginOp,
     },
     /// Changes a configuration.
     Config(Box<ConfigEdit>),
@@ -332,10 +333,11 @@ pub enum Command {
         /// Its id.
         id: String,
         /// The operation.
-        act: NamespaceOp,
+        #[serde(rename = "act")]
+        op: NamespaceOp,
     },
     /// Changes a user, role or API key.
-    Access(Box<AccessAct>),
+    Access(Box<AccessCommand>),
     /// A command with an audit log entry.
     #[serde(rename = "Recorded")]
     Audited(Box<AuditedCommand>),
@@ -508,16 +510,16 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             naming::edit_metadata(rows, service, metadata_ids, edit)?
         }
         Command::SetSwitch { entry, value } => naming::set_switch(rows, entry, value)?,
-        Command::Plugin { kind, name, act } => naming::update_plugin(rows, (*kind, name), act)?,
+        Command::Plugin { kind, name, op } => naming::update_plugin(rows, (*kind, name), op)?,
         Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
         Command::Config(edit) | Command::ConfigV2(edit) | Command::ChunkedConfig(edit) => {
             return config::edit(rows, edit);
         }
-        Command::Upload(act) => return upload::run(rows, act),
-        Command::Piece { slot: place, number, text } => {
-            vec![put(pieces::row(place, *number), Row::Text(text.clone()))]
+        Command::Upload(op) => return upload::run(rows, op),
+        Command::Piece { slot, number, text } => {
+            vec![put(pieces::row(slot, *number), Row::Text(text.clone()))]
         }
-        Command::Namespace { id, act } => return config::namespace(rows, id, act),
+        Command::Namespace { id, op } => return config::namespace(rows, id, op),
         Command::SetQuota { scope, quota } => {
             let key = RowKey::Quota(scope.clone());
             match quota {
@@ -528,9 +530,9 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::TrimHistory(trims) => history::trim(rows, trims)?,
         Command::TrimAudit(trim) => trim.changes(rows)?,
         Command::EnableHistoryAppend => history::enable_append(rows)?,
-        Command::Access(act) => return access::run(rows, act),
-        Command::Audited(recorded) => return audit::run(rows, recorded, AuditLogKind::Changes),
-        Command::AuditedHealth(recorded) => return audit::run(rows, recorded, AuditLogKind::Health),
+        Command::Access(op) => return access::run(rows, op),
+        Command::Audited(audited) => return audit::run(rows, audited, AuditLogKind::Changes),
+        Command::AuditedHealth(audited) => return audit::run(rows, audited, AuditLogKind::Health),
     };
     Ok((Reply::Done, changes))
 }

@@ -68,14 +68,14 @@ pub(super) fn patch_overlay<R: Rows>(
 pub(super) fn update_plugin<R: Rows>(
     rows: &R,
     (kind, name): (PluginKind, &str),
-    act: &PluginOp,
+    op: &PluginOp,
 ) -> Result<Vec<RowChange>, R::Error> {
     let key = RowKey::Plugin(kind, name.to_owned());
     let row = match rows.get(&key)? {
         Some(Row::Plugin(row)) => Some(row),
         _ => None,
     };
-    let new = rollout::act(row.as_deref(), act);
+    let new = rollout::apply_op(row.as_deref(), op);
     Ok(new.map(|new| put(key, Row::Plugin(Box::new(new)))).into_iter().collect())
 }
 
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn n351_n133_service_and_cluster_updates_leave_each_other_alone() {
+    fn n351_n133_service_and_cluster_updates_are_independent() {
         let mut rows = MemoryRows::default();
         let settings = ClusterSettings { check_port: 9000, ..ClusterSettings::default() };
         let cluster =
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn switches_are_set_one_by_one_over_what_is_stored() {
+    fn setting_a_switch_keeps_the_other_stored_ones() {
         let mut rows = MemoryRows::default();
         let set = |entry: &str, value: &str| Command::SetSwitch { entry: entry.into(), value: value.into() };
         rows.run(&set("healthCheckTimes", "1"));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn n084_a_batch_delete_takes_only_overlay_keys() {
+    fn n084_batch_delete_removes_only_overlay_keys() {
         let mut rows = MemoryRows::default();
         let batch =
             |edit| Command::BatchMetadata { service: service(), metadata_ids: vec!["x".into()], edit };

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn only_done_is_the_result_of_a_command_that_cannot_be_refused() {
+    fn infallible_commands_accept_only_done() {
         let accepted: Vec<_> =
             REPLIES.into_iter().filter(|reply| <()>::from_reply(*reply).is_some()).collect();
         assert_eq!(accepted, [Reply::Done]);

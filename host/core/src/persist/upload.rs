@@ -126,8 +126,8 @@ pub fn split(content: &str) -> Vec<&str> {
 }
 
 /// Computes the reply and the row changes for `op`.
-pub(super) fn run<R: Rows>(rows: &R, act: &UploadOp) -> Result<(Reply, Vec<RowChange>), R::Error> {
-    Ok(match *act {
+pub(super) fn run<R: Rows>(rows: &R, op: &UploadOp) -> Result<(Reply, Vec<RowChange>), R::Error> {
+    Ok(match *op {
         UploadOp::Begin { id, chunks, bytes } => {
             let is_used = pending(rows, id)?.is_some() || rows.get(&RowKey::Chunk(id, 0))?.is_some();
             if is_used || bytes <= MAX_INLINE as u64 {

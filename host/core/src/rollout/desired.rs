@@ -224,9 +224,9 @@ pub enum PluginOp {
 }
 
 /// Returns the row after applying `op`, or `None` if it is unchanged.
-pub fn act(row: Option<&DesiredPlugin>, act: &PluginOp) -> Option<DesiredPlugin> {
+pub fn apply_op(row: Option<&DesiredPlugin>, op: &PluginOp) -> Option<DesiredPlugin> {
     let mut new = row.cloned().unwrap_or_default();
-    new.apply(act);
+    new.apply(op);
     (row != Some(&new)).then_some(new)
 }
 
@@ -236,8 +236,8 @@ impl DesiredPlugin {
         self.candidate.as_mut().filter(|candidate| candidate.serial == serial)
     }
 
-    fn apply(&mut self, act: &PluginOp) {
-        match act {
+    fn apply(&mut self, op: &PluginOp) {
+        match op {
             PluginOp::Install { version, approved, replaces } => {
                 self.serial += 1;
                 self.candidate = Some(CandidateVersion {
@@ -330,31 +330,33 @@ mod tests {
     }
 
     /// Returns the row after applying `ops`.
-    fn after(acts: &[PluginOp]) -> DesiredPlugin {
-        acts.iter().fold(DesiredPlugin::default(), |row, one| act(Some(&row), one).unwrap_or(row))
+    fn after(ops: &[PluginOp]) -> DesiredPlugin {
+        ops.iter().fold(DesiredPlugin::default(), |row, op| apply_op(Some(&row), op).unwrap_or(row))
     }
 
     #[test]
     fn rollback_restores_the_previous_version() {
         let row = after(&[install("one"), PluginOp::Activate { serial: 1 }, install("two")]);
         assert_eq!((row.active.clone(), row.active_serial), (Some(version("one")), 1));
-        let row = act(Some(&row), &PluginOp::Activate { serial: 2 }).unwrap();
+        let row = apply_op(Some(&row), &PluginOp::Activate { serial: 2 }).unwrap();
         assert_eq!((&row.active, &row.previous), (&Some(version("two")), &Some(version("one"))));
-        let row = act(Some(&row), &roll_back(2)).unwrap();
+        let row = apply_op(Some(&row), &roll_back(2)).unwrap();
         assert_eq!((row.active.clone(), row.previous.clone()), (Some(version("one")), None));
         assert!(
-            row.rolled_back.as_ref().is_some_and(|gone| gone.was_active && gone.version == version("two"))
+            row.rolled_back
+                .as_ref()
+                .is_some_and(|rolled_back| rolled_back.was_active && rolled_back.version == version("two"))
         );
-        assert_eq!(act(Some(&row), &roll_back(2)), None, "proposed again by a second member");
+        assert_eq!(apply_op(Some(&row), &roll_back(2)), None, "proposed again by a second member");
     }
 
     #[test]
     fn rollback_of_the_first_version_restores_the_local_one() {
         let row = after(&[install("one"), PluginOp::Activate { serial: 1 }, roll_back(1)]);
         assert_eq!((row.active, row.has_previous), (None, false));
-        let alone = PluginOp::Install { version: version("new"), approved: None, replaces: false };
-        let row = after(&[alone, PluginOp::Activate { serial: 1 }]);
-        assert_eq!(act(Some(&row), &roll_back(1)), None, "there is no version to roll back to");
+        let first_install = PluginOp::Install { version: version("new"), approved: None, replaces: false };
+        let row = after(&[first_install, PluginOp::Activate { serial: 1 }]);
+        assert_eq!(apply_op(Some(&row), &roll_back(1)), None, "there is no version to roll back to");
     }
 
     #[test]
@@ -367,28 +369,28 @@ mod tests {
             roll_back(1),
         ];
         for late in late {
-            assert_eq!(act(Some(&row), &late), None, "{late:?}");
+            assert_eq!(apply_op(Some(&row), &late), None, "{late:?}");
         }
         assert_eq!(row.candidate.map(|candidate| candidate.version), Some(version("two")));
     }
 
     #[test]
     fn promotion_is_monotonic() {
-        let push = |to| PluginOp::Promote { serial: 1, to };
-        let row = after(&[install("one"), push(Promotion::Active), push(Promotion::Canary)]);
+        let promote = |to| PluginOp::Promote { serial: 1, to };
+        let row = after(&[install("one"), promote(Promotion::Active), promote(Promotion::Canary)]);
         assert_eq!(row.candidate.map(|candidate| candidate.promotion), Some(Promotion::Active));
     }
 
     #[test]
     fn activation_needs_all_live_members_ready_and_one_exercised() {
         let ready = |nodes: &[(u64, bool)]| {
-            let acts = nodes.iter().map(|(node, exercised)| PluginOp::Ready {
+            let ops = nodes.iter().map(|(node, exercised)| PluginOp::Ready {
                 serial: 1,
                 node: *node,
                 exercised: *exercised,
             });
-            let acts: Vec<_> = std::iter::once(install("one")).chain(acts).collect();
-            after(&acts).candidate.unwrap()
+            let ops: Vec<_> = std::iter::once(install("one")).chain(ops).collect();
+            after(&ops).candidate.unwrap()
         };
         let alive = BTreeSet::from([1, 2]);
         assert!(!may_activate(&ready(&[(1, true)]), &alive));
@@ -419,10 +421,11 @@ mod tests {
         let second = PluginOp::Grant(granted(&["b.example:443"], &["one", "two"]));
         let row = after(&[first.clone(), second]);
         assert_eq!(row.grants, granted(&["a.example:443", "b.example:443"], &["one", "two"]));
-        assert_eq!(act(Some(&row), &first), None, "a duplicate changes nothing");
-        let row = act(Some(&row), &PluginOp::Revoke(granted(&["a.example:443"], &["two", "three"]))).unwrap();
+        assert_eq!(apply_op(Some(&row), &first), None, "a duplicate changes nothing");
+        let row =
+            apply_op(Some(&row), &PluginOp::Revoke(granted(&["a.example:443"], &["two", "three"]))).unwrap();
         assert_eq!(row.grants, granted(&["b.example:443"], &["one"]));
-        let row = act(Some(&row), &PluginOp::RevokeAll).unwrap();
+        let row = apply_op(Some(&row), &PluginOp::RevokeAll).unwrap();
         assert_eq!((row.grants, row.serial), (ClusterGrants::default(), 0));
     }
 
@@ -436,7 +439,7 @@ mod tests {
         assert_eq!(row.grants, granted(&[], &["one"]));
         let many = (0..MAX_GRANTS).map(|n| n.to_string()).collect();
         let many = PluginOp::Grant(ClusterGrants { secrets: many, hosts: BTreeSet::new() });
-        assert_eq!(act(Some(&row), &many), None, "one too many");
+        assert_eq!(apply_op(Some(&row), &many), None, "one too many");
         assert_eq!(after(&[many]).grants.secrets.len(), MAX_GRANTS);
     }
 
@@ -454,9 +457,9 @@ mod tests {
         };
         let row = after(&[bind("a", 1), bind("b", 2), bind("a", 3)]);
         assert_eq!(row.bindings.iter().map(|binding| binding.timeout.0).collect::<Vec<_>>(), [3, 2]);
-        assert_eq!(act(Some(&row), &bind("b", 2)), None, "a duplicate changes nothing");
-        let row = act(Some(&row), &PluginOp::Unbind(scope("a"))).unwrap();
-        assert_eq!((row.bindings.len(), act(Some(&row), &PluginOp::Unbind(scope("a")))), (1, None));
+        assert_eq!(apply_op(Some(&row), &bind("b", 2)), None, "a duplicate changes nothing");
+        let row = apply_op(Some(&row), &PluginOp::Unbind(scope("a"))).unwrap();
+        assert_eq!((row.bindings.len(), apply_op(Some(&row), &PluginOp::Unbind(scope("a")))), (1, None));
         let many: Vec<PluginOp> = (0..=MAX_BINDINGS).map(|nth| bind(&nth.to_string(), 1)).collect();
         assert_eq!(after(&many).bindings.len(), MAX_BINDINGS);
     }

@@ -66,21 +66,21 @@ impl RolloutLimits {
             .or_else(missed_fault)
             .or_else(|| {
                 let compared = stats.compared();
-                let differ = exceeds_share(stats.disagreed, compared.max(min_runs), self.max_mismatches);
-                differ.then_some(RollbackReason::Mismatch { disagreed: stats.disagreed, compared })
+                let is_exceeded = exceeds_share(stats.disagreed, compared.max(min_runs), self.max_mismatches);
+                is_exceeded.then_some(RollbackReason::Mismatch { disagreed: stats.disagreed, compared })
             })
             .or_else(|| self.latency_violation(stats))
     }
 
     fn fault_violation(&self, stats: &RolloutStats, min_runs: u64) -> Option<RollbackReason> {
         let runs = stats.runs();
-        let RolloutStats { traps, timeouts: deadlines, faults, .. } = *stats;
+        let RolloutStats { traps, timeouts, faults, .. } = *stats;
         if !exceeds_share(stats.failures(), runs.max(min_runs), self.max_faults) {
             return None;
         }
-        Some(match (traps, deadlines) {
+        Some(match (traps, timeouts) {
             (0, 0) => RollbackReason::Faults { faults, runs },
-            (0, _) => RollbackReason::Timeouts { timeouts: deadlines, runs },
+            (0, _) => RollbackReason::Timeouts { timeouts, runs },
             _ => RollbackReason::Traps { traps, runs },
         })
     }

@@ -13,7 +13,7 @@ mod verdict;
 
 pub use desired::{
     CandidateVersion, ClusterGrants, DesiredPlugin, FilterBinding, MAX_BINDINGS, MAX_GRANTS, PluginDigests,
-    PluginOp, Promotion, RolledBackVersion, act, may_activate,
+    PluginOp, Promotion, RolledBackVersion, apply_op, may_activate,
 };
 pub use limits::RolloutLimits;
 pub use reason::RollbackReason;

@@ -37,8 +37,16 @@ fn good(responses: u64) -> RolloutStats {
 #[test]
 fn a_good_candidate_goes_through_all_stages() {
     let mut rollout = in_shadow();
-    assert_eq!(rollout.observe(Millis(999), &good(50)), RolloutDecision::Stay, "shadow has a minimum duration");
-    assert_eq!(rollout.observe(Millis(1_000), &good(9)), RolloutDecision::Stay, "and a minimum number of runs");
+    assert_eq!(
+        rollout.observe(Millis(999), &good(50)),
+        RolloutDecision::Stay,
+        "shadow has a minimum duration"
+    );
+    assert_eq!(
+        rollout.observe(Millis(1_000), &good(9)),
+        RolloutDecision::Stay,
+        "and a minimum number of runs"
+    );
     let share = LIMITS().canary_share;
     assert_eq!(
         rollout.observe(Millis(1_100), &good(10)),
@@ -54,7 +62,7 @@ fn a_good_candidate_goes_through_all_stages() {
 
 #[test]
 fn first_fault_rolls_back_in_every_stage() {
-    let stats = |traps, deadlines, faults| RolloutStats { traps, timeouts: deadlines, faults, ..good(5) };
+    let stats = |traps, timeouts, faults| RolloutStats { traps, timeouts, faults, ..good(5) };
     let cases = [
         (stats(1, 0, 0), RollbackReason::Traps { traps: 1, runs: 6 }),
         (stats(0, 1, 0), RollbackReason::Timeouts { timeouts: 1, runs: 6 }),
@@ -72,7 +80,11 @@ fn first_fault_rolls_back_in_every_stage() {
             assert_eq!(rollout.observe(Millis(1_100), &stats), RolloutDecision::RollBack(reason.clone()));
             assert_eq!((rollout.stage(), rollout.reason()), (RolloutStage::RolledBack, Some(&reason)));
             assert_eq!(rollout.previous_stage(), stage);
-            assert_eq!(rollout.observe(Millis(9_000), &good(100)), RolloutDecision::Stay, "a rollback is final");
+            assert_eq!(
+                rollout.observe(Millis(9_000), &good(100)),
+                RolloutDecision::Stay,
+                "a rollback is final"
+            );
         }
     }
 }
@@ -119,12 +131,12 @@ fn mismatches_roll_back_only_above_the_limit() {
 fn slow_candidate_is_rolled_back_given_enough_samples() {
     let slow = |responses, p99_us, active_p99_us| RolloutStats { p99_us, active_p99_us, ..good(responses) };
     let limits = LIMITS();
-    let broken = |stats: &RolloutStats| limits.violation(RolloutStage::Shadow, stats);
-    assert_eq!(broken(&slow(99, 900_000, 1_000)), None, "too few calls");
-    assert_eq!(broken(&slow(100, 100_000, 1_000)), None, "within the slack");
-    assert_eq!(broken(&slow(100, 300_000, 100_000)), None, "three times is allowed");
+    let violation = |stats: &RolloutStats| limits.violation(RolloutStage::Shadow, stats);
+    assert_eq!(violation(&slow(99, 900_000, 1_000)), None, "too few calls");
+    assert_eq!(violation(&slow(100, 100_000, 1_000)), None, "within the slack");
+    assert_eq!(violation(&slow(100, 300_000, 100_000)), None, "three times is allowed");
     assert_eq!(
-        broken(&slow(100, 300_001, 100_000)),
+        violation(&slow(100, 300_001, 100_000)),
         Some(RollbackReason::Latency { p99_us: 300_001, active_p99_us: 100_000 })
     );
 }
@@ -225,17 +237,17 @@ const ALL: [Option<Outcome>; 6] = [
 fn canary_failures_need_the_active_version() {
     for candidate in ALL {
         let up = matches!(candidate, Some(Outcome::Passed | Outcome::Warning));
-        let counts = |stage| verdict_trust(stage, candidate) == VerdictTrust::Trusted;
-        assert_eq!(counts(RolloutStage::Canary { share: 100 }), up, "{candidate:?}");
-        assert_eq!(counts(RolloutStage::Probation), candidate.is_some(), "{candidate:?}");
+        let is_trusted = |stage| verdict_trust(stage, candidate) == VerdictTrust::Trusted;
+        assert_eq!(is_trusted(RolloutStage::Canary { share: 100 }), up, "{candidate:?}");
+        assert_eq!(is_trusted(RolloutStage::Probation), candidate.is_some(), "{candidate:?}");
     }
 }
 
 #[test]
-fn verdicts_are_compared_by_their_effect_and_faults_not_at_all() {
-    for one in ALL {
-        assert_eq!((verdicts_agree(one, None), verdicts_agree(None, one)), (None, None));
-        assert_eq!(verdicts_agree(one, one), one.map(|_| true));
+fn verdicts_are_compared_by_effect_and_faults_are_skipped() {
+    for outcome in ALL {
+        assert_eq!((verdicts_agree(outcome, None), verdicts_agree(None, outcome)), (None, None));
+        assert_eq!(verdicts_agree(outcome, outcome), outcome.map(|_| true));
     }
     assert_eq!(verdicts_agree(Some(Outcome::Passed), Some(Outcome::Warning)), Some(true));
     assert_eq!(verdicts_agree(Some(Outcome::Failed), Some(Outcome::FailedNow)), Some(false));

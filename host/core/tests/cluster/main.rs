@@ -16,8 +16,8 @@ use world::{FaultPlan, InjectedBug, Invariant, World};
 
 /// Returns the seeds to run. Set `SEEDS` at build time for more.
 fn seeds() -> std::ops::Range<u64> {
-    let wanted = option_env!("SEEDS").and_then(|text| text.parse().ok());
-    0..wanted.unwrap_or(200)
+    let count = option_env!("SEEDS").and_then(|text| text.parse().ok());
+    0..count.unwrap_or(200)
 }
 
 /// Seeds that failed once, by plan. They always run.
@@ -26,7 +26,8 @@ const REGRESSION_SEEDS: [(&str, u64); 5] =
 
 /// Runs every seed and reports the one that failed.
 fn run_seeds(name: &str, plan: impl Fn(u64) -> FaultPlan) {
-    let regressions = REGRESSION_SEEDS.iter().filter(|(of, _)| *of == name).map(|(_, seed)| *seed);
+    let regressions =
+        REGRESSION_SEEDS.iter().filter(|(plan_name, _)| *plan_name == name).map(|(_, seed)| *seed);
     for seed in regressions.chain(seeds()) {
         let plan = plan(seed);
         let outcome = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run()));
@@ -97,37 +98,37 @@ fn blind(seed: u64) -> FaultPlan {
 }
 
 #[test]
-fn nodes_on_a_good_network_become_equal_and_lose_no_accepted_write() {
+fn nodes_converge_without_lost_writes_on_a_reliable_network() {
     run_seeds("calm", calm);
 }
 
 #[test]
-fn nodes_on_a_bad_network_become_equal_and_lose_no_accepted_write() {
+fn nodes_converge_without_lost_writes_on_a_lossy_network() {
     run_seeds("lossy", lossy);
 }
 
 #[test]
-fn after_partitions_heal_all_nodes_are_equal_and_lose_no_accepted_write() {
+fn nodes_converge_without_lost_writes_after_partitions() {
     run_seeds("partitioned", partitioned);
 }
 
 #[test]
-fn after_crashes_and_restarts_all_nodes_are_equal_and_lose_no_accepted_write() {
+fn nodes_converge_without_lost_writes_after_crashes() {
     run_seeds("crashing", crashing);
 }
 
 #[test]
-fn partitions_and_crashes_together_end_equal_too() {
+fn nodes_converge_after_partitions_and_crashes_together() {
     run_seeds("everything", everything);
 }
 
 #[test]
-fn when_all_nodes_restart_at_once_no_list_becomes_empty_by_that() {
+fn restart_of_all_nodes_empties_no_list() {
     run_seeds("blackouts", blackouts);
 }
 
 #[test]
-fn clocks_that_are_twenty_seconds_apart_change_nothing() {
+fn clock_skew_of_twenty_seconds_is_tolerated() {
     run_seeds("skewed", skewed);
 }
 
@@ -137,7 +138,7 @@ fn node_that_reaches_no_target_is_overruled() {
 }
 
 #[test]
-fn one_broken_link_makes_no_beating_instance_unhealthy() {
+fn instances_with_heartbeats_stay_healthy_across_a_broken_link() {
     run_seeds("broken_link", broken_link);
 }
 
@@ -149,30 +150,31 @@ fn registrations_and_deregistrations_after_a_failover_take_effect() {
 /// Violates each invariant on purpose, to show that it is really checked.
 #[test]
 fn every_invariant_detects_its_injected_fault() {
-    let broken = |invariant: Invariant, fault: InjectedBug, plan: fn(u64) -> FaultPlan| {
-        let texts = (0..20).filter_map(|seed| {
+    let assert_detects = |invariant: Invariant, fault: InjectedBug, plan: fn(u64) -> FaultPlan| {
+        let messages = (0..20).filter_map(|seed| {
             let plan = FaultPlan { injected_bug: Some(fault), ..plan(seed) };
             let panic = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run())).err()?;
             panic.downcast_ref::<String>().cloned()
         });
-        let (wanted, mut seen) = (format!("{invariant:?} is broken"), Vec::new());
-        let is_found = texts.inspect(|text| seen.push(text.clone())).any(|text| text.starts_with(&wanted));
+        let (expected, mut seen) = (format!("{invariant:?} is broken"), Vec::new());
+        let is_found =
+            messages.inspect(|text| seen.push(text.clone())).any(|text| text.starts_with(&expected));
         assert!(is_found, "{fault:?} does not break {invariant:?}: {seen:?}");
     };
     use InjectedBug as S;
     use Invariant as P;
-    broken(P::NoAcknowledgedWriteLost, S::DropsAWrite, calm);
-    broken(P::Convergence, S::StopsReplicating, calm);
-    broken(P::OneOwner, S::IgnoresMembers, lossy);
-    broken(P::RevisionsRise, S::PublishesTwice, calm);
-    broken(P::NoEmptyPush, S::DropsLastKnown, blackouts);
-    broken(P::ResponsibilityComplete, S::CountsUnknownMember, lossy);
-    broken(P::HeartbeatsPreventExpiry, S::IgnoresMembers, calm);
-    broken(P::HealthMatchesTarget, S::DropsFlips, calm);
-    broken(P::PluginFaultsKeepHealth, S::CountsBrokenChecks, calm);
-    broken(P::OneFailingProberIsOverruled, S::IgnoresOpinions, blind);
-    broken(P::BeatingInstanceStaysHealthy, S::DropsInquiries, broken_link);
-    broken(P::NewestRegistrationIsListed, S::DropsAnUpdate, failing_over);
-    broken(P::DeregistrationTakesEffect, S::IgnoresTheDeregisteredAddress, failing_over);
-    broken(P::WorkEnds, S::BusyLoops, calm);
+    assert_detects(P::NoAcknowledgedWriteLost, S::DropsAWrite, calm);
+    assert_detects(P::Convergence, S::StopsReplicating, calm);
+    assert_detects(P::OneOwner, S::IgnoresMembers, lossy);
+    assert_detects(P::RevisionsIncrease, S::PublishesTwice, calm);
+    assert_detects(P::NoEmptyPush, S::DropsLastKnown, blackouts);
+    assert_detects(P::ResponsibilityComplete, S::CountsUnknownMember, lossy);
+    assert_detects(P::HeartbeatsPreventExpiry, S::IgnoresMembers, calm);
+    assert_detects(P::HealthMatchesTarget, S::DropsHealthTransitions, calm);
+    assert_detects(P::PluginFaultsKeepHealth, S::CountsPluginFaults, calm);
+    assert_detects(P::OneFailingProberIsOverruled, S::IgnoresOpinions, blind);
+    assert_detects(P::BeatingInstanceStaysHealthy, S::DropsInquiries, broken_link);
+    assert_detects(P::NewestRegistrationIsListed, S::DropsAnUpdate, failing_over);
+    assert_detects(P::DeregistrationTakesEffect, S::IgnoresTheDeregisteredAddress, failing_over);
+    assert_detects(P::Termination, S::BusyLoops, calm);
 }

@@ -43,8 +43,8 @@ impl Pair {
         pair
     }
 
-    fn set_peer_serving(&mut self, node: usize, serves: bool) {
-        let view = MemberView { others: BTreeMap::from([(IDS[1 - node], serves)]) };
+    fn set_peer_serving(&mut self, node: usize, is_serving: bool) {
+        let view = MemberView { others: BTreeMap::from([(IDS[1 - node], is_serving)]) };
         self.step(node, |naming, now| naming.set_view(now, view));
     }
 
@@ -186,7 +186,7 @@ fn a_deregistration_overtakes_a_registration_that_has_not_arrived() {
 }
 
 #[test]
-fn a_late_message_does_not_bring_back_what_was_removed() {
+fn late_message_does_not_restore_a_removed_instance() {
     let mut pair = Pair::new();
     pair.settle();
     pair.register(0, 8_080);
@@ -332,7 +332,7 @@ fn anti_entropy_repairs_lost_records() {
 }
 
 #[test]
-fn n339_connections_of_a_node_that_is_gone_are_forgotten_after_three_minutes() {
+fn n339_connections_of_a_down_node_expire_after_three_minutes() {
     let mut pair = Pair::new();
     pair.connect(0, "1_10.0.1.1_9000");
     pair.settle();

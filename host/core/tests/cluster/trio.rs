@@ -71,8 +71,9 @@ impl Trio {
         for effect in self.nodes[node].take_effects(now) {
             match effect {
                 Effect::Publish(snapshot) => {
-                    let healthy = snapshot.instances.iter().filter(|one| one.healthy);
-                    self.lists[node].push(healthy.map(|one| (one.port, one.weight as u8)).collect());
+                    let healthy = snapshot.instances.iter().filter(|instance| instance.healthy);
+                    self.lists[node]
+                        .push(healthy.map(|instance| (instance.port, instance.weight as u8)).collect());
                 }
                 Effect::Send { to, message } => wire.push_back((node, to.0 as usize - 1, *message)),
                 _ => {}
@@ -88,8 +89,8 @@ impl Trio {
     }
 
     /// The nodes do not notice this before [`Trio::update_views`].
-    fn cut(&mut self, one: usize, other: usize) {
-        self.broken.extend([(one, other), (other, one)]);
+    fn cut(&mut self, first: usize, second: usize) {
+        self.broken.extend([(first, second), (second, first)]);
     }
 
     fn isolate_first(&mut self) {
@@ -266,7 +267,7 @@ fn copies_of_a_member_that_shut_down_stay_for_the_reconnect_grace() {
 }
 
 #[test]
-fn a_member_that_returns_within_the_grace_gives_its_clients_a_new_one() {
+fn member_restart_within_the_grace_period_renews_it() {
     let mut trio = after_outage(Trio::announce_shutdown_of_first, &[(80, 1)]);
     trio.isolate_first();
     trio.update_views();
@@ -283,8 +284,8 @@ fn a_member_that_returns_within_the_grace_gives_its_clients_a_new_one() {
 fn connections_behind_a_broken_link_do_not_expire() {
     let mut trio = Trio::new();
     let list: List = (80..90).map(|port| (port, 1)).collect();
-    for (number, one) in (0..).zip(&list) {
-        trio.register(0, &connection("a", number), &[*one]);
+    for (number, entry) in (0..).zip(&list) {
+        trio.register(0, &connection("a", number), &[*entry]);
     }
     // An older registration of the first instance, which must not displace the one behind the link.
     trio.register(2, &connection("b", 0), &[(80, 2)]);
@@ -307,13 +308,13 @@ fn the_first_registration_of_a_member_crosses_a_broken_link() {
 }
 
 #[test]
-fn heartbeats_count_across_a_broken_link_and_silence_still_does() {
+fn heartbeats_and_timeouts_work_across_a_broken_link() {
     let mut trio = Trio::new();
     let list: List = (8_000..8_030).map(|port| (port, 1)).collect();
     let owners = list.iter().filter_map(|(port, _)| owner::owner(&IDS.into(), &format!("{IP}:{port}")));
     assert_eq!(owners.collect::<BTreeSet<_>>().len(), 3);
-    for one in &list {
-        trio.register(usize::from(one.0 % 3), &ClientId::address(IP, one.0, true), &[*one]);
+    for entry in &list {
+        trio.register(usize::from(entry.0 % 3), &ClientId::address(IP, entry.0, true), &[*entry]);
     }
     let beat_for_a_minute = |trio: &mut Trio| {
         for _ in 0..12 {

@@ -9,18 +9,18 @@ use tonic::Status;
 use tonic::metadata::MetadataValue;
 
 /// Number of bytes decompressed before yielding to other tasks.
-const STEP: u64 = 64 << 10;
+const STEP_BYTES: u64 = 64 << 10;
 
 /// The compression that a request declares for its messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Encoding {
+pub(super) enum MessageEncoding {
     Identity,
     Gzip,
     Unsupported,
 }
 
-impl Encoding {
-    pub(super) fn of(headers: &HeaderMap) -> Self {
+impl MessageEncoding {
+    pub(super) fn from_headers(headers: &HeaderMap) -> Self {
         const NAME: http::HeaderName = http::HeaderName::from_static("grpc-encoding");
         match headers.get(NAME).map(http::HeaderValue::as_bytes) {
             None | Some(b"identity") => Self::Identity,
@@ -30,7 +30,7 @@ impl Encoding {
     }
 }
 
-/// Returns the status for a message with [`Encoding::Unsupported`].
+/// Returns the status for a message with [`MessageEncoding::Unsupported`].
 pub(super) fn unsupported() -> Status {
     let mut status = Status::unimplemented("this grpc-encoding is not supported; use gzip or identity");
     status.metadata_mut().insert("grpc-accept-encoding", MetadataValue::from_static("gzip,identity"));
@@ -41,11 +41,11 @@ pub(super) fn unsupported() -> Status {
 pub(super) async fn gunzip(
     compressed: &[u8],
     limit: usize,
-    share: &BufferReservation,
+    reservation: &BufferReservation,
 ) -> Result<Bytes, Status> {
     let (mut decoder, mut message) = (MultiGzDecoder::new(compressed), Vec::new());
     loop {
-        let read = decoder.by_ref().take(STEP).read_to_end(&mut message);
+        let read = decoder.by_ref().take(STEP_BYTES).read_to_end(&mut message);
         let read =
             read.map_err(|error| Status::internal(format!("the message is not valid gzip: {error}")))?;
         if message.len() > limit {
@@ -53,12 +53,10 @@ pub(super) async fn gunzip(
                 "the decompressed message is longer than {limit} bytes"
             )));
         }
-        if !share.reserve(read) {
-            return Err(Status::resource_exhausted(
-                "this node's request buffers are full, try again later",
-            ));
+        if !reservation.reserve(read) {
+            return Err(Status::resource_exhausted("this node's request buffers are full, try again later"));
         }
-        if (read as u64) < STEP {
+        if (read as u64) < STEP_BYTES {
             return Ok(message.into());
         }
         tokio::task::yield_now().await;
@@ -80,9 +78,12 @@ mod tests {
         flate2::bufread::GzEncoder::new(&vec![7; SIZE][..], Compression::fast())
             .read_to_end(&mut compressed)
             .unwrap();
-        let run = async |input: &[u8], limit, held| {
-            let share = BufferReservation::new(&Arc::new(BufferBudget::new(held)));
-            gunzip(input, limit, &share).await.map(|message| message.len()).map_err(|status| status.code())
+        let run = async |input: &[u8], limit, budget| {
+            let reservation = BufferReservation::new(&Arc::new(BufferBudget::new(budget)));
+            gunzip(input, limit, &reservation)
+                .await
+                .map(|message| message.len())
+                .map_err(|status| status.code())
         };
         assert_eq!(run(&compressed, SIZE, SIZE).await, Ok(SIZE));
         assert_eq!(run(&compressed, SIZE - 1, SIZE).await, Err(Code::ResourceExhausted));

@@ -13,7 +13,7 @@ use arcstr::ArcStr;
 use muster_core::Millis;
 use muster_core::access::{self, Lockout};
 use outbox::Outbox;
-use session::Session;
+use session::ConnectionSession;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -88,12 +88,12 @@ pub struct Connection {
     pub tls: AtomicBool,
     setup: SetOnce<ClientInfo>,
     streaming: AtomicBool,
-    active: AtomicU64,
+    last_active: AtomicU64,
     detecting: AtomicBool,
     push_failures: AtomicU32,
     outbox: Mutex<Outbox>,
     /// The login of its latest authenticated request.
-    pub(super) session: Session,
+    pub(super) session: ConnectionSession,
     /// Cancel to close the connection.
     pub close: CancellationToken,
 }
@@ -112,10 +112,10 @@ impl Connection {
             setup: SetOnce::new(),
             streaming: AtomicBool::new(false),
             push_failures: AtomicU32::new(0),
-            active: AtomicU64::new(now.0),
+            last_active: AtomicU64::new(now.0),
             detecting: AtomicBool::new(false),
             outbox: Mutex::default(),
-            session: Session::new(ip),
+            session: ConnectionSession::new(ip),
             close: CancellationToken::new(),
         }
     }
@@ -161,11 +161,11 @@ impl Connection {
 
     /// Records activity at `now`.
     pub(super) fn touch(&self, now: Millis) {
-        self.active.fetch_max(now.0, Ordering::Relaxed);
+        self.last_active.fetch_max(now.0, Ordering::Relaxed);
     }
 
     pub(super) fn last_active(&self) -> Millis {
-        Millis(self.active.load(Ordering::Relaxed))
+        Millis(self.last_active.load(Ordering::Relaxed))
     }
 
     /// Returns the time since the last activity.
@@ -230,7 +230,7 @@ impl Connection {
             match outbox.next(&now, waker) {
                 // Queued before the login ended, or a retry.
                 Some(Some(OutgoingMessage::Request(id, request)))
-                    if request.needs_login() && self.session.withholds() =>
+                    if request.needs_login() && self.session.should_withhold() =>
                 {
                     outbox.acknowledge(id);
                 }

@@ -2,7 +2,7 @@
 
 use super::GrpcOptions;
 use super::connection::Connection;
-use crate::by_address::{ByAddress, Ticket};
+use crate::by_address::{ConnectionTicket, ConnectionsByAddress};
 use arcstr::ArcStr;
 use dashmap::DashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Debug, Default)]
 pub(super) struct ConnectionRegistry {
     by_id: DashMap<ArcStr, Arc<Connection>>,
-    by_ip: Mutex<ByAddress<Arc<Connection>>>,
+    by_ip: Mutex<ConnectionsByAddress<Arc<Connection>>>,
 }
 
 impl ConnectionRegistry {
@@ -24,7 +24,11 @@ impl ConnectionRegistry {
 
     /// Admits a connection, unless it exceeds a limit. If the node is full, evicts the newest connection of
     /// the address with the most, so that established clients keep their instances.
-    pub(super) fn add(&self, connection: &Arc<Connection>, options: &GrpcOptions) -> Option<Ticket> {
+    pub(super) fn add(
+        &self,
+        connection: &Arc<Connection>,
+        options: &GrpcOptions,
+    ) -> Option<ConnectionTicket> {
         let (mut by_ip, address) = (self.by_ip(), connection.remote.ip());
         if by_ip.count(address) >= options.max_connections_per_client {
             return None;
@@ -42,12 +46,12 @@ impl ConnectionRegistry {
         Some(by_ip.insert(address, connection.clone()))
     }
 
-    pub(super) fn remove(&self, connection: &Connection, ticket: Ticket) {
+    pub(super) fn remove(&self, connection: &Connection, ticket: ConnectionTicket) {
         self.by_id.remove(&connection.id);
         self.by_ip().remove(ticket);
     }
 
-    fn by_ip(&self) -> MutexGuard<'_, ByAddress<Arc<Connection>>> {
+    fn by_ip(&self) -> MutexGuard<'_, ConnectionsByAddress<Arc<Connection>>> {
         self.by_ip.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -70,18 +74,18 @@ mod tests {
     fn connections_are_limited_per_node_and_per_address() {
         let options =
             GrpcOptions { max_connections: 3, max_connections_per_client: 2, ..GrpcOptions::default() };
-        let all = ConnectionRegistry::default();
+        let registry = ConnectionRegistry::default();
         let [a, b, c, d] = ["10.0.0.1:1", "[::ffff:10.0.0.1]:2", "10.0.0.1:3", "10.0.0.2:1"].map(connection);
-        let [ticket_a, ticket_b] = [&a, &b].map(|connection| all.add(connection, &options).unwrap());
-        assert_eq!(all.add(&c, &options), None, "exceeds the limit per address");
-        let ticket_d = all.add(&d, &options).unwrap();
-        assert_eq!(all.add(&connection("10.0.0.2:2"), &options), None, "exceeds the limit per node");
+        let [ticket_a, ticket_b] = [&a, &b].map(|connection| registry.add(connection, &options).unwrap());
+        assert_eq!(registry.add(&c, &options), None, "exceeds the limit per address");
+        let ticket_d = registry.add(&d, &options).unwrap();
+        assert_eq!(registry.add(&connection("10.0.0.2:2"), &options), None, "exceeds the limit per node");
         let e = connection("10.0.0.3:1");
-        let ticket_e = all.add(&e, &options).unwrap();
+        let ticket_e = registry.add(&e, &options).unwrap();
         assert_eq!([&a, &b, &d].map(|connection| connection.close.is_cancelled()), [false, true, false]);
         for (connection, ticket) in [(a, ticket_a), (b, ticket_b), (d, ticket_d), (e, ticket_e)] {
-            all.remove(&connection, ticket);
+            registry.remove(&connection, ticket);
         }
-        assert_eq!((all.len(), all.by_ip().len()), (0, 0));
+        assert_eq!((registry.len(), registry.by_ip().len()), (0, 0));
     }
 }

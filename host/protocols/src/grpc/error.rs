@@ -19,13 +19,13 @@ impl From<GrpcFailure> for HandlerError {
 }
 
 impl From<AccessDenied> for HandlerError {
-    /// SDKs log in again after [`codes::NO_RIGHT`].
+    /// SDKs log in again after [`codes::ACCESS_DENIED`].
     fn from(denied: AccessDenied) -> Self {
         let code = match denied {
             AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => codes::OVER_THRESHOLD,
-            _ => codes::NO_RIGHT,
+            _ => codes::ACCESS_DENIED,
         };
-        Self::Typed(GrpcFailure::fixed(code, denied.to_string()))
+        Self::Typed(GrpcFailure::with_error_code(code, denied.to_string()))
     }
 }
 
@@ -42,6 +42,6 @@ impl From<validate::InvalidParam> for HandlerError {
 
 impl From<serde_json::Error> for HandlerError {
     fn from(error: serde_json::Error) -> Self {
-        Self::Generic(GrpcFailure::fixed(codes::BAD_GATEWAY, error.to_string()))
+        Self::Generic(GrpcFailure::with_error_code(codes::BAD_GATEWAY, error.to_string()))
     }
 }

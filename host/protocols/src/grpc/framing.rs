@@ -4,7 +4,7 @@
 //! until they write them, and idle connections need no buffers. Source: gRPC over HTTP/2,
 //! `PROTOCOL-HTTP2.md`.
 
-use super::compression::{self, Encoding};
+use super::compression::{self, MessageEncoding};
 use super::payload::Payload;
 use super::response::UnaryResponse;
 use crate::budget::BufferReservation;
@@ -35,7 +35,7 @@ pub(super) struct MessageReader<B> {
     /// The start of an incomplete message.
     partial: BytesMut,
     limit: usize,
-    encoding: Encoding,
+    encoding: MessageEncoding,
     /// Accounts for decompressed bytes.
     reservation: BufferReservation,
 }
@@ -45,9 +45,9 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     /// Creates a reader that accepts messages of at most `limit` bytes.
-    pub(super) fn new(request: http::Request<B>, limit: usize, share: BufferReservation) -> Self {
-        let encoding = Encoding::of(request.headers());
-        Self { body: request.into_body(), partial: BytesMut::new(), limit, encoding, reservation: share }
+    pub(super) fn new(request: http::Request<B>, limit: usize, reservation: BufferReservation) -> Self {
+        let encoding = MessageEncoding::from_headers(request.headers());
+        Self { body: request.into_body(), partial: BytesMut::new(), limit, encoding, reservation }
     }
 
     /// Returns the next message, or `None` at the end of the body. Not cancel safe: a compressed message may
@@ -110,8 +110,8 @@ where
     fn length(&self, start: &[u8]) -> Result<Option<usize>, Status> {
         let Some([flag, length @ ..]) = start.first_chunk::<PREFIX_LEN>() else { return Ok(None) };
         match (flag, self.encoding) {
-            (0, _) | (1, Encoding::Gzip) => {}
-            (1, Encoding::Unsupported) => return Err(compression::unsupported()),
+            (0, _) | (1, MessageEncoding::Gzip) => {}
+            (1, MessageEncoding::Unsupported) => return Err(compression::unsupported()),
             _ => {
                 return Err(Status::internal(format!("message has compression flag {flag} but no encoding")));
             }
@@ -199,13 +199,13 @@ mod tests {
     use std::convert::Infallible;
     use tonic::Code;
 
-    type Piece = Result<Frame<Bytes>, Infallible>;
+    type FrameResult = Result<Frame<Bytes>, Infallible>;
 
     fn reader(
         pieces: &[&[u8]],
         encoding: Option<&str>,
     ) -> MessageReader<impl HttpBody<Data = Bytes, Error = Infallible> + Unpin + use<>> {
-        let frames: Vec<Piece> =
+        let frames: Vec<FrameResult> =
             pieces.iter().map(|piece| Ok(Frame::data(Bytes::copy_from_slice(piece)))).collect();
         let mut request = http::Request::new(StreamBody::new(futures_util::stream::iter(frames)));
         if let Some(encoding) = encoding {
@@ -224,12 +224,12 @@ mod tests {
 
     #[tokio::test]
     async fn messages_are_reassembled_across_frames() {
-        let one = Payload::new("A", "{}").framed();
-        let two = Payload::new("B", r#"{"long":"text"}"#).framed();
-        let all = [&one[..], &two[..]].concat();
+        let message_a = Payload::new("A", "{}").framed();
+        let message_b = Payload::new("B", r#"{"long":"text"}"#).framed();
+        let all = [&message_a[..], &message_b[..]].concat();
         for cut in 0..all.len() {
-            let mut up = reader(&[&all[..cut], &all[cut..]], None);
-            let mut next = async || up.next().await.unwrap().map(|payload| payload.kind().to_owned());
+            let mut messages = reader(&[&all[..cut], &all[cut..]], None);
+            let mut next = async || messages.next().await.unwrap().map(|payload| payload.kind().to_owned());
             assert_eq!(
                 (next().await.as_deref(), next().await.as_deref()),
                 (Some("A"), Some("B")),
@@ -268,9 +268,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_unary_call_has_one_message() {
-        let one = Payload::new("A", "{}").framed();
-        assert_eq!(reader(&[&one], None).single().await.unwrap().kind(), "A");
-        assert_eq!(reader(&[&one, &one], None).single().await.unwrap_err().code(), Code::Internal);
+        let message = Payload::new("A", "{}").framed();
+        assert_eq!(reader(&[&message], None).single().await.unwrap().kind(), "A");
+        assert_eq!(reader(&[&message, &message], None).single().await.unwrap_err().code(), Code::Internal);
         assert_eq!(reader(&[], None).single().await.unwrap_err().code(), Code::Internal);
     }
 }

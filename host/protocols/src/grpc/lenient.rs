@@ -38,11 +38,11 @@ pub fn yes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error>
 /// Deserializes a string map. A null map or value is empty.
 pub fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Metadata, D::Error> {
     #[derive(Deserialize)]
-    struct One(#[serde(deserialize_with = "text")] String);
+    struct LenientValue(#[serde(deserialize_with = "text")] String);
     #[derive(Deserialize)]
     struct All(#[serde(deserialize_with = "all")] Metadata);
     fn all<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Metadata, D::Error> {
-        Metadata::deserialize_with(deserializer, |One(value)| Some(value))
+        Metadata::deserialize_with(deserializer, |LenientValue(value)| Some(value))
     }
     Ok(Option::deserialize(deserializer)?.map(|All(all)| all).unwrap_or_default())
 }

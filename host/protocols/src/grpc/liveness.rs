@@ -49,7 +49,7 @@ impl GrpcServer {
                 }
                 // Its listeners would get no notifications here, and not every SDK reconnects after an error.
                 let is_unserved = !is_loaded && connection.is_config_client();
-                let unserved = is_unserved.then_some("the durable data of this node are not loaded");
+                let unserved = is_unserved.then_some("the durable data of this node is not loaded");
                 if let Some(why) = unserved.or_else(|| close_reason(&connection, now)) {
                     tracing::info!(connection = &*connection.id, why, "connection closed");
                     connection.close.cancel();

@@ -23,7 +23,7 @@ pub mod codes {
     /// The input is invalid.
     pub const INVALID: i32 = 400;
     /// Access is denied.
-    pub const NO_RIGHT: i32 = 403;
+    pub const ACCESS_DENIED: i32 = 403;
     /// The connection is closed.
     pub const DISCONNECTED: i32 = -401;
     /// The request is undecodable or not allowed on this port.
@@ -106,7 +106,7 @@ struct FailureBody<'a> {
 
 impl GrpcFailure {
     /// Creates a failure with `resultCode` 500, as used before a handler is called.
-    pub fn fixed(error_code: i32, message: impl Into<String>) -> Self {
+    pub fn with_error_code(error_code: i32, message: impl Into<String>) -> Self {
         Self { result_code: codes::FAIL, error_code, message: message.into() }
     }
 
@@ -139,7 +139,7 @@ mod tests {
             String::from_utf8(failure.payload("ErrorResponse").body.unwrap().value.to_vec()).unwrap()
         };
         assert_eq!(
-            text(&GrpcFailure::fixed(codes::UNREGISTERED, "Connection is unregistered.")),
+            text(&GrpcFailure::with_error_code(codes::UNREGISTERED, "Connection is unregistered.")),
             r#"{"resultCode":500,"errorCode":301,"message":"Connection is unregistered.","success":false}"#
         );
         assert_eq!(GrpcFailure::unchecked(400, &"no").message, "errCode: 400, errMsg: no ");

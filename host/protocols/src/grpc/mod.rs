@@ -13,12 +13,12 @@ mod error;
 mod framing;
 pub mod lenient;
 mod liveness;
-mod loader;
 pub mod messages;
 mod metered;
 #[doc(hidden)]
 pub mod offline;
 mod payload;
+mod rebalance;
 mod requests;
 mod response;
 mod serve;
@@ -29,9 +29,9 @@ mod transport;
 pub use connection::{ClientInfo, Connection, ConnectionSource, PushKey, ServerRequest};
 pub use counters::{GrpcCounters, GrpcRequestStats, OUTCOMES};
 pub use error::HandlerError;
-pub use loader::ConnectionCounts;
 pub use messages::{EmptyBody, GrpcFailure, codes};
 pub use payload::{Payload, encode_prefix, encode_server_request};
+pub use rebalance::ConnectionCounts;
 pub use response::UnaryResponse;
 pub use table::{GrpcContext, GrpcFuture, GrpcResult, GrpcRouteTable, GrpcRoutes};
 

@@ -5,7 +5,7 @@ use super::connection::{Connection, ConnectionSource};
 use super::payload::Payload;
 use super::requests;
 use super::stream::encode_outgoing;
-use crate::by_address::Ticket;
+use crate::by_address::ConnectionTicket;
 use prost::{DecodeError, Message};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use std::task::Waker;
 pub struct OfflineConnection {
     server: Arc<GrpcServer>,
     connection: Arc<Connection>,
-    ticket: Ticket,
+    ticket: ConnectionTicket,
 }
 
 impl std::fmt::Debug for OfflineConnection {
@@ -84,6 +84,6 @@ pub fn reencode(message: &[u8]) -> Result<Vec<u8>, DecodeError> {
 ///
 /// # Errors
 /// Fails if either is not a valid payload.
-pub fn same_payload(one: &[u8], other: &[u8]) -> Result<bool, DecodeError> {
-    Ok(<Payload as Message>::decode(one)? == <Payload as Message>::decode(other)?)
+pub fn same_payload(left: &[u8], right: &[u8]) -> Result<bool, DecodeError> {
+    Ok(<Payload as Message>::decode(left)? == <Payload as Message>::decode(right)?)
 }

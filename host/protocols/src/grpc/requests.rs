@@ -8,7 +8,7 @@ use super::messages::{EmptyBody, GrpcFailure, SuccessBody, codes};
 use super::payload::Payload;
 use super::response::UnaryResponse;
 use super::table::{GrpcResult, GrpcRoute, GrpcRouteTable, OutcomeClass};
-use crate::access::{AccessDenied, Authenticator, Credentials, admit};
+use crate::access::{AccessDenied, Authenticator, Credentials, authorize_request};
 use crate::rate_limit;
 use muster_base::status::ServerStatus;
 use muster_core::access::{AccessRequirement, Principal};
@@ -69,7 +69,7 @@ pub(super) async fn handle_unary(
     let table = &dispatcher.table;
     let route = table.route(request.kind());
     let outcome = dispatch(server, connection, request, (route, &dispatcher.authenticator)).await;
-    let (answer, class) = match outcome {
+    let (encoded, class) = match outcome {
         Ok(response) => (response, OutcomeClass::Answered),
         Err(HandlerError::Generic(failure)) => {
             (failure.payload("ErrorResponse").into(), OutcomeClass::from_failure(&failure))
@@ -82,16 +82,16 @@ pub(super) async fn handle_unary(
     let elapsed = started.elapsed();
     match route {
         Some(route) => route.record(class, elapsed),
-        None if request.kind() == SERVER_CHECK => table.checks.add(class as usize, elapsed),
-        None => table.others.add(class as usize, elapsed),
+        None if request.kind() == SERVER_CHECK => table.server_checks.add(class as usize, elapsed),
+        None => table.unmatched.add(class as usize, elapsed),
     }
-    answer
+    encoded
 }
 
 /// Records a request that timed out.
 pub(super) fn record_timeout(server: &GrpcServer, elapsed: Duration) {
     if let Some(dispatcher) = server.dispatcher.get() {
-        dispatcher.table.others.add(OutcomeClass::Failed as usize, elapsed);
+        dispatcher.table.unmatched.add(OutcomeClass::Failed as usize, elapsed);
     }
 }
 
@@ -139,7 +139,7 @@ async fn dispatch(
 fn not_loaded(server: &GrpcServer, connection: &Connection) -> Option<HandlerError> {
     let reason = server.status.not_loaded_error()?;
     let code = if connection.is_config_client() { codes::UNREGISTERED } else { codes::FAIL };
-    Some(HandlerError::Generic(GrpcFailure::fixed(code, reason)))
+    Some(HandlerError::Generic(GrpcFailure::with_error_code(code, reason)))
 }
 
 /// Authenticates and authorizes a request. Each request carries its own credentials. Source: Nacos
@@ -159,12 +159,18 @@ async fn authorize(
     let token = bearer().or_else(|| header("accessToken")).map(str::trim);
     let login = if token.is_none() { header("username").zip(header("password")) } else { None };
     let credentials = Credentials { token, login, signature: None, from: connection.remote.ip() };
-    admit(&**authenticator, requirement, credentials, || false, |lockout| connection.preview_lockout(lockout))
-        .await
+    authorize_request(
+        &**authenticator,
+        requirement,
+        credentials,
+        || false,
+        |lockout| connection.preview_lockout(lockout),
+    )
+    .await
 }
 
 fn starting() -> GrpcFailure {
-    GrpcFailure::fixed(codes::STARTING, "Server is starting,please try later.")
+    GrpcFailure::with_error_code(codes::STARTING, "Server is starting,please try later.")
 }
 
 /// Runs the checks that precede a handler. If they pass, the request has a handler or is a server check.
@@ -177,7 +183,7 @@ fn precheck(
 ) -> Option<GrpcFailure> {
     if source == ConnectionSource::Sdk && CLUSTER_ONLY.contains(&kind) {
         let text = format!(" invoke {kind} from {} is forbidden", source.as_str());
-        return Some(GrpcFailure::fixed(codes::BAD_GATEWAY, text));
+        return Some(GrpcFailure::with_error_code(codes::BAD_GATEWAY, text));
     }
     if status != ServerStatus::Up {
         return Some(starting());
@@ -186,9 +192,9 @@ fn precheck(
         return None;
     }
     if !is_handled {
-        return Some(GrpcFailure::fixed(codes::NO_HANDLER, "RequestHandler Not Found"));
+        return Some(GrpcFailure::with_error_code(codes::NO_HANDLER, "RequestHandler Not Found"));
     }
-    (!registered).then(|| GrpcFailure::fixed(codes::UNREGISTERED, "Connection is unregistered."))
+    (!registered).then(|| GrpcFailure::with_error_code(codes::UNREGISTERED, "Connection is unregistered."))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use super::GrpcServer;
 use super::connection::{Connection, ConnectionSource};
 use super::counters::increment;
 use super::transport::GrpcTransport;
-use crate::by_address::Ticket;
+use crate::by_address::ConnectionTicket;
 use crate::tls::MaybeTlsStream;
 use futures_util::FutureExt;
 use muster_base::tasks::{TaskResult, Tasks};
@@ -109,7 +109,12 @@ impl GrpcServer {
     }
 
     /// Cleans up a closed connection and removes its client immediately.
-    async fn close_connection(&self, connection: &Arc<Connection>, ticket: Ticket, stop: &CancellationToken) {
+    async fn close_connection(
+        &self,
+        connection: &Arc<Connection>,
+        ticket: ConnectionTicket,
+        stop: &CancellationToken,
+    ) {
         connection.close.cancel();
         connection.close_outbox();
         self.connections.remove(connection, ticket);

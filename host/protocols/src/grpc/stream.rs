@@ -12,7 +12,7 @@ use crate::budget::BufferReservation;
 use bytes::Bytes;
 use h2::SendStream;
 use muster_base::clock::Clock;
-use muster_base::status::ServerStatus as NodeState;
+use muster_base::status::ServerStatus;
 use muster_base::tasks::Tasks;
 use muster_core::Millis;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl GrpcServer {
         if payload.kind() != SETUP {
             return self.handle_message(connection, &payload).await;
         }
-        let (server, connection, (done, ended)) =
+        let (server, connection, (done, completed)) =
             (self.clone(), connection.clone(), oneshot::channel::<()>());
         tasks.spawn("grpc-setup", |_| async move {
             server.handle_message(&connection, &payload).await;
@@ -107,7 +107,7 @@ impl GrpcServer {
             Ok(())
         });
         // Completion is signalled by dropping the sender.
-        let _ = ended.await;
+        let _ = completed.await;
     }
 
     pub(super) async fn handle_message(self: &Arc<Self>, connection: &Arc<Connection>, payload: &Payload) {
@@ -138,7 +138,7 @@ impl GrpcServer {
             return;
         }
         // Members cannot authenticate on this port yet, so all are rejected.
-        if self.status.computed() != NodeState::Up || connection.source == ConnectionSource::Cluster {
+        if self.status.computed() != ServerStatus::Up || connection.source == ConnectionSource::Cluster {
             tracing::debug!(
                 connection = &*connection.id,
                 source = connection.source.as_str(),

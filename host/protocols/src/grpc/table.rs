@@ -69,7 +69,7 @@ impl<S> GrpcContext<'_, S> {
     /// # Errors
     /// Returns `errorCode` 500 if `rest` has no such field.
     pub fn reply_spliced(&self, rest: impl Serialize, field: &str, value: Bytes) -> GrpcResult {
-        let failed = |error| HandlerError::Typed(GrpcFailure::fixed(codes::FAIL, incident(&error)));
+        let failed = |error| HandlerError::Typed(GrpcFailure::with_error_code(codes::FAIL, incident(&error)));
         let [head, value, tail] = splice(&SuccessBody::new(rest), field, value).map_err(failed)?;
         Ok(self.reply_encoded(&head, value, tail))
     }
@@ -82,9 +82,9 @@ impl<S> GrpcContext<'_, S> {
 
 /// Adapts an async function that takes a context and the decoded body to a table handler.
 #[macro_export]
-macro_rules! answers {
+macro_rules! grpc_handler {
     ($handler:path) => {
-        |ask, body| Box::pin(async move { $handler(&ask, body).await })
+        |context, body| Box::pin(async move { $handler(&context, body).await })
     };
 }
 
@@ -176,9 +176,9 @@ impl OutcomeClass {
 pub struct GrpcRouteTable {
     routes: Vec<GrpcRoute>,
     /// Statistics of server checks, which need no authentication.
-    pub(super) checks: RequestStats<{ OUTCOMES.len() }>,
+    pub(super) server_checks: RequestStats<{ OUTCOMES.len() }>,
     /// Statistics of types without a handler.
-    pub(super) others: RequestStats<{ OUTCOMES.len() }>,
+    pub(super) unmatched: RequestStats<{ OUTCOMES.len() }>,
 }
 
 impl GrpcRouteTable {
@@ -213,7 +213,7 @@ impl GrpcRouteTable {
 
     pub(super) fn request_stats(&self) -> Vec<(&'static str, GrpcRequestStats)> {
         let routes = self.routes.iter().map(|route| (route.name, &route.stats));
-        let all = routes.chain([("ServerCheckRequest", &self.checks), ("other", &self.others)]);
+        let all = routes.chain([("ServerCheckRequest", &self.server_checks), ("other", &self.unmatched)]);
         all.filter_map(|(name, stats)| Some((name, stats.read()?))).collect()
     }
 }
@@ -226,7 +226,7 @@ pub struct GrpcRoutes<'t, S> {
 }
 
 impl<S: Send + Sync + 'static> GrpcRoutes<'_, S> {
-    /// Adds a handler that requires read permission. See [`answers!`](crate::answers).
+    /// Adds a handler that requires read permission. See [`grpc_handler!`](crate::answers).
     pub fn read<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,

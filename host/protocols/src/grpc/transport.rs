@@ -48,7 +48,7 @@ const LINGER: Duration = Duration::from_secs(1);
 type Http2<I> = h2::server::Connection<I, Bytes>;
 
 /// The kind of a call that has finished.
-enum Finished {
+enum CallKind {
     Unary,
     Stream,
 }
@@ -59,7 +59,7 @@ pub(super) struct GrpcTransport<'a> {
     connection: &'a Arc<Connection>,
     tasks: &'a Tasks,
     /// Pending calls and the stream reader. Bounded by [`MAX_STREAMS`], since each ends with its stream.
-    calls: FuturesUnordered<BoxFuture<'a, Finished>>,
+    calls: FuturesUnordered<BoxFuture<'a, CallKind>>,
     /// Number of unary calls among `calls`.
     unary_calls: usize,
     writer: Option<StreamWriter>,
@@ -155,7 +155,7 @@ impl<'a> GrpcTransport<'a> {
         while !self.calls.is_empty()
             && let Poll::Ready(finished) = self.calls.poll_next_unpin(context)
         {
-            self.unary_calls -= usize::from(matches!(finished, Some(Finished::Unary)));
+            self.unary_calls -= usize::from(matches!(finished, Some(CallKind::Unary)));
         }
         self.writer
             .take_if(|writer| writer.poll_send(self.connection, &self.server.clock, context).is_ready());
@@ -180,7 +180,7 @@ impl<'a> GrpcTransport<'a> {
             UNARY_PATH => {
                 // A panic is logged and resets only this call's stream.
                 let call = AssertUnwindSafe(call(self.server, self.connection, reader(request), respond));
-                let mut call = call.catch_unwind().map(|_| Finished::Unary).boxed();
+                let mut call = call.catch_unwind().map(|_| CallKind::Unary).boxed();
                 if call.poll_unpin(context).is_pending() {
                     self.calls.push(call);
                     self.unary_calls += 1;
@@ -202,7 +202,7 @@ impl<'a> GrpcTransport<'a> {
     fn read(&self, reader: MessageReader<MeteredBody>, reservation: BufferReservation) {
         let Self { server, connection, tasks, .. } = *self;
         let read = server.read_stream(connection, tasks, reader, reservation);
-        self.calls.push(read.map(|()| connection.close.cancel()).map(|()| Finished::Stream).boxed());
+        self.calls.push(read.map(|()| connection.close.cancel()).map(|()| CallKind::Stream).boxed());
     }
 }
 

@@ -5,7 +5,7 @@
 //! into a small reserve, which serves only requests that need no waiting. So liveness probes are answered
 //! even if they come from that same address.
 
-use crate::by_address::{ByAddress, Ticket};
+use crate::by_address::{ConnectionTicket, ConnectionsByAddress};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum number of connections beyond the limit. Each serves one request.
-const RESERVE: usize = 256;
+const MAX_RESERVE_CONNECTIONS: usize = 256;
 /// Time without a request after which a connection is idle. Before that, a request is probably in transit.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time between two warnings that the limit is reached.
@@ -54,10 +54,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-type Pool = Arc<Mutex<ByAddress<Arc<ConnectionActivity>>>>;
+type Pool = Arc<Mutex<ConnectionsByAddress<Arc<ConnectionActivity>>>>;
 
 /// The connections of the HTTP port.
-pub(super) struct Admission {
+pub(super) struct ConnectionAdmission {
     limit: usize,
     regular: Pool,
     reserve: Pool,
@@ -65,42 +65,42 @@ pub(super) struct Admission {
 }
 
 /// Counts a connection against its limit until dropped.
-pub(super) struct Permit {
+pub(super) struct AdmissionPermit {
     pub(super) activity: Arc<ConnectionActivity>,
     /// Whether the connection is beyond the limit.
     pub(super) is_reserve: bool,
     pool: Pool,
-    ticket: Ticket,
+    ticket: ConnectionTicket,
 }
 
-impl Drop for Permit {
+impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         lock(&self.pool).remove(self.ticket);
     }
 }
 
-impl Admission {
+impl ConnectionAdmission {
     pub(super) fn new(limit: usize) -> Self {
         Self { limit, regular: Pool::default(), reserve: Pool::default(), last_warning: None }
     }
 
     /// Admits a connection from `address`, evicting another one if necessary.
-    pub(super) fn admit(&mut self, address: IpAddr, now: Instant) -> Permit {
+    pub(super) fn admit(&mut self, address: IpAddr, now: Instant) -> AdmissionPermit {
         let is_full = lock(&self.regular).len() >= self.limit;
-        let is_reserve = is_full && !self.make_room(address, now);
+        let is_reserve = is_full && !self.try_evict(address, now);
         let pool = if is_reserve { &self.reserve } else { &self.regular };
         let mut connections = lock(pool);
-        if is_reserve && connections.len() >= RESERVE {
+        if is_reserve && connections.len() >= MAX_RESERVE_CONNECTIONS {
             let oldest = connections.heaviest().next().map(|(ticket, _)| ticket);
             evict(&mut connections, oldest);
         }
         let activity = Arc::new(ConnectionActivity::default());
         let ticket = connections.insert(address, activity.clone());
-        Permit { activity, is_reserve, pool: pool.clone(), ticket }
+        AdmissionPermit { activity, is_reserve, pool: pool.clone(), ticket }
     }
 
     /// Evicts a connection of the heaviest address: an idle one, or the oldest if `address` has less than its share.
-    fn make_room(&mut self, address: IpAddr, now: Instant) -> bool {
+    fn try_evict(&mut self, address: IpAddr, now: Instant) -> bool {
         if self.last_warning.is_none_or(|last| now.duration_since(last) >= WARNING_INTERVAL) {
             self.last_warning = Some(now);
             tracing::warn!(
@@ -118,7 +118,7 @@ impl Admission {
     }
 }
 
-fn evict(connections: &mut ByAddress<Arc<ConnectionActivity>>, victim: Option<Ticket>) {
+fn evict(connections: &mut ConnectionsByAddress<Arc<ConnectionActivity>>, victim: Option<ConnectionTicket>) {
     if let Some(activity) = victim.and_then(|ticket| connections.remove(ticket)) {
         activity.evicted.cancel();
     }
@@ -129,18 +129,18 @@ mod tests {
     use super::*;
 
     /// Admits a connection at a time when none is idle yet.
-    fn admit(admission: &mut Admission, host: u8) -> Permit {
+    fn admit(admission: &mut ConnectionAdmission, host: u8) -> AdmissionPermit {
         static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
         admission.admit([10, 0, 0, host].into(), *START)
     }
 
-    fn evicted(permits: &[Permit]) -> Vec<usize> {
+    fn evicted(permits: &[AdmissionPermit]) -> Vec<usize> {
         (0..permits.len()).filter(|at| permits[*at].activity.evicted.is_cancelled()).collect()
     }
 
     #[test]
-    fn an_idle_connection_of_the_heaviest_address_goes_first() {
-        let mut admission = Admission::new(4);
+    fn idle_connection_of_the_heaviest_address_is_evicted_first() {
+        let mut admission = ConnectionAdmission::new(4);
         let permits = [2, 1, 1, 1].map(|host| admit(&mut admission, host));
         permits[1].activity.in_flight.fetch_add(1, Ordering::Relaxed);
         let later = Instant::now() + IDLE_AFTER;
@@ -150,8 +150,8 @@ mod tests {
     }
 
     #[test]
-    fn busy_connections_give_way_only_to_an_address_below_its_share() {
-        let mut admission = Admission::new(4);
+    fn busy_connections_are_evicted_only_for_an_address_below_its_share() {
+        let mut admission = ConnectionAdmission::new(4);
         let permits = [1; 4].map(|host| admit(&mut admission, host));
         let later = [1, 2, 2, 2].map(|host| admit(&mut admission, host));
         assert_eq!(later.each_ref().map(|permit| permit.is_reserve), [true, false, false, true]);
@@ -160,8 +160,9 @@ mod tests {
 
     #[test]
     fn one_address_may_use_the_whole_limit_and_the_reserve_is_bounded() {
-        let mut admission = Admission::new(5_000);
-        let permits: Vec<_> = (0..5_002 + RESERVE).map(|_| admit(&mut admission, 1)).collect();
+        let mut admission = ConnectionAdmission::new(5_000);
+        let permits: Vec<_> =
+            (0..5_002 + MAX_RESERVE_CONNECTIONS).map(|_| admit(&mut admission, 1)).collect();
         assert_eq!(permits.iter().position(|permit| permit.is_reserve), Some(5_000));
         assert_eq!(evicted(&permits), [5_000, 5_001]);
         drop(permits);

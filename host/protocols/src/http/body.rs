@@ -125,15 +125,15 @@ mod tests {
 
     #[test]
     fn content_type_ignores_case_and_quotes() {
-        let of = |kind| {
+        let parse = |kind| {
             let headers = headers(kind);
             let kind = ContentType::from_headers(&headers);
             (kind.is_form(), kind.charset().map(str::to_owned))
         };
-        assert_eq!(of("application/x-www-form-urlencoded"), (true, None));
-        assert_eq!(of("Application/X-WWW-Form-Urlencoded ; Charset=\"GBK\""), (true, Some("GBK".into())));
-        assert_eq!(of("text/plain; a=b; charset=utf-8"), (true, Some("utf-8".into())));
-        assert_eq!(of("application/json"), (false, None));
+        assert_eq!(parse("application/x-www-form-urlencoded"), (true, None));
+        assert_eq!(parse("Application/X-WWW-Form-Urlencoded ; Charset=\"GBK\""), (true, Some("GBK".into())));
+        assert_eq!(parse("text/plain; a=b; charset=utf-8"), (true, Some("utf-8".into())));
+        assert_eq!(parse("application/json"), (false, None));
         assert!(ContentType::from_headers(&HeaderMap::new()).is_form());
     }
 
@@ -168,14 +168,14 @@ mod tests {
     #[test]
     fn a_multipart_form_needs_its_boundary() {
         let body = [part("port", b"80"), b"--x-1--".to_vec()].concat().into();
-        let of = |kind| {
+        let parse = |kind| {
             ContentType::from_headers(&headers(kind))
                 .fields(&body, false)
                 .map(|form| Params::from_iter(form.fields))
         };
-        assert_eq!(of("Multipart/Form-Data; boundary=\"x-1\"").unwrap().get("port"), Some("80"));
-        assert!(of("multipart/form-data").unwrap_err().text().contains("names no boundary"));
-        assert_eq!(of("application/json").unwrap().get("port"), None);
+        assert_eq!(parse("Multipart/Form-Data; boundary=\"x-1\"").unwrap().get("port"), Some("80"));
+        assert!(parse("multipart/form-data").unwrap_err().text().contains("names no boundary"));
+        assert_eq!(parse("application/json").unwrap().get("port"), None);
     }
 
     proptest! {

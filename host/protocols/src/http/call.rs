@@ -24,7 +24,7 @@ const CLIENT_VERSION: HeaderName = HeaderName::from_static("client-version");
 /// A fully read request.
 pub struct HttpRequest<'a> {
     /// Authenticates and authorizes callers.
-    pub(super) guard: &'a Arc<dyn Auditor>,
+    pub(super) authenticator: &'a Arc<dyn Auditor>,
     /// Proxies trusted to report the client's address.
     pub proxies: &'a TargetAllowList,
     /// The routes and their statistics.
@@ -101,7 +101,7 @@ impl HttpRequest<'_> {
     ) -> Result<(), ApiError> {
         let resource = resource.into();
         if let Some(lockout) = self.principal.lockout(action, &resource) {
-            self.guard.report_lockout(self.client_ip(), self.agent(), &lockout);
+            self.authenticator.report_lockout(self.client_ip(), self.agent(), &lockout);
         }
         if self.principal.allows(action, &resource) { Ok(()) } else { Err(AccessDenied::Forbidden.into()) }
     }
@@ -111,21 +111,31 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the caller lacks the permission.
     pub async fn require(&self, requirement: AccessRequirement) -> Result<(), ApiError> {
-        let presented = AuthorizationHeader::parse(&self.head.headers);
-        let credentials = presented.credentials((self.head, &self.params, self.body), || self.client_ip());
+        let authorization = AuthorizationHeader::parse(&self.head.headers);
+        let credentials =
+            authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let preview = |lockout: Option<_>| {
-            lockout.inspect(|lockout| self.guard.report_lockout(self.client_ip(), self.agent(), lockout));
+            lockout.inspect(|lockout| {
+                self.authenticator.report_lockout(self.client_ip(), self.agent(), lockout)
+            });
         };
-        access::admit(&**self.guard, requirement, credentials, || is_local(self.head, self.peer), preview)
-            .await?;
+        access::authorize_request(
+            &**self.authenticator,
+            requirement,
+            credentials,
+            || is_local(self.head, self.peer),
+            preview,
+        )
+        .await?;
         Ok(())
     }
 
     /// Returns a predicate that checks whether the caller may still be notified about a resource, for long
     /// polls.
     pub fn notification_check(&self) -> impl Fn(&ResourceRef<'_>) -> bool + Send + use<> {
-        let (guard, login, address) = (self.guard.clone(), self.principal.login.clone(), self.client_ip());
-        move |resource| guard.may_receive(login.as_deref(), address, resource)
+        let (authenticator, login, address) =
+            (self.authenticator.clone(), self.principal.login.clone(), self.client_ip());
+        move |resource| authenticator.may_receive(login.as_deref(), address, resource)
     }
 
     fn client_ip(&self) -> IpAddr {

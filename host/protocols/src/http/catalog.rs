@@ -30,8 +30,8 @@ pub enum ApiVersion {
 /// Lists the routes of a server and their statistics.
 pub trait RouteCatalog: Sync {
     /// Returns the methods, the path and the required permission of each route.
-    fn declared(&self) -> Box<dyn Iterator<Item = (&'static str, &str, AccessRequirement)> + '_>;
+    fn requirements(&self) -> Box<dyn Iterator<Item = (&'static str, &str, AccessRequirement)> + '_>;
 
     /// Returns the statistics of the routes that have received a request.
-    fn answered(&self) -> Box<dyn Iterator<Item = RouteStats<'_>> + '_>;
+    fn route_stats(&self) -> Box<dyn Iterator<Item = RouteStats<'_>> + '_>;
 }

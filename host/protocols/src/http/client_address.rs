@@ -48,13 +48,13 @@ fn warn_of_untrusted_proxy(peer: IpAddr, proxies: &TargetAllowList) {
     WARNING.call_once(|| {
         tracing::warn!(
             %peer,
-            setting = %setting_that_trusts(peer, proxies),
+            setting = %suggested_setting(peer, proxies),
             "ignoring X-Forwarded-For and X-Real-IP from an untrusted address; if it is your load balancer, add it to http.proxies"
         );
     });
 }
 
-fn setting_that_trusts(peer: IpAddr, proxies: &TargetAllowList) -> String {
+fn suggested_setting(peer: IpAddr, proxies: &TargetAllowList) -> String {
     let listed: String = proxies.rules().iter().map(|rule| format!("\"{rule}\", ")).collect();
     format!("http.proxies = [{listed}\"{peer}\"]")
 }
@@ -115,7 +115,7 @@ mod tests {
         for name in ["x-forwarded-for", "x-real-ip"] {
             assert_eq!(client("10.1.1.1", &[(name, b"127.0.0.1")], &proxies), "10.1.1.1");
         }
-        let setting = setting_that_trusts([10, 1, 1, 1].into(), &proxies);
+        let setting = suggested_setting([10, 1, 1, 1].into(), &proxies);
         assert_eq!(setting, r#"http.proxies = ["loopback", "10.1.1.1"]"#);
     }
 }

@@ -251,7 +251,7 @@ impl HttpFrontend {
             (AuthorizationHeader::parse(&routed.head.headers), || self.client_ip(routed));
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
-        let preview = |lockout| self.report(routed, lockout);
+        let preview = |lockout| self.report_lockout(routed, lockout);
         let result = access::try_authorize(
             &*self.authenticator,
             routed.route.requirement,
@@ -272,8 +272,8 @@ impl HttpFrontend {
             (AuthorizationHeader::parse(&routed.head.headers), || self.client_ip(routed));
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
-        let preview = |lockout| self.report(routed, lockout);
-        let result = access::admit(
+        let preview = |lockout| self.report_lockout(routed, lockout);
+        let result = access::authorize_request(
             &*self.authenticator,
             routed.route.requirement,
             credentials,
@@ -284,7 +284,7 @@ impl HttpFrontend {
         result.map_err(|denied| self.denial(denied))
     }
 
-    fn report(&self, routed: RoutedRequest<'_>, lockout: Option<Lockout>) {
+    fn report_lockout(&self, routed: RoutedRequest<'_>, lockout: Option<Lockout>) {
         if let Some(lockout) = lockout {
             self.authenticator.report_lockout(self.client_ip(routed), agent(&routed.head.headers), &lockout);
         }
@@ -301,9 +301,9 @@ impl HttpFrontend {
         principal: Principal,
     ) -> HttpRequest<'a> {
         let (proxies, router) = (&self.settings.proxies, &self.router);
-        let (version, right) = (route.family.version, route.requirement);
+        let (version, requirement) = (route.family.version, route.requirement);
         HttpRequest {
-            guard: &self.authenticator,
+            authenticator: &self.authenticator,
             proxies,
             router,
             head,
@@ -313,7 +313,7 @@ impl HttpFrontend {
             file,
             peer,
             principal,
-            requirement: right,
+            requirement,
             version,
             started,
         }
@@ -359,9 +359,9 @@ impl HttpFrontend {
             Invocation::Async(future) => {
                 let future = self.audited(route, &request, future);
                 let limits = &self.settings.limits;
-                let patience =
+                let time_limit =
                     if request.file.is_some() { limits.upload_timeout } else { limits.request_timeout };
-                let future = timeout(patience, future).await;
+                let future = timeout(time_limit, future).await;
                 future
                     .unwrap_or_else(|_| Err(ApiError::unavailable(&"request timed out, try again later")))
                     .map(HandlerOutput::Ready)
@@ -381,10 +381,10 @@ fn parameters<'a>(
     kind: ContentType<'_>,
     form: &'a [u8],
     fields: Params<'static>,
-    reads_charset: bool,
+    checks_charset: bool,
 ) -> Result<Params<'a>, ApiError> {
     let input = Params::parse(None, form)?.chain(fields);
-    if reads_charset {
+    if checks_charset {
         input.check_charset(kind.charset())?;
     }
     check_encoding(Params::parse(head.uri.query(), b"")?.chain(input))

@@ -51,19 +51,19 @@ impl Drop for OwedResponse {
 }
 
 /// A socket that reports end-of-file late.
-pub(super) struct HalfClose<I> {
+pub(super) struct HalfCloseSocket<I> {
     socket: I,
     owed: Arc<OwedResponses>,
     eof_seen: bool,
 }
 
-impl<I> HalfClose<I> {
+impl<I> HalfCloseSocket<I> {
     pub(super) fn new(socket: I, owed: Arc<OwedResponses>) -> Self {
         Self { socket, owed, eof_seen: false }
     }
 }
 
-impl<I: AsyncRead + Unpin> AsyncRead for HalfClose<I> {
+impl<I: AsyncRead + Unpin> AsyncRead for HalfCloseSocket<I> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -87,7 +87,7 @@ impl<I: AsyncRead + Unpin> AsyncRead for HalfClose<I> {
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for HalfClose<I> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for HalfCloseSocket<I> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -137,7 +137,7 @@ mod tests {
             }
             request.into_body().collect().await.map(|_| crate::http::reply::ok())
         });
-        let socket = TokioIo::new(HalfClose::new(server, Arc::default()));
+        let socket = TokioIo::new(HalfCloseSocket::new(server, Arc::default()));
         drop(Builder::new(TokioExecutor::new()).serve_connection(socket, service).await);
         let mut response = String::new();
         client.read_to_string(&mut response).await.unwrap();

@@ -38,16 +38,18 @@ pub use settings::{ApiCompatibility, FrontendSettings, HttpLimits};
 
 /// Creates a [`RouteHandler`] from an async function that takes a [`HttpCall`] and any extra arguments.
 #[macro_export]
-macro_rules! later {
+macro_rules! async_handler {
     ($handler:path $(, $more:expr)*) => {
         $crate::http::RouteHandler::Async(|call| Box::pin(async move { $handler(&call $(, $more)*).await }))
     };
 }
 
-/// Creates a [`RouteHandler`] that tries a synchronous fast path, and falls back to `later!(handler)`.
+/// Creates a [`RouteHandler`] that tries a synchronous fast path, and falls back to `async_handler!(handler)`.
 #[macro_export]
-macro_rules! soon {
-    ($at_once:path, $handler:path) => {
-        $crate::http::RouteHandler::FastPath($at_once, |call| Box::pin(async move { $handler(&call).await }))
+macro_rules! fast_path_handler {
+    ($fast_path:path, $handler:path) => {
+        $crate::http::RouteHandler::FastPath($fast_path, |call| {
+            Box::pin(async move { $handler(&call).await })
+        })
     };
 }

@@ -234,11 +234,11 @@ impl BoolSyntax {
     /// # Errors
     /// Returns 400 if `text` is invalid in this syntax.
     pub fn parse(self, text: &str) -> Result<bool, ApiError> {
-        let is = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
+        let is_any_of = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
         match self {
-            Self::Loose => Ok(is(&["true", "t", "yes", "y", "on"])),
-            Self::Strict if is(&["true", "on", "yes", "1"]) => Ok(true),
-            Self::Strict if is(&["false", "off", "no", "0"]) => Ok(false),
+            Self::Loose => Ok(is_any_of(&["true", "t", "yes", "y", "on"])),
+            Self::Strict if is_any_of(&["true", "on", "yes", "1"]) => Ok(true),
+            Self::Strict if is_any_of(&["false", "off", "no", "0"]) => Ok(false),
             Self::Strict => Err(ApiError::illegal(format!("Invalid boolean value [{text}]"))),
         }
     }

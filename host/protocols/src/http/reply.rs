@@ -322,10 +322,10 @@ mod tests {
 
     #[tokio::test]
     async fn multi_chunk_body_is_complete_and_has_an_exact_length() {
-        for long in [1, MAX_CONTIGUOUS_BYTES] {
-            let middle = "m".repeat(long);
+        for length in [1, MAX_CONTIGUOUS_BYTES] {
+            let middle = "m".repeat(length);
             let body = ResponseBody::parts(b"head ".to_vec(), middle.clone().into(), b" tail");
-            assert_eq!(http_body::Body::size_hint(&body).exact(), Some(long as u64 + 10));
+            assert_eq!(http_body::Body::size_hint(&body).exact(), Some(length as u64 + 10));
             assert_eq!(body_of(json_body(body)).await, format!("head {middle} tail"));
         }
     }

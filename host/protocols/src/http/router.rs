@@ -25,7 +25,7 @@ pub enum RouteHandler<S> {
     Immediate(fn(&HttpCall<'_, S>) -> HttpResult),
     /// Tries the first function, and falls back to the async second one if it returns `None`.
     FastPath(fn(&HttpCall<'_, S>) -> Option<HttpResult>, for<'a> fn(HttpCall<'a, S>) -> HttpFuture<'a>),
-    /// Waits for an event loop, a plugin or the store. See [`later!`](crate::later).
+    /// Waits for an event loop, a plugin or the store. See [`async_handler!`](crate::later).
     Async(for<'a> fn(HttpCall<'a, S>) -> HttpFuture<'a>),
     /// Waits for an event, with its own timeout. The future owns its data, so the request's buffers are
     /// released meanwhile.
@@ -50,17 +50,17 @@ pub(super) trait ErasedHandler: Send + Sync {
 
 struct BoundHandler<S> {
     state: Arc<S>,
-    run: RouteHandler<S>,
+    handler: RouteHandler<S>,
 }
 
 impl<S: Send + Sync + 'static> ErasedHandler for BoundHandler<S> {
     fn is_async(&self) -> bool {
-        matches!(self.run, RouteHandler::Async(_) | RouteHandler::LongPoll(_))
+        matches!(self.handler, RouteHandler::Async(_) | RouteHandler::LongPoll(_))
     }
 
     fn try_immediate(&self, request: &HttpRequest<'_>) -> Option<HttpResult> {
         let call = HttpCall::new(&*self.state, request);
-        match self.run {
+        match self.handler {
             RouteHandler::Immediate(handler) => Some(handler(&call)),
             RouteHandler::FastPath(handler, _) => handler(&call),
             RouteHandler::Async(_) | RouteHandler::LongPoll(_) => None,
@@ -69,7 +69,7 @@ impl<S: Send + Sync + 'static> ErasedHandler for BoundHandler<S> {
 
     fn run<'a>(&'a self, request: &'a HttpRequest<'a>) -> Invocation<'a> {
         let call = HttpCall::new(&*self.state, request);
-        match self.run {
+        match self.handler {
             RouteHandler::Immediate(handler) => Invocation::Done(handler(&call)),
             RouteHandler::FastPath(_, handler) | RouteHandler::Async(handler) => {
                 Invocation::Async(handler(call))
@@ -98,7 +98,7 @@ pub const ANY: MethodSet = MethodSet(31);
 
 impl MethodSet {
     fn contains(self, method: &Method) -> bool {
-        let one = match *method {
+        let bit = match *method {
             Method::GET | Method::HEAD => GET,
             Method::POST => POST,
             Method::PUT => PUT,
@@ -106,7 +106,7 @@ impl MethodSet {
             Method::PATCH => PATCH,
             _ => return false,
         };
-        self.0 & one.0 != 0
+        self.0 & bit.0 != 0
     }
 
     /// Returns the metric label.
@@ -235,8 +235,8 @@ impl HttpRouteTable {
     /// Builds the router and applies the rate limits.
     pub fn build(mut self, limits: &RateLimits) -> Router {
         for route in &mut self.0 {
-            let one = format!("{} {}", route.methods.label(), route.path);
-            route.limiters = limits.for_api(&[&one, &route.path]);
+            let api_name = format!("{} {}", route.methods.label(), route.path);
+            route.limiters = limits.for_api(&[&api_name, &route.path]);
         }
         self.0.sort_by(|a, b| a.path.cmp(&b.path));
         let routes: Vec<_> = self.0.into_iter().map(Arc::new).collect();
@@ -326,7 +326,7 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
         path: String,
         run: RouteHandler<S>,
     ) {
-        let handler = Box::new(BoundHandler { state: self.state.clone(), run });
+        let handler = Box::new(BoundHandler { state: self.state.clone(), handler: run });
         let is_client_api = family.switch == CompatSwitch::Client || path.starts_with("/v3/client/");
         let audited = !is_client_api
             && matches!(
@@ -420,11 +420,11 @@ impl Router {
 }
 
 impl RouteCatalog for Router {
-    fn declared(&self) -> Box<dyn Iterator<Item = (&'static str, &str, AccessRequirement)> + '_> {
+    fn requirements(&self) -> Box<dyn Iterator<Item = (&'static str, &str, AccessRequirement)> + '_> {
         Box::new(Self::requirements(self))
     }
 
-    fn answered(&self) -> Box<dyn Iterator<Item = RouteStats<'_>> + '_> {
+    fn route_stats(&self) -> Box<dyn Iterator<Item = RouteStats<'_>> + '_> {
         Box::new(Self::route_stats(self))
     }
 }
@@ -465,7 +465,7 @@ mod tests {
             route.stats.record(StatusCode::from_u16(status).unwrap(), micro);
         }
         router.unmatched.record(StatusCode::NOT_FOUND, micro);
-        let stats = router.route_stats().map(|one| (one.method, one.route, one.snapshot.outcomes));
+        let stats = router.route_stats().map(|entry| (entry.method, entry.route, entry.snapshot.outcomes));
         let stats: Vec<_> = stats.collect();
         assert_eq!(stats, [("POST", "/b", [2, 0, 0, 1]), ("ANY", "unmatched", [0, 0, 1, 0])]);
     }

@@ -1,10 +1,10 @@
 //! The HTTP accept loop, with connection limits, timeouts and graceful shutdown.
 
-use super::admission::{Admission, ConnectionActivity, Permit};
+use super::admission::{AdmissionPermit, ConnectionActivity, ConnectionAdmission};
 use super::client_address::mark_as_relayed;
 use super::error::{ApiError, ErrorFormat};
 use super::frontend::HttpFrontend;
-use super::half_close::{HalfClose, OwedResponse, OwedResponses};
+use super::half_close::{HalfCloseSocket, OwedResponse, OwedResponses};
 use super::reply::HttpResponse;
 use crate::tls::{MaybeTlsStream, ReloadableTls};
 use futures_util::future::{BoxFuture, Either, Ready, ready};
@@ -51,7 +51,7 @@ pub async fn serve(
 ) -> TaskResult {
     let limits = frontend.settings.limits;
     let shared = Arc::new((frontend, builder(limits.head_timeout)));
-    let mut admission = Admission::new(limits.max_connections);
+    let mut admission = ConnectionAdmission::new(limits.max_connections);
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -113,11 +113,11 @@ fn builder(head_timeout: Duration) -> Builder<TokioExecutor> {
 struct AcceptedConnection {
     stream: TcpStream,
     peer: SocketAddr,
-    permit: Permit,
+    permit: AdmissionPermit,
 }
 
 /// The state of one connection that its requests need.
-struct Link {
+struct ConnectionContext {
     peer: SocketAddr,
     activity: Arc<ConnectionActivity>,
     owed: Arc<OwedResponses>,
@@ -162,11 +162,11 @@ async fn wait_until_idle(activity: Arc<ConnectionActivity>, stop: CancellationTo
             () = tokio::time::sleep(period) => {}
         }
         let started = activity.started.load(Ordering::Relaxed);
-        let open = activity.in_flight.load(Ordering::Relaxed) > 0;
-        if before == Some(started) && !open {
+        let is_busy = activity.in_flight.load(Ordering::Relaxed) > 0;
+        if before == Some(started) && !is_busy {
             return;
         }
-        before = (!open).then_some(started);
+        before = (!is_busy).then_some(started);
         period = timeouts.idle;
     }
 }
@@ -178,35 +178,39 @@ type ServerShared = Arc<(HttpFrontend, Builder<TokioExecutor>)>;
 type ResponseFuture =
     Either<Ready<Result<HttpResponse, Infallible>>, BoxFuture<'static, Result<HttpResponse, Infallible>>>;
 
-fn respond(shared: &ServerShared, link: &Link, mut request: Request<Incoming>) -> ResponseFuture {
-    link.activity.started.fetch_add(1, Ordering::Relaxed);
-    link.activity.touch();
-    if link.is_from_self {
+fn respond(
+    shared: &ServerShared,
+    context: &ConnectionContext,
+    mut request: Request<Incoming>,
+) -> ResponseFuture {
+    context.activity.started.fetch_add(1, Ordering::Relaxed);
+    context.activity.touch();
+    if context.is_from_self {
         mark_as_relayed(request.headers_mut());
     }
-    let mut reply = match shared.0.try_handle(link.peer, request) {
+    let mut reply = match shared.0.try_handle(context.peer, request) {
         Ok(reply) => reply,
-        Err(_) if link.is_reserve => {
+        Err(_) if context.is_reserve => {
             let text = "this node has too many connections (http.max-connections), try again later";
             ApiError::unavailable(&text).render(ErrorFormat::Text)
         }
         Err(pending) => {
-            let (shared, open, owed) =
-                (shared.clone(), InflightGuard::new(&link.activity), OwedResponse::new(&link.owed));
+            let (shared, inflight, owed) =
+                (shared.clone(), InflightGuard::new(&context.activity), OwedResponse::new(&context.owed));
             return Either::Right(Box::pin(async move {
                 let mut reply = shared.0.finish(pending, &owed).await;
-                reply.body_mut().attach_guard(|| (open, owed));
+                reply.body_mut().attach_guard(|| (inflight, owed));
                 Ok(reply)
             }));
         }
     };
-    if link.is_reserve {
+    if context.is_reserve {
         reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     reply.body_mut().attach_guard(|| {
-        let owed = OwedResponse::new(&link.owed);
+        let owed = OwedResponse::new(&context.owed);
         owed.set(true);
-        (InflightGuard::new(&link.activity), owed)
+        (InflightGuard::new(&context.activity), owed)
     });
     Either::Left(ready(Ok(reply)))
 }
@@ -235,10 +239,10 @@ async fn connection(
     let is_from_self = self_connections::take(peer);
     if has_data {
         let (activity, is_reserve) = (permit.activity.clone(), permit.is_reserve);
-        let link = Link { peer, activity, owed: Arc::default(), is_reserve, is_from_self };
+        let context = ConnectionContext { peer, activity, owed: Arc::default(), is_reserve, is_from_self };
         tokio::select! {
             biased;
-            () = negotiate(shared, stream, link, tls, stop) => {}
+            () = negotiate(shared, stream, context, tls, stop) => {}
             () = evicted.cancelled() => {}
         }
     }
@@ -248,34 +252,36 @@ async fn connection(
 async fn negotiate(
     shared: ServerShared,
     stream: TcpStream,
-    link: Link,
+    context: ConnectionContext,
     tls: ReloadableTls,
     stop: CancellationToken,
 ) {
-    let peer = link.peer;
-    let Some(tls) = tls.get() else { return serve_requests(shared, stream, link, stop).await };
+    let peer = context.peer;
+    let Some(tls) = tls.get() else { return serve_requests(shared, stream, context, stop).await };
     let opened = tokio::select! {
         opened = tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, tls.accept(stream)) => opened,
         () = stop.cancelled() => return,
     };
     match opened.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(MaybeTlsStream::Plain(stream)) => serve_requests(shared, stream, link, stop).await,
-        Ok(MaybeTlsStream::Encrypted(stream)) => Box::pin(serve_requests(shared, stream, link, stop)).await,
+        Ok(MaybeTlsStream::Plain(stream)) => serve_requests(shared, stream, context, stop).await,
+        Ok(MaybeTlsStream::Encrypted(stream)) => {
+            Box::pin(serve_requests(shared, stream, context, stop)).await
+        }
         Err(error) => tracing::debug!(%peer, %error, "TLS handshake failed"),
     }
 }
 
 /// Serves the requests of a connection until it closes.
-async fn serve_requests<I>(shared: ServerShared, io: I, link: Link, stop: CancellationToken)
+async fn serve_requests<I>(shared: ServerShared, io: I, context: ConnectionContext, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (peer, activity) = (link.peer, link.activity.clone());
+    let (peer, activity) = (context.peer, context.activity.clone());
     let limits = shared.0.settings.limits;
     let timeouts =
         IdleTimeouts { head: limits.head_timeout, idle: limits.head_timeout.max(MIN_IDLE_TIMEOUT) };
-    let (service_shared, io) = (shared.clone(), HalfClose::new(io, link.owed.clone()));
-    let service = service_fn(move |request| respond(&service_shared, &link, request));
+    let (service_shared, io) = (shared.clone(), HalfCloseSocket::new(io, context.owed.clone()));
+    let service = service_fn(move |request| respond(&service_shared, &context, request));
     let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(io), service));
     let served = tokio::select! {
         biased;

@@ -79,13 +79,13 @@ pub struct BodyWriter {
 pub fn stream() -> (BodyWriter, BodyStream) {
     let (sender, chunks) = mpsc::channel(MAX_PENDING_CHUNKS);
     let (finish, finished) = oneshot::channel();
-    let source = BodyWriter {
+    let writer = BodyWriter {
         chunks: sender,
         finished: finish,
         buffer: Vec::with_capacity(CHUNK_BYTES),
         runtime: Handle::current(),
     };
-    (source, BodyStream { chunks, finished, end: None, guard: None })
+    (writer, BodyStream { chunks, finished, end: None, guard: None })
 }
 
 impl BodyWriter {
@@ -137,12 +137,12 @@ mod tests {
 
     #[tokio::test]
     async fn written_bytes_arrive_and_the_guard_is_held_until_then() {
-        let (mut source, stream) = stream();
+        let (mut body_writer, stream) = stream();
         let written = vec![7; 10 * CHUNK_BYTES + 3];
         let all = written.clone();
         let writer = tokio::task::spawn_blocking(move || {
-            all.chunks(1_000).try_for_each(|part| source.write_all(part))?;
-            source.finish()
+            all.chunks(1_000).try_for_each(|part| body_writer.write_all(part))?;
+            body_writer.finish()
         });
         let mut reply = reply::json_lines(stream);
         let guard = Arc::new(());
@@ -174,8 +174,8 @@ mod tests {
     #[tokio::test]
     async fn only_a_finished_body_ends_with_the_last_chunk() {
         let reply = |succeeds: bool| {
-            reply::json_streamed(move |source| {
-                source.write_all(b"[1,").and_then(|()| source.flush()).unwrap();
+            reply::json_streamed(move |writer| {
+                writer.write_all(b"[1,").and_then(|()| writer.flush()).unwrap();
                 if succeeds { Ok(()) } else { Err(serde::ser::Error::custom("storage failed")) }
             })
         };
@@ -187,15 +187,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_dropped_writer_aborts_the_body() {
-        let (source, stream) = stream();
-        drop(source);
+        let (writer, stream) = stream();
+        drop(writer);
         assert_eq!(reply::attachment("a.zip", stream).into_body().collect().await.err(), Some(BodyAborted));
     }
 
     #[tokio::test]
     async fn large_write_is_split_into_chunks() {
-        let (mut source, mut stream) = stream();
-        let writer = tokio::task::spawn_blocking(move || source.write_all(&vec![0; 10 * CHUNK_BYTES]));
+        let (mut body_writer, mut stream) = stream();
+        let writer = tokio::task::spawn_blocking(move || body_writer.write_all(&vec![0; 10 * CHUNK_BYTES]));
         assert_eq!(stream.chunks.recv().await.unwrap().len(), CHUNK_BYTES);
         drop(stream);
         assert!(writer.await.unwrap().is_err(), "it waited for the reader");
@@ -203,9 +203,9 @@ mod tests {
 
     #[tokio::test]
     async fn write_fails_after_the_reader_is_dropped() {
-        let (mut source, stream) = stream();
+        let (mut writer, stream) = stream();
         drop(stream);
-        let written = tokio::task::spawn_blocking(move || source.write_all(&[0; 2 * CHUNK_BYTES]));
+        let written = tokio::task::spawn_blocking(move || writer.write_all(&[0; 2 * CHUNK_BYTES]));
         assert_eq!(written.await.unwrap().unwrap_err().kind(), ErrorKind::BrokenPipe);
     }
 }

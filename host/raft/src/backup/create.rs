@@ -4,7 +4,7 @@ use super::{BackupHeader, BackupWriter};
 use crate::error::ProposeError;
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::meta;
-use crate::storage::chunked_content::each_joined;
+use crate::storage::chunked_content::for_each_joined;
 use crate::storage::db::{ReadView, blocking, get_meta};
 use crate::store::Store;
 use futures_util::future::BoxFuture;
@@ -36,7 +36,7 @@ pub enum BackupError {
 #[derive(Debug)]
 pub struct BackupView {
     view: ReadView,
-    head: BackupHeader,
+    header: BackupHeader,
 }
 
 impl Store {
@@ -58,22 +58,22 @@ impl Store {
             let group = self.group().map(|group| group.to_string());
             let version = env!("CARGO_PKG_VERSION").to_owned();
             let node = self.node_id();
-            let held = blocking(&self.0.context.db, move |db| {
+            let opened = blocking(&self.0.context.db, move |db| {
                 let view = db.view()?;
                 let applied: AppliedRecord =
                     view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
                 let index = applied.last.map(|last| last.index);
-                Ok(BackupView { view, head: BackupHeader { version, created_at, node, group, index } })
+                Ok(BackupView { view, header: BackupHeader { version, created_at, node, group, index } })
             });
-            held.await.map_err(|error| BackupError::Storage { message: error.to_string() })
+            opened.await.map_err(|error| BackupError::Storage { message: error.to_string() })
         })
     }
 }
 
 impl BackupView {
     /// Returns the header for a backup of this view.
-    pub fn head(&self) -> &BackupHeader {
-        &self.head
+    pub fn header(&self) -> &BackupHeader {
+        &self.header
     }
 
     /// Writes all rows. Blocks on the disk and on `writer`.
@@ -81,7 +81,7 @@ impl BackupView {
     /// # Errors
     /// Fails if reading or writing fails, or the store was closed.
     pub fn write<W: Write>(&self, writer: &mut BackupWriter<W>) -> Result<(), BackupError> {
-        let written = self.view.read(|txn| each_joined(txn, |row| writer.row(row)));
+        let written = self.view.read(|txn| for_each_joined(txn, |row| writer.row(row)));
         let written = written.map_err(|error| BackupError::Storage { message: error.to_string() })?;
         written.map_err(BackupError::Write)
     }

@@ -38,7 +38,7 @@ use sha2::{Digest, Sha256};
 pub const FORMAT: u32 = 1;
 
 /// Prefixes of the lines that are not rows.
-const HEAD: &[u8] = br#"{"kind":"muster-backup","#;
+const HEADER: &[u8] = br#"{"kind":"muster-backup","#;
 const FILE: &[u8] = br#"{"kind":"file","#;
 const CHECK: &[u8] = br#"{"kind":"check","#;
 const END: &[u8] = br#"{"kind":"end","#;
@@ -69,7 +69,8 @@ struct HeaderLine {
     kind: String,
     format: u32,
     version: String,
-    taken: u64,
+    #[serde(rename = "taken")]
+    created_at: u64,
     node: u64,
     group: Option<String>,
     index: Option<u64>,
@@ -100,8 +101,8 @@ impl RunningDigest {
     /// Adds `line`, including its line feed.
     fn add(&mut self, line: &[u8]) {
         self.digest.update(line);
-        let others = [HEAD, FILE, CHECK, END];
-        self.rows += u64::from(!others.iter().any(|other| line.starts_with(other)));
+        let non_row_prefixes = [HEADER, FILE, CHECK, END];
+        self.rows += u64::from(!non_row_prefixes.iter().any(|prefix| line.starts_with(prefix)));
     }
 
     /// Returns the [`CHECK`] or [`END`] line that covers everything so far.

@@ -19,51 +19,51 @@ pub enum BackupItem {
 #[derive(Debug)]
 pub struct BackupReader<R> {
     input: R,
-    check: LineVerifier,
-    text: Vec<u8>,
+    verifier: LineVerifier,
+    buffer: Vec<u8>,
 }
 
 impl<R: BufRead> BackupReader<R> {
     /// Reads `input`.
     pub fn new(input: R) -> Self {
-        Self { input, check: LineVerifier::default(), text: Vec::new() }
+        Self { input, verifier: LineVerifier::default(), buffer: Vec::new() }
     }
 
     /// Returns the header once it has been read. An export has none, and its completeness cannot be verified.
-    pub fn head(&self) -> Option<&BackupHeader> {
-        self.check.head.as_ref()
+    pub fn header(&self) -> Option<&BackupHeader> {
+        self.verifier.header.as_ref()
     }
 
     /// Returns the number of the last line read, starting at 1.
     pub fn line(&self) -> u64 {
-        self.check.line
+        self.verifier.line
     }
 
     fn read(&mut self) -> Result<Option<BackupItem>, ReadError> {
         loop {
-            self.text.clear();
+            self.buffer.clear();
             let limit = MAX_LINE_BYTES as u64 + 1;
-            let read = self.input.by_ref().take(limit).read_until(b'\n', &mut self.text);
-            let length = read.map_err(|source| ReadError::Io { line: self.check.line, source })?;
+            let read = self.input.by_ref().take(limit).read_until(b'\n', &mut self.buffer);
+            let length = read.map_err(|source| ReadError::Io { line: self.verifier.line, source })?;
             if length == 0 {
-                return self.check.finish().map(|()| None);
+                return self.verifier.finish().map(|()| None);
             }
             if length > MAX_LINE_BYTES {
-                return Err(too_long(self.check.line + 1));
+                return Err(too_long(self.verifier.line + 1));
             }
-            if self.check.feed(&self.text)? == LineKind::Content {
-                return self.item().map(Some).map_err(|reason| self.check.line_error(reason));
+            if self.verifier.feed(&self.buffer)? == LineKind::Content {
+                return self.item().map(Some).map_err(|reason| self.verifier.line_error(reason));
             }
         }
     }
 
     fn item(&self) -> Result<BackupItem, String> {
-        match self.text.strip_prefix(FILE) {
+        match self.buffer.strip_prefix(FILE) {
             Some(rest) => {
-                let piece = serde_json::from_slice(&[b"{", rest].concat());
-                piece.map(BackupItem::File).map_err(|error| error.to_string())
+                let chunk = serde_json::from_slice(&[b"{", rest].concat());
+                chunk.map(BackupItem::File).map_err(|error| error.to_string())
             }
-            None => decode_line(&self.text).map(BackupItem::Row),
+            None => decode_line(&self.buffer).map(BackupItem::Row),
         }
     }
 }

@@ -51,13 +51,13 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::Overlay(service, id) => ("overlay", RowOwner::Service(service), Some(id.into())),
         RowKey::Plugin(kind, name) => (kind.world(), RowOwner::Nothing, Some(name.into())),
         RowKey::Config(config) => (CONFIG, RowOwner::Config(config), None),
-        RowKey::ConfigContent(config, gray) => (CONFIG_TEXT, RowOwner::Config(config), Some(gray.into())),
-        RowKey::History(config, past) => (HISTORY, RowOwner::Config(config), number(past)),
-        RowKey::HistoryContent(past) => (HISTORY_CONTENT, RowOwner::Nothing, number(past)),
-        RowKey::HistoryLocator(past) if matches!(row, Row::Appended(_)) => {
-            (APPENDED, RowOwner::Nothing, number(past))
+        RowKey::ConfigContent(config, gray) => (CONFIG_CONTENT, RowOwner::Config(config), Some(gray.into())),
+        RowKey::History(config, history_id) => (HISTORY, RowOwner::Config(config), number(history_id)),
+        RowKey::HistoryContent(history_id) => (HISTORY_CONTENT, RowOwner::Nothing, number(history_id)),
+        RowKey::HistoryLocator(history_id) if matches!(row, Row::Appended(_)) => {
+            (APPENDED, RowOwner::Nothing, number(history_id))
         }
-        RowKey::HistoryLocator(past) => (HISTORY_POSITION, RowOwner::Nothing, number(past)),
+        RowKey::HistoryLocator(history_id) => (HISTORY_LOCATOR, RowOwner::Nothing, number(history_id)),
         RowKey::ConfigCounters => (CONFIG_COUNTERS, RowOwner::Nothing, None),
         RowKey::Namespace(id) => (NAMESPACE, RowOwner::Nothing, Some(id.into())),
         RowKey::Access(AccessKey::TokenSecret) | RowKey::Upload(_) | RowKey::Chunk(..) => return Ok(None),
@@ -66,9 +66,9 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::Access(AccessKey::Role(name)) => (ROLE, RowOwner::Nothing, Some(name.into())),
         RowKey::Access(AccessKey::Key(name)) => (KEY, RowOwner::Nothing, Some(name.into())),
         RowKey::Audit(entry) => (AUDIT, RowOwner::Nothing, number(entry)),
-        RowKey::AuditRange => (AUDIT_ENDS, RowOwner::Nothing, None),
+        RowKey::AuditRange => (AUDIT_RANGE, RowOwner::Nothing, None),
         RowKey::HealthTransition(entry) => (HEALTH_LOG, RowOwner::Nothing, number(entry)),
-        RowKey::HealthTransitionRange => (HEALTH_LOG_BOUNDS, RowOwner::Nothing, None),
+        RowKey::HealthTransitionRange => (HEALTH_LOG_RANGE, RowOwner::Nothing, None),
         RowKey::Quota(QuotaScope::Cluster) => (CLUSTER_QUOTA, RowOwner::Nothing, None),
         RowKey::Quota(QuotaScope::Group(group)) => (GROUP_QUOTA, RowOwner::Nothing, Some(group.into())),
         RowKey::Quota(QuotaScope::Namespace(id)) => (NAMESPACE_QUOTA, RowOwner::Nothing, Some(id.into())),
@@ -118,10 +118,10 @@ enum RowOwner<'a> {
 }
 
 const CONFIG: &str = "config";
-const CONFIG_TEXT: &str = "config-text";
+const CONFIG_CONTENT: &str = "config-text";
 const HISTORY: &str = "past";
 const HISTORY_CONTENT: &str = "past-text";
-const HISTORY_POSITION: &str = "past-place";
+const HISTORY_LOCATOR: &str = "past-place";
 const APPENDED: &str = "past-appended";
 const CONFIG_COUNTERS: &str = "config-counters";
 const NAMESPACE: &str = "namespace";
@@ -130,10 +130,10 @@ const USER: &str = "user";
 const ROLE: &str = "role";
 const KEY: &str = "key";
 const AUDIT: &str = "audit";
-const AUDIT_ENDS: &str = "audit-ends";
+const AUDIT_RANGE: &str = "audit-ends";
 const LABELS: &str = "labels";
 const HEALTH_LOG: &str = "turn";
-const HEALTH_LOG_BOUNDS: &str = "turn-ends";
+const HEALTH_LOG_RANGE: &str = "turn-ends";
 const CLUSTER_QUOTA: &str = "quota";
 const GROUP_QUOTA: &str = "group-quota";
 const NAMESPACE_QUOTA: &str = "namespace-quota";
@@ -153,18 +153,20 @@ struct ParsedLine<'a> {
 }
 
 impl ParsedLine<'_> {
-    fn part(&self, part: &Option<String>, name: &str) -> Result<String, String> {
-        part.clone().ok_or_else(|| missing_field(&self.kind, name))
+    fn required(&self, field: &Option<String>, name: &str) -> Result<String, String> {
+        field.clone().ok_or_else(|| missing_field(&self.kind, name))
     }
 
     fn service(&self) -> Result<ServiceKey, String> {
-        let (namespace, group) = (self.part(&self.namespace, "namespace")?, self.part(&self.group, "group")?);
-        Ok(ServiceKey::new(&namespace, &group, &self.part(&self.service, "service")?))
+        let (namespace, group) =
+            (self.required(&self.namespace, "namespace")?, self.required(&self.group, "group")?);
+        Ok(ServiceKey::new(&namespace, &group, &self.required(&self.service, "service")?))
     }
 
     fn config(&self) -> Result<ConfigKey, String> {
-        let (namespace, group) = (self.part(&self.namespace, "namespace")?, self.part(&self.group, "group")?);
-        Ok(ConfigKey::new(&namespace, &group, &self.part(&self.data_id, "dataId")?))
+        let (namespace, group) =
+            (self.required(&self.namespace, "namespace")?, self.required(&self.group, "group")?);
+        Ok(ConfigKey::new(&namespace, &group, &self.required(&self.data_id, "dataId")?))
     }
 
     fn number(&self) -> Result<u64, String> {
@@ -188,10 +190,10 @@ impl ParsedLine<'_> {
             "overlay" => (RowKey::Overlay(self.service()?, self.id()?), Row::Overlay(self.value()?)),
             LABELS => (RowKey::Labels, Row::Labels(self.value()?)),
             CONFIG => (RowKey::Config(self.config()?), Row::Config(self.value()?)),
-            CONFIG_TEXT => (RowKey::ConfigContent(self.config()?, self.id()?), Row::Text(self.value()?)),
+            CONFIG_CONTENT => (RowKey::ConfigContent(self.config()?, self.id()?), Row::Text(self.value()?)),
             HISTORY => (RowKey::History(self.config()?, self.number()?), Row::History(self.value()?)),
             HISTORY_CONTENT => (RowKey::HistoryContent(self.number()?), Row::Text(self.value()?)),
-            HISTORY_POSITION => (RowKey::HistoryLocator(self.number()?), Row::HistoryLocator(self.value()?)),
+            HISTORY_LOCATOR => (RowKey::HistoryLocator(self.number()?), Row::HistoryLocator(self.value()?)),
             APPENDED => (RowKey::HistoryLocator(self.number()?), Row::Appended(self.value()?)),
             CONFIG_COUNTERS => (RowKey::ConfigCounters, Row::ConfigCounters(self.value()?)),
             NAMESPACE => (RowKey::Namespace(self.id()?), Row::Namespace(self.value()?)),
@@ -200,9 +202,9 @@ impl ParsedLine<'_> {
             ROLE => access(AccessKey::Role(self.id()?), AccessRow::Role(self.value()?)),
             KEY => access(AccessKey::Key(self.id()?), AccessRow::Key(self.value()?)),
             AUDIT => (RowKey::Audit(self.number()?), Row::Audit(self.value()?)),
-            AUDIT_ENDS => (RowKey::AuditRange, Row::AuditRange(self.value()?)),
+            AUDIT_RANGE => (RowKey::AuditRange, Row::AuditRange(self.value()?)),
             HEALTH_LOG => (RowKey::HealthTransition(self.number()?), Row::Audit(self.value()?)),
-            HEALTH_LOG_BOUNDS => (RowKey::HealthTransitionRange, Row::AuditRange(self.value()?)),
+            HEALTH_LOG_RANGE => (RowKey::HealthTransitionRange, Row::AuditRange(self.value()?)),
             CLUSTER_QUOTA => (RowKey::Quota(QuotaScope::Cluster), Row::Quota(self.value()?)),
             GROUP_QUOTA => (RowKey::Quota(QuotaScope::Group(self.id()?)), Row::Quota(self.value()?)),
             NAMESPACE_QUOTA => (RowKey::Quota(QuotaScope::Namespace(self.id()?)), Row::Quota(self.value()?)),
@@ -227,19 +229,19 @@ fn missing_field(kind: &str, field: &str) -> String {
 /// Decodes a line, with or without its line feed. Fails if it is invalid or this release would lose a field.
 pub(super) fn decode_line(line: &[u8]) -> Result<RowChange, String> {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
-    let found: ParsedLine<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
-    let change = found.change()?;
+    let parsed_line: ParsedLine<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    let change = parsed_line.change()?;
     if let (RowKey::Instance(_, id), Some(Row::Instance(instance))) = (&change.key, &change.row)
         && *id != instance.address()
     {
         return Err(format!("the id is {id:?}, and the value is that of {:?}", instance.address()));
     }
-    let again = encode_line(&change).and_then(|again| Ok(serde_json::to_vec(&again)?));
-    let again = again.map_err(|error| error.to_string())?;
+    let reencoded = encode_line(&change).and_then(|reencoded| Ok(serde_json::to_vec(&reencoded)?));
+    let reencoded = reencoded.map_err(|error| error.to_string())?;
     // Lines written by this release round-trip exactly. Others must not lose any field.
-    if again != line {
+    if reencoded != line {
         let parsed = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).map_err(|error| error.to_string());
-        if let Some(field) = find_lost_field(&parsed(line)?, &parsed(&again)?) {
+        if let Some(field) = find_lost_field(&parsed(line)?, &parsed(&reencoded)?) {
             return Err(format!("this release does not know {field}, or would change it"));
         }
     }
@@ -248,7 +250,8 @@ pub(super) fn decode_line(line: &[u8]) -> Result<RowChange, String> {
 
 /// Returns the path of a non-empty field that was lost or changed by re-encoding.
 fn find_lost_field(original: &Value, reencoded: &Value) -> Option<String> {
-    let below = |name: String, inner: &str| if inner.is_empty() { name } else { format!("{name}.{inner}") };
+    let join_path =
+        |name: String, inner: &str| if inner.is_empty() { name } else { format!("{name}.{inner}") };
     match (original, reencoded) {
         (Value::Object(original), Value::Object(reencoded)) => {
             original.iter().find_map(|(name, original)| {
@@ -257,13 +260,13 @@ fn find_lost_field(original: &Value, reencoded: &Value) -> Option<String> {
                     None if is_empty(original) => return None,
                     None => String::new(),
                 };
-                Some(below(name.clone(), &inner))
+                Some(join_path(name.clone(), &inner))
             })
         }
         (Value::Array(original), Value::Array(reencoded)) if original.len() == reencoded.len() => {
             let mut pairs = original.iter().zip(reencoded).enumerate();
             pairs.find_map(|(at, (original, reencoded))| {
-                Some(below(at.to_string(), &find_lost_field(original, reencoded)?))
+                Some(join_path(at.to_string(), &find_lost_field(original, reencoded)?))
             })
         }
         // Treat 1 and 1.0 as equal.
@@ -277,8 +280,8 @@ fn find_lost_field(original: &Value, reencoded: &Value) -> Option<String> {
 fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
-        Value::Array(all) => all.is_empty(),
-        Value::Object(all) => all.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(items) => items.is_empty(),
         Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
     }
 }

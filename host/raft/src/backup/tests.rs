@@ -6,7 +6,7 @@ use muster_core::{Instance, ServiceKey};
 use proptest::prelude::*;
 use std::sync::LazyLock;
 
-fn head() -> BackupHeader {
+fn header() -> BackupHeader {
     let (version, group) = ("0.1.0".to_owned(), Some("00000000000000ab".to_owned()));
     BackupHeader { version, created_at: 1_700_000_000_000, node: 7, group, index: Some(41) }
 }
@@ -21,7 +21,7 @@ fn build_backup(count: u16) -> Vec<u8> {
         rows.run(&Command::RegisterInstance { service: service.clone(), instance });
     }
     let mut bytes = Vec::new();
-    let mut writer = BackupWriter::new(&mut bytes, &head()).unwrap();
+    let mut writer = BackupWriter::new(&mut bytes, &header()).unwrap();
     for (key, row) in rows.0 {
         writer.row(&muster_core::persist::RowChange { key, row: Some(row) }).unwrap();
     }
@@ -46,19 +46,20 @@ fn read(bytes: &[u8]) -> Result<(usize, usize), ReadError> {
 }
 
 fn verify_streamed(bytes: &[u8], batch: usize) -> Result<VerifiedBackup, ReadError> {
-    let mut follower = BackupVerifier::default();
-    bytes.chunks(batch).try_for_each(|batch| follower.feed(batch))?;
-    follower.finish()
+    let mut verifier = BackupVerifier::default();
+    bytes.chunks(batch).try_for_each(|batch| verifier.feed(batch))?;
+    verifier.finish()
 }
 
 #[test]
-fn a_backup_is_read_as_it_was_written() {
+fn backup_round_trips() {
     for count in [0, 10, 997, 2_500] {
         let bytes = build_backup(count);
         assert_eq!(read(&bytes).unwrap(), (usize::from(count) + 1, 2));
-        let proof = VerifiedBackup { head: head(), rows: u64::from(count) + 1, bytes: bytes.len() as u64 };
+        let expected =
+            VerifiedBackup { header: header(), rows: u64::from(count) + 1, bytes: bytes.len() as u64 };
         for batch in [1, 100, 1 << 20] {
-            assert_eq!(verify_streamed(&bytes, batch).unwrap(), proof);
+            assert_eq!(verify_streamed(&bytes, batch).unwrap(), expected);
         }
     }
 }
@@ -129,7 +130,7 @@ fn invalid_inputs_have_distinct_errors() {
     assert!(error(&[&SMALL[..], &SMALL[..]].concat()).contains("follows the end mark"));
 
     let mut failed = Vec::new();
-    let writer = BackupWriter::new(&mut failed, &head()).unwrap();
+    let writer = BackupWriter::new(&mut failed, &header()).unwrap();
     writer.fail("the file is closed").unwrap();
     assert_eq!(error(&failed), "is not complete: the node failed after line 1: the file is closed");
 }
@@ -141,7 +142,7 @@ fn export_is_readable_but_not_verifiable() {
     let export = rows.join("\n");
     let mut reader = BackupReader::new(export.as_bytes());
     assert!(matches!(reader.next(), Some(Ok(BackupItem::Row(_)))));
-    assert!(reader.head().is_none());
+    assert!(reader.header().is_none());
     assert_eq!(read(export.as_bytes()).unwrap(), (13, 0));
     assert!(verify_streamed(export.as_bytes(), 64).is_err());
 }

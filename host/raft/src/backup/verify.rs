@@ -1,6 +1,6 @@
 //! Verifies the integrity of a backup line by line, without decoding rows.
 
-use super::{BackupHeader, CHECK, END, FAILED, FORMAT, HEAD, HeaderLine, RunningDigest};
+use super::{BackupHeader, CHECK, END, FAILED, FORMAT, HEADER, HeaderLine, RunningDigest};
 use serde::Deserialize;
 use std::io;
 
@@ -36,12 +36,12 @@ pub enum ReadError {
         version: String,
     },
     /// A line is invalid.
-    #[error("line {line}: {why}")]
+    #[error("line {line}: {reason}")]
     Line {
         /// Line number.
         line: u64,
         /// The cause.
-        why: String,
+        reason: String,
     },
     /// A checksum does not match.
     #[error("is damaged: checksum mismatch in lines {from} to {to}")]
@@ -58,12 +58,12 @@ pub enum ReadError {
         line: u64,
     },
     /// The node aborted the backup.
-    #[error("is not complete: the node failed after line {line}: {why}")]
+    #[error("is not complete: the node failed after line {line}: {reason}")]
     Failed {
         /// Last line before the failure.
         line: u64,
         /// The node's error.
-        why: String,
+        reason: String,
     },
 }
 
@@ -93,14 +93,14 @@ pub(super) struct LineVerifier {
     pub(super) line: u64,
     /// Last line covered by a checksum.
     verified: u64,
-    pub(super) head: Option<BackupHeader>,
+    pub(super) header: Option<BackupHeader>,
 }
 
 impl LineVerifier {
     /// Verifies the next line, including its line feed.
     pub(super) fn feed(&mut self, line: &[u8]) -> Result<LineKind, ReadError> {
         if self.state == State::Begin {
-            self.state = if line.starts_with(HEAD) { State::Backup } else { State::Export };
+            self.state = if line.starts_with(HEADER) { State::Backup } else { State::Export };
             if line.starts_with(&[0x1f, 0x8b]) {
                 return Err(ReadError::Compressed);
             }
@@ -114,17 +114,17 @@ impl LineVerifier {
             State::End => return Err(self.line_error("unexpected data follows the end mark")),
             State::Backup | State::Begin => {}
         }
-        let kind = if line.starts_with(HEAD) {
+        let kind = if line.starts_with(HEADER) {
             self.read_header(line)?;
             LineKind::Frame
         } else if line.starts_with(FAILED) {
             return Err(self.failed(line));
-        } else if let Some(beginning) = [CHECK, END].into_iter().find(|mark| line.starts_with(mark)) {
-            if *line != *self.digest.checkpoint_line(beginning) {
+        } else if let Some(prefix) = [CHECK, END].into_iter().find(|candidate| line.starts_with(candidate)) {
+            if *line != *self.digest.checkpoint_line(prefix) {
                 return Err(ReadError::Corrupt { from: self.verified + 1, to: self.line });
             }
             self.verified = self.line;
-            if beginning == END {
+            if prefix == END {
                 self.state = State::End;
             }
             LineKind::Frame
@@ -145,7 +145,7 @@ impl LineVerifier {
     }
 
     pub(super) fn line_error(&self, reason: impl ToString) -> ReadError {
-        ReadError::Line { line: self.line, why: reason.to_string() }
+        ReadError::Line { line: self.line, reason: reason.to_string() }
     }
 
     fn read_header(&mut self, line: &[u8]) -> Result<(), ReadError> {
@@ -155,7 +155,7 @@ impl LineVerifier {
             format: u32,
             version: String,
         }
-        if self.head.is_some() {
+        if self.header.is_some() {
             return Err(self.line_error("unexpected second backup header"));
         }
         let CommonHeader { format, version } =
@@ -163,19 +163,20 @@ impl LineVerifier {
         if format > FORMAT {
             return Err(ReadError::Newer { found: format, version });
         }
-        let HeaderLine { version, taken, node, group, index, .. } =
+        let HeaderLine { version, created_at, node, group, index, .. } =
             serde_json::from_slice(line).map_err(|error| self.line_error(error))?;
-        self.head = Some(BackupHeader { version, created_at: taken, node, group, index });
+        self.header = Some(BackupHeader { version, created_at, node, group, index });
         Ok(())
     }
 
     fn failed(&self, line: &[u8]) -> ReadError {
         #[derive(Deserialize)]
         struct Failed {
-            why: String,
+            #[serde(rename = "why")]
+            reason: String,
         }
         match serde_json::from_slice(line) {
-            Ok(Failed { why: reason }) => ReadError::Failed { line: self.line - 1, why: reason },
+            Ok(Failed { reason }) => ReadError::Failed { line: self.line - 1, reason },
             Err(error) => self.line_error(error),
         }
     }
@@ -184,7 +185,7 @@ impl LineVerifier {
 /// Verifies a backup that arrives in chunks of any size.
 #[derive(Debug, Default)]
 pub struct BackupVerifier {
-    check: LineVerifier,
+    verifier: LineVerifier,
     bytes: u64,
     /// An incomplete line.
     partial: Vec<u8>,
@@ -194,7 +195,7 @@ pub struct BackupVerifier {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedBackup {
     /// Its header.
-    pub head: BackupHeader,
+    pub header: BackupHeader,
     /// Number of rows.
     pub rows: u64,
     /// Total size.
@@ -210,15 +211,15 @@ impl BackupVerifier {
         self.bytes += batch.len() as u64;
         for part in batch.split_inclusive(|byte| *byte == b'\n') {
             if self.partial.is_empty() && part.ends_with(b"\n") {
-                self.check.feed(part)?;
+                self.verifier.feed(part)?;
                 continue;
             }
             self.partial.extend_from_slice(part);
             if part.ends_with(b"\n") {
-                self.check.feed(&self.partial)?;
+                self.verifier.feed(&self.partial)?;
                 self.partial.clear();
             } else if self.partial.len() > MAX_LINE_BYTES {
-                return Err(too_long(self.check.line + 1));
+                return Err(too_long(self.verifier.line + 1));
             }
         }
         Ok(())
@@ -229,18 +230,19 @@ impl BackupVerifier {
     /// # Errors
     /// Returns [`ReadError`] if it is not, or if it is an export, which has no checksums.
     pub fn finish(self) -> Result<VerifiedBackup, ReadError> {
-        let Self { mut check, bytes, partial } = self;
+        let Self { mut verifier, bytes, partial } = self;
         if !partial.is_empty() {
-            check.feed(&partial)?;
+            verifier.feed(&partial)?;
         }
-        check.finish()?;
-        let rows = check.digest.rows;
-        let head =
-            check.head.ok_or_else(|| ReadError::Line { line: 1, why: "missing backup header".into() })?;
-        Ok(VerifiedBackup { head, rows, bytes })
+        verifier.finish()?;
+        let rows = verifier.digest.rows;
+        let header = verifier
+            .header
+            .ok_or_else(|| ReadError::Line { line: 1, reason: "missing backup header".into() })?;
+        Ok(VerifiedBackup { header, rows, bytes })
     }
 }
 
 pub(super) fn too_long(line: u64) -> ReadError {
-    ReadError::Line { line, why: format!("is longer than {} MiB", MAX_LINE_BYTES >> 20) }
+    ReadError::Line { line, reason: format!("is longer than {} MiB", MAX_LINE_BYTES >> 20) }
 }

@@ -1,8 +1,8 @@
 //! Writes a backup.
 
 use super::{
-    BackupHeader, CHECK, CHECKPOINT_INTERVAL, END, FILE, FORMAT, FileChunk, HEAD, HeaderLine, RunningDigest,
-    encode_line,
+    BackupHeader, CHECK, CHECKPOINT_INTERVAL, END, FILE, FORMAT, FileChunk, HEADER, HeaderLine,
+    RunningDigest, encode_line,
 };
 use muster_core::persist::RowChange;
 use serde::Serialize;
@@ -14,7 +14,7 @@ pub struct BackupWriter<W> {
     out: W,
     digest: RunningDigest,
     bytes: u64,
-    unchecked: u64,
+    lines_since_checkpoint: u64,
     line: Vec<u8>,
 }
 
@@ -30,7 +30,8 @@ pub struct BackupStats {
 #[derive(Serialize)]
 struct Failed<'a> {
     kind: &'static str,
-    why: &'a str,
+    #[serde(rename = "why")]
+    reason: &'a str,
 }
 
 impl<W: Write> BackupWriter<W> {
@@ -38,18 +39,23 @@ impl<W: Write> BackupWriter<W> {
     ///
     /// # Errors
     /// Returns the errors of `out`.
-    pub fn new(out: W, head: &BackupHeader) -> io::Result<Self> {
-        let mut new =
-            Self { out, digest: RunningDigest::default(), bytes: 0, unchecked: 0, line: Vec::new() };
-        let BackupHeader { version, created_at: taken, node, group, index } = head.clone();
+    pub fn new(out: W, header: &BackupHeader) -> io::Result<Self> {
+        let mut writer = Self {
+            out,
+            digest: RunningDigest::default(),
+            bytes: 0,
+            lines_since_checkpoint: 0,
+            line: Vec::new(),
+        };
+        let BackupHeader { version, created_at, node, group, index } = header.clone();
         let kind = "muster-backup".to_owned();
         serde_json::to_writer(
-            &mut new.line,
-            &HeaderLine { kind, format: FORMAT, version, taken, node, group, index },
+            &mut writer.line,
+            &HeaderLine { kind, format: FORMAT, version, created_at, node, group, index },
         )?;
-        debug_assert!(new.line.starts_with(HEAD), "readers detect the header by its prefix");
-        new.end_line()?;
-        Ok(new)
+        debug_assert!(writer.line.starts_with(HEADER), "readers detect the header by its prefix");
+        writer.end_line()?;
+        Ok(writer)
     }
 
     /// Writes the row of `change`. Deletions are skipped.
@@ -66,8 +72,8 @@ impl<W: Write> BackupWriter<W> {
     ///
     /// # Errors
     /// See [`BackupWriter::new`].
-    pub fn file(&mut self, piece: &FileChunk) -> io::Result<()> {
-        serde_json::to_writer(&mut self.line, piece)?;
+    pub fn file(&mut self, chunk: &FileChunk) -> io::Result<()> {
+        serde_json::to_writer(&mut self.line, chunk)?;
         // Replace the opening brace with the prefix that holds the kind.
         self.line.splice(..1, FILE.iter().copied());
         self.end_line()
@@ -88,7 +94,7 @@ impl<W: Write> BackupWriter<W> {
     /// # Errors
     /// See [`BackupWriter::new`].
     pub fn fail(mut self, reason: &str) -> io::Result<()> {
-        serde_json::to_writer(&mut self.out, &Failed { kind: "failed", why: reason })?;
+        serde_json::to_writer(&mut self.out, &Failed { kind: "failed", reason })?;
         self.out.write_all(b"\n")?;
         self.out.flush()
     }
@@ -99,16 +105,16 @@ impl<W: Write> BackupWriter<W> {
         self.digest.add(&self.line);
         self.bytes += self.line.len() as u64;
         self.line.clear();
-        self.unchecked += 1;
-        if self.unchecked == CHECKPOINT_INTERVAL { self.write_checkpoint(CHECK) } else { Ok(()) }
+        self.lines_since_checkpoint += 1;
+        if self.lines_since_checkpoint == CHECKPOINT_INTERVAL { self.write_checkpoint(CHECK) } else { Ok(()) }
     }
 
     fn write_checkpoint(&mut self, prefix: &[u8]) -> io::Result<()> {
-        let write_checkpoint = self.digest.checkpoint_line(prefix);
-        self.out.write_all(&write_checkpoint)?;
-        self.digest.add(&write_checkpoint);
-        self.bytes += write_checkpoint.len() as u64;
-        self.unchecked = 0;
+        let checkpoint = self.digest.checkpoint_line(prefix);
+        self.out.write_all(&checkpoint)?;
+        self.digest.add(&checkpoint);
+        self.bytes += checkpoint.len() as u64;
+        self.lines_since_checkpoint = 0;
         Ok(())
     }
 }

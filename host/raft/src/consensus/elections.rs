@@ -91,13 +91,16 @@ impl ElectionDriver {
                 // Members may have been upgraded since the timeout was chosen.
                 timeout = self.random_timeout();
             }
-            let alone = voters.iter().all(|voters| voters.iter().eq([&self.identity.node()]));
-            let silent = alone || silence >= timeout;
-            if !self.is_voter(&voters) || !silent || now < next_attempt || !self.node_state.is_participating()
+            let is_sole_voter = voters.iter().all(|voters| voters.iter().eq([&self.identity.node()]));
+            let timed_out = is_sole_voter || silence >= timeout;
+            if !self.is_voter(&voters)
+                || !timed_out
+                || now < next_attempt
+                || !self.node_state.is_participating()
             {
                 continue;
             }
-            let should_campaign = alone || self.should_campaign(&voters).await;
+            let should_campaign = is_sole_voter || self.should_campaign(&voters).await;
             if should_campaign {
                 tracing::info!(term, "no leader; starting an election");
                 // Fails only if Raft has stopped, which ends this task too.
@@ -131,7 +134,7 @@ impl ElectionDriver {
     }
 
     fn supports_pre_vote(&self, id: NodeId) -> bool {
-        id == self.identity.node() || self.identity.knows(id)
+        id == self.identity.node() || self.identity.has_claim_from(id)
     }
 
     /// Returns whether this leader should keep its leadership.
@@ -175,7 +178,7 @@ impl ElectionDriver {
 
     async fn run_pre_vote(&self, voters: &[BTreeSet<NodeId>]) -> bool {
         let last = self.raft.data_metrics().borrow().last_log.map(LogIdRecord::from);
-        let by = Some(self.identity.node());
+        let candidate = Some(self.identity.node());
         let mut requests = JoinSet::new();
         let others: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
         for id in others.into_iter().filter(|id| *id != self.identity.node()) {
@@ -183,7 +186,7 @@ impl ElectionDriver {
             requests.spawn(async move {
                 let granted = !supports_pre_vote
                     || matches!(
-                        network.request(id, RaftRequest::PreVote { last, by }, RPC_TIMEOUT).await,
+                        network.request(id, RaftRequest::PreVote { last, by: candidate }, RPC_TIMEOUT).await,
                         Ok(RaftResponse::PreVote(true))
                     );
                 granted.then_some(id)
@@ -199,45 +202,45 @@ impl ElectionDriver {
         false
     }
 
-    pub(crate) fn handle_pre_vote(&self, last: Option<LogIdRecord>, by: Option<NodeId>) -> bool {
+    pub(crate) fn handle_pre_vote(&self, last: Option<LogIdRecord>, candidate: Option<NodeId>) -> bool {
         let is_leader = {
             let metrics = self.metrics.borrow();
             metrics.state == ServerState::Leader && !has_lost_quorum(&metrics)
         };
-        let own = self.raft.data_metrics().borrow().last_log;
+        let own_last = self.raft.data_metrics().borrow().last_log;
         let last = last.map(LogId::from);
         !is_leader
             && self.node_state.since_leader_contact() >= ELECTION_TIMEOUT
-            && last >= own
+            && last >= own_last
             && self.node_state.candidacy().grant_pre_vote(
                 Instant::now(),
                 self.identity.node(),
-                by,
-                last > own,
+                candidate,
+                last > own_last,
             )
     }
 
     pub(crate) fn handle_heartbeat(&self, term: u64) -> MemberReport {
-        let (known, applied) = {
+        let (current_term, applied) = {
             let metrics = self.metrics.borrow();
             (metrics.current_term, metrics.last_applied.map(|id| id.index))
         };
-        if term >= known {
+        if term >= current_term {
             self.node_state.record_leader_contact();
         }
         MemberReport {
             low_on_space: self.node_state.is_low_on_space(),
             applied,
             level: MAX_COMMAND_LEVEL,
-            spare: Some(self.node_state.spare()),
+            spare: Some(self.node_state.spare_bytes()),
         }
     }
 
     /// Returns whether this member leads other voters and has a quorum.
     pub(crate) fn can_transfer_leadership(&self) -> bool {
         let metrics = self.metrics.borrow();
-        let others = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
-        metrics.state == ServerState::Leader && others && !has_lost_quorum(&metrics)
+        let has_other_voters = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
+        metrics.state == ServerState::Leader && has_other_voters && !has_lost_quorum(&metrics)
     }
 
     /// Transfers leadership. Returns whether this member is no longer the leader.
@@ -252,19 +255,24 @@ impl ElectionDriver {
         // Query Raft directly: its metrics lag.
         let last = self.raft.with_raft_state(|state| state.committed.map(|id| id.index)).await;
         let last = last.ok().flatten();
-        let (mut next, mut heartbeats) = (None, JoinSet::new());
+        let (mut target, mut heartbeats) = (None, JoinSet::new());
         while Instant::now() < deadline {
-            let (term, leads, another, heir) = {
+            let (term, is_leader, new_leader, eligible) = {
                 let metrics = self.metrics.borrow();
-                let leads = metrics.state == ServerState::Leader;
-                let another = metrics.current_leader.filter(|leader| *leader != metrics.id);
-                (metrics.current_term, leads, another, transfer_target(&metrics, last, &self.node_state))
+                let is_leader = metrics.state == ServerState::Leader;
+                let new_leader = metrics.current_leader.filter(|leader| *leader != metrics.id);
+                (
+                    metrics.current_term,
+                    is_leader,
+                    new_leader,
+                    transfer_target(&metrics, last, &self.node_state),
+                )
             };
-            if !leads && another.is_some() {
+            if !is_leader && new_leader.is_some() {
                 break;
             }
-            next = next.or(heir.filter(|id| self.supports_pre_vote(*id)));
-            let Some(next) = next else {
+            target = target.or(eligible.filter(|id| self.supports_pre_vote(*id)));
+            let Some(target) = target else {
                 sleep(TICK_INTERVAL / 4).await;
                 continue;
             };
@@ -272,7 +280,7 @@ impl ElectionDriver {
             // meanwhile.
             self.send_heartbeats(&mut heartbeats, term);
             // A premature campaign is rejected and retried.
-            let _ = self.network.request(next, RaftRequest::TimeoutNow, RPC_TIMEOUT).await;
+            let _ = self.network.request(target, RaftRequest::TimeoutNow, RPC_TIMEOUT).await;
             let mut metrics = self.metrics.clone();
             let elected = metrics.wait_for(|metrics| {
                 metrics.state != ServerState::Leader
@@ -310,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_majority_is_one_of_each_set_of_voters() {
+    fn quorum_needs_a_majority_of_each_voter_set() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
         assert!(is_quorum(&[set(&[1, 2, 3])], &set(&[1, 3])));
         assert!(!is_quorum(&[set(&[1, 2, 3, 4])], &set(&[1, 3])));

@@ -51,7 +51,7 @@ struct EngineTasks {
     proposer: JoinHandle<()>,
     elections: JoinHandle<()>,
     /// Closed once the state machine has stopped.
-    applying: mpsc::Receiver<()>,
+    state_machine_alive: mpsc::Receiver<()>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub(crate) struct StopOutcome {
     /// Whether all queued proposals were written.
     pub(crate) drained: bool,
     /// Whether all tasks have exited.
-    pub(crate) ended: bool,
+    pub(crate) exited: bool,
 }
 
 impl RaftEngine {
@@ -67,13 +67,14 @@ impl RaftEngine {
         watch_panics();
         let EngineContext { options, db, network, identity, node_state, publisher } = context;
         let (node, path) = (identity.node(), options.path.clone());
-        let rejected = |reason: String| OpenError::Raft { path: path.clone(), reason };
-        let config = options.config().validate().map_err(|error| rejected(error.to_string()))?;
-        let (rows, applying) = StateMachine::new(db.clone(), publisher.clone(), node_state.clone());
+        let raft_error = |reason: String| OpenError::Raft { path: path.clone(), reason };
+        let config = options.config().validate().map_err(|error| raft_error(error.to_string()))?;
+        let (state_machine, state_machine_alive) =
+            StateMachine::new(db.clone(), publisher.clone(), node_state.clone());
         let log = LogStore::new(db.clone());
         let panics = PANICS.load(Ordering::Acquire);
-        let raft = Raft::new(node, Arc::new(config), network.clone(), log.clone(), rows).await;
-        let raft = raft.map_err(|error| rejected(error.to_string()))?;
+        let raft = Raft::new(node, Arc::new(config), network.clone(), log.clone(), state_machine).await;
+        let raft = raft.map_err(|error| raft_error(error.to_string()))?;
         bootstrap_single_node(&raft, context).await?;
         let metrics = raft.metrics();
         let write_lock = WriteLock::default();
@@ -86,7 +87,7 @@ impl RaftEngine {
             log,
             write_lock: write_lock.clone(),
         };
-        let (queue, waiting) = mpsc::channel(PROPOSAL_QUEUE_CAPACITY);
+        let (queue, proposals) = mpsc::channel(PROPOSAL_QUEUE_CAPACITY);
         #[allow(clippy::disallowed_methods, reason = "stopped by `stop`")]
         let running = EngineTasks {
             queue,
@@ -95,10 +96,10 @@ impl RaftEngine {
                 node_state.clone(),
                 write_lock,
                 metrics.clone(),
-                waiting,
+                proposals,
             )),
             elections: tokio::spawn(elections.clone().run()),
-            applying,
+            state_machine_alive,
         };
         Ok(Self { raft, metrics, elections, panics, running: Mutex::new(Some(running)) })
     }
@@ -112,8 +113,8 @@ impl RaftEngine {
     pub(crate) async fn wait_for_failure(&self) -> String {
         let mut metrics = self.metrics.clone();
         loop {
-            let ended = metrics.wait_for(|metrics| failure(metrics).is_some());
-            match timeout(PANIC_POLL_INTERVAL, ended).await {
+            let failed = metrics.wait_for(|metrics| failure(metrics).is_some());
+            match timeout(PANIC_POLL_INTERVAL, failed).await {
                 Ok(Ok(metrics)) => return failure(&metrics).unwrap_or_default(),
                 // The Raft task panicked.
                 Ok(Err(_)) => return "raft stopped unexpectedly".into(),
@@ -126,16 +127,16 @@ impl RaftEngine {
     }
 
     /// Stops accepting writes, allows `drain` for pending ones, then stops Raft. Idempotent.
-    pub(crate) async fn stop(&self, drain: Duration, within: Duration) -> StopOutcome {
-        let Some(running) = self.running().take() else { return StopOutcome { drained: true, ended: true } };
-        let EngineTasks { queue, mut proposer, elections, mut applying } = running;
+    pub(crate) async fn stop(&self, drain_timeout: Duration, stop_timeout: Duration) -> StopOutcome {
+        let Some(running) = self.running().take() else { return StopOutcome { drained: true, exited: true } };
+        let EngineTasks { queue, mut proposer, elections, mut state_machine_alive } = running;
         drop(queue);
-        let drained = timeout(drain, &mut proposer).await.is_ok();
+        let drained = timeout(drain_timeout, &mut proposer).await.is_ok();
         proposer.abort();
         elections.abort();
-        let stopped = timeout(within, self.raft.shutdown()).await.is_ok();
-        let ended = timeout(within, applying.recv()).await.is_ok();
-        StopOutcome { drained, ended: stopped && ended }
+        let stopped = timeout(stop_timeout, self.raft.shutdown()).await.is_ok();
+        let exited = timeout(stop_timeout, state_machine_alive.recv()).await.is_ok();
+        StopOutcome { drained, exited: stopped && exited }
     }
 
     fn running(&self) -> std::sync::MutexGuard<'_, Option<EngineTasks>> {
@@ -154,15 +155,15 @@ impl Drop for RaftEngine {
 
 async fn bootstrap_single_node(raft: &Raft, context: &EngineContext) -> Result<(), OpenError> {
     let EngineContext { options, network, identity, .. } = context;
-    let rejected = |reason: String| OpenError::Raft { path: options.path.clone(), reason };
+    let raft_error = |reason: String| OpenError::Raft { path: options.path.clone(), reason };
     // Check first: openraft logs an error if the node is already initialized.
-    let initialized = raft.is_initialized().await.map_err(|error| rejected(error.to_string()))?;
+    let initialized = raft.is_initialized().await.map_err(|error| raft_error(error.to_string()))?;
     if options.bootstrap && !initialized {
         network.group.mark_bootstrapped().await?;
-        let alone = BTreeMap::from([(identity.node(), Node::new(&options.address))]);
-        match raft.initialize(alone).await {
+        let members = BTreeMap::from([(identity.node(), Node::new(&options.address))]);
+        match raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-            Err(error) => return Err(rejected(error.to_string())),
+            Err(error) => return Err(raft_error(error.to_string())),
         }
     }
     // A single node, or a file that predates group ids, generates its own.
@@ -185,12 +186,12 @@ static PANICS: AtomicU64 = AtomicU64::new(0);
 fn watch_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        let before = std::panic::take_hook();
+        let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            if panic.location().is_some_and(|place| place.file().contains("openraft")) {
+            if panic.location().is_some_and(|location| location.file().contains("openraft")) {
                 PANICS.fetch_add(1, Ordering::AcqRel);
             }
-            before(panic);
+            previous_hook(panic);
         }));
     });
 }

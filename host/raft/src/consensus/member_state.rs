@@ -3,8 +3,8 @@
 use crate::consensus::snapshot_progress::TransferLog;
 use crate::consensus::tie_break::Candidacy;
 use crate::membership::identity::IdentityRejection;
-use crate::space::demand::SpaceReservations;
 use crate::space::free_space::{Ballast, DiskSpace};
+use crate::space::reservations::SpaceReservations;
 use crate::types::{Metrics, NodeId};
 use openraft::ServerState;
 use serde::{Deserialize, Serialize};
@@ -49,17 +49,17 @@ pub(crate) struct NodeState {
     last_leader_contact: Mutex<Instant>,
     candidacy: Mutex<Candidacy>,
     /// Progress of the incoming snapshot.
-    transfer: Mutex<TransferLog>,
+    snapshot_transfer: Mutex<TransferLog>,
     /// Peers that reject this member. It does not participate while there are any.
-    refusals: Mutex<BTreeMap<NodeId, IdentityRejection>>,
+    rejections: Mutex<BTreeMap<NodeId, IdentityRejection>>,
     /// Whether peers have had the chance to reject this member.
     introduced: AtomicBool,
     /// Whether the rows have ever been complete, in this process or an earlier one.
     loaded: AtomicBool,
     low_on_space: AtomicBool,
     /// Free bytes above the reserve at the last check.
-    spare: AtomicU64,
-    demand: SpaceReservations,
+    spare_bytes: AtomicU64,
+    reservations: SpaceReservations,
     snapshot_rejected_at: Mutex<Option<Instant>>,
     /// Disk space is low and no other member can take over leadership.
     no_successor: AtomicBool,
@@ -77,13 +77,13 @@ impl NodeState {
             ballast: Ballast::beside(path),
             last_leader_contact: Mutex::new(Instant::now()),
             candidacy: Mutex::default(),
-            transfer: Mutex::default(),
-            refusals: Mutex::default(),
+            snapshot_transfer: Mutex::default(),
+            rejections: Mutex::default(),
             introduced: AtomicBool::new(introduced),
             loaded: AtomicBool::new(false),
             low_on_space: AtomicBool::new(false),
-            spare: AtomicU64::new(u64::MAX),
-            demand: SpaceReservations::default(),
+            spare_bytes: AtomicU64::new(u64::MAX),
+            reservations: SpaceReservations::default(),
             snapshot_rejected_at: Mutex::default(),
             no_successor: AtomicBool::new(false),
             transferring: AtomicBool::new(false),
@@ -107,8 +107,8 @@ impl NodeState {
         self.candidacy.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn transfer(&self) -> MutexGuard<'_, TransferLog> {
-        self.transfer.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn snapshot_transfer(&self) -> MutexGuard<'_, TransferLog> {
+        self.snapshot_transfer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn record_report(&self, member: NodeId, report: MemberReport) {
@@ -134,9 +134,9 @@ impl NodeState {
             return None;
         }
         let reports = self.reports();
-        let mut heard = voters.map(|voter| (voter, reports.get(&voter).map(|(report, _)| report.level)));
+        let mut levels = voters.map(|voter| (voter, reports.get(&voter).map(|(report, _)| report.level)));
         let (voter, reported) =
-            heard.find(|(_, reported)| reported.is_none_or(|reported| reported < level))?;
+            levels.find(|(_, reported)| reported.is_none_or(|reported| reported < level))?;
         Some((voter, reported.is_some()))
     }
 
@@ -145,27 +145,27 @@ impl NodeState {
     }
 
     /// Records that a peer rejected this member's identity.
-    pub(crate) fn refuse(&self, by: NodeId, refusal: IdentityRejection) {
-        if self.refusals().insert(by, refusal.clone()).is_none() {
-            tracing::error!(by, reason = %refusal, "rejected by a peer; this member takes no part in its group");
+    pub(crate) fn record_rejection(&self, by: NodeId, rejection: IdentityRejection) {
+        if self.rejections().insert(by, rejection.clone()).is_none() {
+            tracing::error!(by, reason = %rejection, "rejected by a peer; this member takes no part in its group");
         }
     }
 
     /// Clears the rejection by member `by`, and returns whether there was one.
-    pub(crate) fn withdraw_refusal(&self, by: NodeId) -> bool {
-        let had_refused = self.refusals().remove(&by).is_some();
-        if had_refused {
+    pub(crate) fn withdraw_rejection(&self, by: NodeId) -> bool {
+        let had_rejected = self.rejections().remove(&by).is_some();
+        if had_rejected {
             tracing::info!(by, "a peer that rejected this member has now accepted it");
         }
-        had_refused
+        had_rejected
     }
 
-    pub(crate) fn refusal(&self) -> Option<IdentityRejection> {
-        self.refusals().values().next().cloned()
+    pub(crate) fn rejection(&self) -> Option<IdentityRejection> {
+        self.rejections().values().next().cloned()
     }
 
-    fn refusals(&self) -> MutexGuard<'_, BTreeMap<NodeId, IdentityRejection>> {
-        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
+    fn rejections(&self) -> MutexGuard<'_, BTreeMap<NodeId, IdentityRejection>> {
+        self.rejections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that all reachable peers have been contacted.
@@ -174,7 +174,7 @@ impl NodeState {
     }
 
     pub(crate) fn is_participating(&self) -> bool {
-        self.introduced.load(Ordering::Acquire) && self.refusals().is_empty()
+        self.introduced.load(Ordering::Acquire) && self.rejections().is_empty()
     }
 
     pub(crate) fn set_loaded(&self) {
@@ -196,12 +196,12 @@ impl NodeState {
     /// Refreshes the free-space state. Cheap enough to call for every entry.
     pub(crate) fn check_disk_space(&self) -> Option<DiskSpace> {
         let space = DiskSpace::measure(&self.path).ok()?;
-        self.spare.store(space.free.saturating_sub(space.reserve()), Ordering::Release);
-        let was = self.is_low_on_space();
-        let is = if was { !space.has_recovered() } else { space.is_low() };
-        if is != was {
-            self.low_on_space.store(is, Ordering::Release);
-            if is {
+        self.spare_bytes.store(space.free.saturating_sub(space.reserve()), Ordering::Release);
+        let was_low = self.is_low_on_space();
+        let is_low = if was_low { !space.has_recovered() } else { space.is_low() };
+        if is_low != was_low {
+            self.low_on_space.store(is_low, Ordering::Release);
+            if is_low {
                 tracing::error!(free = space.free, path = %self.path.display(), "the disk is full; rejecting durable writes");
             } else {
                 self.ballast.allocate();
@@ -226,12 +226,12 @@ impl NodeState {
     }
 
     /// Returns the free bytes above the reserve at the last check.
-    pub(crate) fn spare(&self) -> u64 {
-        self.spare.load(Ordering::Acquire)
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        self.spare_bytes.load(Ordering::Acquire)
     }
 
     /// Returns the bytes that can be written now, including the reserve.
-    pub(crate) fn usable(&self) -> u64 {
+    pub(crate) fn usable_bytes(&self) -> u64 {
         self.check_disk_space().map_or(u64::MAX, |space| space.free.saturating_sub(MIN_FREE_BYTES))
     }
 
@@ -251,7 +251,7 @@ impl NodeState {
         file_bytes: u64,
         measure: impl FnOnce() -> Result<u64, E>,
     ) -> Result<bool, E> {
-        if self.spare() > file_bytes {
+        if self.spare_bytes() > file_bytes {
             return Ok(true);
         }
         let rejected = *self.snapshot_rejected_at.lock().unwrap_or_else(PoisonError::into_inner);
@@ -261,8 +261,8 @@ impl NodeState {
         Ok(self.decide_on_snapshot(measure()?))
     }
 
-    pub(crate) fn demand(&self) -> &SpaceReservations {
-        &self.demand
+    pub(crate) fn reservations(&self) -> &SpaceReservations {
+        &self.reservations
     }
 
     pub(crate) fn is_low_on_space(&self) -> bool {
@@ -287,9 +287,9 @@ impl NodeState {
 /// Returns whether this node leads without a recent quorum acknowledgement. openraft 0.9 leaders never step
 /// down by themselves.
 pub(crate) fn has_lost_quorum(metrics: &Metrics) -> bool {
-    let reports = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
-    let answered = metrics.millis_since_quorum_ack;
+    let has_other_voters = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
+    let since_quorum_ack = metrics.millis_since_quorum_ack;
     metrics.state == ServerState::Leader
-        && reports
-        && answered.is_none_or(|since| since > QUORUM_LOSS_TIMEOUT_MS)
+        && has_other_voters
+        && since_quorum_ack.is_none_or(|since| since > QUORUM_LOSS_TIMEOUT_MS)
 }

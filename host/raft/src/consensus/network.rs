@@ -137,8 +137,8 @@ pub(crate) struct CommittedWrite {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PeerCallError {
-    #[error("node {target}: {why}")]
-    Call { target: NodeId, why: CallError },
+    #[error("node {target}: {reason}")]
+    Call { target: NodeId, reason: CallError },
     #[error("this node has no cluster transport")]
     NoTransport,
     #[error("this node belongs to no group yet")]
@@ -154,7 +154,7 @@ pub(crate) enum PeerCallError {
 impl PeerCallError {
     /// Returns whether the request certainly had no effect.
     pub(crate) fn had_no_effect(&self) -> bool {
-        !matches!(self, Self::Call { why: CallError::NoResponse, .. } | Self::Protocol { .. })
+        !matches!(self, Self::Call { reason: CallError::NoResponse, .. } | Self::Protocol { .. })
     }
 }
 
@@ -170,10 +170,10 @@ impl Network {
     pub(crate) async fn request(
         &self,
         target: NodeId,
-        ask: RaftRequest,
+        request: RaftRequest,
         timeout: Duration,
     ) -> Result<RaftResponse, PeerCallError> {
-        self.call(target, ask, None, timeout).await
+        self.call(target, request, None, timeout).await
     }
 
     async fn call(
@@ -199,7 +199,7 @@ impl Network {
             Some(attachment) => transport.call_attached(target, request, attachment, timeout).await,
             None => transport.call(target, request, timeout).await,
         };
-        let response = response.map_err(|reason| PeerCallError::Call { target, why: reason })?;
+        let response = response.map_err(|reason| PeerCallError::Call { target, reason })?;
         match serde_json::from_str(response.get()).map_err(protocol_error)? {
             RaftResponse::WrongGroup => Err(PeerCallError::WrongGroup { target }),
             RaftResponse::DiskFull => Err(PeerCallError::DiskFull { target }),
@@ -246,15 +246,15 @@ pub(crate) struct PeerClient {
 /// resend therefore awaits the original response.
 struct InflightAppend {
     vote: Vote,
-    after: Option<LogId>,
+    prev_log_id: Option<LogId>,
     last: LogId,
-    answer: Pin<Box<dyn Future<Output = Result<RaftResponse, PeerCallError>> + Send>>,
+    response: Pin<Box<dyn Future<Output = Result<RaftResponse, PeerCallError>> + Send>>,
 }
 
 impl InflightAppend {
     fn is_prefix_of(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         self.vote == request.vote
-            && self.after == request.prev_log_id
+            && self.prev_log_id == request.prev_log_id
             && request.entries.iter().any(|entry| entry.log_id == self.last)
     }
 }
@@ -264,10 +264,10 @@ type RpcResult<T, E = RaftError<NodeId>> = Result<T, RPCError<NodeId, Node, E>>;
 impl PeerClient {
     async fn request<E: std::error::Error>(
         &self,
-        ask: RaftRequest,
+        request: RaftRequest,
         option: &RPCOption,
     ) -> RpcResult<RaftResponse, E> {
-        self.network.request(self.target, ask, option.hard_ttl()).await.map_err(rpc_error)
+        self.network.request(self.target, request, option.hard_ttl()).await.map_err(rpc_error)
     }
 
     /// Sends entries, or resumes waiting for those in flight.
@@ -275,23 +275,23 @@ impl PeerClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> RpcResult<AppendEntriesResponse<NodeId>> {
-        let all = request.entries.last().map(|entry| entry.log_id);
+        let request_last = request.entries.last().map(|entry| entry.log_id);
         let inflight = self.inflight.get_mut().unwrap_or_else(PoisonError::into_inner);
         if !inflight.as_ref().is_some_and(|inflight| inflight.is_prefix_of(&request)) {
-            let Some(last) = all else { return self.unexpected_response() };
-            let (vote, after) = (request.vote, request.prev_log_id);
+            let Some(last) = request_last else { return self.unexpected_response() };
+            let (vote, prev_log_id) = (request.vote, request.prev_log_id);
             let (network, target) = (self.network.clone(), self.target);
             let response = Box::pin(async move {
                 network.request(target, RaftRequest::Append(request), APPEND_TIMEOUT).await
             });
-            *inflight = Some(InflightAppend { vote, after, last, answer: response });
+            *inflight = Some(InflightAppend { vote, prev_log_id, last, response });
         }
-        let Some(under_way) = inflight else { return self.unexpected_response() };
-        let response = under_way.answer.as_mut().await;
-        let last = under_way.last;
+        let Some(pending) = inflight else { return self.unexpected_response() };
+        let response = pending.response.as_mut().await;
+        let last = pending.last;
         *inflight = None;
         match response.map_err(rpc_error)? {
-            RaftResponse::Append(Ok(AppendEntriesResponse::Success)) if Some(last) != all => {
+            RaftResponse::Append(Ok(AppendEntriesResponse::Success)) if Some(last) != request_last => {
                 Ok(AppendEntriesResponse::PartialSuccess(Some(last)))
             }
             RaftResponse::Append(response) => self.remote(response),
@@ -312,7 +312,7 @@ impl PeerClient {
 fn rpc_error<E: std::error::Error>(error: PeerCallError) -> RPCError<NodeId, Node, E> {
     match error {
         // openraft retries at once.
-        PeerCallError::Call { why: CallError::NoResponse, .. } => {
+        PeerCallError::Call { reason: CallError::NoResponse, .. } => {
             RPCError::Network(NetworkError::new(&error))
         }
         // openraft retries after a backoff.

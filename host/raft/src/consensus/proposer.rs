@@ -55,12 +55,12 @@ pub(crate) async fn run(
         (Vec::with_capacity(MAX_BATCH_COMMANDS), BatchWindow::new(0, Duration::ZERO));
     while queue.recv_many(&mut pending, MAX_BATCH_COMMANDS).await > 0 {
         window.gather(&mut queue, &mut pending).await;
-        let (began, size) = (Instant::now(), pending.len());
+        let (started_at, size) = (Instant::now(), pending.len());
         // Cancelled proposals must not be written.
         pending.retain(|proposal| !proposal.reply.is_closed());
         while !pending.is_empty() {
             let batch: Vec<Proposal> = pending.drain(..batch_len(&pending)).collect();
-            let _turn = write_lock.lock().await;
+            let _turn_guard = write_lock.lock().await;
             if node_state.is_transferring() {
                 // An entry that the next leader lacks would keep it from being elected.
                 fail_batch(batch, &ProposeError::NoLeader);
@@ -68,7 +68,7 @@ pub(crate) async fn run(
                 write(&raft, &mut metrics, batch).await;
             }
         }
-        window = BatchWindow::new(size + queue.len(), began.elapsed());
+        window = BatchWindow::new(size + queue.len(), started_at.elapsed());
     }
 }
 
@@ -78,30 +78,30 @@ struct BatchWindow {
     size: usize,
     linger: Duration,
     /// When their responses were sent.
-    at: Instant,
+    responded_at: Instant,
 }
 
 impl BatchWindow {
-    fn new(size: usize, took: Duration) -> Self {
-        let linger = (took / LINGER.0).min(LINGER.1);
-        Self { size: size.min(MAX_BATCH_COMMANDS), linger, at: Instant::now() }
+    fn new(size: usize, write_duration: Duration) -> Self {
+        let linger = (write_duration / LINGER.0).min(LINGER.1);
+        Self { size: size.min(MAX_BATCH_COMMANDS), linger, responded_at: Instant::now() }
     }
 
     /// Waits until the batch has the expected size, or the linger time is over and nothing is arriving.
     async fn gather(&self, queue: &mut mpsc::Receiver<Proposal>, pending: &mut Vec<Proposal>) {
         let now = Instant::now();
-        if now > self.at + IDLE_AFTER {
+        if now > self.responded_at + IDLE_AFTER {
             return;
         }
-        let until = now + self.linger;
+        let deadline = now + self.linger;
         while pending.len() < self.size {
             let capacity = MAX_BATCH_COMMANDS - pending.len();
-            if !matches!(timeout_at(until, queue.recv_many(pending, capacity)).await, Ok(1..)) {
+            if !matches!(timeout_at(deadline, queue.recv_many(pending, capacity)).await, Ok(1..)) {
                 // A busy node may have unread requests in its sockets.
                 for _ in 0..LINGER_YIELDS {
                     yield_now().await;
                 }
-                if queue.is_empty() || Instant::now() > self.at + IDLE_AFTER {
+                if queue.is_empty() || Instant::now() > self.responded_at + IDLE_AFTER {
                     return;
                 }
             }
@@ -195,35 +195,37 @@ mod tests {
     async fn batch_lingers_for_recent_writers() {
         let (sender, mut queue) = mpsc::channel(10);
         let mut pending = vec![proposal(1)];
-        let back = async {
+        let returning_writers = async {
             for _ in 0..2 {
                 tokio::task::yield_now().await;
                 sender.send(proposal(1)).await.unwrap();
             }
         };
-        let (minute, began) = (Duration::from_secs(60), Instant::now());
-        let patient = |size, at| BatchWindow { size, linger: minute, at };
+        let (minute, started_at) = (Duration::from_secs(60), Instant::now());
+        let long_window = |size, at| BatchWindow { size, linger: minute, responded_at: at };
         // A response time in the future is recent however slow the machine is.
-        let window = patient(3, began + minute);
-        tokio::join!(window.gather(&mut queue, &mut pending), back);
+        let window = long_window(3, started_at + minute);
+        tokio::join!(window.gather(&mut queue, &mut pending), returning_writers);
         assert_eq!(pending.len(), 3);
 
-        let brief = BatchWindow::new(5, minute);
-        assert_eq!(brief.linger, LINGER.1);
-        brief.gather(&mut queue, &mut pending).await;
+        let short_window = BatchWindow::new(5, minute);
+        assert_eq!(short_window.linger, LINGER.1);
+        short_window.gather(&mut queue, &mut pending).await;
         assert_eq!(pending.len(), 3, "no more writers arrived");
 
-        let began = Instant::now();
-        patient(5, began.checked_sub(2 * IDLE_AFTER).unwrap()).gather(&mut queue, &mut pending).await;
-        assert!(began.elapsed() < Duration::from_secs(30), "idle writers are not awaited");
+        let started_at = Instant::now();
+        long_window(5, started_at.checked_sub(2 * IDLE_AFTER).unwrap())
+            .gather(&mut queue, &mut pending)
+            .await;
+        assert!(started_at.elapsed() < Duration::from_secs(30), "idle writers are not awaited");
 
         drop(sender);
-        patient(5, began + minute).gather(&mut queue, &mut pending).await;
+        long_window(5, started_at + minute).gather(&mut queue, &mut pending).await;
         assert_eq!(pending.len(), 3, "the queue is closed");
     }
 
     #[test]
-    fn an_entry_holds_what_fits_and_at_least_one() {
+    fn batch_is_limited_by_size_but_never_empty() {
         let pending =
             [proposal(MAX_BATCH_BYTES / 2), proposal(MAX_BATCH_BYTES / 4), proposal(MAX_BATCH_BYTES / 2)];
         assert_eq!(batch_len(&pending), 2);

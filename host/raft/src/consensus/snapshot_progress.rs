@@ -26,7 +26,7 @@ impl Chunk {
 /// Logs the first and the last chunk of a transfer, and one in between every [`INTERVAL`].
 #[derive(Debug, Default)]
 pub(crate) struct TransferLog {
-    logged: Option<Instant>,
+    logged_at: Option<Instant>,
 }
 
 impl TransferLog {
@@ -57,9 +57,10 @@ impl TransferLog {
     }
 
     fn is_due(&mut self, chunk: Chunk, now: Instant) -> bool {
-        let is_due = chunk.offset == 0 || chunk.is_last || self.logged.is_none_or(|at| now - at >= INTERVAL);
+        let is_due =
+            chunk.offset == 0 || chunk.is_last || self.logged_at.is_none_or(|at| now - at >= INTERVAL);
         if is_due {
-            self.logged = Some(now);
+            self.logged_at = Some(now);
         }
         is_due
     }
@@ -72,10 +73,10 @@ mod tests {
     #[test]
     fn a_transfer_is_logged_at_both_ends_and_at_intervals() {
         let (mut log, start) = (TransferLog::default(), Instant::now());
-        let logged = (0..13).filter(|second| {
+        let logged_seconds = (0..13).filter(|second| {
             let chunk = Chunk { offset: *second, len: 1, is_last: *second == 12, total: Some(13) };
             log.is_due(chunk, start + Duration::from_secs(*second))
         });
-        assert_eq!(logged.collect::<Vec<_>>(), [0, 5, 10, 12]);
+        assert_eq!(logged_seconds.collect::<Vec<_>>(), [0, 5, 10, 12]);
     }
 }

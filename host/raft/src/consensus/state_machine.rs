@@ -43,8 +43,8 @@ impl StateMachine {
         publisher: ChangePublisher,
         node_state: Arc<NodeState>,
     ) -> (Self, mpsc::Receiver<()>) {
-        let (alive, ended) = mpsc::channel(1);
-        (Self { db, publisher, node_state, _alive: alive }, ended)
+        let (alive, stopped) = mpsc::channel(1);
+        (Self { db, publisher, node_state, _alive: alive }, stopped)
     }
 }
 
@@ -77,7 +77,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         for committed in outcome.committed {
             self.publisher.publish(committed).await;
         }
-        Ok(outcome.applied)
+        Ok(outcome.replies)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -157,9 +157,10 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         let view = self.view.take();
         let node_state = self.node_state.clone();
-        let fits =
-            blocking(&self.db, move |db| node_state.snapshot_fits(db.bytes(), || Ok(db.contents()?.rows)))
-                .await;
+        let fits = blocking(&self.db, move |db| {
+            node_state.snapshot_fits(db.bytes(), || Ok(db.content_sizes()?.rows))
+        })
+        .await;
         if !fits.map_err(|error| StorageIOError::write_snapshot(None, any_error(&error)))? {
             // There is no space for a new snapshot, so Raft keeps the current one.
             let current = blocking(&self.db, |db| snapshot::current(db)).await;
@@ -197,8 +198,8 @@ fn replace(
     let mut changes = remove_stale_rows(&mut rows, received)?;
     received.rewind().map_err(io_error)?;
     let mut input = Checksummed::new(&*received);
-    let mut new = snapshot::SnapshotReader::new(&mut input)?;
-    while let Some((key, value)) = new.next()? {
+    let mut reader = snapshot::SnapshotReader::new(&mut input)?;
+    while let Some((key, value)) = reader.next()? {
         let change = decode_change(&key, &value)?;
         // Skip unchanged rows: every write needs new pages until the transaction commits.
         let is_unchanged = match rows.get(key.as_slice())? {
@@ -232,22 +233,22 @@ fn remove_stale_rows(
     received: &mut std::fs::File,
 ) -> Result<Vec<RowChange>, TxnError> {
     received.rewind().map_err(io_error)?;
-    let mut new = snapshot::SnapshotReader::new(&*received)?;
-    let mut next = new.next()?;
-    let mut gone = Vec::new();
+    let mut incoming = snapshot::SnapshotReader::new(&*received)?;
+    let mut next = incoming.next()?;
+    let mut removed = Vec::new();
     for entry in rows.iter()? {
         let (key, stored) = entry?;
         payload(key.value(), stored.value())?;
         let key = key.value().to_vec();
-        while next.as_ref().is_some_and(|(new, _)| *new < key) {
-            next = new.next()?;
+        while next.as_ref().is_some_and(|(incoming, _)| *incoming < key) {
+            next = incoming.next()?;
         }
-        if next.as_ref().is_none_or(|(new, _)| *new != key) {
-            gone.push(RowChange { key: decode_key(&key)?, row: None });
+        if next.as_ref().is_none_or(|(incoming, _)| *incoming != key) {
+            removed.push(RowChange { key: decode_key(&key)?, row: None });
         }
     }
-    gone.iter().try_for_each(|change| rows::put(rows, &row_key(&change.key), None))?;
-    Ok(gone)
+    removed.iter().try_for_each(|change| rows::put(rows, &row_key(&change.key), None))?;
+    Ok(removed)
 }
 
 fn any_error(error: &DbError) -> AnyError {

@@ -45,17 +45,17 @@ impl Candidacy {
     pub(crate) fn grant_pre_vote(
         &mut self,
         now: Instant,
-        own: NodeId,
+        own_id: NodeId,
         other: Option<NodeId>,
         ahead: bool,
     ) -> bool {
         let campaigns = is_within(self.campaigned_at, now, ELECTION_DURATION);
-        let first = self.in_pre_vote && !ahead && other.is_some_and(|other| other < own);
-        let agrees = !campaigns && !first;
-        if agrees {
+        let has_priority = self.in_pre_vote && !ahead && other.is_some_and(|other| other < own_id);
+        let grants = !campaigns && !has_priority;
+        if grants {
             self.record_grant(now);
         }
-        agrees
+        grants
     }
 
     pub(crate) fn record_grant(&mut self, now: Instant) {
@@ -70,8 +70,8 @@ impl Candidacy {
     }
 }
 
-fn is_within(at: Option<Instant>, now: Instant, time: Duration) -> bool {
-    at.is_some_and(|at| now.saturating_duration_since(at) < time)
+fn is_within(at: Option<Instant>, now: Instant, duration: Duration) -> bool {
+    at.is_some_and(|at| now.saturating_duration_since(at) < duration)
 }
 
 #[cfg(test)]
@@ -83,51 +83,51 @@ mod tests {
     #[test]
     fn only_one_concurrent_candidate_campaigns() {
         let now = Instant::now();
-        let (mut one, mut two) = (Candidacy::default(), Candidacy::default());
-        assert!(one.begin_pre_vote(now) && two.begin_pre_vote(now));
-        assert!(one.grant_pre_vote(now + SOON, 1, Some(2), false));
-        assert!(!two.grant_pre_vote(now + SOON, 2, Some(1), false));
-        assert!(!one.try_campaign(now + SOON * 2));
-        assert!(two.try_campaign(now + SOON * 2));
+        let (mut node_1, mut node_2) = (Candidacy::default(), Candidacy::default());
+        assert!(node_1.begin_pre_vote(now) && node_2.begin_pre_vote(now));
+        assert!(node_1.grant_pre_vote(now + SOON, 1, Some(2), false));
+        assert!(!node_2.grant_pre_vote(now + SOON, 2, Some(1), false));
+        assert!(!node_1.try_campaign(now + SOON * 2));
+        assert!(node_2.try_campaign(now + SOON * 2));
         // Node 2 is campaigning, so it grants no pre-vote, and node 1 still yields.
-        assert!(!two.grant_pre_vote(now + SOON * 3, 2, Some(3), true));
-        assert!(!one.begin_pre_vote(now + SOON * 3));
+        assert!(!node_2.grant_pre_vote(now + SOON * 3, 2, Some(3), true));
+        assert!(!node_1.begin_pre_vote(now + SOON * 3));
     }
 
     #[test]
     fn first_pre_vote_wins() {
         let now = Instant::now();
-        let (mut one, mut two) = (Candidacy::default(), Candidacy::default());
-        assert!(one.begin_pre_vote(now));
-        assert!(two.grant_pre_vote(now + SOON, 2, Some(1), false));
-        assert!(!two.begin_pre_vote(now + SOON));
-        assert!(one.try_campaign(now + SOON));
+        let (mut node_1, mut node_2) = (Candidacy::default(), Candidacy::default());
+        assert!(node_1.begin_pre_vote(now));
+        assert!(node_2.grant_pre_vote(now + SOON, 2, Some(1), false));
+        assert!(!node_2.begin_pre_vote(now + SOON));
+        assert!(node_1.try_campaign(now + SOON));
     }
 
     #[test]
-    fn a_longer_log_goes_first_and_so_does_an_older_release() {
+    fn longer_log_and_older_release_take_priority() {
         let now = Instant::now();
         for (other, ahead) in [(Some(1), true), (None, false)] {
-            let mut two = Candidacy::default();
-            assert!(two.begin_pre_vote(now));
-            assert!(two.grant_pre_vote(now + SOON, 2, other, ahead));
-            assert!(!two.try_campaign(now + SOON));
+            let mut node_2 = Candidacy::default();
+            assert!(node_2.begin_pre_vote(now));
+            assert!(node_2.grant_pre_vote(now + SOON, 2, other, ahead));
+            assert!(!node_2.try_campaign(now + SOON));
         }
     }
 
     #[test]
     fn failing_candidate_does_not_starve_others() {
         let now = Instant::now();
-        let mut two = Candidacy::default();
-        let mut began = None;
+        let mut node_2 = Candidacy::default();
+        let mut first_pre_vote = None;
         for step in 0..100 {
             let at = now + SOON * 10 * step;
-            assert!(two.grant_pre_vote(at, 2, Some(1), false));
-            if two.begin_pre_vote(at) {
-                two.end_pre_vote();
-                began = began.or(Some(at));
+            assert!(node_2.grant_pre_vote(at, 2, Some(1), false));
+            if node_2.begin_pre_vote(at) {
+                node_2.end_pre_vote();
+                first_pre_vote = first_pre_vote.or(Some(at));
             }
         }
-        assert_eq!(began, Some(now + ELECTION_DURATION));
+        assert_eq!(first_pre_vote, Some(now + ELECTION_DURATION));
     }
 }

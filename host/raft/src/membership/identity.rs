@@ -18,7 +18,7 @@
 mod claim;
 mod retirement;
 
-pub use claim::{IdentityClaim, IdentityError, IdentityRejection, Life};
+pub use claim::{IdentityClaim, IdentityError, IdentityRejection, Incarnation};
 pub(crate) use retirement::{ReplicationProgress, retire};
 
 use super::group::RaftGroupId;
@@ -48,9 +48,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct IncarnationRecord {
     #[serde(rename = "now")]
-    current: Life,
+    current: Incarnation,
     #[serde(rename = "former")]
-    previous: Vec<Life>,
+    previous: Vec<Incarnation>,
     /// Whether a peer may know the current incarnation.
     #[serde(rename = "told")]
     announced: bool,
@@ -60,19 +60,19 @@ struct IncarnationRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct PeerRecord {
     #[serde(rename = "life")]
-    incarnation: Life,
+    incarnation: Incarnation,
     /// Last applied index that it reported.
     applied: Option<u64>,
     /// Incarnations that claimed its id while it was known to be alive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    copies: Vec<Life>,
+    copies: Vec<Incarnation>,
 }
 
 /// The identity of this node and of its peers.
 pub(crate) struct IdentityRegistry {
     db: Arc<Db>,
     node: NodeId,
-    own: Mutex<IncarnationRecord>,
+    incarnations: Mutex<IncarnationRecord>,
     peers: Mutex<BTreeMap<NodeId, PeerState>>,
     verify_lock: tokio::sync::Mutex<()>,
     /// Set during shutdown, when closed connections say nothing about the peers.
@@ -114,54 +114,58 @@ enum ClaimVerdict {
 }
 
 /// Compares `claim` with the peer's stored record. The peer's log must reach `min_index`.
-fn evaluate_claim(seen: Option<&PeerRecord>, claim: &IdentityClaim, min_index: Option<u64>) -> ClaimVerdict {
+fn evaluate_claim(
+    record: Option<&PeerRecord>,
+    claim: &IdentityClaim,
+    min_index: Option<u64>,
+) -> ClaimVerdict {
     // The log never shrinks within an incarnation, and may have grown over another connection since the
     // claim.
-    if seen.is_some_and(|seen| seen.incarnation == claim.incarnation) {
+    if record.is_some_and(|record| record.incarnation == claim.incarnation) {
         return ClaimVerdict::Known;
     }
-    if seen.is_some_and(|seen| seen.copies.contains(&claim.incarnation)) {
+    if record.is_some_and(|record| record.copies.contains(&claim.incarnation)) {
         return ClaimVerdict::Copy;
     }
-    let min_index = min_index.max(seen.and_then(|seen| seen.applied));
+    let min_index = min_index.max(record.and_then(|record| record.applied));
     if claim.last_log < min_index {
         return ClaimVerdict::Outdated;
     }
-    match seen {
-        Some(seen) if !claim.previous.contains(&seen.incarnation) => ClaimVerdict::Outdated,
+    match record {
+        Some(record) if !claim.previous.contains(&record.incarnation) => ClaimVerdict::Outdated,
         Some(_) | None => ClaimVerdict::New,
     }
 }
 
 impl fmt::Debug for IdentityRegistry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Identity").field("node", &self.node).finish_non_exhaustive()
+        f.debug_struct("IdentityRegistry").field("node", &self.node).finish_non_exhaustive()
     }
 }
 
 impl IdentityRegistry {
     /// Starts a new incarnation of `node`.
     pub(crate) async fn begin(db: Arc<Db>, node: NodeId) -> Result<Self, DbError> {
-        let begun = blocking(&db, |db| {
-            let seen: BTreeMap<NodeId, PeerRecord> =
+        let loaded = blocking(&db, |db| {
+            let peers: BTreeMap<NodeId, PeerRecord> =
                 db.read(|txn| Ok(get_meta(txn, meta::PEERS)?.unwrap_or_default()))?;
-            let own = db.write(Durability::Immediate, |txn| {
-                let own = next_incarnation(get_meta(txn, meta::INCARNATIONS)?);
-                put_meta(txn, meta::INCARNATIONS, &own)?;
-                Ok(own)
+            let incarnations = db.write(Durability::Immediate, |txn| {
+                let incarnations = next_incarnation(get_meta(txn, meta::INCARNATIONS)?);
+                put_meta(txn, meta::INCARNATIONS, &incarnations)?;
+                Ok(incarnations)
             })?;
-            Ok((own, seen))
+            Ok((incarnations, peers))
         });
-        let (own, seen) = begun.await?;
-        let known = |(id, record): (NodeId, PeerRecord)| {
+        let (incarnations, peers) = loaded.await?;
+        let to_peer_state = |(id, record): (NodeId, PeerRecord)| {
             (id, PeerState { persisted: record.applied, record, connection: Weak::new() })
         };
-        let seen = seen.into_iter().map(known).collect();
+        let peers = peers.into_iter().map(to_peer_state).collect();
         Ok(Self {
             db,
             node,
-            own: Mutex::new(own),
-            peers: Mutex::new(seen),
+            incarnations: Mutex::new(incarnations),
+            peers: Mutex::new(peers),
             verify_lock: Default::default(),
             stopping: AtomicBool::new(false),
         })
@@ -183,27 +187,27 @@ impl IdentityRegistry {
         group: Option<RaftGroupId>,
         last_log: Option<u64>,
     ) -> Result<IdentityClaim, DbError> {
-        let mut own = self.own().clone();
-        if !own.announced {
-            own.announced = true;
-            let announced = own.clone();
+        let mut incarnations = self.incarnations().clone();
+        if !incarnations.announced {
+            incarnations.announced = true;
+            let announced = incarnations.clone();
             let write = move |db: &Arc<Db>| {
                 db.write(Durability::Immediate, |txn| put_meta(txn, meta::INCARNATIONS, &announced))
             };
             blocking(&self.db, write).await?;
-            self.own().announced = true;
+            self.incarnations().announced = true;
         }
         Ok(IdentityClaim {
             node: self.node,
-            incarnation: own.current,
-            previous: own.previous,
+            incarnation: incarnations.current,
+            previous: incarnations.previous,
             group,
             last_log,
         })
     }
 
     /// Returns whether `node` ever presented a claim. Older releases do not.
-    pub(crate) fn knows(&self, node: NodeId) -> bool {
+    pub(crate) fn has_claim_from(&self, node: NodeId) -> bool {
         self.peers().contains_key(&node)
     }
 
@@ -216,14 +220,14 @@ impl IdentityRegistry {
         replicated: ReplicationProgress,
         ping: impl Fn(Duration) -> F,
     ) -> Result<PeerGuard, IdentityError> {
-        let storage = |error: DbError| IdentityError::Storage(error.to_string());
+        let storage_error = |error: DbError| IdentityError::Storage(error.to_string());
         if claim.node == self.node {
-            return Err(IdentityError::Itself);
+            return Err(IdentityError::OwnId);
         }
         if claim.group.is_some() && !members.contains(&claim.node) {
             let node = claim.node;
             let retired = blocking(&self.db, move |db| db.read(|txn| retired(txn, node))).await;
-            if let Some(by) = retired.map_err(storage)? {
+            if let Some(by) = retired.map_err(storage_error)? {
                 return Err(IdentityError::Refused(IdentityRejection::Replaced { by }));
             }
         }
@@ -231,16 +235,16 @@ impl IdentityRegistry {
         loop {
             let guard = self.verify_lock.lock().await;
             let before =
-                self.peers().get(&claim.node).map(|seen| (seen.record.clone(), seen.connection.clone()));
+                self.peers().get(&claim.node).map(|peer| (peer.record.clone(), peer.connection.clone()));
             match evaluate_claim(before.as_ref().map(|(record, _)| record), claim, replicated.matched) {
                 ClaimVerdict::Outdated => {
                     // Persist it, since the next leader would not know.
-                    let remember =
-                        |seen: &mut PeerRecord| seen.applied = seen.applied.max(replicated.committed);
-                    self.update_peer(claim.node, remember).await.map_err(storage)?;
+                    let raise_applied =
+                        |peer: &mut PeerRecord| peer.applied = peer.applied.max(replicated.committed);
+                    self.update_peer(claim.node, raise_applied).await.map_err(storage_error)?;
                     return Err(IdentityError::Refused(IdentityRejection::Outdated));
                 }
-                ClaimVerdict::Copy => return Err(IdentityError::Refused(IdentityRejection::Taken)),
+                ClaimVerdict::Copy => return Err(IdentityError::Refused(IdentityRejection::DuplicateId)),
                 ClaimVerdict::Known => return Ok(self.attach(claim)),
                 ClaimVerdict::New => {}
             }
@@ -248,47 +252,47 @@ impl IdentityRegistry {
                 before.map(|(_, connection)| connection).filter(|connection| connection.strong_count() > 0);
             let Some(connection) = connection else {
                 if self.stopping.load(Ordering::Acquire) {
-                    return Err(IdentityError::Unsettled);
+                    return Err(IdentityError::Undecided);
                 }
-                self.record_incarnation(claim).await.map_err(storage)?;
+                self.record_incarnation(claim).await.map_err(storage_error)?;
                 return Ok(self.attach(claim));
             };
             drop(guard);
             // If the old connection ends, another claimant may have been accepted, so evaluate again.
             if is_alive(&connection, &ping, deadline).await? {
-                let _turn = self.verify_lock.lock().await;
-                self.update_peer(claim.node, |seen| seen.add_copy(claim.incarnation))
+                let _turn_guard = self.verify_lock.lock().await;
+                self.update_peer(claim.node, |peer| peer.add_copy(claim.incarnation))
                     .await
-                    .map_err(storage)?;
-                return Err(IdentityError::Refused(IdentityRejection::Taken));
+                    .map_err(storage_error)?;
+                return Err(IdentityError::Refused(IdentityRejection::DuplicateId));
             }
         }
     }
 
     /// Returns the rejection that follows from known state, without pinging or writing.
-    pub(crate) fn known_refusal(&self, claim: &IdentityClaim) -> Option<IdentityRejection> {
-        match evaluate_claim(self.peers().get(&claim.node).map(|seen| &seen.record), claim, None) {
+    pub(crate) fn known_rejection(&self, claim: &IdentityClaim) -> Option<IdentityRejection> {
+        match evaluate_claim(self.peers().get(&claim.node).map(|peer| &peer.record), claim, None) {
             ClaimVerdict::Outdated => Some(IdentityRejection::Outdated),
-            ClaimVerdict::Copy => Some(IdentityRejection::Taken),
+            ClaimVerdict::Copy => Some(IdentityRejection::DuplicateId),
             ClaimVerdict::Known | ClaimVerdict::New => None,
         }
     }
 
     /// Registers another connection to a known incarnation.
     fn attach(&self, claim: &IdentityClaim) -> PeerGuard {
-        let mut seen = self.peers();
-        let Some(seen) = seen.get_mut(&claim.node) else { return PeerGuard(Arc::default()) };
-        if let Some(connection) = seen.connection.upgrade() {
+        let mut peer = self.peers();
+        let Some(peer) = peer.get_mut(&claim.node) else { return PeerGuard(Arc::default()) };
+        if let Some(connection) = peer.connection.upgrade() {
             return PeerGuard(connection);
         }
         let connection = Arc::new(PeerConnection::default());
-        seen.connection = Arc::downgrade(&connection);
+        peer.connection = Arc::downgrade(&connection);
         PeerGuard(connection)
     }
 
     async fn record_incarnation(&self, claim: &IdentityClaim) -> Result<(), DbError> {
         let (node, incarnation) = (claim.node, claim.incarnation);
-        let before = self.peers().get(&node).map(|seen| (seen.record.applied, seen.record.copies.clone()));
+        let before = self.peers().get(&node).map(|peer| (peer.record.applied, peer.record.copies.clone()));
         let (applied, copies) = before.unwrap_or_default();
         let record = PeerRecord { incarnation, applied, copies };
         self.write(node, record.clone()).await?;
@@ -298,10 +302,10 @@ impl IdentityRegistry {
 
     /// Updates a peer's record durably.
     async fn update_peer(&self, node: NodeId, change: impl FnOnce(&mut PeerRecord)) -> Result<(), DbError> {
-        let changed = self.peers().get_mut(&node).and_then(|seen| {
-            let before = seen.record.clone();
-            change(&mut seen.record);
-            (seen.record != before).then(|| seen.record.clone())
+        let changed = self.peers().get_mut(&node).and_then(|peer| {
+            let before = peer.record.clone();
+            change(&mut peer.record);
+            (peer.record != before).then(|| peer.record.clone())
         });
         match changed {
             Some(record) => self.write(node, record).await,
@@ -311,9 +315,9 @@ impl IdentityRegistry {
 
     async fn write(&self, node: NodeId, record: PeerRecord) -> Result<(), DbError> {
         let write = move |txn: &WriteTransaction| {
-            let mut all: BTreeMap<NodeId, PeerRecord> = get_meta(txn, meta::PEERS)?.unwrap_or_default();
-            all.insert(node, record);
-            put_meta(txn, meta::PEERS, &all)
+            let mut records: BTreeMap<NodeId, PeerRecord> = get_meta(txn, meta::PEERS)?.unwrap_or_default();
+            records.insert(node, record);
+            put_meta(txn, meta::PEERS, &records)
         };
         blocking(&self.db, move |db| db.write(Durability::Immediate, write)).await
     }
@@ -321,31 +325,31 @@ impl IdentityRegistry {
     /// Stores the peers' applied indexes. They become durable with the next entry.
     pub(crate) async fn persist_progress(&self) -> Result<(), DbError> {
         // Otherwise this could overwrite a newer incarnation.
-        let _turn = self.verify_lock.lock().await;
+        let _turn_guard = self.verify_lock.lock().await;
         let mut changed = BTreeMap::new();
-        for (node, seen) in &mut *self.peers() {
-            if let Some(connection) = seen.connection.upgrade() {
+        for (node, peer) in &mut *self.peers() {
+            if let Some(connection) = peer.connection.upgrade() {
                 let applied = connection.applied.load(Ordering::Relaxed).checked_sub(1);
-                seen.record.applied = seen.record.applied.max(applied);
+                peer.record.applied = peer.record.applied.max(applied);
             }
-            if seen.record.applied != seen.persisted {
-                seen.persisted = seen.record.applied;
-                changed.insert(*node, seen.record.clone());
+            if peer.record.applied != peer.persisted {
+                peer.persisted = peer.record.applied;
+                changed.insert(*node, peer.record.clone());
             }
         }
         if changed.is_empty() {
             return Ok(());
         }
         let write = move |txn: &WriteTransaction| {
-            let mut all: BTreeMap<NodeId, PeerRecord> = get_meta(txn, meta::PEERS)?.unwrap_or_default();
-            all.extend(changed);
-            put_meta(txn, meta::PEERS, &all)
+            let mut records: BTreeMap<NodeId, PeerRecord> = get_meta(txn, meta::PEERS)?.unwrap_or_default();
+            records.extend(changed);
+            put_meta(txn, meta::PEERS, &records)
         };
         blocking(&self.db, move |db| db.write_file(Durability::None, write)).await
     }
 
-    fn own(&self) -> MutexGuard<'_, IncarnationRecord> {
-        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+    fn incarnations(&self) -> MutexGuard<'_, IncarnationRecord> {
+        self.incarnations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerState>> {
@@ -361,7 +365,7 @@ fn next_incarnation(before: Option<IncarnationRecord>) -> IncarnationRecord {
         previous.extend(before.announced.then_some(before.current));
         previous.drain(..previous.len().saturating_sub(MAX_PREVIOUS_INCARNATIONS));
     }
-    IncarnationRecord { current: Life::generate(), previous, announced: false }
+    IncarnationRecord { current: Incarnation::generate(), previous, announced: false }
 }
 
 /// Pings the connected incarnation until it responds (true) or disconnects (false).
@@ -371,12 +375,12 @@ async fn is_alive<F: Future<Output = bool>>(
     deadline: Instant,
 ) -> Result<bool, IdentityError> {
     while connection.strong_count() > 0 {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(IdentityError::Unsettled);
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        if remaining.is_zero() {
+            return Err(IdentityError::Undecided);
         }
         // No other incarnation can be connected while this one is, so the response is its own.
-        if ping(left).await && connection.strong_count() > 0 {
+        if ping(remaining).await && connection.strong_count() > 0 {
             return Ok(true);
         }
         sleep(POLL_INTERVAL).await;
@@ -385,7 +389,7 @@ async fn is_alive<F: Future<Output = bool>>(
 }
 
 impl PeerRecord {
-    fn add_copy(&mut self, incarnation: Life) {
+    fn add_copy(&mut self, incarnation: Incarnation) {
         if !self.copies.contains(&incarnation) {
             self.copies.push(incarnation);
             self.copies.drain(..self.copies.len().saturating_sub(MAX_COPIES));
@@ -398,18 +402,18 @@ mod tests {
     use super::*;
 
     fn claim(incarnation: u64, previous: &[u64], last_log: u64) -> IdentityClaim {
-        let previous = previous.iter().map(|incarnation| Life(*incarnation)).collect();
+        let previous = previous.iter().map(|incarnation| Incarnation(*incarnation)).collect();
         IdentityClaim {
             node: 1,
-            incarnation: Life(incarnation),
+            incarnation: Incarnation(incarnation),
             previous,
             group: None,
             last_log: Some(last_log),
         }
     }
 
-    fn seen(incarnation: u64, applied: u64) -> PeerRecord {
-        PeerRecord { incarnation: Life(incarnation), applied: Some(applied), copies: Vec::new() }
+    fn peer(incarnation: u64, applied: u64) -> PeerRecord {
+        PeerRecord { incarnation: Incarnation(incarnation), applied: Some(applied), copies: Vec::new() }
     }
 
     fn open() -> (tempfile::TempDir, Arc<Db>) {
@@ -422,22 +426,22 @@ mod tests {
     async fn verify(
         identity: &IdentityRegistry,
         claim: &IdentityClaim,
-        answers: bool,
+        responds: bool,
     ) -> Result<PeerGuard, IdentityError> {
         identity
-            .verify_peer(claim, &[1, 9], ReplicationProgress::default(), |_| std::future::ready(answers))
+            .verify_peer(claim, &[1, 9], ReplicationProgress::default(), |_| std::future::ready(responds))
             .await
     }
 
     #[tokio::test]
-    async fn a_restarted_member_is_accepted_whatever_still_arrives_from_its_former_process() {
+    async fn restarted_member_is_accepted_despite_delayed_traffic_of_its_previous_process() {
         let (_directory, db) = open();
         let identity = IdentityRegistry::begin(db, 9).await.unwrap();
         let killed = Mutex::new(Some(verify(&identity, &claim(5, &[], 7), false).await.unwrap()));
         let pings = AtomicU64::new(0);
         let ping = |_| {
             let mut killed = killed.lock().unwrap();
-            killed.iter().for_each(|presence| presence.record_applied(Some(7)));
+            killed.iter().for_each(|peer_guard| peer_guard.record_applied(Some(7)));
             if pings.fetch_add(1, Ordering::Relaxed) == 1 {
                 // The connection closes, and the new process responds.
                 *killed = None;
@@ -452,62 +456,61 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_proved_copy_stays_refused_after_the_original_has_stopped() {
+    async fn proven_copy_stays_rejected_after_the_original_stops() {
         let (_directory, db) = open();
         let identity = IdentityRegistry::begin(db.clone(), 9).await.unwrap();
         let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
-        let presence = verify(&identity, &original, false).await.unwrap();
-        let is_taken = |met| matches!(met, Err(IdentityError::Refused(IdentityRejection::Taken)));
+        let peer_guard = verify(&identity, &original, false).await.unwrap();
+        let is_taken = |result| matches!(result, Err(IdentityError::Refused(IdentityRejection::DuplicateId)));
         assert!(is_taken(verify(&identity, &copy, true).await));
-        drop(presence);
+        drop(peer_guard);
         let restarted = IdentityRegistry::begin(db, 9).await.unwrap();
         assert!(is_taken(verify(&restarted, &copy, false).await));
         assert_eq!(
-            (restarted.known_refusal(&copy), restarted.known_refusal(&original)),
-            (Some(IdentityRejection::Taken), None)
+            (restarted.known_rejection(&copy), restarted.known_rejection(&original)),
+            (Some(IdentityRejection::DuplicateId), None)
         );
         verify(&restarted, &claim(8, &[5], 7), false).await.expect("the next start of the original");
     }
 
     #[tokio::test]
-    async fn only_a_lack_of_committed_entries_is_remembered_beyond_a_leadership() {
+    async fn only_missing_committed_entries_cause_a_lasting_rejection() {
         for (committed, is_accepted_later) in [(7, true), (8, false)] {
             let (_directory, db) = open();
             let identity = IdentityRegistry::begin(db.clone(), 9).await.unwrap();
             verify(&identity, &claim(5, &[], 7), false).await.unwrap();
-            let (next_incarnation, replicated) =
+            let (next_claim, replicated) =
                 (claim(6, &[5], 7), ReplicationProgress { matched: Some(9), committed: Some(committed) });
-            let met = identity
-                .verify_peer(&next_incarnation, &[1, 9], replicated, |_| std::future::ready(false))
-                .await;
-            assert!(matches!(met, Err(IdentityError::Refused(IdentityRejection::Outdated))), "{met:?}");
+            let result =
+                identity.verify_peer(&next_claim, &[1, 9], replicated, |_| std::future::ready(false)).await;
+            assert!(matches!(result, Err(IdentityError::Refused(IdentityRejection::Outdated))), "{result:?}");
             let restarted = IdentityRegistry::begin(db, 9).await.unwrap();
-            assert_eq!(verify(&restarted, &next_incarnation, false).await.is_ok(), is_accepted_later);
+            assert_eq!(verify(&restarted, &next_claim, false).await.is_ok(), is_accepted_later);
         }
     }
 
     #[test]
     fn known_incarnation_or_successor_is_accepted() {
         assert_eq!(evaluate_claim(None, &claim(5, &[], 0), None), ClaimVerdict::New);
-        assert_eq!(evaluate_claim(Some(&seen(5, 7)), &claim(5, &[], 7), None), ClaimVerdict::Known);
+        assert_eq!(evaluate_claim(Some(&peer(5, 7)), &claim(5, &[], 7), None), ClaimVerdict::Known);
         assert_eq!(
-            evaluate_claim(Some(&seen(5, 7)), &claim(5, &[], 6), Some(9)),
+            evaluate_claim(Some(&peer(5, 7)), &claim(5, &[], 6), Some(9)),
             ClaimVerdict::Known,
             "the log grew after the claim"
         );
-        assert_eq!(evaluate_claim(Some(&seen(5, 7)), &claim(9, &[3, 5, 6], 7), None), ClaimVerdict::New);
+        assert_eq!(evaluate_claim(Some(&peer(5, 7)), &claim(9, &[3, 5, 6], 7), None), ClaimVerdict::New);
         assert_eq!(
-            evaluate_claim(Some(&seen(6, 7)), &claim(9, &[3, 5], 7), None),
+            evaluate_claim(Some(&peer(6, 7)), &claim(9, &[3, 5], 7), None),
             ClaimVerdict::Outdated,
             "a copy of an earlier incarnation"
         );
         assert_eq!(
-            evaluate_claim(Some(&seen(5, 7)), &claim(9, &[5], 6), None),
+            evaluate_claim(Some(&peer(5, 7)), &claim(9, &[5], 6), None),
             ClaimVerdict::Outdated,
             "rolled back within an incarnation"
         );
         assert_eq!(
-            evaluate_claim(Some(&seen(5, 7)), &claim(9, &[5], 8), Some(9)),
+            evaluate_claim(Some(&peer(5, 7)), &claim(9, &[5], 8), Some(9)),
             ClaimVerdict::Outdated,
             "the leader has replicated further"
         );
@@ -518,28 +521,30 @@ mod tests {
         let (_directory, db) = open();
         let identity = IdentityRegistry::begin(db.clone(), 9).await.unwrap();
         let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
-        let presence = verify(&identity, &original, false).await.unwrap();
-        let ends = async {
+        let peer_guard = verify(&identity, &original, false).await.unwrap();
+        let shut_down = async {
             // Let the copy start waiting for the original.
             tokio::task::yield_now().await;
             identity.stopping();
-            drop(presence);
+            drop(peer_guard);
         };
-        let (taken, ()) = tokio::join!(verify(&identity, &copy, false), ends);
-        assert!(matches!(taken, Err(IdentityError::Unsettled)), "{taken:?}");
-        let next_incarnation = IdentityRegistry::begin(db, 9).await.unwrap();
-        assert!(verify(&next_incarnation, &original, false).await.is_ok(), "the original is still accepted");
+        let (result, ()) = tokio::join!(verify(&identity, &copy, false), shut_down);
+        assert!(matches!(result, Err(IdentityError::Undecided)), "{result:?}");
+        let restarted = IdentityRegistry::begin(db, 9).await.unwrap();
+        assert!(verify(&restarted, &original, false).await.is_ok(), "the original is still accepted");
     }
 
     #[test]
     fn unannounced_incarnations_are_dropped() {
         let first = next_incarnation(None);
-        let unheard = next_incarnation(Some(first.clone()));
-        assert!(unheard.previous.is_empty());
-        let heard = next_incarnation(Some(IncarnationRecord { announced: true, ..unheard.clone() }));
-        assert_eq!(heard.previous, [unheard.current]);
-        let many = (0..2_000)
-            .fold(heard, |before, _| next_incarnation(Some(IncarnationRecord { announced: true, ..before })));
+        let unannounced = next_incarnation(Some(first.clone()));
+        assert!(unannounced.previous.is_empty());
+        let after_announced =
+            next_incarnation(Some(IncarnationRecord { announced: true, ..unannounced.clone() }));
+        assert_eq!(after_announced.previous, [unannounced.current]);
+        let many = (0..2_000).fold(after_announced, |before, _| {
+            next_incarnation(Some(IncarnationRecord { announced: true, ..before }))
+        });
         assert_eq!(many.previous.len(), MAX_PREVIOUS_INCARNATIONS);
     }
 }

@@ -4,7 +4,7 @@ use super::open_read_only;
 use crate::backup::encode_line;
 use crate::error::OpenError;
 use crate::state::recovery::{applied_index, catch_up};
-use crate::storage::chunked_content::each_joined;
+use crate::storage::chunked_content::for_each_joined;
 use crate::storage::log_store::log_state;
 use muster_core::persist::RowChange;
 use std::io::{self, Write};
@@ -50,7 +50,7 @@ pub fn export(path: &Path, out: &mut dyn Write) -> Result<ExportSummary, ExportE
     let end = db.read(log_state).map_err(OpenError::from)?.last_log_id.map(|id| id.index);
     let mut rows = 0;
     let written = db.read(|txn| {
-        each_joined(txn, |row| {
+        for_each_joined(txn, |row| {
             rows += u64::from(write_row(row, out)?);
             Ok::<_, io::Error>(())
         })

@@ -32,7 +32,7 @@ pub fn examine(path: &Path) -> Result<Examination, OpenError> {
     let Some((db, node)) = open_read_only(path)? else { return Ok(Examination::default()) };
     let recorded = corruption_marker::recorded(path)
         .map_err(|source| OpenError::Io { path: path.to_owned(), source })?;
-    let copy = snapshot::current(&db)?;
+    let snapshot_file = snapshot::current(&db)?;
     let examined = db.read(|txn| {
         let mut examiner = Examiner {
             path,
@@ -43,7 +43,7 @@ pub fn examine(path: &Path) -> Result<Examination, OpenError> {
         if let Some(reason) = recorded {
             examiner.report_damage(format!("the node found that the file is damaged: {reason}"));
         }
-        examiner.check_all(copy)?;
+        examiner.check_all(snapshot_file)?;
         let quarantine = examiner.check_quarantine()?;
         Ok(Examination { facts: examiner.facts, findings: examiner.findings, quarantine })
     });
@@ -64,21 +64,21 @@ struct LogBounds {
 }
 
 impl Examiner<'_> {
-    fn report_damage(&mut self, what: impl Into<String>) {
+    fn report_damage(&mut self, description: impl Into<String>) {
         self.findings.push(Finding {
             kind: FindingKind::Damage,
-            what: what.into(),
+            description: description.into(),
             remedy: remedy(self.path),
         });
     }
 
     /// Reports the first findings and the number of the rest.
-    fn report_damages(&mut self, mut all: Vec<String>) {
-        let more = all.len().saturating_sub(MAX_LISTED_FINDINGS);
-        all.truncate(MAX_LISTED_FINDINGS);
-        all.into_iter().for_each(|what| self.report_damage(what));
-        if more > 0 {
-            self.report_damage(format!("{more} more like these"));
+    fn report_damages(&mut self, mut descriptions: Vec<String>) {
+        let unlisted = descriptions.len().saturating_sub(MAX_LISTED_FINDINGS);
+        descriptions.truncate(MAX_LISTED_FINDINGS);
+        descriptions.into_iter().for_each(|description| self.report_damage(description));
+        if unlisted > 0 {
+            self.report_damage(format!("{unlisted} more like these"));
         }
     }
 
@@ -98,7 +98,7 @@ impl Examiner<'_> {
         Ok(self.decoded(read)?.flatten())
     }
 
-    fn check_all(&mut self, copy: Option<(SnapshotRecord, File)>) -> Result<(), TxnError> {
+    fn check_all(&mut self, snapshot_file: Option<(SnapshotRecord, File)>) -> Result<(), TxnError> {
         let group: Option<RaftGroupId> = self.meta(meta::GROUP)?;
         let vote: Option<VoteRecord> = self.meta(meta::VOTE)?;
         let committed: Option<LogIdRecord> = self.meta(meta::COMMITTED)?;
@@ -106,7 +106,7 @@ impl Examiner<'_> {
             purged: self.meta(meta::PURGED)?,
             applied: self.meta(meta::APPLIED)?.unwrap_or_default(),
             snapshot: match self.meta(meta::SNAPSHOT)? {
-                Some(earlier) => Some(earlier),
+                Some(legacy) => Some(legacy),
                 None => self.meta(meta::SNAPSHOT_FILE)?,
             },
         };
@@ -121,7 +121,7 @@ impl Examiner<'_> {
         self.check_bounds(&bounds);
         self.check_membership(&membership, &bounds)?;
         self.check_rows()?;
-        match copy {
+        match snapshot_file {
             Some((record, file)) if record.covers.last == bounds.applied.last => self.check_snapshot(&file),
             _ => Ok(()),
         }
@@ -175,7 +175,7 @@ impl Examiner<'_> {
             let Err(error) = command.decode() else { continue };
             self.findings.push(Finding {
                 kind: FindingKind::Quarantine,
-                what: format!("this release does not know command {number} of log entry {index}: {error}"),
+                description: format!("this release does not know command {number} of log entry {index}: {error}"),
                 remedy: "It is not in the rows yet, and would be put into quarantine. Start a release that knows it: \
                          the newest one that any member runs."
                     .into(),
@@ -188,7 +188,7 @@ impl Examiner<'_> {
         let DataFileFacts { purged, last_log, applied, snapshot, committed, .. } = self.facts;
         let end = last_log.max(purged);
         if applied < purged {
-            let what = format!(
+            let description = format!(
                 "the log is purged up to entry {}, but only entries up to {} are applied",
                 format_index(purged),
                 format_index(applied)
@@ -196,10 +196,10 @@ impl Examiner<'_> {
             if last_log.is_none() && !bounds.applied.membership.membership().is_only_voter(self.facts.node) {
                 let remedy =
                     "A snapshot was not installed. Start the node: it fetches the snapshot again.".into();
-                self.findings.push(Finding { kind: FindingKind::Damage, what, remedy });
+                self.findings.push(Finding { kind: FindingKind::Damage, description, remedy });
                 return;
             }
-            self.report_damage(what);
+            self.report_damage(description);
         }
         if applied > end && snapshot < applied {
             self.report_damage(format!(
@@ -246,7 +246,7 @@ impl Examiner<'_> {
         if was_member && !membership.addresses().contains_key(&node) {
             self.findings.push(Finding {
                 kind: FindingKind::Membership,
-                what: format!("node {node} is no longer a member of its group"),
+                description: format!("node {node} is no longer a member of its group"),
                 remedy: format!("To have it join again, {}.", rebuild_advice(self.path)),
             });
         }
@@ -256,27 +256,28 @@ impl Examiner<'_> {
     fn check_rows(&mut self) -> Result<(), TxnError> {
         let rows = self.txn.open_table(ROWS)?;
         self.facts.rows = rows.len()?;
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         for row in rows.iter()? {
             let (key, value) = row?;
-            wrong.extend(read_change(key.value(), value.value()).err().map(describe).transpose()?);
+            errors.extend(read_change(key.value(), value.value()).err().map(describe).transpose()?);
         }
-        self.report_damages(wrong);
+        self.report_damages(errors);
         Ok(())
     }
 
     /// Compares the rows with a snapshot of the same index. A damaged or missing snapshot is no finding: the
     /// node rebuilds it.
     fn check_snapshot(&mut self, file: &File) -> Result<(), TxnError> {
-        let mut copy = snapshot::SnapshotReader::new(file)?;
+        let mut reader = snapshot::SnapshotReader::new(file)?;
         let mut same = true;
         for row in self.txn.open_table(ROWS)?.iter()? {
             let (key, value) = row?;
-            let copied = copy.next()?;
+            let snapshot_row = reader.next()?;
             let row = payload(key.value(), value.value()).ok();
-            same &= copied.is_some_and(|(k, v)| (k.as_slice(), Some(v.as_slice())) == (key.value(), row));
+            same &=
+                snapshot_row.is_some_and(|(k, v)| (k.as_slice(), Some(v.as_slice())) == (key.value(), row));
         }
-        if !same || copy.next()?.is_some() {
+        if !same || reader.next()?.is_some() {
             self.report_damage("the snapshot and the rows contain the same entries, but differ");
         }
         Ok(())
@@ -285,20 +286,20 @@ impl Examiner<'_> {
     fn check_quarantine(&mut self) -> Result<Vec<QuarantinedCommand>, TxnError> {
         self.facts.quarantined = quarantine::count(self.txn)?;
         let read = quarantine::all(self.txn);
-        let kept = self.decoded(read)?.unwrap_or_default();
-        for one in kept.iter().take(MAX_LISTED_FINDINGS) {
-            self.findings.push(quarantined(one, self.path));
+        let commands = self.decoded(read)?.unwrap_or_default();
+        for command in commands.iter().take(MAX_LISTED_FINDINGS) {
+            self.findings.push(quarantine_finding(command, self.path));
         }
-        let more = self.facts.quarantined.saturating_sub(kept.len().min(MAX_LISTED_FINDINGS) as u64);
-        if more > 0 {
-            let what = format!("{more} more commands are in quarantine");
+        let unlisted = self.facts.quarantined.saturating_sub(commands.len().min(MAX_LISTED_FINDINGS) as u64);
+        if unlisted > 0 {
+            let description = format!("{unlisted} more commands are in quarantine");
             self.findings.push(Finding {
                 kind: FindingKind::Quarantine,
-                what,
+                description,
                 remedy: unknown_command_remedy(self.path),
             });
         }
-        Ok(kept)
+        Ok(commands)
     }
 }
 
@@ -311,11 +312,13 @@ fn unknown_command_remedy(path: &Path) -> String {
     )
 }
 
-fn quarantined(one: &QuarantinedCommand, path: &Path) -> Finding {
-    let QuarantinedCommand { index, number, bytes, reason, command } = one;
-    let what = format!("command {number} of log entry {index} ({bytes} bytes) is in quarantine: {reason}");
-    let known = serde_json::from_str::<EncodedCommand>(command).is_ok_and(|command| command.decode().is_ok());
-    let remedy = match known {
+fn quarantine_finding(entry: &QuarantinedCommand, path: &Path) -> Finding {
+    let QuarantinedCommand { index, number, bytes, reason, command } = entry;
+    let description =
+        format!("command {number} of log entry {index} ({bytes} bytes) is in quarantine: {reason}");
+    let is_decodable =
+        serde_json::from_str::<EncodedCommand>(command).is_ok_and(|command| command.decode().is_ok());
+    let remedy = match is_decodable {
         false => unknown_command_remedy(path),
         true => format!(
             "This release knows the command. If other members have applied it, the rows of this node differ from theirs: {}. If \
@@ -324,13 +327,13 @@ fn quarantined(one: &QuarantinedCommand, path: &Path) -> Finding {
             rebuild_advice(path)
         ),
     };
-    Finding { kind: FindingKind::Quarantine, what, remedy }
+    Finding { kind: FindingKind::Quarantine, description, remedy }
 }
 
 /// Describes a value that is corrupt or cannot be decoded. I/O errors are passed on.
 fn describe(error: TxnError) -> Result<String, TxnError> {
     match error {
-        TxnError::Undecodable { what, reason } => Ok(format!("{what} cannot be decoded: {reason}")),
+        TxnError::Undecodable { item, reason } => Ok(format!("{item} cannot be decoded: {reason}")),
         TxnError::Corrupt(reason) => Ok(reason),
         TxnError::Redb(_) => Err(error),
     }

@@ -88,22 +88,22 @@ impl From<DbError> for RecoverError {
 /// # Errors
 /// Returns [`RecoverError`] if the file is unusable or needs no recovery.
 pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
-    let own = || path.to_owned();
+    let owned_path = || path.to_owned();
     let examination = examine(path)?;
     if let Some(finding) =
         examination.findings.into_iter().find(|finding| finding.kind == FindingKind::Damage)
     {
-        return Err(RecoverError::Damaged { path: own(), finding });
+        return Err(RecoverError::Damaged { path: owned_path(), finding });
     }
     let members = examination.facts.members;
     if members.is_empty() || examination.facts.applied.max(examination.facts.last_log).is_none() {
-        return Err(RecoverError::Uninitialized { path: own() });
+        return Err(RecoverError::Uninitialized { path: owned_path() });
     }
     let node = examination.facts.node;
     if members.iter().filter(|member| member.voter).all(|member| member.id == node) {
-        return Err(RecoverError::SingleVoter { path: own() });
+        return Err(RecoverError::SingleVoter { path: owned_path() });
     }
-    let backup = copy(path).map_err(|source| RecoverError::Copy { path: own(), source })?;
+    let backup = copy_data_file(path).map_err(|source| RecoverError::Copy { path: owned_path(), source })?;
 
     let db = Arc::new(Db::open(path, Some(node))?.0);
     let confirmed = applied_index(&db)?.max(examination.facts.committed);
@@ -112,8 +112,9 @@ pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
     }
     let group = RaftGroupId::generate();
     let address = members.iter().find(|member| member.id == node).map(|member| member.address.clone());
-    let only = MembershipRecord::single_voter(node, address.unwrap_or_else(|| UNKNOWN_ADDRESS.into()));
-    let last = reset_group(&db, group, only)?.ok_or_else(|| RecoverError::Uninitialized { path: own() })?;
+    let membership = MembershipRecord::single_voter(node, address.unwrap_or_else(|| UNKNOWN_ADDRESS.into()));
+    let last = reset_group(&db, group, membership)?
+        .ok_or_else(|| RecoverError::Uninitialized { path: owned_path() })?;
     db.close()?;
     let unconfirmed = last.saturating_sub(confirmed.unwrap_or(0));
     Ok(RecoverySummary { backup, node, members, group, last, unconfirmed })
@@ -121,11 +122,11 @@ pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
 
 /// Purges the log and makes `membership` the membership of `group`. Returns the last applied index. The node
 /// builds a snapshot at its next start.
-fn reset_group(db: &Db, group: RaftGroupId, only: MembershipRecord) -> Result<Option<u64>, DbError> {
+fn reset_group(db: &Db, group: RaftGroupId, membership: MembershipRecord) -> Result<Option<u64>, DbError> {
     let applied: Option<AppliedRecord> = db.read(|txn| get_meta(txn, meta::APPLIED))?;
     let Some(last) = applied.and_then(|applied| applied.last) else { return Ok(None) };
     let covers =
-        AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, only) };
+        AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, membership) };
     // One transaction: a crash leaves the old group or the new one.
     db.write(Durability::Immediate, |txn: &WriteTransaction| {
         put_meta(txn, meta::GROUP, &group)?;
@@ -139,18 +140,18 @@ fn reset_group(db: &Db, group: RaftGroupId, only: MembershipRecord) -> Result<Op
 }
 
 /// Makes a durable copy in the same directory.
-fn copy(path: &Path) -> io::Result<PathBuf> {
+fn copy_data_file(path: &Path) -> io::Result<PathBuf> {
     for number in 1..=MAX_BACKUP_COPIES {
         let mut name = path.as_os_str().to_owned();
         name.push(format!(".before-recover-{number}"));
         let name = PathBuf::from(name);
-        let mut new = match File::options().write(true).create_new(true).open(&name) {
-            Ok(new) => new,
+        let mut file = match File::options().write(true).create_new(true).open(&name) {
+            Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
             Err(error) => return Err(error),
         };
-        io::copy(&mut File::open(path)?, &mut new)?;
-        new.sync_all()?;
+        io::copy(&mut File::open(path)?, &mut file)?;
+        file.sync_all()?;
         return Ok(name);
     }
     Err(io::Error::other("1000 copies already exist; remove some"))

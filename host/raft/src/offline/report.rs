@@ -58,7 +58,8 @@ pub struct Finding {
     /// Its category.
     pub kind: FindingKind,
     /// Description of the problem.
-    pub what: String,
+    #[serde(rename = "what")]
+    pub description: String,
     /// The remedy.
     pub remedy: String,
 }
@@ -77,6 +78,6 @@ pub enum FindingKind {
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}\n   {}", self.what, self.remedy)
+        write!(f, "{}\n   {}", self.description, self.remedy)
     }
 }

@@ -39,7 +39,7 @@ pub struct RestoreSummary {
     /// Number of rows.
     pub rows: u64,
     /// The backup's header; `None` for an export, whose completeness cannot be verified.
-    pub from: Option<BackupHeader>,
+    pub header: Option<BackupHeader>,
 }
 
 /// Error restoring a backup. No partial file is left.
@@ -86,7 +86,7 @@ pub trait RestoreObserver {
     ///
     /// # Errors
     /// An error aborts the restore.
-    fn file(&mut self, piece: &FileChunk) -> io::Result<()>;
+    fn file(&mut self, chunk: &FileChunk) -> io::Result<()>;
 
     /// Reports the number of rows read.
     fn rows(&mut self, count: u64);
@@ -111,24 +111,24 @@ pub fn restore(
     node: Option<u64>,
     observer: &mut dyn RestoreObserver,
 ) -> Result<RestoreSummary, RestoreError> {
-    let failed = |source| OpenError::Io { path: path.to_owned(), source };
-    if fs::metadata(path).is_ok_and(|write_bootstrap_state| write_bootstrap_state.len() > 0) {
+    let io_error = |source| OpenError::Io { path: path.to_owned(), source };
+    if fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0) {
         return Err(RestoreError::Exists { path: path.to_owned() });
     }
-    let new = path.with_extension("restoring");
-    remove(&new).map_err(failed)?;
-    let restored = build(backup, &new, node, observer);
+    let temporary = path.with_extension("restoring");
+    remove_if_exists(&temporary).map_err(io_error)?;
+    let restored = build(backup, &temporary, node, observer);
     if restored.is_err() {
         // Report the first error.
-        let _ = remove(&new);
+        let _ = remove_if_exists(&temporary);
         return restored;
     }
-    fs::rename(&new, path).map_err(failed)?;
-    File::open(parent_dir(path)).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    fs::rename(&temporary, path).map_err(io_error)?;
+    File::open(parent_dir(path)).and_then(|directory| directory.sync_all()).map_err(io_error)?;
     restored
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         Ok(()) | Err(_) => Ok(()),
@@ -151,9 +151,9 @@ fn build(
                 batch.push(backup.line(), &row)?;
                 rows += 1;
             }
-            BackupItem::File(piece) => {
+            BackupItem::File(chunk) => {
                 let line = backup.line();
-                observer.file(&piece).map_err(|source| RestoreError::File { line, source })?;
+                observer.file(&chunk).map_err(|source| RestoreError::File { line, source })?;
             }
         }
         if batch.is_full() {
@@ -167,7 +167,7 @@ fn build(
     let group = RaftGroupId::generate();
     db.write(Durability::Immediate, |txn| write_bootstrap_state(txn, node, group))?;
     db.close()?;
-    Ok(RestoreSummary { node, group, rows, from: backup.head().cloned() })
+    Ok(RestoreSummary { node, group, rows, header: backup.header().cloned() })
 }
 
 /// Rows for one transaction.
@@ -180,7 +180,7 @@ struct RowBatch {
 
 impl RowBatch {
     fn push(&mut self, line: u64, row: &RowChange) -> Result<(), RestoreError> {
-        let invalid = |reason: String| RestoreError::Read(ReadError::Line { line, why: reason });
+        let invalid = |reason: String| RestoreError::Read(ReadError::Line { line, reason });
         match encoded(row) {
             Ok((key, Some(value))) => {
                 self.bytes += key.len() + value.len();
@@ -188,7 +188,7 @@ impl RowBatch {
                 Ok(())
             }
             Ok((_, None)) => Err(invalid("unexpected row deletion".into())),
-            Err(TxnError::Undecodable { what, reason }) => Err(invalid(format!("{what}: {reason}"))),
+            Err(TxnError::Undecodable { item, reason }) => Err(invalid(format!("{item}: {reason}"))),
             Err(TxnError::Corrupt(reason)) => Err(invalid(reason)),
             Err(TxnError::Redb(error)) => Err(invalid(error.to_string())),
         }
@@ -216,9 +216,9 @@ impl RowBatch {
 fn write_bootstrap_state(txn: &WriteTransaction, node: u64, group: RaftGroupId) -> Result<(), TxnError> {
     let (term, index) = INITIAL_LOG_ID;
     let last = LogIdRecord::from(LogId::new(CommittedLeaderId::new(term, node), index));
-    let only = MembershipRecord::single_voter(node, UNKNOWN_ADDRESS.into());
+    let membership = MembershipRecord::single_voter(node, UNKNOWN_ADDRESS.into());
     let covers =
-        AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, only) };
+        AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, membership) };
     put_meta(txn, meta::GROUP, &group)?;
     put_meta(txn, meta::VOTE, &VoteRecord::from(&Vote::new_committed(term, node)))?;
     put_meta(txn, meta::APPLIED, &covers)?;

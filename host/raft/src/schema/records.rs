@@ -159,11 +159,11 @@ impl MembershipRecord {
     }
 
     pub(crate) fn members(&self) -> Vec<Member> {
-        let votes = |id: &NodeId| self.voters.iter().any(|voters| voters.contains(id));
+        let is_voter = |id: &NodeId| self.voters.iter().any(|voters| voters.contains(id));
         let member = |(id, address): (&NodeId, &String)| Member {
             id: *id,
             address: address.clone(),
-            voter: votes(id),
+            voter: is_voter(id),
         };
         self.nodes.iter().map(member).collect()
     }

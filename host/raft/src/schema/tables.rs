@@ -79,7 +79,7 @@ const INSTANCE: u8 = 3;
 const OVERLAY: u8 = 4;
 const PLUGIN: u8 = 5;
 const CONFIG: u8 = 6;
-const CONFIG_TEXT: u8 = 7;
+const CONFIG_CONTENT: u8 = 7;
 const HISTORY: u8 = 8;
 const HISTORY_CONTENT: u8 = 9;
 const HISTORY_INDEX: u8 = 10;
@@ -87,16 +87,16 @@ const CONFIG_COUNTERS: u8 = 11;
 const NAMESPACE: u8 = 12;
 const ACCESS: u8 = 13;
 const AUDIT: u8 = 14;
-const AUDIT_BOUNDS: u8 = 15;
+const AUDIT_RANGE: u8 = 15;
 const TRANSITION: u8 = 16;
-const TRANSITION_BOUNDS: u8 = 17;
+const TRANSITION_RANGE: u8 = 17;
 const QUOTA: u8 = 18;
 const UPLOAD: u8 = 19;
 const CHUNK: u8 = 20;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
-const TOKENS: u8 = 2;
+const TOKEN_SECRET: u8 = 2;
 const USER: u8 = 3;
 const ROLE: u8 = 4;
 const KEY: u8 = 5;
@@ -120,21 +120,21 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Overlay(service, id) => with_part(service_key(OVERLAY, service), id),
         RowKey::Plugin(kind, name) => with_part(with_part(vec![PLUGIN], kind.world()), name),
         RowKey::Config(config) => config_key(CONFIG, config),
-        RowKey::ConfigContent(config, gray) => with_part(config_key(CONFIG_TEXT, config), gray),
+        RowKey::ConfigContent(config, gray) => with_part(config_key(CONFIG_CONTENT, config), gray),
         RowKey::History(config, number) => with_number(config_key(HISTORY, config), *number),
         RowKey::HistoryContent(number) => number_key(HISTORY_CONTENT, *number),
         RowKey::HistoryLocator(number) => number_key(HISTORY_INDEX, *number),
         RowKey::ConfigCounters => vec![CONFIG_COUNTERS],
         RowKey::Namespace(id) => with_part(vec![NAMESPACE], id),
         RowKey::Access(AccessKey::Policy) => vec![ACCESS, POLICY],
-        RowKey::Access(AccessKey::TokenSecret) => vec![ACCESS, TOKENS],
+        RowKey::Access(AccessKey::TokenSecret) => vec![ACCESS, TOKEN_SECRET],
         RowKey::Access(AccessKey::User(name)) => with_part(vec![ACCESS, USER], name),
         RowKey::Access(AccessKey::Role(name)) => with_part(vec![ACCESS, ROLE], name),
         RowKey::Access(AccessKey::Key(name)) => with_part(vec![ACCESS, KEY], name),
         RowKey::Audit(number) => number_key(AUDIT, *number),
-        RowKey::AuditRange => vec![AUDIT_BOUNDS],
+        RowKey::AuditRange => vec![AUDIT_RANGE],
         RowKey::HealthTransition(number) => number_key(TRANSITION, *number),
-        RowKey::HealthTransitionRange => vec![TRANSITION_BOUNDS],
+        RowKey::HealthTransitionRange => vec![TRANSITION_RANGE],
         RowKey::Quota(QuotaScope::Cluster) => vec![QUOTA, CLUSTER_SCOPE],
         RowKey::Quota(QuotaScope::Group(group)) => with_part(vec![QUOTA, GROUP_SCOPE], group),
         RowKey::Quota(QuotaScope::Namespace(id)) => with_part(vec![QUOTA, NAMESPACE_SCOPE], id),
@@ -150,12 +150,12 @@ pub(crate) fn sequential_tag(key: &[u8]) -> Option<u8> {
 
 /// Returns the key ranges that the row observer receives.
 pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 3] {
-    [vec![CONFIG]..vec![CONFIG_TEXT], vec![NAMESPACE]..vec![AUDIT], vec![QUOTA]..vec![QUOTA + 1]]
+    [vec![CONFIG]..vec![CONFIG_CONTENT], vec![NAMESPACE]..vec![AUDIT], vec![QUOTA]..vec![QUOTA + 1]]
 }
 
 /// Returns the range of the audit or health log entries before `number`.
-pub(crate) fn audit_range_before(book: AuditLogKind, number: u64) -> Range<Vec<u8>> {
-    let tag = match book {
+pub(crate) fn audit_range_before(log_kind: AuditLogKind, number: u64) -> Range<Vec<u8>> {
+    let tag = match log_kind {
         AuditLogKind::Changes => AUDIT,
         AuditLogKind::Health => TRANSITION,
     };
@@ -218,7 +218,7 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         OVERLAY => RowKey::Overlay(take_service(&mut rest)?, take_part(&mut rest)?),
         PLUGIN => RowKey::Plugin(PluginKind::from_world(&take_part(&mut rest)?)?, take_part(&mut rest)?),
         CONFIG => RowKey::Config(take_config(&mut rest)?),
-        CONFIG_TEXT => RowKey::ConfigContent(take_config(&mut rest)?, take_part(&mut rest)?),
+        CONFIG_CONTENT => RowKey::ConfigContent(take_config(&mut rest)?, take_part(&mut rest)?),
         HISTORY => RowKey::History(take_config(&mut rest)?, take_number(&mut rest)?),
         HISTORY_CONTENT => RowKey::HistoryContent(take_number(&mut rest)?),
         HISTORY_INDEX => RowKey::HistoryLocator(take_number(&mut rest)?),
@@ -226,9 +226,9 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         NAMESPACE => RowKey::Namespace(take_part(&mut rest)?),
         ACCESS => RowKey::Access(take_access(&mut rest)?),
         AUDIT => RowKey::Audit(take_number(&mut rest)?),
-        AUDIT_BOUNDS => RowKey::AuditRange,
+        AUDIT_RANGE => RowKey::AuditRange,
         TRANSITION => RowKey::HealthTransition(take_number(&mut rest)?),
-        TRANSITION_BOUNDS => RowKey::HealthTransitionRange,
+        TRANSITION_RANGE => RowKey::HealthTransitionRange,
         QUOTA => RowKey::Quota(take_scope(&mut rest)?),
         UPLOAD => RowKey::Upload(take_number(&mut rest)?),
         CHUNK => RowKey::Chunk(take_number(&mut rest)?, take_number(&mut rest)?.try_into().ok()?),
@@ -262,9 +262,9 @@ fn with_number(mut key: Vec<u8>, number: u64) -> Vec<u8> {
 }
 
 fn with_part(mut key: Vec<u8>, part: &str) -> Vec<u8> {
-    for piece in part.as_bytes().split_inclusive(|byte| *byte == ESCAPE) {
-        key.extend_from_slice(piece);
-        if piece.ends_with(&[ESCAPE]) {
+    for segment in part.as_bytes().split_inclusive(|byte| *byte == ESCAPE) {
+        key.extend_from_slice(segment);
+        if segment.ends_with(&[ESCAPE]) {
             key.push(ESCAPED_ZERO);
         }
     }
@@ -296,7 +296,7 @@ fn take_access(rest: &mut &[u8]) -> Option<AccessKey> {
     *rest = after;
     Some(match *tag {
         POLICY => AccessKey::Policy,
-        TOKENS => AccessKey::TokenSecret,
+        TOKEN_SECRET => AccessKey::TokenSecret,
         USER => AccessKey::User(take_part(rest)?),
         ROLE => AccessKey::Role(take_part(rest)?),
         KEY => AccessKey::Key(take_part(rest)?),
@@ -406,16 +406,16 @@ mod tests {
         }
 
         #[test]
-        fn a_service_s_range_holds_its_rows_and_no_others(service in service(), key in key()) {
+        fn service_range_contains_only_its_rows(service in service(), key in key()) {
             let bytes = row_key(&key);
-            let instance = matches!(&key, RowKey::Instance(of, _) if *of == service);
-            let overlay = matches!(&key, RowKey::Overlay(of, _) if *of == service);
+            let instance = matches!(&key, RowKey::Instance(owner, _) if *owner == service);
+            let overlay = matches!(&key, RowKey::Overlay(owner, _) if *owner == service);
             prop_assert_eq!(instance_range(&service).contains(&bytes), instance);
             prop_assert_eq!(overlay_range(&service).contains(&bytes), overlay);
         }
 
         #[test]
-        fn bytes_that_are_no_key_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..12)) {
+        fn arbitrary_bytes_are_rejected_or_round_trip(bytes in proptest::collection::vec(any::<u8>(), 0..12)) {
             if let Some(key) = parse_row_key(&bytes) {
                 // Only blank namespaces and groups are normalised.
                 prop_assert!(parse_row_key(&row_key(&key)) == Some(key));

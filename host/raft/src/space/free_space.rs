@@ -31,8 +31,9 @@ impl DiskSpace {
         let disk = statvfs(parent_dir(path))?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
         let total = disk.f_blocks.saturating_mul(disk.f_frsize);
-        let grown = std::fs::metadata(path).map_or(0, |file| file.len());
-        let limit = getrlimit(Resource::Fsize).current.map_or(u64::MAX, |limit| limit.saturating_sub(grown));
+        let file_bytes = std::fs::metadata(path).map_or(0, |file| file.len());
+        let limit =
+            getrlimit(Resource::Fsize).current.map_or(u64::MAX, |limit| limit.saturating_sub(file_bytes));
         Ok(Self { free: free.min(limit), total })
     }
 
@@ -69,10 +70,10 @@ impl Ballast {
         if std::fs::metadata(&self.0).is_ok_and(|file| file.len() == BALLAST_BYTES) {
             return;
         }
-        let take = || -> io::Result<()> {
+        let try_allocate = || -> io::Result<()> {
             Ok(fallocate(File::create(&self.0)?, FallocateFlags::empty(), 0, BALLAST_BYTES)?)
         };
-        if let Err(error) = take() {
+        if let Err(error) = try_allocate() {
             tracing::debug!(%error, file = %self.0.display(), "failed to allocate the ballast file");
             self.release();
         }
@@ -99,13 +100,13 @@ mod tests {
 
     #[test]
     fn ballast_is_allocated_and_released() {
-        let parent_dir = tempfile::tempdir().unwrap();
-        let path = parent_dir.path().join("muster.redb");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("muster.redb");
         assert!(DiskSpace::measure(&path).unwrap().free > 0);
         let ballast = Ballast::beside(&path);
         ballast.allocate();
         ballast.allocate();
-        let file = parent_dir.path().join("muster.reserve");
+        let file = directory.path().join("muster.reserve");
         assert_eq!(std::fs::metadata(&file).unwrap().len(), BALLAST_BYTES);
         ballast.release();
         ballast.release();

@@ -9,28 +9,28 @@ use tokio::time::Instant;
 /// Bytes of the data file that one byte of a snapshot may take: pages can be half empty.
 const ROW_COST: u64 = 2;
 /// Minimum time between log lines; the leader retries many times a second.
-const LOG_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Decides whether a snapshot fits, and logs when it does not.
 #[derive(Debug, Default)]
 pub(crate) struct InstallSpace {
-    logged: Mutex<Option<Instant>>,
+    logged_at: Mutex<Option<Instant>>,
 }
 
 impl InstallSpace {
     /// Returns whether the disk of the data file at `path` has space for the rest of a snapshot and its rows.
     /// The snapshot has at least `total` bytes, of which `received` are written.
-    pub(crate) fn suffices(&self, path: &Path, received: u64, total: u64) -> bool {
-        let Ok(room) = DiskSpace::measure(path) else { return true };
-        let needed = needed(received, total).saturating_add(room.reserve());
-        if room.free >= needed {
+    pub(crate) fn snapshot_fits(&self, path: &Path, received: u64, total: u64) -> bool {
+        let Ok(space) = DiskSpace::measure(path) else { return true };
+        let needed = needed(received, total).saturating_add(space.reserve());
+        if space.free >= needed {
             return true;
         }
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
-            *logged = Some(Instant::now());
+        let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+            *logged_at = Some(Instant::now());
             tracing::error!(
-                free = room.free,
+                free = space.free,
                 needed,
                 "not enough disk space to install the leader's snapshot; free some"
             );
@@ -52,7 +52,7 @@ mod tests {
         assert_eq!((needed(0, 100), needed(100, 100), needed(0, u64::MAX)), (300, 200, u64::MAX));
         let directory = tempfile::tempdir().unwrap();
         let (path, space) = (directory.path().join("muster.redb"), InstallSpace::default());
-        assert!(space.suffices(&path, 0, 1 << 20));
-        assert!(!space.suffices(&path, 0, DiskSpace::measure(&path).unwrap().free / 2));
+        assert!(space.snapshot_fits(&path, 0, 1 << 20));
+        assert!(!space.snapshot_fits(&path, 0, DiskSpace::measure(&path).unwrap().free / 2));
     }
 }

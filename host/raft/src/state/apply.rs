@@ -22,7 +22,7 @@ type RowFilter<'a> = &'a dyn Fn(&RowKey) -> bool;
 #[derive(Debug, Default)]
 pub(crate) struct ApplyOutcome {
     /// One response per entry.
-    pub(crate) applied: Vec<BatchReplies>,
+    pub(crate) replies: Vec<BatchReplies>,
     /// The entries that changed rows.
     pub(crate) committed: Vec<CommittedChanges>,
     quarantined: Vec<QuarantinedCommand>,
@@ -68,7 +68,7 @@ impl StagedApply {
                     Default::default()
                 }
             };
-            outcome.applied.push(applied);
+            outcome.replies.push(applied);
             if !changes.is_empty() {
                 outcome.committed.push(CommittedChanges { index: entry.log_id.index, changes });
             }
@@ -100,16 +100,16 @@ fn run_batch(
     filter: RowFilter<'_>,
     quarantined: &mut Vec<QuarantinedCommand>,
 ) -> Result<(BatchReplies, Vec<RowChange>), TxnError> {
-    let mut applied = BatchReplies::default();
-    let mut all = Vec::new();
+    let mut replies = BatchReplies::default();
+    let mut published = Vec::new();
     for (number, encoded) in batch.commands.iter().enumerate() {
-        let ran = match encoded.decode() {
+        let result = match encoded.decode() {
             Ok(command) => rows.run(&command)?,
             Err(error) => Err(format!("unknown to this release: {error}")),
         };
-        applied.replies.push(match ran {
+        replies.replies.push(match result {
             Ok((reply, changes)) => {
-                all.extend(changes.into_iter().filter(|change| filter(&change.key)));
+                published.extend(changes.into_iter().filter(|change| filter(&change.key)));
                 Ok(reply)
             }
             Err(reason) => {
@@ -118,5 +118,5 @@ fn run_batch(
             }
         });
     }
-    Ok((applied, all))
+    Ok((replies, published))
 }

@@ -34,25 +34,25 @@ pub struct ChangeFeed {
     pub naming: mpsc::Sender<CommittedChanges>,
     /// Observer of [`RowFamily::Config`] and [`RowFamily::Access`] rows. If `None`, they go to the naming loop,
     /// with content.
-    pub configurations: Option<Arc<dyn RowObserver>>,
+    pub observer: Option<Arc<dyn RowObserver>>,
 }
 
 impl std::fmt::Debug for ChangeFeed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Feed").finish_non_exhaustive()
+        f.debug_struct("ChangeFeed").finish_non_exhaustive()
     }
 }
 
 impl From<mpsc::Sender<CommittedChanges>> for ChangeFeed {
     fn from(naming: mpsc::Sender<CommittedChanges>) -> Self {
-        Self { naming, configurations: None }
+        Self { naming, observer: None }
     }
 }
 
 impl ChangeFeed {
     /// Returns whether any consumer needs this row.
     pub(crate) fn wants(&self, key: &RowKey) -> bool {
-        self.configurations.is_none()
+        self.observer.is_none()
             || key.family() == RowFamily::Naming
             || matches!(key, RowKey::Config(_) | RowKey::Namespace(_) | RowKey::Quota(_) | RowKey::Access(_))
     }
@@ -69,7 +69,7 @@ impl ChangeFeed {
         let before = rows.range::<&[u8]>(..start)?;
         // Reverse order makes insertion into a B-tree cheap, since nodes are searched from their start.
         let instances = rows.range::<&[u8]>(start..end)?.rev();
-        let after = match &self.configurations {
+        let after = match &self.observer {
             Some(_) => rows.range::<&[u8]>(end..since_level_1().start.as_slice())?,
             None => rows.range::<&[u8]>(end..)?,
         };
@@ -78,7 +78,7 @@ impl ChangeFeed {
 
     /// Sends all existing rows to the observer.
     pub(crate) fn seed(&self, db: &Db) -> Result<(), crate::storage::db::DbError> {
-        let Some(observer) = &self.configurations else { return Ok(()) };
+        let Some(observer) = &self.observer else { return Ok(()) };
         db.read(|txn| {
             let rows = txn.open_table(ROWS)?;
             for range in observed_ranges() {
@@ -104,9 +104,9 @@ fn send_in_batches(
     for entry in rows {
         let (key, value) = entry?;
         let mut change = read_change(key.value(), value.value())?;
-        if let Some(before) = batch.last() {
+        if let Some(previous) = batch.last() {
             // Deduplicate now, so that the next row reuses the freed memory.
-            change.share_allocations(before);
+            change.share_allocations(previous);
         }
         batch.push(change);
         if batch.len() == LOAD_BATCH_ROWS
@@ -146,7 +146,7 @@ impl ChangePublisher {
         if index <= self.last() {
             return;
         }
-        let changes = match &self.feed.configurations {
+        let changes = match &self.feed.observer {
             None => changes,
             Some(observer) => {
                 let (naming, others): (Vec<_>, Vec<_>) =

@@ -50,8 +50,8 @@ impl InitialRows {
             return Ok(Some(batch));
         }
         let Some(reader) = self.reader.take() else { return Ok(None) };
-        let ended = reader.await.map_err(|error| OpenError::Storage { message: error.to_string() })?;
-        ended.map(|()| None)
+        let result = reader.await.map_err(|error| OpenError::Storage { message: error.to_string() })?;
+        result.map(|()| None)
     }
 
     /// Returns all remaining rows.

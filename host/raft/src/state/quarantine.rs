@@ -93,14 +93,16 @@ pub(crate) fn put(txn: &WriteTransaction, new: &[QuarantinedCommand]) -> Result<
     }
     let mut counts: QuarantineCounts = get_meta(txn, meta::QUARANTINE)?.unwrap_or_default();
     let mut stored = txn.open_table(QUARANTINE)?;
-    for one in new {
+    for command in new {
         if counts.stored >= MAX_QUARANTINED {
             counts.dropped += 1;
-            counts.last_dropped = one.index;
+            counts.last_dropped = command.index;
             continue;
         }
-        let value = encode(one, || format!("quarantined command {} of log entry {}", one.number, one.index))?;
-        stored.insert((one.index, one.number), value.as_slice())?;
+        let value = encode(command, || {
+            format!("quarantined command {} of log entry {}", command.number, command.index)
+        })?;
+        stored.insert((command.index, command.number), value.as_slice())?;
         counts.stored += 1;
     }
     drop(stored);
@@ -137,7 +139,7 @@ pub(crate) fn all(txn: &ReadTransaction) -> Result<Vec<QuarantinedCommand>, TxnE
 }
 
 pub(crate) fn report(new: &[QuarantinedCommand]) {
-    for entry in new.chunk_by(|one, next| one.index == next.index) {
+    for entry in new.chunk_by(|command, next| command.index == next.index) {
         let Some(QuarantinedCommand { index, number, reason, .. }) = entry.first() else { continue };
         tracing::error!(
             index,

@@ -107,11 +107,11 @@ pub(crate) fn applied_index(db: &Db) -> Result<Option<u64>, DbError> {
 
 /// Returns the last entry known to be committed. For the only voter, that is the last entry of its log.
 fn committed(db: &Arc<Db>, node: u64, applied: &AppliedRecord, next: u64) -> Result<Option<u64>, DbError> {
-    let known = db.read(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED))?.map(|id| id.index);
+    let recorded = db.read(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED))?.map(|id| id.index);
     let memberships = memberships(db, applied, next)?;
-    let alone = memberships.iter().all(|membership| membership.is_only_voter(node));
-    if memberships.is_empty() || !alone {
-        return Ok(known);
+    let is_sole_voter = memberships.iter().all(|membership| membership.is_only_voter(node));
+    if memberships.is_empty() || !is_sole_voter {
+        return Ok(recorded);
     }
     Ok(db.read(log_state)?.last_log_id.map(|id| id.index))
 }

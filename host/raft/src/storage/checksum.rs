@@ -26,12 +26,12 @@ pub(crate) fn is_attached(stored: &[u8]) -> bool {
 pub(crate) fn verify<'a>(
     key: &[u8],
     stored: &'a [u8],
-    what: impl FnOnce() -> String,
+    describe: impl FnOnce() -> String,
 ) -> Result<&'a [u8], TxnError> {
     match stored.strip_prefix(&TAG).and_then(<[u8]>::split_first_chunk::<4>) {
         Some((sum, payload)) if *sum == compute(key, payload) => Ok(payload),
         None if stored.starts_with(LEGACY_PREFIX) => Ok(stored),
-        _ => Err(TxnError::Corrupt(format!("{} does not match its checksum", what()))),
+        _ => Err(TxnError::Corrupt(format!("{} does not match its checksum", describe()))),
     }
 }
 

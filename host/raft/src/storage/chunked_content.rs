@@ -17,22 +17,22 @@ pub(crate) fn joined_row(rows: &LatestRows<'_>, key: &RowKey) -> Result<Option<R
 }
 
 /// [`rows::for_each`], with chunks joined.
-pub(crate) fn each_joined<E>(
+pub(crate) fn for_each_joined<E>(
     txn: &ReadTransaction,
     mut visit: impl FnMut(&RowChange) -> Result<(), E>,
 ) -> Result<Result<(), E>, TxnError> {
     let empty_cache = DirtyRows::default();
-    let all = LatestRows::new(&empty_cache, txn)?;
+    let latest = LatestRows::new(&empty_cache, txn)?;
     // The outer error is a read error; the inner one comes from `visit`.
-    let seen = rows::for_each(txn, |change| match &change.row {
+    let visited = rows::for_each(txn, |change| match &change.row {
         Some(Row::Chunked(_)) => {
-            let row = joined_row(&all, &change.key).map_err(Err)?;
+            let row = joined_row(&latest, &change.key).map_err(Err)?;
             visit(&RowChange { key: change.key.clone(), row }).map_err(Ok)
         }
         _ => visit(change).map_err(Ok),
     });
-    match seen? {
+    match visited? {
         Ok(()) => Ok(Ok(())),
-        Err(rejected) => rejected.map(Err),
+        Err(error) => error.map(Err),
     }
 }

@@ -30,8 +30,8 @@ impl CorruptionFlag {
 
     /// Records `reason`, unless there is an earlier finding. Blocks until the marker is durable.
     pub(crate) fn raise(&self, reason: &str) {
-        self.reason.send_if_modified(|known| {
-            if known.is_some() {
+        self.reason.send_if_modified(|current| {
+            if current.is_some() {
                 return false;
             }
             // Under the lock, so that the finding is durable before any caller learns of it.
@@ -40,7 +40,7 @@ impl CorruptionFlag {
             {
                 tracing::error!(marker = %marker.display(), %error, reason, "failed to record corruption");
             }
-            *known = Some(reason.into());
+            *current = Some(reason.into());
             true
         });
     }

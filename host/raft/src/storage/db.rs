@@ -183,7 +183,7 @@ impl Db {
         let path = self.path_text();
         let error = match error {
             TxnError::Redb(source) => DbError::Redb { path, source },
-            TxnError::Undecodable { what, reason } => DbError::Undecodable { path, what, reason },
+            TxnError::Undecodable { item, reason } => DbError::Undecodable { path, item, reason },
             TxnError::Corrupt(reason) => {
                 self.corruption.raise(&reason);
                 DbError::Corrupt { path: self.path.clone(), reason }
@@ -245,6 +245,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce(&Arc<Db>) -> Result<T, DbError> + Send + 'static,
 ) -> Result<T, DbError> {
     let shared = db.clone();
-    let done = tokio::task::spawn_blocking(move || work(&shared)).await;
-    done.unwrap_or_else(|error| Err(DbError::Interrupted { path: db.path_text(), reason: error.to_string() }))
+    let result = tokio::task::spawn_blocking(move || work(&shared)).await;
+    result
+        .unwrap_or_else(|error| Err(DbError::Interrupted { path: db.path_text(), reason: error.to_string() }))
 }

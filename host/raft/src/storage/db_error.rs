@@ -9,8 +9,8 @@ use std::path::PathBuf;
 pub(crate) enum DbError {
     #[error("{path}: {source}")]
     Redb { path: String, source: Box<redb::Error> },
-    #[error("{path}: {what} cannot be decoded: {reason}; was it written by a newer version?")]
-    Undecodable { path: String, what: String, reason: String },
+    #[error("{path}: {item} cannot be decoded: {reason}; was it written by a newer version?")]
+    Undecodable { path: String, item: String, reason: String },
     #[error("{path} is closed")]
     Closed { path: String },
     #[error("{path}: storage task was interrupted: {reason}")]
@@ -24,7 +24,7 @@ pub(crate) enum DbError {
 pub(crate) enum TxnError {
     Redb(Box<redb::Error>),
     Undecodable {
-        what: String,
+        item: String,
         reason: String,
     },
     /// The data file does not hold what was written.
@@ -38,8 +38,8 @@ impl<E: Into<redb::Error>> From<E> for TxnError {
 }
 
 impl TxnError {
-    pub(crate) fn undecodable(what: impl Into<String>, reason: impl ToString) -> Self {
-        Self::Undecodable { what: what.into(), reason: reason.to_string() }
+    pub(crate) fn undecodable(item: impl Into<String>, reason: impl ToString) -> Self {
+        Self::Undecodable { item: item.into(), reason: reason.to_string() }
     }
 }
 

@@ -40,18 +40,21 @@ pub(crate) fn put_meta<T: Serialize>(txn: &WriteTransaction, key: &str, record: 
 /// Decodes JSON. `describe` names the value in the error.
 pub(crate) fn decode<T: DeserializeOwned>(
     bytes: &[u8],
-    what: impl FnOnce() -> String,
+    describe: impl FnOnce() -> String,
 ) -> Result<T, TxnError> {
     // Validating UTF-8 once is faster than per string.
     let text = std::str::from_utf8(bytes).map_err(serde::de::Error::custom);
-    text.and_then(serde_json::from_str).map_err(|error| TxnError::undecodable(what(), error))
+    text.and_then(serde_json::from_str).map_err(|error| TxnError::undecodable(describe(), error))
 }
 
 /// Encodes JSON. `describe` names the value in the error.
-pub(crate) fn encode<T: Serialize>(record: &T, what: impl FnOnce() -> String) -> Result<Vec<u8>, TxnError> {
+pub(crate) fn encode<T: Serialize>(
+    record: &T,
+    describe: impl FnOnce() -> String,
+) -> Result<Vec<u8>, TxnError> {
     // Most rows fit into this. Shrink afterwards, because the write-back cache holds thousands.
     let mut bytes = Vec::with_capacity(512);
-    serde_json::to_writer(&mut bytes, record).map_err(|error| TxnError::undecodable(what(), error))?;
+    serde_json::to_writer(&mut bytes, record).map_err(|error| TxnError::undecodable(describe(), error))?;
     bytes.shrink_to_fit();
     Ok(bytes)
 }

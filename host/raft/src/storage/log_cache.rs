@@ -14,7 +14,7 @@ pub(crate) struct LogCache(Mutex<CachedEntries>);
 #[derive(Debug, Default)]
 struct CachedEntries {
     /// Contiguous entries in order, each with its encoded size.
-    all: VecDeque<(Entry, usize)>,
+    queue: VecDeque<(Entry, usize)>,
     bytes: usize,
 }
 
@@ -28,11 +28,11 @@ impl LogCache {
         let Some(first) = new.first().map(|(entry, _)| entry.log_id.index) else { return };
         let mut entries = self.entries();
         entries.truncate(first);
-        if entries.all.back().is_some_and(|(last, _)| last.log_id.index + 1 != first) {
+        if entries.queue.back().is_some_and(|(last, _)| last.log_id.index + 1 != first) {
             *entries = CachedEntries::default();
         }
         entries.bytes += new.iter().map(|(_, bytes)| bytes).sum::<usize>();
-        entries.all.extend(new);
+        entries.queue.extend(new);
         while entries.bytes > MAX_CACHED_BYTES {
             entries.evict_oldest();
         }
@@ -40,7 +40,7 @@ impl LogCache {
 
     pub(crate) fn purge(&self, upto: u64) {
         let mut entries = self.entries();
-        while entries.all.front().is_some_and(|(first, _)| first.log_id.index <= upto) {
+        while entries.queue.front().is_some_and(|(first, _)| first.log_id.index <= upto) {
             entries.evict_oldest();
         }
     }
@@ -54,14 +54,14 @@ impl LogCache {
     pub(crate) fn get(&self, range: (Bound<u64>, Bound<u64>), limit: usize) -> Option<Vec<Entry>> {
         let (Bound::Included(start), Bound::Excluded(end)) = range else { return None };
         let entries = self.entries();
-        let (first, last) = (entries.all.front()?.0.log_id.index, entries.all.back()?.0.log_id.index);
+        let (first, last) = (entries.queue.front()?.0.log_id.index, entries.queue.back()?.0.log_id.index);
         if start < first || end <= start || end > last + 1 {
             return None;
         }
-        let wanted =
-            entries.all.range(usize::try_from(start - first).ok()?..usize::try_from(end - first).ok()?);
+        let requested =
+            entries.queue.range(usize::try_from(start - first).ok()?..usize::try_from(end - first).ok()?);
         let mut remaining = limit;
-        let fitting = wanted.enumerate().take_while(|(at, (_, bytes))| {
+        let fitting = requested.enumerate().take_while(|(at, (_, bytes))| {
             let fits = *at == 0 || *bytes <= remaining;
             remaining = remaining.saturating_sub(*bytes);
             fits
@@ -72,11 +72,11 @@ impl LogCache {
 
 impl CachedEntries {
     fn evict_oldest(&mut self) {
-        self.bytes -= self.all.pop_front().map_or(0, |(_, bytes)| bytes);
+        self.bytes -= self.queue.pop_front().map_or(0, |(_, bytes)| bytes);
     }
 
     fn truncate(&mut self, since: u64) {
-        while let Some((_, bytes)) = self.all.pop_back_if(|(last, _)| last.log_id.index >= since) {
+        while let Some((_, bytes)) = self.queue.pop_back_if(|(last, _)| last.log_id.index >= since) {
             self.bytes -= bytes;
         }
     }

@@ -63,7 +63,7 @@ impl LogStore {
     /// Measures the existing log once. This reads all of it, so it is deferred until the log has grown by
     /// [`MEASURE_AFTER_BYTES`].
     pub(crate) async fn measure(&self) -> Result<(), DbError> {
-        if self.is_measured.load(Ordering::Relaxed) || self.sizes.after(None) < MEASURE_AFTER_BYTES {
+        if self.is_measured.load(Ordering::Relaxed) || self.sizes.bytes_after(None) < MEASURE_AFTER_BYTES {
             return Ok(());
         }
         let sizes = blocking(&self.db, |db| {
@@ -114,8 +114,8 @@ impl LogStore {
         range: (Bound<u64>, Bound<u64>),
         limit: usize,
     ) -> Result<Vec<Entry>, StorageError> {
-        if let Some(cache) = self.cache.get(range, limit) {
-            return Ok(cache);
+        if let Some(cached) = self.cache.get(range, limit) {
+            return Ok(cached);
         }
         let purged = self.purged().map(|id| id.index);
         let hidden = purged.filter(|purged| (range.0, Bound::Unbounded).contains(purged));
@@ -198,26 +198,26 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
-        let cut = move |txn: &WriteTransaction| {
+        let remove = move |txn: &WriteTransaction| {
             txn.open_table(LOG)?.retain_in(since.index.., |_, _| false)?;
             Ok(())
         };
-        let done = self.write(cut).await;
-        done.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
+        let result = self.write(remove).await;
+        result.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
         self.sizes.truncate(since.index);
         self.cache.truncate(since.index);
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
-        let cut = move |txn: &WriteTransaction| {
+        let remove = move |txn: &WriteTransaction| {
             let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
             let is_applied = applied.last.is_some_and(|last| last.index >= upto.index);
             if is_applied { purge(txn, upto.into()) } else { Ok(()) }
         };
         // Flushes first: dirty rows would be replayed from these entries.
-        let done = blocking(&self.db, move |db| db.write(Durability::None, cut)).await;
-        done.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
+        let result = blocking(&self.db, move |db| db.write(Durability::None, remove)).await;
+        result.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
         *self.purged() = Some(upto);
         self.sizes.purge(upto.index);
         self.cache.purge(upto.index);
@@ -230,57 +230,57 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 pub(crate) struct EntrySizes(Mutex<VecDeque<(u64, usize)>>);
 
 impl EntrySizes {
-    fn all(&self) -> MutexGuard<'_, VecDeque<(u64, usize)>> {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<(u64, usize)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds the entries of `found` that precede all appended ones.
     fn prepend(&self, mut found: VecDeque<(u64, usize)>) {
-        let mut all = self.all();
-        found.retain(|(index, _)| all.front().is_none_or(|(first, _)| index < first));
-        found.append(&mut all);
-        *all = found;
+        let mut sizes = self.lock();
+        found.retain(|(index, _)| sizes.front().is_none_or(|(first, _)| index < first));
+        found.append(&mut sizes);
+        *sizes = found;
     }
 
     fn append(&self, new: Vec<(u64, usize)>) {
-        let mut all = self.all();
+        let mut sizes = self.lock();
         if let Some((first, _)) = new.first() {
             // A rewritten entry replaces the old one.
-            let kept = all.partition_point(|(index, _)| index < first);
-            all.truncate(kept);
+            let retained = sizes.partition_point(|(index, _)| index < first);
+            sizes.truncate(retained);
         }
-        all.extend(new);
+        sizes.extend(new);
     }
 
     fn truncate(&self, since: u64) {
-        let mut all = self.all();
-        let kept = all.partition_point(|(index, _)| *index < since);
-        all.truncate(kept);
+        let mut sizes = self.lock();
+        let retained = sizes.partition_point(|(index, _)| *index < since);
+        sizes.truncate(retained);
     }
 
     fn purge(&self, upto: u64) {
-        let mut all = self.all();
-        let gone = all.partition_point(|(index, _)| *index <= upto);
-        all.drain(..gone);
+        let mut sizes = self.lock();
+        let purged = sizes.partition_point(|(index, _)| *index <= upto);
+        sizes.drain(..purged);
     }
 
     /// Returns the total size of the entries after `index`.
-    pub(crate) fn after(&self, index: Option<u64>) -> u64 {
-        let all = self.all();
-        let newer = all.iter().rev().take_while(|(entry, _)| Some(*entry) > index);
+    pub(crate) fn bytes_after(&self, index: Option<u64>) -> u64 {
+        let sizes = self.lock();
+        let newer = sizes.iter().rev().take_while(|(entry, _)| Some(*entry) > index);
         newer.map(|(_, bytes)| *bytes as u64).sum()
     }
 
     /// Returns the index to purge up to, so that at most `limit` bytes up to `end` remain.
     pub(crate) fn purge_point(&self, end: u64, limit: u64) -> Option<u64> {
-        let all = self.all();
-        let mut kept = 0;
-        let covered = all.iter().rev().filter(|(index, _)| *index <= end);
-        let mut purge_point = covered.skip_while(|(_, bytes)| {
-            kept += *bytes as u64;
-            kept <= limit
+        let sizes = self.lock();
+        let mut retained = 0;
+        let covered = sizes.iter().rev().filter(|(index, _)| *index <= end);
+        let mut excess = covered.skip_while(|(_, bytes)| {
+            retained += *bytes as u64;
+            retained <= limit
         });
-        purge_point.next().map(|(index, _)| *index)
+        excess.next().map(|(index, _)| *index)
     }
 }
 
@@ -379,7 +379,10 @@ mod tests {
     fn sizes_track_append_truncate_and_purge() {
         let sizes = EntrySizes::default();
         sizes.append((1..=10).map(|index| (index, 100)).collect());
-        assert_eq!((sizes.after(None), sizes.after(Some(7)), sizes.after(Some(10))), (1_000, 300, 0));
+        assert_eq!(
+            (sizes.bytes_after(None), sizes.bytes_after(Some(7)), sizes.bytes_after(Some(10))),
+            (1_000, 300, 0)
+        );
         assert_eq!(
             (sizes.purge_point(8, 250), sizes.purge_point(8, 800), sizes.purge_point(0, 0)),
             (Some(6), None, None)
@@ -387,7 +390,7 @@ mod tests {
         sizes.truncate(9);
         sizes.append(vec![(8, 50), (9, 50)]);
         sizes.purge(3);
-        assert_eq!(sizes.after(None), 4 * 100 + 2 * 50);
+        assert_eq!(sizes.bytes_after(None), 4 * 100 + 2 * 50);
     }
 
     #[test]
@@ -395,6 +398,6 @@ mod tests {
         let sizes = EntrySizes::default();
         sizes.append(vec![(3, 1), (4, 1)]);
         sizes.prepend((1..=3).map(|index| (index, 100)).collect());
-        assert_eq!((sizes.after(None), sizes.after(Some(2))), (202, 2));
+        assert_eq!((sizes.bytes_after(None), sizes.bytes_after(Some(2))), (202, 2));
     }
 }

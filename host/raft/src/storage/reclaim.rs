@@ -26,7 +26,7 @@ impl Db {
     }
 
     /// Measures the rows, the log and the snapshot. Reads the whole file.
-    pub(crate) fn contents(&self) -> Result<ContentSizes, DbError> {
+    pub(crate) fn content_sizes(&self) -> Result<ContentSizes, DbError> {
         self.read(|txn| {
             let rows = txn.open_table(ROWS)?;
             Ok(ContentSizes {
@@ -39,7 +39,7 @@ impl Db {
     }
 
     /// Returns the allocated bytes that no page uses. Reads the whole file.
-    pub(crate) fn unused(&self) -> Result<u64, DbError> {
+    pub(crate) fn unused_bytes(&self) -> Result<u64, DbError> {
         // Pages that a commit has dropped are free only after the next durable one.
         self.write(Durability::Immediate, |_| Ok(()))?;
         self.write(Durability::Immediate, |_| Ok(()))?;

@@ -36,7 +36,7 @@ impl<'a> LatestRows<'a> {
 
     fn get(&self, key: &[u8]) -> Result<Option<Row>, TxnError> {
         match self.dirty.rows.get(key) {
-            Some(cached) => cached.as_deref().map(|value| decode(value, || name(key))).transpose(),
+            Some(cached) => cached.as_deref().map(|value| decode(value, || describe_key(key))).transpose(),
             None => self.file.get(key)?.map(|value| decode_row(key, value.value())).transpose(),
         }
     }
@@ -104,13 +104,13 @@ fn merge_keys(
 }
 
 fn live_keys(keys: impl Iterator<Item = KeyPresence>, limit: usize) -> Result<Vec<RowKey>, TxnError> {
-    let live_keys = keys.filter(|key| !matches!(key, Ok((_, false))));
-    live_keys.take(limit).map(|key| decode_key(&key?.0)).collect()
+    let live = keys.filter(|key| !matches!(key, Ok((_, false))));
+    live.take(limit).map(|key| decode_key(&key?.0)).collect()
 }
 
 /// The rows while entries are applied. Later commands see earlier changes.
 pub(crate) struct StagedRows<'a> {
-    before: &'a LatestRows<'a>,
+    base: &'a LatestRows<'a>,
     new: RowLayer,
     /// Lower bound for history record numbers.
     oldest_history: Cell<u64>,
@@ -124,35 +124,29 @@ pub(crate) struct StagedRows<'a> {
 pub(crate) type CommandResult = Result<(Reply, Vec<RowChange>), String>;
 
 impl<'a> StagedRows<'a> {
-    pub(crate) fn new(before: &'a LatestRows<'a>) -> Self {
-        let oldest_past = Cell::new(before.dirty.oldest_history);
-        Self {
-            before,
-            new: RowLayer::new(),
-            oldest_history: oldest_past,
-            counters: None,
-            reading: Cell::new(false),
-        }
+    pub(crate) fn new(base: &'a LatestRows<'a>) -> Self {
+        let oldest_history = Cell::new(base.dirty.oldest_history);
+        Self { base, new: RowLayer::new(), oldest_history, counters: None, reading: Cell::new(false) }
     }
 
     /// Runs `command`. A failed command changes nothing.
     pub(crate) fn run(&mut self, command: &Command) -> Result<CommandResult, TxnError> {
         let (reply, changes) = match catch_command_panic(&self.reading, || apply(&*self, command)) {
-            Ok(decided) => decided?,
+            Ok(result) => result?,
             Err(reason) => return Ok(Err(reason)),
         };
-        let counts = |change: &&RowChange| matches!(change.key, RowKey::ConfigCounters);
+        let is_counters = |change: &&RowChange| matches!(change.key, RowKey::ConfigCounters);
         // Encode all changes before staging any.
         let stored: Result<Vec<EncodedChange>, TxnError> =
-            changes.iter().filter(|change| !counts(change)).map(encoded).collect();
+            changes.iter().filter(|change| !is_counters(change)).map(encoded).collect();
         match stored {
             Ok(stored) => self.new.extend(stored),
-            Err(TxnError::Undecodable { what, reason }) => {
-                return Ok(Err(format!("{what} cannot be stored: {reason}")));
+            Err(TxnError::Undecodable { item, reason }) => {
+                return Ok(Err(format!("{item} cannot be stored: {reason}")));
             }
             Err(error @ (TxnError::Redb(_) | TxnError::Corrupt(_))) => return Err(error),
         }
-        if let Some(counters) = changes.iter().rfind(counts) {
+        if let Some(counters) = changes.iter().rfind(is_counters) {
             self.counters = Some(counters.clone());
         }
         Ok(Ok((reply, changes)))
@@ -172,7 +166,7 @@ impl<'a> StagedRows<'a> {
 
     fn keys_in(&self, range: &Range<Vec<u8>>, limit: usize) -> Result<Vec<RowKey>, TxnError> {
         self.while_reading(|| {
-            live_keys(merge_keys(layer_keys(&self.new, range), self.before.keys(range)?), limit)
+            live_keys(merge_keys(layer_keys(&self.new, range), self.base.keys(range)?), limit)
         })
     }
 }
@@ -182,14 +176,14 @@ pub(crate) type EncodedChange = (Vec<u8>, Option<Vec<u8>>);
 
 pub(crate) fn encoded(change: &RowChange) -> Result<EncodedChange, TxnError> {
     let key = row_key(&change.key);
-    let value = change.row.as_ref().map(|row| encode(row, || name(&key))).transpose()?;
+    let value = change.row.as_ref().map(|row| encode(row, || describe_key(&key))).transpose()?;
     Ok((key, value))
 }
 
 /// Catches a panic in `apply_command`, so that one command cannot crash every start. Panics while reading the
 /// file propagate.
-fn catch_command_panic<T>(reading: &Cell<bool>, rules: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(rules)).map_err(|panic| match reading.get() {
+fn catch_command_panic<T>(reading: &Cell<bool>, apply_command: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(apply_command)).map_err(|panic| match reading.get() {
         true => resume_unwind(panic),
         false => format!("applying it panicked: {}", panic_message(panic.as_ref())),
     })
@@ -209,8 +203,8 @@ impl Rows for StagedRows<'_> {
         }
         let encoded = row_key(key);
         match self.new.get(&encoded) {
-            Some(new) => new.as_deref().map(|value| decode(value, || name(&encoded))).transpose(),
-            None => self.while_reading(|| self.before.get(&encoded)),
+            Some(new) => new.as_deref().map(|value| decode(value, || describe_key(&encoded))).transpose(),
+            None => self.while_reading(|| self.base.get(&encoded)),
         }
     }
 
@@ -240,20 +234,22 @@ impl Rows for StagedRows<'_> {
 /// Returns the highest command level that the rows show evidence of.
 pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     let rows = txn.open_table(ROWS)?;
-    let holds = |from: RangeFrom<Vec<u8>>| {
+    let has_rows = |from: RangeFrom<Vec<u8>>| {
         Ok::<_, TxnError>(rows.range::<&[u8]>(from.start.as_slice()..)?.next().transpose()?.is_some())
     };
     Ok(match () {
-        () if holds(since_level_6())? => 6,
-        () if appends(&rows)? => 5,
-        () if holds(since_level_4())? || rows.get(row_key(&RowKey::Labels).as_slice())?.is_some() => 4,
-        () if holds(since_level_3())? => 3,
-        () => u32::from(holds(since_level_1())?),
+        () if has_rows(since_level_6())? => 6,
+        () if is_history_append_enabled(&rows)? => 5,
+        () if has_rows(since_level_4())? || rows.get(row_key(&RowKey::Labels).as_slice())?.is_some() => 4,
+        () if has_rows(since_level_3())? => 3,
+        () => u32::from(has_rows(since_level_1())?),
     })
 }
 
 /// Returns whether history records are appended.
-fn appends(rows: &impl ReadableTable<&'static [u8], &'static [u8]>) -> Result<bool, TxnError> {
+fn is_history_append_enabled(
+    rows: &impl ReadableTable<&'static [u8], &'static [u8]>,
+) -> Result<bool, TxnError> {
     let key = row_key(&RowKey::ConfigCounters);
     let row = rows.get(key.as_slice())?.map(|value| decode_row(&key, value.value())).transpose()?;
     Ok(matches!(row, Some(Row::ConfigCounters(counters)) if counters.append_enabled))
@@ -266,8 +262,8 @@ pub(crate) fn for_each<E>(
 ) -> Result<Result<(), E>, TxnError> {
     for entry in txn.open_table(ROWS)?.iter()? {
         let (key, value) = entry?;
-        if let Err(rejected) = visit(&read_change(key.value(), value.value())?) {
-            return Ok(Err(rejected));
+        if let Err(error) = visit(&read_change(key.value(), value.value())?) {
+            return Ok(Err(error));
         }
     }
     Ok(Ok(()))
@@ -287,11 +283,11 @@ pub(crate) fn put(rows: &mut FileRows<'_>, key: &[u8], value: Option<&[u8]>) -> 
 
 /// Verifies a value of the file and returns the encoded row.
 pub(crate) fn payload<'a>(key: &[u8], encoded: &'a [u8]) -> Result<&'a [u8], TxnError> {
-    checksum::verify(key, encoded, || name(key))
+    checksum::verify(key, encoded, || describe_key(key))
 }
 
 fn decode_row(key: &[u8], encoded: &[u8]) -> Result<Row, TxnError> {
-    decode(payload(key, encoded)?, || name(key))
+    decode(payload(key, encoded)?, || describe_key(key))
 }
 
 /// Verifies a value of the file and returns the change that writes it.
@@ -301,14 +297,14 @@ pub(crate) fn read_change(key: &[u8], encoded: &[u8]) -> Result<RowChange, TxnEr
 
 /// Returns the change that writes an encoded row.
 pub(crate) fn decode_change(key: &[u8], encoded: &[u8]) -> Result<RowChange, TxnError> {
-    Ok(RowChange { key: decode_key(key)?, row: Some(decode(encoded, || name(key))?) })
+    Ok(RowChange { key: decode_key(key)?, row: Some(decode(encoded, || describe_key(key))?) })
 }
 
 pub(crate) fn decode_key(bytes: &[u8]) -> Result<RowKey, TxnError> {
-    parse_row_key(bytes).ok_or_else(|| TxnError::undecodable(name(bytes), "unknown kind of key"))
+    parse_row_key(bytes).ok_or_else(|| TxnError::undecodable(describe_key(bytes), "unknown kind of key"))
 }
 
-fn name(key: &[u8]) -> String {
+fn describe_key(key: &[u8]) -> String {
     match parse_row_key(key) {
         Some(key) => format!("row {key:?}"),
         None => format!("row {key:02x?}"),

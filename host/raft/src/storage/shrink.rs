@@ -47,7 +47,7 @@ mod tests {
     use redb::Durability;
 
     #[test]
-    fn a_file_that_was_large_becomes_small_and_keeps_what_is_left() {
+    fn mostly_empty_file_is_compacted_and_keeps_its_rows() {
         let directory = tempfile::tempdir().unwrap();
         let (db, _) = Db::open(&directory.path().join("muster.redb"), None).unwrap();
         // Two of these do not fit into one page.
@@ -77,7 +77,7 @@ mod tests {
         db.write(Durability::Immediate, remove).unwrap();
         db.shrink().unwrap();
         assert!(db.bytes() < full / 4, "{} of {full}", db.bytes());
-        let left = db.read(|txn| Ok(txn.open_table(ROWS)?.get(last.as_slice())?.unwrap().value().len()));
-        assert_eq!(left.unwrap(), text.len());
+        let remaining = db.read(|txn| Ok(txn.open_table(ROWS)?.get(last.as_slice())?.unwrap().value().len()));
+        assert_eq!(remaining.unwrap(), text.len());
     }
 }

@@ -66,8 +66,8 @@ impl<R: Read> SnapshotReader<R> {
     /// Returns the next row. Trailing data is an error.
     pub(crate) fn next(&mut self) -> Result<Option<StoredRow>, TxnError> {
         if self.rows == 0 {
-            let more = self.input.by_ref().bytes().next().transpose().map_err(io_error)?;
-            return more.map_or(Ok(None), |_| Err(incomplete("trailing data after the last row")));
+            let trailing = self.input.by_ref().bytes().next().transpose().map_err(io_error)?;
+            return trailing.map_or(Ok(None), |_| Err(incomplete("trailing data after the last row")));
         }
         self.rows -= 1;
         Ok(Some((self.part()?, self.part()?)))
@@ -99,9 +99,9 @@ fn incomplete(reason: &str) -> TxnError {
 /// meantime.
 pub(crate) fn build(db: &Arc<Db>, view: &ReadView) -> Result<(SnapshotRecord, File), DbError> {
     let covers: AppliedRecord = view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
-    let before = db.read(last_generation)?;
+    let previous_generation = db.read(last_generation)?;
     let (generation, SnapshotDigest { bytes, checksum }, file) =
-        view.read(|txn| db.snapshot_files().create(before, |out| write(txn, out)))?;
+        view.read(|txn| db.snapshot_files().create(previous_generation, |out| write(txn, out)))?;
     let last = covers.last.map_or_else(|| "empty".to_owned(), |last| format!("{}-{}", last.term, last.index));
     let id = format!("{last}-{generation}{CHECKSUM_PREFIX}{checksum:08x}");
     let record = SnapshotRecord { generation, bytes, checksum: Some(checksum), id, covers };
@@ -157,12 +157,12 @@ pub(crate) fn remove_superseded(db: &Db, record: &SnapshotRecord) {
 /// Returns the current snapshot, if its file is intact.
 pub(crate) fn current(db: &Db) -> Result<Option<(SnapshotRecord, File)>, DbError> {
     let mut found = db.read(recorded)?;
-    while let Some(this) = found {
-        if let Some(file) = db.read(|_| db.snapshot_files().open(&this))? {
-            return Ok(Some((this, file)));
+    while let Some(record) = found {
+        if let Some(file) = db.read(|_| db.snapshot_files().open(&record))? {
+            return Ok(Some((record, file)));
         }
         // It may have been replaced in between.
-        found = db.read(recorded)?.filter(|now| now.generation != this.generation);
+        found = db.read(recorded)?.filter(|latest| latest.generation != record.generation);
     }
     Ok(None)
 }
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_lost_its_end_is_refused() {
+    fn truncated_snapshot_is_rejected() {
         let mut bytes = MAGIC.to_vec();
         bytes.extend(1u64.to_le_bytes());
         bytes.extend([2, 0, 0, 0, b'k', b'1', 1, 0, 0, 0, b'v']);

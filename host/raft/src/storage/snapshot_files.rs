@@ -14,27 +14,27 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(crate) struct SnapshotFiles {
-    data: PathBuf,
+    data_path: PathBuf,
     /// Highest generation allocated. One snapshot may be built while another is received.
-    last: AtomicU64,
+    last_generation: AtomicU64,
 }
 
 impl SnapshotFiles {
     pub(crate) fn beside(path: &Path) -> Self {
-        Self { data: path.to_owned(), last: AtomicU64::new(0) }
+        Self { data_path: path.to_owned(), last_generation: AtomicU64::new(0) }
     }
 
     fn path(&self, generation: u64) -> PathBuf {
-        self.data.with_extension(format!("snapshot-{generation}"))
+        self.data_path.with_extension(format!("snapshot-{generation}"))
     }
 
     fn incoming_path(&self) -> PathBuf {
-        self.data.with_extension("snapshot-incoming")
+        self.data_path.with_extension("snapshot-incoming")
     }
 
     fn next_generation(&self, current: u64) -> u64 {
-        self.last.fetch_max(current, Ordering::Relaxed);
-        self.last.fetch_add(1, Ordering::Relaxed) + 1
+        self.last_generation.fetch_max(current, Ordering::Relaxed);
+        self.last_generation.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Creates the snapshot after generation `current`, lets `write` fill it, and syncs it.
@@ -67,8 +67,10 @@ impl SnapshotFiles {
 
     /// Makes `received` the durable snapshot after generation `current`, and returns its generation.
     pub(crate) fn adopt(&self, current: u64, mut received: &File) -> Result<u64, TxnError> {
-        let (incoming, own) = (self.incoming_path(), received.metadata().map_err(io_error)?);
-        if !fs::metadata(&incoming).is_ok_and(|named| (named.dev(), named.ino()) == (own.dev(), own.ino())) {
+        let (incoming, opened) = (self.incoming_path(), received.metadata().map_err(io_error)?);
+        if !fs::metadata(&incoming)
+            .is_ok_and(|at_path| (at_path.dev(), at_path.ino()) == (opened.dev(), opened.ino()))
+        {
             // A later transfer has replaced the incoming file, so copy from the open handle.
             received.rewind().map_err(io_error)?;
             return Ok(self
@@ -115,8 +117,8 @@ impl SnapshotFiles {
     /// Returns the generation and path of every snapshot.
     pub(crate) fn list(&self) -> io::Result<Vec<(u64, PathBuf)>> {
         let mut files = Vec::new();
-        let Some(stem) = self.data.file_stem().and_then(|stem| stem.to_str()) else { return Ok(files) };
-        for entry in fs::read_dir(parent_dir(&self.data))? {
+        let Some(stem) = self.data_path.file_stem().and_then(|stem| stem.to_str()) else { return Ok(files) };
+        for entry in fs::read_dir(parent_dir(&self.data_path))? {
             let path = entry?.path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             let number = name.strip_prefix(stem).and_then(|rest| rest.strip_prefix(".snapshot-"));
@@ -205,13 +207,13 @@ mod tests {
             std::fs::write(path(name), "x").unwrap();
         }
         SnapshotFiles::beside(&path("muster.redb")).remove_older(7).unwrap();
-        let mut left: Vec<_> = directory
+        let mut remaining: Vec<_> = directory
             .path()
             .read_dir()
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
-        left.sort();
-        assert_eq!(left, kept);
+        remaining.sort();
+        assert_eq!(remaining, kept);
     }
 }

@@ -74,8 +74,8 @@ impl WriteBackCache {
     }
 
     /// Returns whether write-through was newly enabled.
-    pub(crate) fn set_write_through(&self, is_short: bool) -> bool {
-        self.write_through.swap(is_short, Ordering::AcqRel) != is_short && is_short
+    pub(crate) fn set_write_through(&self, enabled: bool) -> bool {
+        self.write_through.swap(enabled, Ordering::AcqRel) != enabled && enabled
     }
 
     pub(crate) fn apply_lock(&self) -> ApplyGuard<'_> {
@@ -109,9 +109,9 @@ impl WriteBackCache {
     }
 
     pub(crate) fn clear(&self, _: &ApplyGuard<'_>) {
-        let gone = std::mem::take(&mut *self.dirty.write().unwrap_or_else(PoisonError::into_inner));
+        let cleared = std::mem::take(&mut *self.dirty.write().unwrap_or_else(PoisonError::into_inner));
         // Free outside the lock.
-        drop(gone);
+        drop(cleared);
     }
 }
 
@@ -153,11 +153,11 @@ mod tests {
     /// Returns how many 400-byte changes fit into a cache of 100 pages.
     fn dirty(key: impl Fn(u64) -> RowKey) -> usize {
         let cache = WriteBackCache::new(100 * 2 * DISK_BYTES_PER_PAGE);
-        let waits = |number: &u64| {
+        let is_cached = |number: &u64| {
             let rows = RowLayer::from([(row_key(&key(*number)), Some(vec![0; 400]))]);
             cache.add(&cache.apply_lock(), AppliedRows { rows, ..AppliedRows::default() }).is_none()
         };
-        (0..10_000).take_while(waits).count()
+        (0..10_000).take_while(is_cached).count()
     }
 
     #[test]

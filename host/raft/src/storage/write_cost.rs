@@ -3,17 +3,17 @@
 use crate::storage::db::TxnError;
 use crate::storage::rows::{LatestRows, encoded};
 use crate::types::inner_command;
-use muster_core::access::AccessCommand as AccessAct;
+use muster_core::access::AccessCommand;
 use muster_core::config::{ConfigOp, NamespaceOp};
 use muster_core::persist::{CHUNK_PAGE, Command, RowChange, RowKey, UploadOp, apply};
-use muster_core::rollout::PluginOp as PluginAct;
+use muster_core::rollout::PluginOp;
 
 /// Bytes of the smallest page of the data file. Larger ones are powers of two.
 const PAGE: u64 = 4 << 10;
 /// Bytes of the branch pages and the allocator state that every commit writes.
-const COMMIT: u64 = 16 * PAGE;
+const COMMIT_BYTES: u64 = 16 * PAGE;
 /// Bytes that removing a chunk writes: its page is only dropped from a branch.
-const CHUNK_REMOVAL: u64 = 256;
+const CHUNK_REMOVAL_BYTES: u64 = 256;
 
 /// Returns an upper estimate of the bytes that `command`, of `encoded_len` bytes, adds to the data file. Pages that it frees do not
 /// count, because they are in use until it has committed.
@@ -22,15 +22,15 @@ pub(crate) fn estimate(
     command: &Command,
     encoded_len: usize,
 ) -> Result<u64, TxnError> {
-    let mut bytes = COMMIT + page_for(encoded_len);
+    let mut bytes = COMMIT_BYTES + page_size_for(encoded_len);
     if let Command::Upload(UploadOp::Begin { chunks, .. }) = command {
         // Each will be a log entry and a row.
         bytes += u64::from(*chunks) * 2 * CHUNK_PAGE as u64;
     }
     for change in apply(rows, command)?.1 {
         bytes += match (&change, encoded(&change)?) {
-            (_, (key, Some(value))) => page_for(key.len() + value.len()),
-            (RowChange { key: RowKey::Chunk(..), .. }, _) => CHUNK_REMOVAL,
+            (_, (key, Some(value))) => page_size_for(key.len() + value.len()),
+            (RowChange { key: RowKey::Chunk(..), .. }, _) => CHUNK_REMOVAL_BYTES,
             _ => PAGE,
         };
     }
@@ -38,7 +38,7 @@ pub(crate) fn estimate(
 }
 
 /// Returns the page size for a value of `bytes`, allowing for one page of small neighbours.
-fn page_for(bytes: usize) -> u64 {
+fn page_size_for(bytes: usize) -> u64 {
     (bytes as u64 + PAGE).next_power_of_two()
 }
 
@@ -68,12 +68,12 @@ fn removes(command: &Command) -> bool {
         Command::Config(edit) | Command::ChunkedConfig(edit) => {
             matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. })
         }
-        Command::Access(act) => matches!(
-            **act,
-            AccessAct::DeleteUser { .. }
-                | AccessAct::DeleteKey { .. }
-                | AccessAct::UnassignRole { .. }
-                | AccessAct::Revoke { .. }
+        Command::Access(op) => matches!(
+            **op,
+            AccessCommand::DeleteUser { .. }
+                | AccessCommand::DeleteKey { .. }
+                | AccessCommand::UnassignRole { .. }
+                | AccessCommand::Revoke { .. }
         ),
         command => matches!(
             command,
@@ -85,14 +85,14 @@ fn removes(command: &Command) -> bool {
                 | Command::SetOverlay { overlay: None, .. }
                 | Command::SetLabels { labels: None, .. }
                 | Command::SetQuota { quota: None, .. }
-                | Command::Namespace { act: NamespaceOp::Delete, .. }
+                | Command::Namespace { op: NamespaceOp::Delete, .. }
                 | Command::Upload(UploadOp::Abort { .. } | UploadOp::DropPiece { .. })
                 | Command::Plugin {
-                    act: PluginAct::RollBack { .. }
-                        | PluginAct::SetDisabled { .. }
-                        | PluginAct::Revoke(_)
-                        | PluginAct::RevokeAll
-                        | PluginAct::Unbind(_),
+                    op: PluginOp::RollBack { .. }
+                        | PluginOp::SetDisabled { .. }
+                        | PluginOp::Revoke(_)
+                        | PluginOp::RevokeAll
+                        | PluginOp::Unbind(_),
                     ..
                 }
         ),

@@ -16,23 +16,23 @@ use tokio::time::sleep;
 type UnfinishedUpload = (UploadOp, u32);
 
 /// Runs until the store is shut down.
-pub(super) async fn collect(shared: Weak<StoreInner>) {
-    let Some(interval) = shared.upgrade().map(|shared| shared.context.options.upload_timeout) else { return };
-    let mut before = Vec::new();
+pub(super) async fn collect(inner: Weak<StoreInner>) {
+    let Some(interval) = inner.upgrade().map(|inner| inner.context.options.upload_timeout) else { return };
+    let mut previous = Vec::new();
     loop {
         sleep(interval).await;
-        let Some(store) = shared.upgrade().map(Store) else { return };
+        let Some(store) = inner.upgrade().map(Store) else { return };
         if store.status().role != RaftRole::Leader {
-            before.clear();
+            previous.clear();
             continue;
         }
-        let now = blocking(&store.0.context.db, |db| unfinished(db)).await.unwrap_or_else(|error| {
+        let current = blocking(&store.0.context.db, |db| unfinished(db)).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "failed to list unfinished uploads");
             Vec::new()
         });
         let mut removed = 0;
-        for (act, _) in now.iter().filter(|one| before.contains(*one)) {
-            if let Err(error) = store.propose(Command::Upload(act.clone())).await {
+        for (op, _) in current.iter().filter(|upload| previous.contains(*upload)) {
+            if let Err(error) = store.propose(Command::Upload(op.clone())).await {
                 tracing::debug!(%error, "failed to remove an abandoned upload; retrying later");
                 break;
             }
@@ -41,7 +41,7 @@ pub(super) async fn collect(shared: Weak<StoreInner>) {
         if removed > 0 {
             tracing::info!(removed, "removed abandoned uploads");
         }
-        before = now;
+        previous = current;
     }
 }
 
@@ -57,12 +57,12 @@ fn unfinished(db: &Db) -> Result<Vec<UnfinishedUpload>, DbError> {
 fn rows_from(
     txn: &ReadTransaction,
     first: &RowKey,
-    wanted: fn(&RowKey) -> bool,
+    matches: fn(&RowKey) -> bool,
 ) -> Result<Vec<UnfinishedUpload>, TxnError> {
     let mut found = Vec::new();
     for entry in txn.open_table(ROWS)?.range::<&[u8]>(row_key(first).as_slice()..)? {
         let (key, value) = entry?;
-        if !parse_row_key(key.value()).is_some_and(|key| wanted(&key)) {
+        if !parse_row_key(key.value()).is_some_and(|key| matches(&key)) {
             break;
         }
         let RowChange { key, row } = read_change(key.value(), value.value())?;
@@ -70,9 +70,7 @@ fn rows_from(
             (RowKey::Upload(id), Some(Row::Upload(upload))) => {
                 Some((UploadOp::Abort { id: *id }, upload.received))
             }
-            _ => {
-                key.as_piece().map(|(place, number)| (UploadOp::DropPiece { slot: place.into(), number }, 0))
-            }
+            _ => key.as_piece().map(|(slot, number)| (UploadOp::DropPiece { slot: slot.into(), number }, 0)),
         });
     }
     Ok(found)

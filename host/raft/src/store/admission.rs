@@ -3,7 +3,7 @@
 //! A committed command must be applied, and a node that cannot apply it cannot start. So the leader decides before the commit.
 
 use crate::error::ProposeError;
-use crate::space::demand::SpaceReservation;
+use crate::space::reservations::SpaceReservation;
 use crate::storage::db::blocking;
 use crate::storage::write_cost::{self, WritePurpose};
 use crate::store::Store;
@@ -26,22 +26,24 @@ impl Store {
             // Leadership is being transferred, and the target must have all entries.
             return Err(ProposeError::NoLeader);
         }
-        let growth = match self.ensure_can_grow() {
+        let can_grow = match self.ensure_can_grow() {
             Ok(()) if self.spare() >= AMPLE_SPACE_BYTES => return Ok(None),
             Err(error @ ProposeError::Storage { .. }) => return Err(error),
-            growth => growth,
+            can_grow => can_grow,
         };
         let (purpose, bytes) = self.cost_of(command).await?;
         node_state.check_disk_space();
-        let (demand, spare) = (node_state.demand(), self.spare());
-        let is_full = growth.is_err() || demand.is_unmet(spare);
-        let full = |reason: String| ProposeError::DiskFull { reason };
+        let (reservations, spare) = (node_state.reservations(), self.spare());
+        let is_full = can_grow.is_err() || reservations.has_unmet_demand(spare);
+        let disk_full = |reason: String| ProposeError::DiskFull { reason };
         match purpose {
             WritePurpose::Add => {
-                growth?;
-                let reservation = demand.reserve(bytes, spare).ok_or_else(|| {
-                    demand.record_rejection(bytes);
-                    full(format!("this write takes {bytes} bytes, and {spare} are left above the reserve"))
+                can_grow?;
+                let reservation = reservations.reserve(bytes, spare).ok_or_else(|| {
+                    reservations.record_rejection(bytes);
+                    disk_full(format!(
+                        "this write takes {bytes} bytes, and {spare} are left above the reserve"
+                    ))
                 });
                 reservation.map(Some)
             }
@@ -49,27 +51,27 @@ impl Store {
             WritePurpose::Archive
                 if is_full && self.ensure_voters_support(MAX_COMMAND_LEVEL, Duration::ZERO).await.is_ok() =>
             {
-                Err(growth.err().unwrap_or_else(|| full("its history would keep the content".into())))
+                Err(can_grow.err().unwrap_or_else(|| disk_full("its history would keep the content".into())))
             }
             WritePurpose::Archive | WritePurpose::Remove => {
-                let reservation = demand.reserve(bytes, node_state.usable()).or_else(|| {
+                let reservation = reservations.reserve(bytes, node_state.usable_bytes()).or_else(|| {
                     node_state.release_ballast();
-                    demand.reserve(bytes, node_state.usable())
+                    reservations.reserve(bytes, node_state.usable_bytes())
                 });
                 let too_full =
-                    || full(format!("even this deletion takes {bytes} bytes until it is committed"));
-                reservation.map(Some).ok_or_else(|| growth.err().unwrap_or_else(too_full))
+                    || disk_full(format!("even this deletion takes {bytes} bytes until it is committed"));
+                reservation.map(Some).ok_or_else(|| can_grow.err().unwrap_or_else(too_full))
             }
         }
     }
 
     async fn cost_of(&self, command: &EncodedCommand) -> Result<(WritePurpose, u64), ProposeError> {
-        let encoded = command.size();
+        let encoded_bytes = command.size();
         let command =
             command.decode().map_err(|error| ProposeError::Unstorable { reason: error.to_string() })?;
         let purpose = WritePurpose::classify(&command);
         let cost = blocking(&self.0.context.db, move |db| {
-            db.rows(|rows| write_cost::estimate(rows, &command, encoded))
+            db.rows(|rows| write_cost::estimate(rows, &command, encoded_bytes))
         })
         .await;
         Ok((purpose, cost.map_err(|error| ProposeError::Storage { reason: error.to_string() })?))
@@ -81,14 +83,14 @@ impl Store {
         let node_state = &self.0.context.node_state;
         let engine = self.0.engine.load();
         let metrics = engine.metrics.borrow();
-        let of_majority = |voters: &BTreeSet<u64>| {
+        let quorum_spare = |voters: &BTreeSet<u64>| {
             let spare =
                 |id: &u64| node_state.recent_report(*id).and_then(|report| report.spare).unwrap_or(u64::MAX);
-            let mut all: Vec<u64> = voters.iter().map(spare).collect();
-            all.sort_unstable();
-            all.get(all.len().saturating_sub(1) / 2).copied().unwrap_or(u64::MAX)
+            let mut spares: Vec<u64> = voters.iter().map(spare).collect();
+            spares.sort_unstable();
+            spares.get(spares.len().saturating_sub(1) / 2).copied().unwrap_or(u64::MAX)
         };
         let voters = metrics.membership_config.membership().get_joint_config();
-        voters.iter().map(of_majority).fold(node_state.spare(), u64::min)
+        voters.iter().map(quorum_spare).fold(node_state.spare_bytes(), u64::min)
     }
 }

@@ -22,7 +22,7 @@ tokio::task_local! {
 /// The principal and time of a write.
 #[derive(Clone, Debug)]
 pub struct AuditContext {
-    by: AuditActor,
+    actor: AuditActor,
     at: Millis,
     /// Health transitions caused by the write.
     transitions: Arc<[ResourceChange]>,
@@ -31,19 +31,19 @@ pub struct AuditContext {
 
 impl AuditContext {
     /// Creates a context for a request of `actor` at Unix time `at`.
-    pub fn new(by: AuditActor, at: Millis) -> Self {
-        Self { by, at, transitions: Arc::default(), wrote: Arc::default() }
+    pub fn new(actor: AuditActor, at: Millis) -> Self {
+        Self { actor, at, transitions: Arc::default(), wrote: Arc::default() }
     }
 
     /// Creates a context for health transitions, or `None` if there are none.
     pub fn for_health_checks(transitions: Vec<ResourceChange>, at: Millis) -> Option<Self> {
-        let by = AuditActor { name: Some(HEALTH_CHECK_ACTOR.into()), from: "".into() };
-        (!transitions.is_empty()).then(|| Self { transitions: transitions.into(), ..Self::new(by, at) })
+        let actor = AuditActor { name: Some(HEALTH_CHECK_ACTOR.into()), from: "".into() };
+        (!transitions.is_empty()).then(|| Self { transitions: transitions.into(), ..Self::new(actor, at) })
     }
 
     /// Returns the principal.
-    pub const fn by(&self) -> &AuditActor {
-        &self.by
+    pub const fn actor(&self) -> &AuditActor {
+        &self.actor
     }
 
     /// Returns whether an audit entry was created.
@@ -62,7 +62,7 @@ impl AuditContext {
     }
 
     fn entry(self) -> AuditEntry {
-        AuditEntry { at: self.at, actor: self.by, note: "".into(), changes: Vec::new(), omitted: 0 }
+        AuditEntry { at: self.at, actor: self.actor, note: "".into(), changes: Vec::new(), omitted: 0 }
     }
 }
 
@@ -77,8 +77,8 @@ impl Store {
             encoded.map_err(|error| ProposeError::Unstorable { reason: error.to_string() })
         };
         let plain = encode(command)?;
-        let recorded = self.with_audit_entry(command).await;
-        Ok((recorded.as_ref().map(encode).transpose()?, plain))
+        let audited = self.with_audit_entry(command).await;
+        Ok((audited.as_ref().map(encode).transpose()?, plain))
     }
 
     /// Wraps `command` in an audit entry. Returns `None` without a context, or if the command only prepares a
@@ -103,15 +103,15 @@ impl Store {
                 command: Some(command.clone()),
             })));
         }
-        let own = command.clone();
+        let owned_command = command.clone();
         let described = blocking(&self.0.context.db, move |db| {
-            let described = db.rows(|rows| describe(rows, &own))?;
-            Ok((described, own))
+            let described = db.rows(|rows| describe(rows, &owned_command))?;
+            Ok((described, owned_command))
         });
         // After a read error the write fails too, and reports it.
-        let ((altered, more), command) = described.await.ok()?;
+        let ((changes, omitted), command) = described.await.ok()?;
         context.wrote.store(true, Ordering::Relaxed);
-        let entry = AuditEntry { changes: altered, omitted: more, ..context.entry() };
+        let entry = AuditEntry { changes, omitted, ..context.entry() };
         Some(Command::Audited(Box::new(AuditedCommand { entry, command: Some(command) })))
     }
 
@@ -122,10 +122,10 @@ impl Store {
     pub fn audit_note<'a>(
         &'a self,
         context: AuditContext,
-        what: &'a str,
+        note: &'a str,
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         Box::pin(async move {
-            let entry = AuditEntry { note: what.into(), ..context.entry() };
+            let entry = AuditEntry { note: note.into(), ..context.entry() };
             match self.propose(Command::Audited(Box::new(AuditedCommand { entry, command: None }))).await {
                 Ok(_) | Err(ProposeError::Unstorable { .. }) => Ok(()),
                 Err(error) => Err(error),

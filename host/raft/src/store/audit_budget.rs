@@ -13,41 +13,41 @@ use std::time::Duration;
 /// the budget.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Delay after a failed trim.
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Entries that are read at a time.
-const PAGE: usize = 1_000;
+const PAGE_ENTRIES: usize = 1_000;
 
 /// Runs until the store is shut down.
-pub(super) async fn run(shared: Weak<StoreInner>) {
-    let mut pause = INTERVAL;
+pub(super) async fn run(inner: Weak<StoreInner>) {
+    let mut delay = INTERVAL;
     loop {
-        tokio::time::sleep(pause).await;
-        pause = INTERVAL;
-        let Some(store) = shared.upgrade().map(Store) else { return };
+        tokio::time::sleep(delay).await;
+        delay = INTERVAL;
+        let Some(store) = inner.upgrade().map(Store) else { return };
         if !store.0.engine.load().metrics.borrow().state.is_leader() {
             continue;
         }
-        for book in [AuditLogKind::Changes, AuditLogKind::Health] {
-            if let Err(error) = store.trim_audit(book).await {
+        for log_kind in [AuditLogKind::Changes, AuditLogKind::Health] {
+            if let Err(error) = store.trim_audit(log_kind).await {
                 tracing::debug!(error, "failed to trim the audit log; retrying");
-                pause = RETRY_PAUSE;
+                delay = RETRY_DELAY;
             }
         }
     }
 }
 
 impl Store {
-    async fn trim_audit(&self, book: AuditLogKind) -> Result<(), Box<dyn Error + Send + Sync>> {
+    async fn trim_audit(&self, log_kind: AuditLogKind) -> Result<(), Box<dyn Error + Send + Sync>> {
         let budget = self.0.context.options.audit_entries;
-        let Some(Row::AuditRange(ends)) = self.get(&range_key(book)).await? else { return Ok(()) };
-        if ends.next - ends.first <= budget {
+        let Some(Row::AuditRange(range)) = self.get(&range_key(log_kind)).await? else { return Ok(()) };
+        if range.next - range.first <= budget {
             return Ok(());
         }
-        let level = Command::TrimAudit(AuditTrim { log: book, numbers: Vec::new(), first: 0 }).level();
+        let level = Command::TrimAudit(AuditTrim { log: log_kind, numbers: Vec::new(), first: 0 }).level();
         self.ensure_voters_support(level, Duration::ZERO).await?;
-        let (mut usage, mut before) = (AuditUsage::new(book), ends.next);
+        let (mut usage, mut before) = (AuditUsage::new(log_kind), range.next);
         loop {
-            let page = self.audit_entries_before(book, before, PAGE).await?;
+            let page = self.audit_entries_before(log_kind, before, PAGE_ENTRIES).await?;
             let Some((oldest, _)) = page.last() else { break };
             before = *oldest;
             page.iter().for_each(|(number, entry)| usage.add_older(*number, entry));

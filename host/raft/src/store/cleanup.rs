@@ -13,34 +13,34 @@ use tokio::time::{Instant, sleep, timeout};
 /// Bytes above the reserve below which the disk is nearly full: about what the largest configuration takes.
 const LOW_SPACE_BYTES: u64 = 64 << 20;
 /// Bounds of the interval between rounds, which is [`INTERVAL_FACTOR`] times the duration of the last round.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
-const PAUSE_FACTOR: u32 = 5;
+const INTERVAL_BOUNDS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const INTERVAL_FACTOR: u32 = 5;
 /// Minimum gain of a step: a number of bytes, and a divisor of the file size.
 const MIN_GAIN: (u64, u64) = (1 << 20, 20);
 /// Time for Raft to purge the log.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs until the store is shut down.
-pub(super) async fn run(shared: Weak<StoreInner>) {
-    let (mut cleaned, mut pause, mut fragmented) = (None, PAUSE.0, 0);
+pub(super) async fn run(inner: Weak<StoreInner>) {
+    let (mut cleaned_index, mut delay, mut fragmented) = (None, INTERVAL_BOUNDS.0, 0);
     loop {
-        sleep(pause).await;
-        pause = PAUSE.0;
-        let Some(store) = shared.upgrade().map(Store) else { return };
+        sleep(delay).await;
+        delay = INTERVAL_BOUNDS.0;
+        let Some(store) = inner.upgrade().map(Store) else { return };
         let applied = store.status().last_applied;
-        if store.0.context.node_state.spare() >= LOW_SPACE_BYTES
-            || applied == cleaned
+        if store.0.context.node_state.spare_bytes() >= LOW_SPACE_BYTES
+            || applied == cleaned_index
             || store.0.fault.load().is_some()
         {
             continue;
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         match store.clean_up(&mut fragmented).await {
-            Ok(true) => cleaned = applied,
+            Ok(true) => cleaned_index = applied,
             Ok(false) => {}
             Err(error) => tracing::warn!(%error, "failed to free disk space; retrying"),
         }
-        pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1);
+        delay = (started_at.elapsed() * INTERVAL_FACTOR).clamp(INTERVAL_BOUNDS.0, INTERVAL_BOUNDS.1);
     }
 }
 
@@ -51,7 +51,8 @@ impl Store {
         if !self.compact(fragmented).await? {
             return Ok(false);
         }
-        let ContentSizes { rows, log, snapshot } = blocking(&self.0.context.db, |db| db.contents()).await?;
+        let ContentSizes { rows, log, snapshot } =
+            blocking(&self.0.context.db, |db| db.content_sizes()).await?;
         if rows + self.min_gain() > log + snapshot || !self.0.context.node_state.decide_on_snapshot(rows) {
             return Ok(true);
         }
@@ -72,7 +73,7 @@ impl Store {
     /// Compacts the file if the gain is large enough. Returns `false` if it must be retried.
     async fn compact(&self, fragmented: &mut u64) -> Result<bool, DbError> {
         let db = &self.0.context.db;
-        let unused = blocking(db, |db| db.unused()).await?;
+        let unused = blocking(db, |db| db.unused_bytes()).await?;
         *fragmented = unused.min(*fragmented);
         if unused < *fragmented + self.min_gain() {
             return Ok(true);

@@ -17,7 +17,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Corruption {
     /// The file and a description of the damage.
-    pub what: String,
+    #[serde(rename = "what")]
+    pub description: String,
     /// The command that repairs the node.
     pub remedy: String,
 }
@@ -31,7 +32,7 @@ impl Store {
             1 => format!("Stop the node and {}", restore_advice()),
             _ => format!("Stop this member and {}", rebuild_advice(db.path())),
         };
-        Some(Corruption { what: format!("{} is damaged: {reason}", db.path().display()), remedy })
+        Some(Corruption { description: format!("{} is damaged: {reason}", db.path().display()), remedy })
     }
 
     /// Fails if the data file is corrupt, with a reason that clients may see.
@@ -44,7 +45,7 @@ impl Store {
 
     /// Logs the finding and stops Raft, if the data file is corrupt. Returns whether it is.
     pub(super) async fn stop_if_corrupt(&self) -> bool {
-        let Some(Corruption { what, remedy }) = self.corruption() else { return false };
+        let Some(Corruption { description: what, remedy }) = self.corruption() else { return false };
         tracing::error!(what, remedy, "corruption found; this node no longer serves durable data");
         self.0.fault.store(Some(Arc::new(what)));
         self.0.engine.load_full().stop(STOP_TIMEOUT, STOP_TIMEOUT).await;

@@ -42,8 +42,8 @@ impl Store {
         if let Some(failure) = self.0.failed.borrow().clone() {
             return Err(NotLoaded::Failed(failure));
         }
-        match (node_state.refusal(), node_state.is_loaded(), self.group()) {
-            (Some(refusal), ..) => Err(NotLoaded::Refused(refusal)),
+        match (node_state.rejection(), node_state.is_loaded(), self.group()) {
+            (Some(rejection), ..) => Err(NotLoaded::Refused(rejection)),
             (None, true, _) => Ok(()),
             (None, false, Some(_)) => Err(NotLoaded::Receiving),
             (None, false, None) => Err(NotLoaded::NoGroup),

@@ -33,13 +33,13 @@ impl Store {
             }
             let nodes: BTreeMap<NodeId, Node> =
                 members.into_iter().map(|(id, address)| (id, Node::new(address))).collect();
-            let rejected = |reason: String| MembershipError::Refused { reason };
-            group_state.mark_bootstrapped().await.map_err(|error| rejected(error.to_string()))?;
-            self.0.engine.load().raft.initialize(nodes).await.map_err(|error| rejected(error.to_string()))?;
+            let refused = |reason: String| MembershipError::Refused { reason };
+            group_state.mark_bootstrapped().await.map_err(|error| refused(error.to_string()))?;
+            self.0.engine.load().raft.initialize(nodes).await.map_err(|error| refused(error.to_string()))?;
             // Set the id last. After a crash in between, a node with a log but no id generates one; in the
             // reverse order it would wait forever. No peer is called without an id.
             let group = RaftGroupId::generate();
-            group_state.set(group).await.map_err(|error| rejected(error.to_string()))?;
+            group_state.set(group).await.map_err(|error| refused(error.to_string()))?;
             Ok(group)
         })
     }
@@ -57,11 +57,11 @@ impl Store {
         address: &'a str,
     ) -> BoxFuture<'a, Result<Option<u64>, MembershipError>> {
         Box::pin(async move {
-            let known = self.status().members.into_iter().find(|member| member.id == id);
+            let existing = self.status().members.into_iter().find(|member| member.id == id);
             let node = Node::new(address);
-            match &known {
+            match &existing {
                 Some(member) if member.address != address => {
-                    self.change(ChangeMembers::SetNodes(BTreeMap::from([(id, node)]))).await?;
+                    self.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(id, node)]))).await?;
                 }
                 Some(_) => {}
                 None => {
@@ -76,21 +76,21 @@ impl Store {
                         .map_err(membership_error)?;
                 }
             }
-            if !known.is_some_and(|member| member.voter) {
+            if !existing.is_some_and(|member| member.voter) {
                 self.wait_for_catch_up(id).await?;
             }
             let members = self.status().members;
             let replaced = members.iter().find(|member| member.id != id && member.address == address);
             let mut voters: BTreeSet<NodeId> =
                 members.iter().filter(|member| member.voter).map(|member| member.id).collect();
-            let mut changes = voters.insert(id);
-            changes |= replaced.is_some_and(|replaced| voters.remove(&replaced.id));
-            if changes {
-                self.change(ChangeMembers::ReplaceAllVoters(voters)).await?;
+            let mut voters_changed = voters.insert(id);
+            voters_changed |= replaced.is_some_and(|replaced| voters.remove(&replaced.id));
+            if voters_changed {
+                self.change_membership(ChangeMembers::ReplaceAllVoters(voters)).await?;
             }
             let replaced = replaced.map(|replaced| replaced.id);
             if let Some(replaced) = replaced.filter(|replaced| self.has_member(*replaced)) {
-                self.change(ChangeMembers::RemoveNodes(BTreeSet::from([replaced]))).await?;
+                self.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([replaced]))).await?;
             }
             Ok(replaced)
         })
@@ -103,13 +103,13 @@ impl Store {
     /// Waits until the node has the current log. openraft tolerates some lag, so with a short log it would
     /// promote a learner that has received nothing.
     async fn wait_for_catch_up(&self, id: NodeId) -> Result<(), MembershipError> {
-        let wanted = self.status().last_log;
+        let target_index = self.status().last_log;
         let mut metrics = self.0.engine.load().metrics.clone();
-        let has = metrics.wait_for(|metrics| {
-            let matched = metrics.replication.as_ref().and_then(|all| *all.get(&id)?);
-            matched.map(|log| log.index) >= wanted || metrics.state != ServerState::Leader
+        let caught_up = metrics.wait_for(|metrics| {
+            let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&id)?);
+            matched.map(|log| log.index) >= target_index || metrics.state != ServerState::Leader
         });
-        let waited = tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, has).await;
+        let waited = tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, caught_up).await;
         let metrics = waited.map_err(|_| MembershipError::CatchingUp { id })?;
         match metrics.map(|metrics| metrics.state) {
             Ok(ServerState::Leader) => Ok(()),
@@ -126,37 +126,40 @@ impl Store {
     pub fn remove_member(&self, id: u64, force: bool) -> BoxFuture<'_, Result<usize, MembershipError>> {
         Box::pin(async move {
             let members = self.status().members;
-            let known =
+            let existing =
                 members.iter().find(|member| member.id == id).ok_or(MembershipError::Unknown { id })?;
-            let left: Vec<u64> =
-                members.iter().filter(|one| one.voter && one.id != id).map(|one| one.id).collect();
+            let remaining: Vec<u64> = members
+                .iter()
+                .filter(|member| member.voter && member.id != id)
+                .map(|member| member.id)
+                .collect();
             let leader = self.status().leader.map(|leader| leader.id);
             if leader != Some(self.node_id()) {
                 return Err(MembershipError::NotLeader { leader });
             }
-            if known.voter && !force {
-                self.ensure_remaining_quorum(id, &left).await?;
+            if existing.voter && !force {
+                self.ensure_remaining_quorum(id, &remaining).await?;
             }
             let ids = BTreeSet::from([id]);
-            if known.voter {
-                self.change(ChangeMembers::RemoveVoters(ids.clone())).await?;
+            if existing.voter {
+                self.change_membership(ChangeMembers::RemoveVoters(ids.clone())).await?;
             }
             if self.has_member(id) {
-                self.change(ChangeMembers::RemoveNodes(ids)).await?;
+                self.change_membership(ChangeMembers::RemoveNodes(ids)).await?;
             }
-            Ok(left.len())
+            Ok(remaining.len())
         })
     }
 
-    async fn ensure_remaining_quorum(&self, id: u64, left: &[u64]) -> Result<(), MembershipError> {
+    async fn ensure_remaining_quorum(&self, id: u64, remaining: &[u64]) -> Result<(), MembershipError> {
         let deadline = Instant::now() + HEARTBEAT_WAIT_TIMEOUT;
         loop {
-            let reachable = left.iter().filter(|id| self.is_reachable(**id)).count();
-            if reachable * 2 > left.len() {
+            let reachable = remaining.iter().filter(|id| self.is_reachable(**id)).count();
+            if reachable * 2 > remaining.len() {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(MembershipError::NoQuorum { id, left: left.len(), reachable });
+                return Err(MembershipError::NoQuorum { id, left: remaining.len(), reachable });
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -164,11 +167,13 @@ impl Store {
 
     /// Returns whether a member recently responded to a heartbeat. Older releases count as reachable.
     fn is_reachable(&self, id: u64) -> bool {
-        let parts = &self.0.context;
-        id == self.node_id() || parts.node_state.recent_report(id).is_some() || !parts.identity.knows(id)
+        let context = &self.0.context;
+        id == self.node_id()
+            || context.node_state.recent_report(id).is_some()
+            || !context.identity.has_claim_from(id)
     }
 
-    async fn change(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembershipError> {
+    async fn change_membership(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembershipError> {
         let engine = self.0.engine.load_full();
         let changed =
             tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, engine.raft.change_membership(change, false))

@@ -50,21 +50,24 @@ impl Store {
                 // The claim cannot be recorded, and this node does not participate in Raft. The link still
                 // carries its status and ephemeral instances. Accepting the link withdraws an earlier
                 // rejection, so the state in memory still applies.
-                let refusal = self.0.context.identity.known_refusal(claim);
-                return refusal
-                    .map_or(Ok(PeerGuard::default()), |refusal| Err(IdentityError::Refused(refusal)));
+                let rejection = self.0.context.identity.known_rejection(claim);
+                return rejection
+                    .map_or(Ok(PeerGuard::default()), |rejection| Err(IdentityError::Refused(rejection)));
             }
             let (members, replicated) = {
                 let engine = self.0.engine.load();
                 let metrics = engine.metrics.borrow();
                 let members: Vec<u64> =
                     metrics.membership_config.membership().nodes().map(|(id, _)| *id).collect();
-                let matched = metrics.replication.as_ref().and_then(|all| all.get(&claim.node)?.as_ref());
+                let matched = metrics
+                    .replication
+                    .as_ref()
+                    .and_then(|replication| replication.get(&claim.node)?.as_ref());
                 let matched = matched.map(|matched| matched.index);
                 let committed = matched.min(metrics.last_applied.map(|id| id.index));
                 (members, ReplicationProgress { matched, committed })
             };
-            let ping = |within| self.0.context.network.ping(claim.node, within);
+            let ping = |timeout| self.0.context.network.ping(claim.node, timeout);
             self.0.context.identity.verify_peer(claim, &members, replicated, ping).await
         })
     }
@@ -76,10 +79,10 @@ impl Store {
 
     /// Records a rejection by member `by`. This member does not participate until `by` has
     /// [accepted](Store::on_accepted) it.
-    pub fn on_rejected(&self, by: u64, refusal: IdentityRejection) {
+    pub fn on_rejected(&self, by: u64, rejection: IdentityRejection) {
         self.0.join_state.send_modify(|join_state| {
-            self.0.context.node_state.refuse(by, refusal.clone());
-            *join_state = JoinState::Refused(refusal);
+            self.0.context.node_state.record_rejection(by, rejection.clone());
+            *join_state = JoinState::Refused(rejection);
         });
     }
 
@@ -88,11 +91,11 @@ impl Store {
     pub fn on_accepted(&self, by: u64) {
         self.0.join_state.send_if_modified(|join_state| {
             let node_state = &self.0.context.node_state;
-            let was_refused = node_state.withdraw_refusal(by);
-            if was_refused {
-                *join_state = node_state.refusal().map_or(JoinState::Joining, JoinState::Refused);
+            let was_rejected = node_state.withdraw_rejection(by);
+            if was_rejected {
+                *join_state = node_state.rejection().map_or(JoinState::Joining, JoinState::Refused);
             }
-            was_refused
+            was_rejected
         });
     }
 
@@ -124,8 +127,8 @@ impl Store {
     pub fn is_writable(&self) -> Result<(), ProposeError> {
         self.ensure_intact()?;
         let node_state = &self.0.context.node_state;
-        if let Some(refusal) = node_state.refusal() {
-            return Err(ProposeError::Refused { reason: refusal.to_string() });
+        if let Some(rejection) = node_state.rejection() {
+            return Err(ProposeError::Refused { reason: rejection.to_string() });
         }
         let status = self.status();
         match status.leader {
@@ -137,26 +140,26 @@ impl Store {
 
     /// Returns whether the state is final. A member that has caught up stays so, even if it lags later.
     pub(crate) async fn update_join_state(&self) -> bool {
-        let known = self.0.join_state.borrow().clone();
-        if matches!(known, JoinState::CaughtUp | JoinState::Refused(_)) {
+        let current = self.0.join_state.borrow().clone();
+        if matches!(current, JoinState::CaughtUp | JoinState::Refused(_)) {
             return true;
         }
         let status = self.status();
-        let votes = status.members.iter().any(|member| member.id == status.node_id && member.voter);
-        let found = if self.group().is_none() {
+        let is_voter = status.members.iter().any(|member| member.id == status.node_id && member.voter);
+        let next = if self.group().is_none() {
             JoinState::NoGroup
-        } else if votes && self.0.fault.load().is_none() && self.read_barrier().await.is_ok() {
+        } else if is_voter && self.0.fault.load().is_none() && self.read_barrier().await.is_ok() {
             self.0.context.node_state.set_loaded();
             JoinState::CaughtUp
         } else {
             JoinState::Joining
         };
-        self.0.join_state.send_if_modified(|known| {
-            let changes = *known != found && !matches!(known, JoinState::Refused(_));
-            if changes {
-                *known = found;
+        self.0.join_state.send_if_modified(|current| {
+            let is_changed = *current != next && !matches!(current, JoinState::Refused(_));
+            if is_changed {
+                *current = next;
             }
-            changes
+            is_changed
         });
         false
     }

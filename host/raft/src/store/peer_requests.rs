@@ -41,15 +41,15 @@ impl Store {
         attachment: Vec<u8>,
     ) -> BoxFuture<'a, Result<Box<RawValue>, ServeError>> {
         Box::pin(async move {
-            let RaftEnvelope { group, body: mut ask, snapshot_bytes } =
+            let RaftEnvelope { group, mut body, snapshot_bytes } =
                 serde_json::from_str(request.get()).map_err(ServeError::Unreadable)?;
-            if let RaftRequest::Snapshot(chunk) = &mut ask
+            if let RaftRequest::Snapshot(chunk) = &mut body
                 && !attachment.is_empty()
             {
                 chunk.data = attachment;
             }
-            let response = if self.belongs_to(group, &ask).await? {
-                self.handle_request(ask, request.get().len(), snapshot_bytes).await
+            let response = if self.belongs_to(group, &body).await? {
+                self.handle_request(body, request.get().len(), snapshot_bytes).await
             } else {
                 RaftResponse::WrongGroup
             };
@@ -59,12 +59,12 @@ impl Store {
 
     /// Returns whether this node belongs to `group`. A node without a group joins the first one that sends it
     /// entries, a snapshot or a vote request.
-    async fn belongs_to(&self, group: RaftGroupId, ask: &RaftRequest) -> Result<bool, ServeError> {
+    async fn belongs_to(&self, group: RaftGroupId, request: &RaftRequest) -> Result<bool, ServeError> {
         let group_state = &self.0.context.network.group;
         match group_state.get() {
-            Some(own) => Ok(own == group),
+            Some(own_group) => Ok(own_group == group),
             None if matches!(
-                ask,
+                request,
                 RaftRequest::Append(_)
                     | RaftRequest::Vote(_)
                     | RaftRequest::Snapshot(_)
@@ -83,16 +83,16 @@ impl Store {
     /// `size` is the request size in bytes.
     async fn handle_request(
         &self,
-        ask: RaftRequest,
+        raft_request: RaftRequest,
         size: usize,
         snapshot_bytes: Option<u64>,
     ) -> RaftResponse {
         let engine = self.0.engine.load_full();
         let (raft, node_state) = (&engine.raft, &self.0.context.node_state);
-        if node_state.refusal().is_some() || self.ensure_intact().is_err() {
+        if node_state.rejection().is_some() || self.ensure_intact().is_err() {
             return RaftResponse::WrongGroup;
         }
-        match ask {
+        match raft_request {
             RaftRequest::Append(request) => {
                 self.wait_until_introduced().await;
                 node_state.record_leader_contact();
@@ -113,12 +113,13 @@ impl Store {
                 let total =
                     snapshot_bytes.unwrap_or(request.offset.saturating_add(request.data.len() as u64));
                 let path = &self.0.context.options.path;
-                if node_state.is_low_on_space() || !self.0.install_space.suffices(path, request.offset, total)
+                if node_state.is_low_on_space()
+                    || !self.0.install_space.snapshot_fits(path, request.offset, total)
                 {
                     return RaftResponse::DiskFull;
                 }
                 let (offset, len) = (request.offset, request.data.len());
-                node_state.transfer().received(Chunk {
+                node_state.snapshot_transfer().received(Chunk {
                     offset,
                     len,
                     is_last: request.done,
@@ -167,13 +168,13 @@ impl Store {
         if request.entries.is_empty() || self.0.context.node_state.has_space_for(size) {
             return RaftResponse::Append(engine.raft.append_entries(request).await);
         }
-        let had = request.prev_log_id;
+        let prev_log_id = request.prev_log_id;
         let response =
             engine.raft.append_entries(AppendEntriesRequest { entries: Vec::new(), ..request }).await;
         // openraft retries the remaining entries at once.
         tokio::time::sleep(DISK_FULL_DELAY).await;
         RaftResponse::Append(response.map(|response| match response {
-            AppendEntriesResponse::Success => AppendEntriesResponse::PartialSuccess(had),
+            AppendEntriesResponse::Success => AppendEntriesResponse::PartialSuccess(prev_log_id),
             other => other,
         }))
     }
@@ -182,7 +183,7 @@ impl Store {
     async fn wait_until_introduced(&self) {
         let node_state = &self.0.context.node_state;
         let introduced = async {
-            while !node_state.is_participating() && node_state.refusal().is_none() {
+            while !node_state.is_participating() && node_state.rejection().is_none() {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };

@@ -68,13 +68,13 @@ impl Store {
     pub fn positions(
         &self,
         keys: Vec<RowKey>,
-        wants: Arc<dyn Fn(&Row) -> bool + Send + Sync>,
+        predicate: Arc<dyn Fn(&Row) -> bool + Send + Sync>,
     ) -> BoxFuture<'_, Result<Vec<usize>, GetError>> {
         Box::pin(async move {
             let read = blocking(&self.0.context.db, move |db| {
                 let mut found = Vec::new();
                 for (at, key) in keys.iter().enumerate() {
-                    found.extend(row(db, key)?.is_some_and(|row| wants(&row)).then_some(at));
+                    found.extend(row(db, key)?.is_some_and(|row| predicate(&row)).then_some(at));
                 }
                 Ok(found)
             });
@@ -92,9 +92,9 @@ impl Store {
         skip: usize,
         take: usize,
     ) -> BoxFuture<'_, Result<HistoryPage, GetError>> {
-        let (config, wanted) = (config.clone(), skip..skip.saturating_add(take));
+        let (config, positions) = (config.clone(), skip..skip.saturating_add(take));
         Box::pin(async move {
-            let read = blocking(&self.0.context.db, move |db| db.read(|txn| page(txn, &config, wanted)));
+            let read = blocking(&self.0.context.db, move |db| db.read(|txn| page(txn, &config, positions)));
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
@@ -122,13 +122,13 @@ fn history_sizes(txn: &ReadTransaction, from: u64, count: usize) -> Result<Histo
         let (key, value) = entry?;
         let RowChange { key, row } = read_change(key.value(), value.value())?;
         sizes.push(match (&key, row) {
-            (RowKey::HistoryLocator(number), Some(Row::HistoryLocator(place))) => {
-                (*number, place.key, place.bytes)
+            (RowKey::HistoryLocator(number), Some(Row::HistoryLocator(locator))) => {
+                (*number, locator.key, locator.bytes)
             }
             (RowKey::HistoryLocator(number), Some(Row::Appended(record))) => {
                 (*number, record.key, record.record.version.size)
             }
-            _ => return Err(no_record(&key)),
+            _ => return Err(not_a_history_record(&key)),
         });
     }
     Ok(sizes)
@@ -145,23 +145,23 @@ fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
 
 /// Returns the history records at `positions`, counted from the newest. Appended records outside the page are
 /// not read.
-fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Result<HistoryPage, TxnError> {
+fn page(txn: &ReadTransaction, config: &ConfigKey, positions: Range<usize>) -> Result<HistoryPage, TxnError> {
     let empty_cache = DirtyRows::default();
     let rows = LatestRows::new(&empty_cache, txn)?;
     let oldest = rows.oldest_history(1)?.pop();
-    let is_kept =
+    let is_retained =
         |number: &u64| oldest.as_ref().is_some_and(|oldest| RowKey::HistoryLocator(*number) >= *oldest);
     let mut page = HistoryPage::default();
     let mut add = |named: Option<(u64, HistoryRecord)>, appended: Vec<u64>| {
         if let Some(record) = named {
-            page.records.extend(wanted.contains(&page.total).then_some(record));
+            page.records.extend(positions.contains(&page.total).then_some(record));
             page.total += 1;
         }
-        for number in appended.into_iter().rev().take_while(is_kept) {
-            if wanted.contains(&page.total) {
+        for number in appended.into_iter().rev().take_while(is_retained) {
+            if positions.contains(&page.total) {
                 let key = RowKey::HistoryLocator(number);
                 let Some(Row::Appended(record)) = Rows::get(&rows, &key)? else {
-                    return Err(no_record(&key));
+                    return Err(not_a_history_record(&key));
                 };
                 page.records.push((number, record.record));
             }
@@ -176,15 +176,15 @@ fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Resu
     for entry in txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.rev() {
         let (key, value) = entry?;
         let RowChange { key, row } = read_change(key.value(), value.value())?;
-        let (RowKey::History(_, number), Some(Row::History(mut past))) = (&key, row) else {
-            return Err(no_record(&key));
+        let (RowKey::History(_, number), Some(Row::History(mut record))) = (&key, row) else {
+            return Err(not_a_history_record(&key));
         };
-        let appended = std::mem::take(&mut past.appended);
-        add(Some((*number, *past)), appended)?;
+        let appended = std::mem::take(&mut record.appended);
+        add(Some((*number, *record)), appended)?;
     }
     Ok(page)
 }
 
-fn no_record(key: &RowKey) -> TxnError {
+fn not_a_history_record(key: &RowKey) -> TxnError {
     TxnError::undecodable(format!("row {key:?}"), "not a history record")
 }

@@ -91,12 +91,12 @@ impl Store {
 fn progress(metrics: &Metrics) -> ReplicationStatus {
     let entries = |index: Option<u64>| index.map_or(0, |index| index + 1);
     let last = entries(metrics.last_log_index);
-    let lacks = |matched: &Option<LogId>| last.saturating_sub(entries(matched.map(|id| id.index)));
+    let lag_of = |matched: &Option<LogId>| last.saturating_sub(entries(matched.map(|id| id.index)));
     let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
     ReplicationStatus {
         committed: None,
         since_quorum_ack_ms: metrics.millis_since_quorum_ack,
-        lag: others.map(|(id, matched)| (*id, lacks(matched))).collect(),
+        lag: others.map(|(id, matched)| (*id, lag_of(matched))).collect(),
     }
 }
 

@@ -31,10 +31,10 @@ const MAX_LOG_BYTES: u64 = 64 << 20;
 const MAX_RETAINED_LOG_BYTES: u64 = 16 << 20;
 
 /// Runs until the store is shut down.
-pub(crate) async fn supervise(shared: Weak<StoreInner>) {
+pub(crate) async fn supervise(inner: Weak<StoreInner>) {
     let mut failures: Vec<Instant> = Vec::new();
     loop {
-        let Some(current) = shared.upgrade() else { return };
+        let Some(current) = inner.upgrade() else { return };
         let (engine, corruption) = (current.engine.load_full(), current.context.db.corruption().clone());
         drop(current);
         let reason = tokio::select! {
@@ -42,27 +42,28 @@ pub(crate) async fn supervise(shared: Weak<StoreInner>) {
             () = corruption.raised() => String::new(),
         };
         drop(engine);
-        let Some(shared) = shared.upgrade() else { return };
-        if Store(shared.clone()).stop_if_corrupt().await {
+        let Some(inner) = inner.upgrade() else { return };
+        if Store(inner.clone()).stop_if_corrupt().await {
             return;
         }
         tracing::error!(reason, "the store failed; reopening it");
         failures.retain(|at| at.elapsed() < FAILURE_WINDOW);
         failures.push(Instant::now());
-        shared.fault.store(Some(Arc::new(reason.clone())));
-        let is_crash_loop = failures.len() > MAX_FAILURES && !shared.context.node_state.is_low_on_space();
-        let opened = if is_crash_loop { Err("too many failures".into()) } else { reopen(&shared).await };
-        if Store(shared.clone()).stop_if_corrupt().await {
+        inner.fault.store(Some(Arc::new(reason.clone())));
+        let is_crash_loop = failures.len() > MAX_FAILURES && !inner.context.node_state.is_low_on_space();
+        let opened = if is_crash_loop { Err("too many failures".into()) } else { reopen(&inner).await };
+        if Store(inner.clone()).stop_if_corrupt().await {
             return;
         }
         match opened {
             Ok(()) => {
-                shared.fault.store(None);
+                inner.fault.store(None);
                 tracing::info!("reopened the store");
             }
-            Err(also) => {
-                let reason = if also.is_empty() { reason } else { format!("{reason}; {also}") };
-                shared.failed.send_replace(Some(StoreFailure { reason }));
+            Err(reopen_error) => {
+                let reason =
+                    if reopen_error.is_empty() { reason } else { format!("{reason}; {reopen_error}") };
+                inner.failed.send_replace(Some(StoreFailure { reason }));
                 return;
             }
         }
@@ -70,26 +71,26 @@ pub(crate) async fn supervise(shared: Weak<StoreInner>) {
 }
 
 /// Retries until the store is open, or returns the permanent error.
-async fn reopen(shared: &Arc<StoreInner>) -> Result<(), String> {
-    if !shared.engine.load().stop(STOP_TIMEOUT, STOP_TIMEOUT).await.ended {
+async fn reopen(inner: &Arc<StoreInner>) -> Result<(), String> {
+    if !inner.engine.load().stop(STOP_TIMEOUT, STOP_TIMEOUT).await.exited {
         return Err("a store task did not stop".into());
     }
-    let mut pause = REOPEN_BACKOFF.0;
+    let mut backoff = REOPEN_BACKOFF.0;
     loop {
-        let error = match try_open(shared).await {
+        let error = match try_open(inner).await {
             Ok(()) => return Ok(()),
             Err(error) => error,
         };
         if is_full(&error) {
-            shared.context.node_state.set_disk_full();
+            inner.context.node_state.set_disk_full();
         }
         match &error {
             OpenError::InUse { .. }
             | OpenError::Io { .. }
             | OpenError::Storage { .. }
             | OpenError::NoLeader { .. } => {
-                tracing::warn!(%error, again_in = ?pause, "the store cannot be opened yet");
-                shared.fault.store(Some(Arc::new(error.to_string())));
+                tracing::warn!(%error, retry_in = ?backoff, "the store cannot be opened yet");
+                inner.fault.store(Some(Arc::new(error.to_string())));
             }
             OpenError::Corrupt { .. }
             | OpenError::Newer { .. }
@@ -98,19 +99,19 @@ async fn reopen(shared: &Arc<StoreInner>) -> Result<(), String> {
             | OpenError::Undecodable { .. }
             | OpenError::Raft { .. } => return Err(error.to_string()),
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(REOPEN_BACKOFF.1);
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(REOPEN_BACKOFF.1);
     }
 }
 
-async fn try_open(shared: &Arc<StoreInner>) -> Result<(), OpenError> {
-    let context = &shared.context;
-    let (db, node, known) = (context.db.clone(), context.identity.node(), context.publisher.last());
+async fn try_open(inner: &Arc<StoreInner>) -> Result<(), OpenError> {
+    let context = &inner.context;
+    let (db, node, published) = (context.db.clone(), context.identity.node(), context.publisher.last());
     let reopened = tokio::task::spawn_blocking(move || {
         db.reopen()?;
         step_down(&db, node)?;
         // Published entries are committed, but the failure may have dropped them from the rows.
-        Ok::<_, OpenError>(apply_until(&db, known)?)
+        Ok::<_, OpenError>(apply_until(&db, published)?)
     });
     let path = context.options.path.clone();
     let changes =
@@ -118,7 +119,7 @@ async fn try_open(shared: &Arc<StoreInner>) -> Result<(), OpenError> {
     for committed in changes {
         context.publisher.publish(committed).await;
     }
-    shared.engine.store(Arc::new(RaftEngine::start(context).await?));
+    inner.engine.store(Arc::new(RaftEngine::start(context).await?));
     Ok(())
 }
 
@@ -132,12 +133,12 @@ fn is_full(error: &OpenError) -> bool {
 }
 
 /// Checks disk space, log size and join state until shutdown.
-pub(crate) async fn maintain(shared: Weak<StoreInner>) {
-    let mut settled = false;
+pub(crate) async fn maintain(inner: Weak<StoreInner>) {
+    let mut is_joined = false;
     loop {
-        sleep(if settled { MAINTENANCE_INTERVAL } else { JOINING_INTERVAL }).await;
-        let Some(shared) = shared.upgrade() else { return };
-        let store = Store(shared);
+        sleep(if is_joined { MAINTENANCE_INTERVAL } else { JOINING_INTERVAL }).await;
+        let Some(inner) = inner.upgrade() else { return };
+        let store = Store(inner);
         let (context, engine) = (&store.0.context, store.0.engine.load_full());
         if !context.db.is_in_place() {
             let error = OpenError::FileDeleted { path: context.options.path.clone() };
@@ -145,36 +146,37 @@ pub(crate) async fn maintain(shared: Weak<StoreInner>) {
             return;
         }
         context.node_state.check_disk_space();
-        let is_short = context.node_state.is_low_on_space();
-        if context.db.set_write_through(is_short)
+        let is_low = context.node_state.is_low_on_space();
+        if context.db.set_write_through(is_low)
             && let Err(error) = blocking(&context.db, |db| db.flush()).await
         {
             tracing::debug!(%error, "failed to flush the write-back cache");
         }
-        if is_short {
+        if is_low {
             yield_leadership(&engine, &context.node_state).await;
         }
         if store.0.fault.load().is_none() {
-            limit_log_size(&engine, is_short).await;
+            limit_log_size(&engine, is_low).await;
             // Failure is harmless: progress is written again with the next change.
             if let Err(error) = context.identity.persist_progress().await {
                 tracing::debug!(%error, "failed to persist peer progress");
             }
         }
-        settled = store.update_join_state().await;
+        is_joined = store.update_join_state().await;
     }
 }
 
 /// Transfers leadership away from a leader that is low on disk space.
 async fn yield_leadership(engine: &RaftEngine, node_state: &NodeState) {
     if engine.metrics.borrow().state == ServerState::Leader {
-        let gone = engine.elections.can_transfer_leadership() && engine.elections.transfer_leadership().await;
-        node_state.set_no_successor(!gone);
+        let transferred =
+            engine.elections.can_transfer_leadership() && engine.elections.transfer_leadership().await;
+        node_state.set_no_successor(!transferred);
     }
 }
 
 /// Limits the log by bytes; Raft only counts entries.
-async fn limit_log_size(engine: &RaftEngine, short: bool) {
+async fn limit_log_size(engine: &RaftEngine, is_low: bool) {
     if let Err(error) = engine.elections.log.measure().await {
         tracing::debug!(%error, "failed to measure the log");
     }
@@ -184,7 +186,7 @@ async fn limit_log_size(engine: &RaftEngine, short: bool) {
     };
     let sizes = engine.elections.log.sizes();
     // Both are only requests, and fail if Raft has stopped.
-    if sizes.after(covered) > MAX_LOG_BYTES && !short {
+    if sizes.bytes_after(covered) > MAX_LOG_BYTES && !is_low {
         let _ = engine.raft.trigger().snapshot().await;
     }
     let surplus = covered.and_then(|covered| sizes.purge_point(covered, MAX_RETAINED_LOG_BYTES));

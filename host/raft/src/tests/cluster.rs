@@ -1,7 +1,7 @@
 //! Cluster tests on an in-memory network.
 #![allow(clippy::disallowed_methods, reason = "a sleeping thread simulates a disk stall")]
 
-use super::mock_network::{Connecting, TestNetwork, TestTransport};
+use super::mock_network::{ConnectTask, TestNetwork, TestTransport};
 use crate::{CommittedChanges, ProposeError, RaftOptions, RaftRole, Store};
 use muster_core::persist::{Command, MemoryRows, Row, RowChange, RowKey};
 use muster_core::{Instance, ServiceKey};
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 pub(super) struct MemoryNetwork {
     net: TestNetwork,
-    _connecting: Connecting,
+    _connecting: ConnectTask,
 }
 
 impl Default for MemoryNetwork {
@@ -44,9 +44,9 @@ impl Member {
             ..RaftOptions::default()
         };
         let (sender, committed) = mpsc::channel(1_000);
-        let port = Arc::new(TestTransport(network.net.clone(), id));
-        let (store, initial) = Store::open_with_transport(Some(port), options, sender).await.unwrap();
-        network.net.enter(id, &store);
+        let transport = Arc::new(TestTransport(network.net.clone(), id));
+        let (store, initial) = Store::open_with_transport(Some(transport), options, sender).await.unwrap();
+        network.net.add_store(id, &store);
         store.finish_introduction().await.unwrap();
         let initial = initial.all().await.unwrap();
         let rows = initial.into_iter().filter_map(|change| Some((change.key, change.row?))).collect();
@@ -54,20 +54,20 @@ impl Member {
     }
 
     pub(super) async fn stop(self, network: &MemoryNetwork) {
-        network.net.leave(self.id);
+        network.net.remove_store(self.id);
         self.store.shutdown().await.unwrap();
     }
 
     /// Asserts that the rows equal `expected` after applying the pending changes.
     pub(super) fn assert_rows(&mut self, expected: &MemoryRows) {
-        self.follow();
+        self.drain_changes();
         assert_eq!(self.rows, expected.0);
     }
 
     /// Applies the changes that are already in the channel.
-    fn follow(&mut self) {
+    fn drain_changes(&mut self) {
         while let Ok(committed) = self.committed.try_recv() {
-            self.take(committed);
+            self.apply_changes(committed);
         }
     }
 
@@ -76,11 +76,11 @@ impl Member {
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         while self.rows != expected.0 {
             let next = tokio::time::timeout_at(deadline, self.committed.recv()).await;
-            self.take(next.expect("the member catches up in time").expect("the channel is open"));
+            self.apply_changes(next.expect("the member catches up in time").expect("the channel is open"));
         }
     }
 
-    fn take(&mut self, CommittedChanges { index, changes }: CommittedChanges) {
+    fn apply_changes(&mut self, CommittedChanges { index, changes }: CommittedChanges) {
         assert!(index > self.last_index, "node {}: {index} after {}", self.id, self.last_index);
         self.last_index = index;
         for RowChange { key, row } in changes {
@@ -109,7 +109,7 @@ pub(super) async fn write(store: &Store, model: &mut MemoryRows, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_join_restart_and_lose_their_leader_and_hold_the_same_rows() {
+async fn rows_converge_across_joins_restarts_and_leader_loss() {
     let directory = tempfile::tempdir().unwrap();
     let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let mut first = Member::start(&network, directory.path(), 1).await;
@@ -177,11 +177,17 @@ async fn group_bootstraps_once_and_rejects_other_groups() {
     assert_eq!(third.store.group(), Some(group));
     assert_ne!(first.store.group(), Some(group));
 
-    let stranger = first.store.add_member(2, "10.0.0.2:7848");
-    assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "a node of another group never catches up");
+    let add_foreign = first.store.add_member(2, "10.0.0.2:7848");
+    assert!(
+        tokio::time::timeout(Duration::from_secs(2), add_foreign).await.is_err(),
+        "a node of another group never catches up"
+    );
     assert_eq!(second.store.status().members.len(), 2);
-    let stranger = second.store.add_member(1, "10.0.0.1:7848");
-    assert!(tokio::time::timeout(Duration::from_secs(2), stranger).await.is_err(), "the same holds in the other direction");
+    let add_foreign = second.store.add_member(1, "10.0.0.1:7848");
+    assert!(
+        tokio::time::timeout(Duration::from_secs(2), add_foreign).await.is_err(),
+        "the same holds in the other direction"
+    );
     assert!(second.store.status().members.iter().all(|member| member.voter == (member.id != 1)));
     write(&second.store, &mut model, "still of two").await;
     third.wait_for_rows(&model).await;
@@ -231,23 +237,27 @@ async fn leader_without_quorum_fails_writes_early() {
     first.store.add_member(2, "10.0.0.2:7848").await.unwrap();
     write(&first.store, &mut model, "of two").await;
 
-    network.net.cut(2);
-    let deserted = async {
+    network.net.partition(2);
+    let leader_lost = async {
         while first.store.status().leader.is_some() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), deserted).await.expect("the leader detects the quorum loss");
+    tokio::time::timeout(Duration::from_secs(20), leader_lost)
+        .await
+        .expect("the leader detects the quorum loss");
     let command = Command::DeleteService { service: ServiceKey::new("", "", "of two") };
     assert_eq!(first.store.propose(command).await, Err(ProposeError::NoLeader));
 
     network.net.heal(2);
-    let found = async {
+    let leader_elected = async {
         while first.store.status().leader.is_none() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), found).await.expect("a leader is elected after the partition heals");
+    tokio::time::timeout(Duration::from_secs(20), leader_elected)
+        .await
+        .expect("a leader is elected after the partition heals");
     write(&first.store, &mut model, "of two again").await;
     first.stop(&network).await;
     second.stop(&network).await;
@@ -255,12 +265,12 @@ async fn leader_without_quorum_fails_writes_early() {
 
 /// Waits until `member` leads.
 async fn wait_for_leadership(member: &Member) {
-    let led = async {
+    let is_leader = async {
         while member.store.status().role != RaftRole::Leader {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), led).await.expect("the member becomes leader");
+    tokio::time::timeout(Duration::from_secs(20), is_leader).await.expect("the member becomes leader");
 }
 
 async fn start_three(network: &MemoryNetwork, directory: &Path) -> [Member; 3] {
@@ -286,24 +296,24 @@ async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
             |port| Command::RegisterInstance { service: service.clone(), instance: instance(port) };
         (1..=20).map(register).collect()
     };
-    let together = async |store: &Store, commands: Vec<Command>| {
+    let propose_all = async |store: &Store, commands: Vec<Command>| {
         futures_util::future::try_join_all(commands.into_iter().map(|command| store.propose(command))).await
     };
     wait_for_leadership(&first).await;
     let before = first.store.status().last_log;
-    network.net.cut(1);
+    network.net.partition(1);
     let appended = async {
         while first.store.status().last_log == before {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     tokio::select! {
-        response = together(&first.store, registrations("cut off")) => panic!("completed without a quorum: {response:?}"),
+        response = propose_all(&first.store, registrations("cut off")) => panic!("completed without a quorum: {response:?}"),
         () = appended => {}
     }
-    let (mut model, meanwhile) = (MemoryRows::default(), registrations("meanwhile"));
-    meanwhile.iter().for_each(|command| drop(model.run(command)));
-    together(&second.store, meanwhile).await.unwrap();
+    let (mut model, majority_writes) = (MemoryRows::default(), registrations("meanwhile"));
+    majority_writes.iter().for_each(|command| drop(model.run(command)));
+    propose_all(&second.store, majority_writes).await.unwrap();
     network.net.heal(1);
     let mut members = [first, second, third];
     for member in &mut members {
@@ -315,12 +325,12 @@ async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it_leads_again() {
+async fn leader_partitioned_during_a_write_accepts_writes_after_reelection() {
     let directory = tempfile::tempdir().unwrap();
     let network = MemoryNetwork::default();
     let [first, mut second, third] = start_three(&network, directory.path()).await;
     wait_for_leadership(&first).await;
-    network.net.cut(1);
+    network.net.partition(1);
     let service = ServiceKey::new("", "", "cut off");
     let instance = Instance { ephemeral: false, ..Instance::new("10.9.9.9", 1) };
     let command = Command::RegisterInstance { service: service.clone(), instance };
@@ -336,7 +346,7 @@ async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it
         // Its entry was truncated, and it retried through the new leader.
         Ok(_) => {
             second.store.read_barrier().await.unwrap();
-            second.follow();
+            second.drain_changes();
             let row = RowKey::Instance(service, "10.9.9.9:1".into());
             assert!(second.rows.contains_key(&row), "acknowledged and lost");
         }
@@ -349,10 +359,10 @@ async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let again = tokio::time::timeout(Duration::from_secs(5), async {
+    let write_again = tokio::time::timeout(Duration::from_secs(5), async {
         write(&first.store, &mut MemoryRows::default(), "again").await;
     });
-    again.await.expect("the reelected leader accepts writes");
+    write_again.await.expect("the reelected leader accepts writes");
     for member in [first, second, third] {
         member.stop(&network).await;
     }
@@ -364,7 +374,7 @@ async fn member_on_slow_link_catches_up() {
     let network = MemoryNetwork::default();
     let [first, second, third] = start_three(&network, directory.path()).await;
     third.stop(&network).await;
-    let long = |port| Instance {
+    let large_instance = |port| Instance {
         ephemeral: false,
         metadata: muster_core::Metadata::from([("long".to_owned(), "x".repeat(100_000))]),
         ..Instance::new("10.9.9.9", port)
@@ -373,15 +383,17 @@ async fn member_on_slow_link_catches_up() {
     for ports in (0..10).collect::<Vec<u16>>().chunks(2) {
         let service = || ServiceKey::new("", "", "long");
         let writes = ports.iter().map(|port| {
-            first.store.propose(Command::RegisterInstance { service: service(), instance: long(*port) })
+            first
+                .store
+                .propose(Command::RegisterInstance { service: service(), instance: large_instance(*port) })
         });
         futures_util::future::try_join_all(writes).await.unwrap();
     }
-    network.net.slow(3, Duration::from_millis(2));
+    network.net.set_latency(3, Duration::from_millis(2));
     let third = Member::start(&network, directory.path(), 3).await;
-    let wanted = first.store.status().last_log;
+    let target_index = first.store.status().last_log;
     let caught_up = async {
-        while third.store.status().last_applied < wanted {
+        while third.store.status().last_applied < target_index {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };

@@ -4,7 +4,7 @@
 //! `SEEDS=50` runs more seeds, `SEED=7` one of them. A seed fixes the order of the faults; timing and file layout still vary.
 
 use super::damage::{self, content, content_key, marker, publish};
-use super::mock_network::{Connecting, Slot, TestNetwork, TestTransport};
+use super::mock_network::{ConnectTask, Slot, TestNetwork, TestTransport};
 use super::restore::NoFiles;
 use crate::backup::{BackupReader, BackupWriter};
 use crate::storage::snapshot_files::SnapshotFiles;
@@ -38,7 +38,7 @@ enum Fault {
 struct Cluster {
     directory: tempfile::TempDir,
     net: TestNetwork,
-    _connecting: Connecting,
+    _connecting: ConnectTask,
     stores: BTreeMap<Slot, Store>,
     random: StdRng,
     /// Configurations below this number have been acknowledged.
@@ -52,13 +52,13 @@ fn address(slot: Slot) -> String {
 }
 
 /// Polls until `attempt` returns a value.
-async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+async fn eventually<T>(condition: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + DEADLINE;
     loop {
         if let Some(value) = attempt().await {
             return value;
         }
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {condition}");
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -98,8 +98,8 @@ impl Cluster {
             keep_entries: 1,
             ..RaftOptions::default()
         };
-        let port = Arc::new(TestTransport(self.net.clone(), slot));
-        let (store, rows) = Store::open_with_transport(Some(port), options, mpsc::channel(1).0).await?;
+        let transport = Arc::new(TestTransport(self.net.clone(), slot));
+        let (store, rows) = Store::open_with_transport(Some(transport), options, mpsc::channel(1).0).await?;
         for change in rows.all().await.unwrap() {
             if let Some(Row::Text(text)) = change.row {
                 assert!(
@@ -108,7 +108,7 @@ impl Cluster {
                 );
             }
         }
-        self.net.enter(slot, &store);
+        self.net.add_store(slot, &store);
         store.finish_introduction().await.unwrap();
         self.stores.insert(slot, store);
         Ok(())
@@ -117,7 +117,7 @@ impl Cluster {
     async fn stop(&mut self, slot: Slot) {
         let store = self.stores.remove(&slot).unwrap();
         store.begin_disconnect();
-        self.net.leave(slot);
+        self.net.remove_store(slot);
         // Closing may be the first to read a damaged page.
         let _ = store.shutdown().await;
     }
@@ -146,16 +146,19 @@ impl Cluster {
             let leader = &self.stores[&self.leader().await];
             timeout(Duration::from_secs(10), leader.add_member(id, &address(slot))).await.ok()?.ok()?;
             let members = leader.status().members;
-            (members.len() == SLOTS.len() && members.iter().any(|one| one.id == id && one.voter))
+            (members.len() == SLOTS.len() && members.iter().any(|member| member.id == id && member.voter))
                 .then_some(())
         })
         .await;
     }
 
     async fn leader(&self) -> Slot {
-        let leads = |store: &Store| store.status().role == RaftRole::Leader && store.is_writable().is_ok();
-        eventually("a member leads", async || Some(*self.stores.iter().find(|(_, store)| leads(store))?.0))
-            .await
+        let is_leader =
+            |store: &Store| store.status().role == RaftRole::Leader && store.is_writable().is_ok();
+        eventually("a member leads", async || {
+            Some(*self.stores.iter().find(|(_, store)| is_leader(store))?.0)
+        })
+        .await
     }
 
     /// Publishes new configurations. Like a client, it retries writes whose outcome is unknown.
@@ -170,7 +173,7 @@ impl Cluster {
     }
 
     /// Flips bits in place: in every occurrence of one content or name, or at random.
-    fn flip(&mut self, path: &Path) {
+    fn flip_bits(&mut self, path: &Path) {
         let number = self.random.random_range(0..self.acknowledged);
         let mut random = StdRng::from_rng(&mut self.random);
         match random.random_range(0..4) {
@@ -195,7 +198,7 @@ impl Cluster {
             async || (store.read_barrier().await.is_ok() || store.corruption().is_some()).then_some(());
         eventually("the member is current", current).await;
         let backup = eventually("the member can be read", async || {
-            let backup = if self.serves_everything(store).await { backup(store).await } else { None };
+            let backup = if self.serves_all_rows(store).await { backup(store).await } else { None };
             (backup.is_some() || store.corruption().is_some()).then_some(backup)
         });
         let Some(backup) = backup.await else { return };
@@ -203,12 +206,12 @@ impl Cluster {
         let path = directory.path().join("muster.redb");
         offline::restore(&mut BackupReader::new(backup.as_slice()), &path, None, &mut NoFiles).unwrap();
         let restored = damage::open(&path).await.unwrap();
-        assert!(self.serves_everything(&restored).await);
+        assert!(self.serves_all_rows(&restored).await);
         restored.shutdown().await.unwrap();
     }
 
     /// Returns whether every read succeeded. Panics if a read differs from what was acknowledged.
-    async fn serves_everything(&self, store: &Store) -> bool {
+    async fn serves_all_rows(&self, store: &Store) -> bool {
         let mut complete = true;
         for number in 0..self.acknowledged {
             match store.get(&content_key(number)).await {
@@ -229,14 +232,14 @@ impl Cluster {
 
     async fn inject(&mut self, fault: Fault) {
         let leader = self.leader().await;
-        let any = *SLOTS.choose(&mut self.random).unwrap();
-        let follower = if any == leader { any % 3 + 1 } else { any };
-        let victim = if matches!(fault, Fault::RunningLeader) { leader } else { any };
+        let random_slot = *SLOTS.choose(&mut self.random).unwrap();
+        let follower = if random_slot == leader { random_slot % 3 + 1 } else { random_slot };
+        let victim = if matches!(fault, Fault::RunningLeader) { leader } else { random_slot };
         match fault {
             Fault::RunningLeader => {
                 self.stop(follower).await;
                 self.write(12).await;
-                self.flip(&self.path(victim));
+                self.flip_bits(&self.path(victim));
                 // Fails if it reads a damaged page.
                 let _ = self.stores[&victim].snapshot_now().await;
                 self.start_or_rebuild(follower).await;
@@ -244,12 +247,12 @@ impl Cluster {
                 self.check(follower).await;
             }
             Fault::RunningMember => {
-                self.flip(&self.path(victim));
+                self.flip_bits(&self.path(victim));
                 self.write(3).await;
             }
             Fault::StoppedMember => {
                 self.stop(victim).await;
-                self.flip(&self.path(victim));
+                self.flip_bits(&self.path(victim));
                 self.write(3).await;
                 return self.start_or_rebuild(victim).await;
             }
@@ -267,20 +270,20 @@ impl Cluster {
         }
         self.check(victim).await;
         // The restart detects damage that no read has found, so the next fault starts with an intact quorum.
-        let (was_corrupt, findings) = (self.stores[&victim].corruption(), self.findings);
+        let (known_corruption, findings) = (self.stores[&victim].corruption(), self.findings);
         self.stop(victim).await;
         self.start_or_rebuild(victim).await;
-        if let Some(found) = was_corrupt {
-            assert!(self.findings > findings, "a restart forgot {found:?}");
-            assert!(found.remedy.contains("muster raft rebuild"), "{found:?}");
+        if let Some(corruption) = known_corruption {
+            assert!(self.findings > findings, "a restart forgot {corruption:?}");
+            assert!(corruption.remedy.contains("muster raft rebuild"), "{corruption:?}");
         }
     }
 }
 
 async fn backup(store: &Store) -> Option<Vec<u8>> {
-    let (moment, mut bytes) = (store.backup_view(0).await.ok()?, Vec::new());
-    let mut writer = BackupWriter::new(&mut bytes, moment.head()).unwrap();
-    moment.write(&mut writer).ok()?;
+    let (view, mut bytes) = (store.backup_view(0).await.ok()?, Vec::new());
+    let mut writer = BackupWriter::new(&mut bytes, view.header()).unwrap();
+    view.write(&mut writer).ok()?;
     writer.finish().unwrap();
     Some(bytes)
 }

@@ -46,18 +46,11 @@ pub(super) fn content(number: u32) -> String {
 
 pub(super) fn publish(number: u32) -> Command {
     let (text, md5) = (content(number), Md5([0; 16]));
-    let act =
+    let op =
         ConfigOp::Publish { content: text, md5, metadata: Box::default(), gray: None, expected_md5: None };
-    let keep = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
-    ConfigEdit {
-        key: config(number),
-        op: act,
-        at: Millis(1),
-        user: None,
-        ip: "127.0.0.1".into(),
-        retention: keep,
-    }
-    .command()
+    let retention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
+    ConfigEdit { key: config(number), op, at: Millis(1), user: None, ip: "127.0.0.1".into(), retention }
+        .command()
 }
 
 /// Flips a bit in every occurrence of `text` in the file, including those in unused pages.
@@ -69,7 +62,7 @@ pub(super) fn damage(path: &Path, text: &str) {
 }
 
 /// Returns a running node with 10 configurations, all of them on the disk.
-async fn running() -> (TempDir, PathBuf, Store) {
+async fn start_node() -> (TempDir, PathBuf, Store) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let store = open(&path).await.unwrap();
@@ -82,9 +75,12 @@ async fn running() -> (TempDir, PathBuf, Store) {
 }
 
 /// Asserts that `store` has stopped serving, and that later starts report the corruption too.
-async fn assert_disabled_for_good(store: Store, path: &Path) {
-    let found = store.corruption().expect("a finding");
-    assert!(found.what.contains("is damaged") && found.remedy.contains("muster restore"), "{found:?}");
+async fn assert_permanently_disabled(store: Store, path: &Path) {
+    let corruption = store.corruption().expect("a finding");
+    assert!(
+        corruption.description.contains("is damaged") && corruption.remedy.contains("muster restore"),
+        "{corruption:?}"
+    );
     assert!(store.get(&content_key(9)).await.is_err() && store.get(&content_key(99)).await.is_err());
     assert!(matches!(store.propose(publish(10)).await, Err(ProposeError::Refused { .. })));
     assert!(store.is_writable().is_err() && store.read_barrier().await.is_err());
@@ -96,35 +92,35 @@ async fn assert_disabled_for_good(store: Store, path: &Path) {
     tokio::time::timeout(Duration::from_secs(60), stopped).await.expect("Raft stops");
     store.shutdown().await.unwrap();
     for _ in 0..2 {
-        let rejected = open(path).await.unwrap_err();
-        assert!(matches!(rejected, OpenError::Corrupt { .. }), "{rejected}");
-        assert!(rejected.to_string().contains("muster raft rebuild --data-dir"), "{rejected}");
+        let error = open(path).await.unwrap_err();
+        assert!(matches!(error, OpenError::Corrupt { .. }), "{error}");
+        assert!(error.to_string().contains("muster raft rebuild --data-dir"), "{error}");
     }
     match offline::examine(path) {
-        Ok(seen) => assert_eq!(seen.findings[0].kind, FindingKind::Damage),
+        Ok(examination) => assert_eq!(examination.findings[0].kind, FindingKind::Damage),
         Err(error) => assert!(matches!(error, OpenError::Corrupt { .. }), "{error}"),
     }
 }
 
 #[tokio::test]
 async fn a_damaged_file_is_refused_by_every_start() {
-    let (_folder, path, store) = running().await;
+    let (_dir, path, store) = start_node().await;
     store.shutdown().await.unwrap();
     damage(&path, &marker(0));
     for _ in 0..2 {
-        let rejected = open(&path).await.unwrap_err();
-        assert!(matches!(rejected, OpenError::Corrupt { .. }), "{rejected}");
+        let error = open(&path).await.unwrap_err();
+        assert!(matches!(error, OpenError::Corrupt { .. }), "{error}");
     }
 }
 
 #[tokio::test]
-async fn a_damaged_value_or_key_is_an_error_and_never_a_missing_row() {
+async fn damaged_value_or_key_is_an_error_not_a_missing_row() {
     for text in [marker(0), "name-0000".to_owned()] {
-        let (_folder, path, store) = running().await;
+        let (_dir, path, store) = start_node().await;
         assert_eq!(store.get(&content_key(0)).await, Ok(Some(Row::Text(content(0)))));
         damage(&path, &text);
         assert!(store.get(&content_key(0)).await.is_err(), "{text}");
-        assert_disabled_for_good(store, &path).await;
+        assert_permanently_disabled(store, &path).await;
     }
 }
 
@@ -151,7 +147,7 @@ fn tamper_with_row(db: &Db) {
 #[tokio::test]
 async fn a_row_with_a_wrong_checksum_is_neither_served_nor_applied_nor_copied() {
     for reader in ["get", "apply", "snapshot", "backup"] {
-        let (_folder, path, store) = running().await;
+        let (_dir, path, store) = start_node().await;
         tamper_with_row(store.db_for_tests());
         let failed = match reader {
             "get" => store.get(&content_key(0)).await.is_err(),
@@ -159,19 +155,19 @@ async fn a_row_with_a_wrong_checksum_is_neither_served_nor_applied_nor_copied() 
             "apply" => store.propose(publish(0)).await.is_err(),
             "snapshot" => store.snapshot_now().await.is_err(),
             _ => {
-                let moment = store.backup_view(0).await.unwrap();
-                moment.write(&mut BackupWriter::new(Vec::new(), moment.head()).unwrap()).is_err()
+                let view = store.backup_view(0).await.unwrap();
+                view.write(&mut BackupWriter::new(Vec::new(), view.header()).unwrap()).is_err()
             }
         };
         assert!(failed, "{reader}");
         assert!(store.db_for_tests().snapshot_files().list().unwrap().is_empty(), "{reader}");
-        assert_disabled_for_good(store, &path).await;
+        assert_permanently_disabled(store, &path).await;
     }
 }
 
 #[tokio::test]
 async fn a_log_entry_with_a_wrong_checksum_is_not_returned() {
-    let (_folder, path, store) = running().await;
+    let (_dir, path, store) = start_node().await;
     let db = store.db_for_tests();
     let written = db.write(Durability::Immediate, |txn| {
         let mut log = txn.open_table(LOG)?;
@@ -182,20 +178,20 @@ async fn a_log_entry_with_a_wrong_checksum_is_not_returned() {
     written.unwrap();
     let read = db.read(|txn| entries(txn, (Bound::Unbounded, Bound::Unbounded), usize::MAX));
     assert!(matches!(read, Err(DbError::Corrupt { reason, .. }) if reason.contains("log entry 9")));
-    assert_disabled_for_good(store, &path).await;
+    assert_permanently_disabled(store, &path).await;
 }
 
 #[tokio::test]
-async fn a_finding_is_remembered_even_if_the_file_verifies() {
-    let (_folder, path, store) = running().await;
+async fn corruption_marker_persists_even_if_the_file_verifies() {
+    let (_dir, path, store) = start_node().await;
     store.verify(vec![content_key(0)], Box::new(|_| Ok(()))).await.unwrap();
     assert!(store.verify(vec![content_key(0)], Box::new(|_| Err("wrong MD5".into()))).await.is_err());
-    assert_disabled_for_good(store, &path).await;
-    assert!(offline::examine(&path).unwrap().findings[0].what.contains("wrong MD5"));
+    assert_permanently_disabled(store, &path).await;
+    assert!(offline::examine(&path).unwrap().findings[0].description.contains("wrong MD5"));
 
     let before = fs::read(&path).unwrap();
     let moved = offline::set_aside(&path).unwrap().join("muster.redb");
     assert!(fs::read(&moved).unwrap() == before);
-    assert!(offline::examine(&moved).unwrap().findings[0].what.contains("wrong MD5"));
+    assert!(offline::examine(&moved).unwrap().findings[0].description.contains("wrong MD5"));
     open(&path).await.unwrap().shutdown().await.unwrap();
 }

@@ -4,7 +4,7 @@
 //! Each protection is also disabled once, to show that the simulation detects it.
 #![allow(clippy::disallowed_methods, reason = "tests spawn their own tasks")]
 
-use super::mock_network::{Connecting, Slot, TestNetwork, TestTransport, Trust};
+use super::mock_network::{ConnectTask, IdentityCheck, Slot, TestNetwork, TestTransport};
 use crate::{CommittedChanges, JoinState, RaftOptions, RaftRole, Store};
 use muster_core::persist::{Command, Row, RowChange, RowKey};
 use muster_core::{Instance, ServiceKey};
@@ -34,13 +34,13 @@ fn service() -> ServiceKey {
 }
 
 /// A store and the instances that its naming loop would have.
-struct Running {
+struct RunningNode {
     store: Store,
     rows: Arc<Mutex<BTreeSet<RowKey>>>,
-    follower: JoinHandle<()>,
+    consumer: JoinHandle<()>,
 }
 
-impl Running {
+impl RunningNode {
     async fn start(net: &TestNetwork, slot: Slot, path: &Path) -> Self {
         let options = RaftOptions {
             path: path.to_owned(),
@@ -53,28 +53,28 @@ impl Running {
             ..RaftOptions::default()
         };
         let (sender, committed) = mpsc::channel(1_000);
-        let port = Arc::new(TestTransport(net.clone(), slot));
-        let (store, initial) = Store::open_with_transport(Some(port), options, sender).await.unwrap();
+        let transport = Arc::new(TestTransport(net.clone(), slot));
+        let (store, initial) = Store::open_with_transport(Some(transport), options, sender).await.unwrap();
         let rows = Arc::new(Mutex::new(BTreeSet::new()));
-        take(&rows, initial.all().await.unwrap());
-        let follower = tokio::spawn(follow(rows.clone(), committed));
-        net.enter(slot, &store);
+        apply_changes(&rows, initial.all().await.unwrap());
+        let consumer = tokio::spawn(consume_changes(rows.clone(), committed));
+        net.add_store(slot, &store);
         // Give the others time to connect.
         sleep(Duration::from_millis(60)).await;
         store.finish_introduction().await.unwrap();
-        Self { store, rows, follower }
+        Self { store, rows, consumer }
     }
 
     async fn stop(self, net: &TestNetwork, slot: Slot) {
         self.store.begin_disconnect();
-        net.leave(slot);
+        net.remove_store(slot);
         // A partitioned member may abandon unacknowledged writes.
         let _ = self.store.shutdown().await;
-        self.follower.abort();
+        self.consumer.abort();
     }
 }
 
-fn take(rows: &Mutex<BTreeSet<RowKey>>, changes: Vec<RowChange>) {
+fn apply_changes(rows: &Mutex<BTreeSet<RowKey>>, changes: Vec<RowChange>) {
     let mut rows = rows.lock().unwrap();
     for RowChange { key, row } in changes {
         match row {
@@ -85,9 +85,12 @@ fn take(rows: &Mutex<BTreeSet<RowKey>>, changes: Vec<RowChange>) {
     }
 }
 
-async fn follow(rows: Arc<Mutex<BTreeSet<RowKey>>>, mut committed: mpsc::Receiver<CommittedChanges>) {
+async fn consume_changes(
+    rows: Arc<Mutex<BTreeSet<RowKey>>>,
+    mut committed: mpsc::Receiver<CommittedChanges>,
+) {
     while let Some(CommittedChanges { changes, .. }) = committed.recv().await {
-        take(&rows, changes);
+        apply_changes(&rows, changes);
     }
 }
 
@@ -97,15 +100,17 @@ type Stores = Arc<Mutex<BTreeMap<Slot, Store>>>;
 async fn admit(stores: Stores, net: TestNetwork, replaces_member: bool) {
     loop {
         sleep(Duration::from_millis(50)).await;
-        let all = stores.lock().unwrap().clone();
-        let leader = all.values().find(|store| store.status().role == RaftRole::Leader);
+        let running = stores.lock().unwrap().clone();
+        let leader = running.values().find(|store| store.status().role == RaftRole::Leader);
         let Some(leader) = leader else { continue };
         let members = leader.status().members;
-        for (slot, store) in &all {
+        for (slot, store) in &running {
             let (id, address) = (store.node_id(), address(*slot));
-            let settled = members.iter().any(|one| one.id == id && one.voter && one.address == address);
-            let alone = members.iter().all(|one| one.id == id || one.address != address);
-            if *slot == COPY_SLOT || (settled && alone) || !net.is_linked(leader, id) {
+            let is_voter =
+                members.iter().any(|member| member.id == id && member.voter && member.address == address);
+            let has_unique_address =
+                members.iter().all(|member| member.id == id || member.address != address);
+            if *slot == COPY_SLOT || (is_voter && has_unique_address) || !net.is_linked(leader, id) {
                 continue;
             }
             // As in earlier releases: a second voter at the same address.
@@ -121,8 +126,8 @@ async fn admit(stores: Stores, net: TestNetwork, replaces_member: bool) {
 async fn write(stores: Stores, next: Arc<AtomicU16>, acknowledged: Arc<Mutex<BTreeSet<RowKey>>>, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     loop {
-        let all: Vec<Store> = stores.lock().unwrap().values().cloned().collect();
-        let Some(store) = all.choose(&mut random) else {
+        let candidates: Vec<Store> = stores.lock().unwrap().values().cloned().collect();
+        let Some(store) = candidates.choose(&mut random) else {
             sleep(Duration::from_millis(10)).await;
             continue;
         };
@@ -139,62 +144,66 @@ async fn write(stores: Stores, next: Arc<AtomicU16>, acknowledged: Arc<Mutex<BTr
 struct Simulation {
     directory: tempfile::TempDir,
     net: TestNetwork,
-    _connecting: Connecting,
-    running: BTreeMap<Slot, Running>,
+    _connecting: ConnectTask,
+    running: BTreeMap<Slot, RunningNode>,
     /// The same stores, shared with the writer and admission tasks.
     stores: Stores,
     paths: BTreeMap<Slot, PathBuf>,
-    files: u32,
+    file_count: u32,
     acknowledged: Arc<Mutex<BTreeSet<RowKey>>>,
     tasks: Vec<JoinHandle<()>>,
     log: Vec<String>,
 }
 
 impl Simulation {
-    async fn start(seed: u64, trust: Trust, replaces_member: bool) -> Self {
+    async fn start(seed: u64, identity_check: IdentityCheck, replaces_member: bool) -> Self {
         let net = TestNetwork::default();
-        net.trust(trust);
-        let mut world = Self {
+        net.set_identity_check(identity_check);
+        let mut simulation = Self {
             directory: tempfile::tempdir().unwrap(),
             _connecting: net.connect(),
             net,
             running: BTreeMap::new(),
             stores: Stores::default(),
             paths: BTreeMap::new(),
-            files: 0,
+            file_count: 0,
             acknowledged: Arc::default(),
             tasks: Vec::new(),
             log: Vec::new(),
         };
         for slot in SLOTS {
-            let path = world.new_path();
-            world.paths.insert(slot, path);
-            world.run(slot).await;
+            let path = simulation.new_path();
+            simulation.paths.insert(slot, path);
+            simulation.start_node(slot).await;
         }
-        let ids = world.running.iter().map(|(slot, running)| (running.store.node_id(), address(*slot)));
-        world.running[&1].store.bootstrap(ids.collect()).await.unwrap();
-        world.until_all_are_current().await;
+        let ids = simulation.running.iter().map(|(slot, running)| (running.store.node_id(), address(*slot)));
+        simulation.running[&1].store.bootstrap(ids.collect()).await.unwrap();
+        simulation.wait_until_caught_up().await;
         let next = Arc::new(AtomicU16::new(1));
         for writer in 0..3 {
-            let (stores, acknowledged) = (world.stores.clone(), world.acknowledged.clone());
-            world.tasks.push(tokio::spawn(write(stores, next.clone(), acknowledged, seed + writer)));
+            let (stores, acknowledged) = (simulation.stores.clone(), simulation.acknowledged.clone());
+            simulation.tasks.push(tokio::spawn(write(stores, next.clone(), acknowledged, seed + writer)));
         }
-        world.tasks.push(tokio::spawn(admit(world.stores.clone(), world.net.clone(), replaces_member)));
-        world
+        simulation.tasks.push(tokio::spawn(admit(
+            simulation.stores.clone(),
+            simulation.net.clone(),
+            replaces_member,
+        )));
+        simulation
     }
 
     fn new_path(&mut self) -> PathBuf {
-        self.files += 1;
-        self.directory.path().join(format!("{}.redb", self.files))
+        self.file_count += 1;
+        self.directory.path().join(format!("{}.redb", self.file_count))
     }
 
-    async fn run(&mut self, slot: Slot) {
-        let running = Running::start(&self.net, slot, &self.paths[&slot]).await;
+    async fn start_node(&mut self, slot: Slot) {
+        let running = RunningNode::start(&self.net, slot, &self.paths[&slot]).await;
         self.stores.lock().unwrap().insert(slot, running.store.clone());
         self.running.insert(slot, running);
     }
 
-    async fn halt(&mut self, slot: Slot) {
+    async fn stop_node(&mut self, slot: Slot) {
         self.stores.lock().unwrap().remove(&slot);
         if let Some(running) = self.running.remove(&slot) {
             running.stop(&self.net, slot).await;
@@ -204,40 +213,40 @@ impl Simulation {
     /// Restarts rejected members with an empty directory, as an operator would.
     async fn wipe_rejected(&mut self) {
         for slot in SLOTS {
-            let standing = self.running[&slot].store.join_state().borrow().clone();
-            if let JoinState::Refused(refusal) = standing {
-                self.log.push(format!("{slot} is refused ({refusal}) and started empty"));
-                self.halt(slot).await;
+            let join_state = self.running[&slot].store.join_state().borrow().clone();
+            if let JoinState::Refused(rejection) = join_state {
+                self.log.push(format!("{slot} is refused ({rejection}) and started empty"));
+                self.stop_node(slot).await;
                 let path = self.new_path();
                 self.paths.insert(slot, path);
-                self.run(slot).await;
+                self.start_node(slot).await;
             }
         }
     }
 
     /// Waits until all members participate and are connected, so that only one directory is faulty at a time.
     /// A member may learn of its rejection late.
-    async fn until_all_are_current(&mut self) {
+    async fn wait_until_caught_up(&mut self) {
         let deadline = Instant::now() + TIMEOUT;
-        let known = self.running.values().filter_map(|running| running.store.status().last_log).max();
+        let last_log = self.running.values().filter_map(|running| running.store.status().last_log).max();
         loop {
-            let current = |running: &Running| {
+            let is_caught_up = |running: &RunningNode| {
                 *running.store.join_state().borrow() == JoinState::CaughtUp
-                    && running.store.status().last_applied >= known
+                    && running.store.status().last_applied >= last_log
             };
-            let all = self.running.len() == SLOTS.len() && self.net.is_fully_connected();
-            if all && self.running.values().all(current) {
+            let is_connected = self.running.len() == SLOTS.len() && self.net.is_fully_connected();
+            if is_connected && self.running.values().all(is_caught_up) {
                 return;
             }
             if Instant::now() > deadline {
-                let standings: Vec<_> = self
+                let join_states: Vec<_> = self
                     .running
                     .iter()
                     .map(|(slot, running)| {
                         (slot, running.store.join_state().borrow().clone(), running.store.status())
                     })
                     .collect();
-                panic!("not all members caught up: {standings:?}\n{}", self.log.join("\n"));
+                panic!("not all members caught up: {join_states:?}\n{}", self.log.join("\n"));
             }
             self.wipe_rejected().await;
             sleep(Duration::from_millis(50)).await;
@@ -251,76 +260,79 @@ impl Simulation {
         path
     }
 
-    async fn step(&mut self, random: &mut StdRng) {
+    async fn inject_fault(&mut self, random: &mut StdRng) {
         let slot = *SLOTS.choose(random).unwrap();
         let other = SLOTS[(usize::try_from(slot).unwrap()) % SLOTS.len()];
         let pause = Duration::from_millis(random.random_range(50..500));
-        let what = random.random_range(0..6);
-        self.log.push(format!("{what} at {slot}, with {other}, for {pause:?}"));
-        match what {
+        let fault = random.random_range(0..6);
+        self.log.push(format!("{fault} at {slot}, with {other}, for {pause:?}"));
+        match fault {
             // A disk is replaced.
             0 => {
-                self.halt(slot).await;
+                self.stop_node(slot).await;
                 let path = self.new_path();
                 self.paths.insert(slot, path);
-                self.run(slot).await;
+                self.start_node(slot).await;
             }
             // A directory is rolled back, and another member restarts.
             1 => {
                 let copy = self.copy(slot);
                 sleep(pause).await;
-                self.halt(slot).await;
+                self.stop_node(slot).await;
                 if random.random() {
                     // The original runs once more before the rollback.
-                    self.run(slot).await;
+                    self.start_node(slot).await;
                     sleep(pause).await;
-                    self.halt(slot).await;
+                    self.stop_node(slot).await;
                 }
                 self.paths.insert(slot, copy);
-                self.run(slot).await;
-                self.halt(other).await;
+                self.start_node(slot).await;
+                self.stop_node(other).await;
                 sleep(pause).await;
-                self.run(other).await;
+                self.start_node(other).await;
             }
             // A copy is started next to its original.
             2 => {
                 let copy = self.copy(slot);
                 sleep(pause).await;
-                let copied = Running::start(&self.net, COPY_SLOT, &copy).await;
+                let copied = RunningNode::start(&self.net, COPY_SLOT, &copy).await;
                 sleep(pause * 2).await;
                 copied.stop(&self.net, COPY_SLOT).await;
             }
             // A crash: restart from the current disk contents.
             3 => {
                 let copy = self.copy(slot);
-                self.halt(slot).await;
+                self.stop_node(slot).await;
                 self.paths.insert(slot, copy);
-                self.run(slot).await;
+                self.start_node(slot).await;
             }
             4 => {
-                self.net.cut(slot);
+                self.net.partition(slot);
                 sleep(pause * 2).await;
                 self.net.heal(slot);
             }
             _ => {
-                self.halt(slot).await;
+                self.stop_node(slot).await;
                 sleep(pause).await;
-                self.run(slot).await;
+                self.start_node(slot).await;
             }
         }
     }
 
     /// Returns the acknowledged writes that are missing on any member.
-    async fn lost(&mut self) -> BTreeSet<RowKey> {
+    async fn lost_writes(&mut self) -> BTreeSet<RowKey> {
         for task in self.tasks.drain(..) {
             task.abort();
         }
-        let wanted = self.acknowledged.lock().unwrap().clone();
+        let expected = self.acknowledged.lock().unwrap().clone();
         let deadline = Instant::now() + Duration::from_secs(5);
         loop {
-            let here = |running: &Running| running.rows.lock().unwrap().clone();
-            let missing =
-                self.running.values().flat_map(|running| &wanted - &here(running)).collect::<BTreeSet<_>>();
+            let rows_of = |running: &RunningNode| running.rows.lock().unwrap().clone();
+            let missing = self
+                .running
+                .values()
+                .flat_map(|running| &expected - &rows_of(running))
+                .collect::<BTreeSet<_>>();
             if missing.is_empty() || Instant::now() > deadline {
                 return missing;
             }
@@ -330,19 +342,24 @@ impl Simulation {
 }
 
 /// Runs one seed. Returns the number of writes, or a description of the lost ones.
-async fn run(seed: u64, steps: usize, trust: Trust, replaces_member: bool) -> Result<usize, String> {
+async fn run(
+    seed: u64,
+    steps: usize,
+    identity_check: IdentityCheck,
+    replaces_member: bool,
+) -> Result<usize, String> {
     let mut random = StdRng::seed_from_u64(seed);
-    let mut world = Simulation::start(seed, trust, replaces_member).await;
+    let mut simulation = Simulation::start(seed, identity_check, replaces_member).await;
     for _ in 0..steps {
-        world.step(&mut random).await;
-        world.until_all_are_current().await;
+        simulation.inject_fault(&mut random).await;
+        simulation.wait_until_caught_up().await;
     }
-    let lost = world.lost().await;
-    let written = world.acknowledged.lock().unwrap().len();
+    let lost = simulation.lost_writes().await;
+    let written = simulation.acknowledged.lock().unwrap().len();
     for slot in SLOTS {
-        world.halt(slot).await;
+        simulation.stop_node(slot).await;
     }
-    if lost.is_empty() { Ok(written) } else { Err(format!("lost {lost:?}\n{}", world.log.join("\n"))) }
+    if lost.is_empty() { Ok(written) } else { Err(format!("lost {lost:?}\n{}", simulation.log.join("\n"))) }
 }
 
 /// Faults per run.
@@ -350,31 +367,35 @@ const STEPS: usize = 6;
 
 /// Returns the seeds to run: 6, or `SEEDS` at compile time.
 fn seeds() -> Vec<u64> {
-    let more = option_env!("SEEDS").and_then(|seeds| seeds.parse().ok()).unwrap_or(6);
-    (0..more).collect()
+    let count = option_env!("SEEDS").and_then(|seeds| seeds.parse().ok()).unwrap_or(6);
+    (0..count).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_directory_faults_lose_no_acknowledged_write() {
-    let runs: Vec<_> =
-        seeds().into_iter().map(|seed| (seed, tokio::spawn(run(seed, STEPS, Trust::Nobody, true)))).collect();
+    let runs: Vec<_> = seeds()
+        .into_iter()
+        .map(|seed| (seed, tokio::spawn(run(seed, STEPS, IdentityCheck::Enabled, true))))
+        .collect();
     for (seed, run) in runs {
-        let ended = run.await.unwrap_or_else(|panic| Err(panic.to_string()));
-        let written = ended.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
+        let result = run.await.unwrap_or_else(|panic| Err(panic.to_string()));
+        let written = result.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
         assert!(written > STEPS, "seed {seed} wrote {written}");
     }
 }
 
 /// Returns whether any seed fails.
-async fn detects_failure(trust: Trust, replaces_member: bool) -> bool {
+async fn detects_failure(identity_check: IdentityCheck, replaces_member: bool) -> bool {
     let found = Arc::new(AtomicBool::new(false));
     let runs = (0..8).map(|seed| {
         let found = found.clone();
         tokio::spawn(async move {
-            let ended =
-                timeout(Duration::from_secs(90), tokio::spawn(run(seed, STEPS, trust, replaces_member)))
-                    .await;
-            if !matches!(ended, Ok(Ok(Ok(_)))) {
+            let result = timeout(
+                Duration::from_secs(90),
+                tokio::spawn(run(seed, STEPS, identity_check, replaces_member)),
+            )
+            .await;
+            if !matches!(result, Ok(Ok(Ok(_)))) {
                 found.store(true, Ordering::Relaxed);
             }
         })
@@ -387,10 +408,10 @@ async fn detects_failure(trust: Trust, replaces_member: bool) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn simulation_detects_disabled_identity_checks() {
-    assert!(detects_failure(Trust::Everybody, true).await);
+    assert!(detects_failure(IdentityCheck::Disabled, true).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn second_voter_at_the_same_address_is_detected() {
-    assert!(detects_failure(Trust::Nobody, false).await);
+    assert!(detects_failure(IdentityCheck::Enabled, false).await);
 }

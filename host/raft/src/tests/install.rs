@@ -22,7 +22,7 @@ use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 
 /// A new member, and a leader's snapshot with three configurations.
-struct Receiver {
+struct SnapshotReceiver {
     directory: TempDir,
     path: PathBuf,
     db: Arc<Db>,
@@ -30,7 +30,7 @@ struct Receiver {
     snapshot: Vec<u8>,
 }
 
-impl Receiver {
+impl SnapshotReceiver {
     async fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let leader = open(&directory.path().join("leader.redb")).await.unwrap();
@@ -51,21 +51,21 @@ impl Receiver {
 
     async fn install(&self) -> bool {
         let node_state = Arc::new(NodeState::new(&self.path, true));
-        let (mut rows, _) =
+        let (mut state_machine, _) =
             StateMachine::new(self.db.clone(), ChangePublisher::new(unread_feed(), None), node_state);
-        let mut file = rows.begin_receiving_snapshot().await.unwrap();
+        let mut file = state_machine.begin_receiving_snapshot().await.unwrap();
         file.write_all(&self.snapshot).await.unwrap();
         file.flush().await.unwrap();
-        rows.install_snapshot(&self.meta, file).await.is_ok()
+        state_machine.install_snapshot(&self.meta, file).await.is_ok()
     }
 
     /// Returns the last purged and the last applied index that a start would find.
-    fn ends(&self) -> (Option<u64>, Option<u64>) {
+    fn purged_and_applied(&self) -> (Option<u64>, Option<u64>) {
         let purged = self.db.read(log_state).unwrap().last_purged_log_id;
         (purged.map(|id| id.index), applied_index(&self.db).unwrap())
     }
 
-    fn last(&self) -> Option<u64> {
+    fn snapshot_index(&self) -> Option<u64> {
         self.meta.last_log_id.map(|id| id.index)
     }
 
@@ -77,20 +77,20 @@ impl Receiver {
 }
 
 #[tokio::test]
-async fn a_failed_installation_leaves_the_log_as_it_was() {
-    let mut receiver = Receiver::new().await;
+async fn failed_installation_leaves_the_log_unchanged() {
+    let mut receiver = SnapshotReceiver::new().await;
     // openraft purges at once, concurrently with the installation.
     LogStore::new(receiver.db.clone()).purge(receiver.meta.last_log_id.unwrap()).await.unwrap();
     receiver.snapshot.pop();
     assert!(!receiver.install().await);
-    assert_eq!(receiver.ends(), (None, None));
+    assert_eq!(receiver.purged_and_applied(), (None, None));
 }
 
 #[tokio::test]
 async fn an_installation_purges_the_log_and_keeps_the_received_file() {
-    let receiver = Receiver::new().await;
+    let receiver = SnapshotReceiver::new().await;
     assert!(receiver.install().await);
-    assert_eq!(receiver.ends(), (receiver.last(), receiver.last()));
+    assert_eq!(receiver.purged_and_applied(), (receiver.snapshot_index(), receiver.snapshot_index()));
     assert!(snapshot::current(&receiver.db).unwrap().is_some());
     assert!(!receiver.directory.path().join("muster.snapshot-incoming").exists());
     receiver.db.close().unwrap();
@@ -100,16 +100,16 @@ async fn an_installation_purges_the_log_and_keeps_the_received_file() {
 
 #[tokio::test]
 async fn snapshot_damaged_in_transit_is_rejected() {
-    let mut receiver = Receiver::new().await;
+    let mut receiver = SnapshotReceiver::new().await;
     let at = receiver.snapshot.windows(8).position(|bytes| bytes == b"content-").unwrap();
     receiver.snapshot[at] ^= 1;
     assert!(!receiver.install().await);
-    assert_eq!((receiver.ends(), receiver.db.corruption().get()), ((None, None), None));
+    assert_eq!((receiver.purged_and_applied(), receiver.db.corruption().get()), ((None, None), None));
 }
 
 #[tokio::test]
-async fn snapshots_keep_the_layout_of_older_releases_whose_ids_have_no_checksum() {
-    let mut receiver = Receiver::new().await;
+async fn snapshot_layout_is_compatible_with_older_releases() {
+    let mut receiver = SnapshotReceiver::new().await;
     let (key, value) = (row_key(&content_key(0)), format!(r#"{{"Text":"{}"}}"#, content(0)).into_bytes());
     let framed = |part: &[u8]| [&u32::try_from(part.len()).unwrap().to_le_bytes()[..], part].concat();
     let row = [framed(&key), framed(&value)].concat();
@@ -121,8 +121,8 @@ async fn snapshots_keep_the_layout_of_older_releases_whose_ids_have_no_checksum(
 }
 
 #[tokio::test]
-async fn a_start_does_not_claim_entries_that_were_purged_beyond_the_rows() {
-    let receiver = Receiver::new().await;
+async fn startup_repairs_a_log_purged_beyond_the_rows() {
+    let receiver = SnapshotReceiver::new().await;
     receiver.purge_beyond_the_rows();
     receiver.db.close().unwrap();
     let findings = examine(&receiver.path).unwrap().findings;
@@ -135,15 +135,18 @@ async fn a_start_does_not_claim_entries_that_were_purged_beyond_the_rows() {
     };
     let (store, _) = crate::Store::open(options, unread_feed()).await.unwrap();
     store.shutdown().await.unwrap();
-    let seen = examine(&receiver.path).unwrap();
-    assert_eq!((seen.facts.purged, seen.facts.last_log, seen.findings), (None, None, Vec::new()));
+    let examination = examine(&receiver.path).unwrap();
+    assert_eq!(
+        (examination.facts.purged, examination.facts.last_log, examination.findings),
+        (None, None, Vec::new())
+    );
 }
 
 #[tokio::test]
-async fn entries_after_a_gap_may_have_been_acknowledged_and_are_not_dropped() {
-    let receiver = Receiver::new().await;
+async fn entries_after_a_gap_are_reported_as_corruption() {
+    let receiver = SnapshotReceiver::new().await;
     receiver.purge_beyond_the_rows();
-    let next = receiver.last().unwrap() + 1;
+    let next = receiver.snapshot_index().unwrap() + 1;
     let entry = format!(r#"{{"id":{{"term":1,"node":1,"index":{next}}},"payload":{{"blank":{{}}}}}}"#);
     let written = receiver.db.write(Durability::Immediate, |txn| {
         txn.open_table(LOG)?.insert(next, entry.as_bytes())?;

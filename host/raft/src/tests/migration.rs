@@ -32,8 +32,8 @@ fn assert_migrates(path: &Path, expected: &[Vec<u8>]) {
     let (db, _) = Db::open(path, None).unwrap();
     let (found, unchecked) = db.read(payloads).unwrap();
     assert!(found == expected && unchecked == 0, "{}: {unchecked} without a checksum", path.display());
-    let marks = db.read(|txn| Ok((get_meta(txn, meta::FORMAT)?, txn.meta(meta::MIGRATING)?)));
-    assert_eq!(marks.unwrap(), (Some(FORMAT), None));
+    let format_state = db.read(|txn| Ok((get_meta(txn, meta::FORMAT)?, txn.meta(meta::MIGRATING)?)));
+    assert_eq!(format_state.unwrap(), (Some(FORMAT), None));
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn files_of_released_formats_get_checksums_and_keep_their_values() {
 }
 
 #[test]
-fn a_migration_that_is_killed_after_any_batch_continues() {
+fn migration_resumes_after_a_kill_at_any_batch() {
     let directory = tempfile::tempdir().unwrap();
     let (path, killed) = (directory.path().join("muster.redb"), directory.path().join("killed.redb"));
     let (db, _) = Db::open(&path, Some(1)).unwrap();

@@ -17,22 +17,22 @@ pub(super) struct TestNetwork(Arc<Mutex<State>>);
 
 /// Whether identity claims are verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Trust {
+pub(super) enum IdentityCheck {
     #[default]
-    Nobody,
+    Enabled,
     /// Skips verification; the simulation must detect this.
-    Everybody,
+    Disabled,
 }
 
 #[derive(Default)]
 struct State {
-    trust: Trust,
+    identity_check: IdentityCheck,
     stores: BTreeMap<Slot, Store>,
     /// The links of each address, by member id.
     links: BTreeMap<(Slot, u64), Link>,
-    cut: BTreeSet<Slot>,
+    partitioned: BTreeSet<Slot>,
     /// Extra latency per kilobyte sent to these addresses.
-    slow: BTreeMap<Slot, Duration>,
+    latency: BTreeMap<Slot, Duration>,
     /// Handshakes in progress.
     dialing: BTreeSet<(Slot, Slot)>,
 }
@@ -40,14 +40,14 @@ struct State {
 #[derive(Clone)]
 struct Link {
     to: Slot,
-    _presence: PeerGuard,
+    _peer_guard: PeerGuard,
 }
 
 pub(super) struct TestTransport(pub(super) TestNetwork, pub(super) Slot);
 
 impl Transport for TestTransport {
-    fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> CallFuture {
-        self.call_attached(target, request, Vec::new(), within)
+    fn call(&self, target: u64, request: Box<RawValue>, call_timeout: Duration) -> CallFuture {
+        self.call_attached(target, request, Vec::new(), call_timeout)
     }
 
     /// Members with odd ids behave like an older release.
@@ -60,12 +60,12 @@ impl Transport for TestTransport {
         target: u64,
         request: Box<RawValue>,
         attachment: Vec<u8>,
-        within: Duration,
+        call_timeout: Duration,
     ) -> CallFuture {
         let (net, from) = (self.0.clone(), self.1);
         Box::pin(async move {
-            let (to, delay) = net.reach(from, target).ok_or(CallError::NotSent)?;
-            let answered = async {
+            let (to, delay) = net.route(from, target).ok_or(CallError::NotSent)?;
+            let exchange = async {
                 tokio::time::sleep(
                     delay * u32::try_from((request.get().len() + attachment.len()) >> 10).unwrap(),
                 )
@@ -73,10 +73,10 @@ impl Transport for TestTransport {
                 let response =
                     to.serve_attached(&request, attachment).await.map_err(|_| CallError::NoResponse)?;
                 // A link that went down in the meantime loses the response.
-                net.reach(from, target).ok_or(CallError::NoResponse)?;
+                net.route(from, target).ok_or(CallError::NoResponse)?;
                 Ok(response)
             };
-            tokio::time::timeout(within, answered).await.map_err(|_| CallError::NoResponse)?
+            tokio::time::timeout(call_timeout, exchange).await.map_err(|_| CallError::NoResponse)?
         })
     }
 }
@@ -86,16 +86,16 @@ impl TestNetwork {
         self.0.lock().unwrap()
     }
 
-    fn reach(&self, from: Slot, target: u64) -> Option<(Store, Duration)> {
+    fn route(&self, from: Slot, target: u64) -> Option<(Store, Duration)> {
         let state = self.state();
         let link = state.links.get(&(from, target))?;
-        let back = state.stores.get(&from)?.node_id();
-        state.links.get(&(link.to, back)).filter(|back| back.to == from)?;
-        Some((state.stores.get(&link.to)?.clone(), state.slow.get(&link.to).copied().unwrap_or_default()))
+        let reverse = state.stores.get(&from)?.node_id();
+        state.links.get(&(link.to, reverse)).filter(|reverse| reverse.to == from)?;
+        Some((state.stores.get(&link.to)?.clone(), state.latency.get(&link.to).copied().unwrap_or_default()))
     }
 
-    pub(super) fn trust(&self, trust: Trust) {
-        self.state().trust = trust;
+    pub(super) fn set_identity_check(&self, identity_check: IdentityCheck) {
+        self.state().identity_check = identity_check;
     }
 
     /// Whether `from` is connected to member `id`.
@@ -114,102 +114,107 @@ impl TestNetwork {
     }
 
     /// Adds a running store at `slot`.
-    pub(super) fn enter(&self, slot: Slot, store: &Store) {
+    pub(super) fn add_store(&self, slot: Slot, store: &Store) {
         self.state().stores.insert(slot, store.clone());
     }
 
     /// Removes a stopped store.
-    pub(super) fn leave(&self, slot: Slot) {
+    pub(super) fn remove_store(&self, slot: Slot) {
         let mut state = self.state();
         state.stores.remove(&slot);
         state.links.retain(|(from, _), link| *from != slot && link.to != slot);
     }
 
-    pub(super) fn cut(&self, slot: Slot) {
+    pub(super) fn partition(&self, slot: Slot) {
         let mut state = self.state();
-        state.cut.insert(slot);
+        state.partitioned.insert(slot);
         state.links.retain(|(from, _), link| *from != slot && link.to != slot);
     }
 
     pub(super) fn heal(&self, slot: Slot) {
-        self.state().cut.remove(&slot);
+        self.state().partitioned.remove(&slot);
     }
 
-    pub(super) fn slow(&self, slot: Slot, each_kilobyte: Duration) {
-        self.state().slow.insert(slot, each_kilobyte);
+    pub(super) fn set_latency(&self, slot: Slot, per_kilobyte: Duration) {
+        self.state().latency.insert(slot, per_kilobyte);
     }
 
     /// Keeps connecting slots until the result is dropped.
-    pub(super) fn connect(&self) -> Connecting {
+    pub(super) fn connect(&self) -> ConnectTask {
         let net = self.clone();
-        Connecting(tokio::spawn(async move {
+        ConnectTask(tokio::spawn(async move {
             loop {
-                for (one, other) in net.unconnected() {
-                    tokio::spawn(net.clone().introduce(one, other));
+                for (slot_a, slot_b) in net.unconnected_pairs() {
+                    tokio::spawn(net.clone().connect_pair(slot_a, slot_b));
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         }))
     }
 
-    fn unconnected(&self) -> Vec<(Slot, Slot)> {
+    fn unconnected_pairs(&self) -> Vec<(Slot, Slot)> {
         let mut state = self.state();
-        let up: Vec<Slot> = state.stores.keys().copied().filter(|slot| !state.cut.contains(slot)).collect();
+        let up: Vec<Slot> =
+            state.stores.keys().copied().filter(|slot| !state.partitioned.contains(slot)).collect();
         let mut pairs = Vec::new();
-        for (nth, one) in up.iter().enumerate() {
-            for other in &up[nth + 1..] {
-                let linked = state.links.iter().any(|((from, _), link)| from == one && link.to == *other);
-                if !linked && state.dialing.insert((*one, *other)) {
-                    pairs.push((*one, *other));
+        for (index, slot_a) in up.iter().enumerate() {
+            for slot_b in &up[index + 1..] {
+                let linked = state.links.iter().any(|((from, _), link)| from == slot_a && link.to == *slot_b);
+                if !linked && state.dialing.insert((*slot_a, *slot_b)) {
+                    pairs.push((*slot_a, *slot_b));
                 }
             }
         }
         pairs
     }
 
-    async fn introduce(self, one: Slot, other: Slot) {
-        let stores = [one, other].map(|slot| self.state().stores.get(&slot).cloned());
+    async fn connect_pair(self, slot_a: Slot, slot_b: Slot) {
+        let stores = [slot_a, slot_b].map(|slot| self.state().stores.get(&slot).cloned());
         if let [Some(first), Some(second)] = stores {
-            let trust = self.state().trust;
-            let met = tokio::join!(handshake(&first, &second, trust), handshake(&second, &first, trust));
+            let identity_check = self.state().identity_check;
+            let guards = tokio::join!(
+                handshake(&first, &second, identity_check),
+                handshake(&second, &first, identity_check)
+            );
             let mut state = self.state();
-            let still = |slot, store: &Store| {
-                let there: Option<&Store> = state.stores.get(&slot);
-                there.is_some_and(|there| Arc::ptr_eq(&there.0, &store.0)) && !state.cut.contains(&slot)
+            let is_present = |slot, store: &Store| {
+                let current: Option<&Store> = state.stores.get(&slot);
+                current.is_some_and(|current| Arc::ptr_eq(&current.0, &store.0))
+                    && !state.partitioned.contains(&slot)
             };
-            if let (Some(theirs), Some(ours)) = met
-                && still(one, &first)
-                && still(other, &second)
+            if let (Some(theirs), Some(ours)) = guards
+                && is_present(slot_a, &first)
+                && is_present(slot_b, &second)
             {
-                state.links.insert((one, second.node_id()), Link { to: other, _presence: theirs });
-                state.links.insert((other, first.node_id()), Link { to: one, _presence: ours });
+                state.links.insert((slot_a, second.node_id()), Link { to: slot_b, _peer_guard: theirs });
+                state.links.insert((slot_b, first.node_id()), Link { to: slot_a, _peer_guard: ours });
             }
         }
-        self.state().dialing.remove(&(one, other));
+        self.state().dialing.remove(&(slot_a, slot_b));
     }
 }
 
 /// Has `verifier` verify `claimant`, and notifies `claimant` of the result.
-async fn handshake(this: &Store, other: &Store, trust: Trust) -> Option<PeerGuard> {
-    if trust == Trust::Everybody {
+async fn handshake(verifier: &Store, claimant: &Store, identity_check: IdentityCheck) -> Option<PeerGuard> {
+    if identity_check == IdentityCheck::Disabled {
         return Some(PeerGuard::default());
     }
-    match this.verify_peer(&other.claim().await.ok()?).await {
-        Ok(presence) => {
-            other.on_accepted(this.node_id());
-            Some(presence)
+    match verifier.verify_peer(&claimant.claim().await.ok()?).await {
+        Ok(peer_guard) => {
+            claimant.on_accepted(verifier.node_id());
+            Some(peer_guard)
         }
-        Err(IdentityError::Refused(refusal)) => {
-            other.on_rejected(this.node_id(), refusal);
+        Err(IdentityError::Refused(rejection)) => {
+            claimant.on_rejected(verifier.node_id(), rejection);
             None
         }
-        Err(IdentityError::Itself | IdentityError::Unsettled | IdentityError::Storage(_)) => None,
+        Err(IdentityError::OwnId | IdentityError::Undecided | IdentityError::Storage(_)) => None,
     }
 }
 
-pub(super) struct Connecting(JoinHandle<()>);
+pub(super) struct ConnectTask(JoinHandle<()>);
 
-impl Drop for Connecting {
+impl Drop for ConnectTask {
     fn drop(&mut self) {
         self.0.abort();
     }

@@ -34,9 +34,9 @@ fn unread_feed() -> ChangeFeed {
     mpsc::channel(1).0.into()
 }
 
-struct InTempDir;
+struct TempStoreBuilder;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for InTempDir {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for TempStoreBuilder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let db = Db::open(&directory.path().join("muster.redb"), Some(1)).expect("a new file opens");
@@ -44,14 +44,14 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for InTempDir {
         // The suite's entries hold no commands, so nothing is ever sent.
         let publisher = ChangePublisher::new(unread_feed(), None);
         let node_state = Arc::new(NodeState::new(&directory.path().join("muster.redb"), true));
-        let (rows, _) = StateMachine::new(db.clone(), publisher, node_state);
-        Ok((directory, LogStore::new(db), rows))
+        let (state_machine, _) = StateMachine::new(db.clone(), publisher, node_state);
+        Ok((directory, LogStore::new(db), state_machine))
     }
 }
 
 #[test]
-fn openraft_s_storage_suite_passes() {
-    Suite::test_all(InTempDir).unwrap();
+fn openraft_storage_suite_passes() {
+    Suite::test_all(TempStoreBuilder).unwrap();
 }
 
 #[tokio::test]
@@ -68,8 +68,9 @@ async fn unreadable_row_stops_the_store_with_an_error() {
         Ok(())
     })
     .unwrap();
-    let flip = HealthTransition { service: service.clone(), address: "10.0.0.1:1".into(), healthy: false };
-    let response = store.propose(Command::SetHealth { transitions: vec![flip] }).await;
+    let transition =
+        HealthTransition { service: service.clone(), address: "10.0.0.1:1".into(), healthy: false };
+    let response = store.propose(Command::SetHealth { transitions: vec![transition] }).await;
     let failure = tokio::time::timeout(Duration::from_secs(5), store.failed()).await.unwrap();
     assert!(failure.reason.contains("row Instance(public#DEFAULT_GROUP@@orders"), "{failure}");
     assert!(matches!(response, Err(ProposeError::Storage { .. })), "{response:?}");

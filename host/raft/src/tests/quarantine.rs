@@ -54,16 +54,16 @@ async fn unknown_command_is_skipped_and_others_are_applied() {
     }
     assert_eq!(changed, [1, 2, 1]);
     assert_eq!((store.quarantined(), store.status().role), (1, RaftRole::Leader));
-    let kept = store.quarantine().await.unwrap();
-    assert_eq!((kept.len(), kept[0].index, kept[0].number), (1, index, 1));
-    assert_eq!(kept[0].command, unknown().text());
+    let stored = store.quarantine().await.unwrap();
+    assert_eq!((stored.len(), stored[0].index, stored[0].number), (1, index, 1));
+    assert_eq!(stored[0].command, unknown().text());
     store.snapshot_now().await.unwrap();
     store.shutdown().await.unwrap();
 
     for _ in 0..2 {
         let (store, rows, _changes) = open(&path).await;
         assert_eq!((rows, store.quarantined()), (4, 1));
-        assert_eq!(store.quarantine().await.unwrap(), kept);
+        assert_eq!(store.quarantine().await.unwrap(), stored);
         store.shutdown().await.unwrap();
     }
     let (store, _, _changes) = open(&path).await;
@@ -87,7 +87,7 @@ async fn proposer_receives_quarantine_error() {
 }
 
 #[tokio::test]
-async fn entries_that_are_applied_again_after_a_crash_are_there_once() {
+async fn replay_after_a_crash_quarantines_a_command_once() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let (store, _, _changes) = open(&path).await;
@@ -107,14 +107,21 @@ async fn entries_that_are_applied_again_after_a_crash_are_there_once() {
 async fn quarantine_is_bounded_and_counts_overflow() {
     let directory = tempfile::tempdir().unwrap();
     let (store, _, _changes) = open(&directory.path().join("muster.redb")).await;
-    let long = encoded(&format!(r#"{{"Rename":"{}"}}"#, "é".repeat(MAX_COMMAND_BYTES)));
-    store.0.engine.load().raft.client_write(CommandBatch { commands: vec![long.clone()] }).await.unwrap();
-    let kept = store.quarantine().await.unwrap();
-    assert_eq!(kept[0].bytes, long.size() as u64);
+    let oversized = encoded(&format!(r#"{{"Rename":"{}"}}"#, "é".repeat(MAX_COMMAND_BYTES)));
+    store
+        .0
+        .engine
+        .load()
+        .raft
+        .client_write(CommandBatch { commands: vec![oversized.clone()] })
+        .await
+        .unwrap();
+    let stored = store.quarantine().await.unwrap();
+    assert_eq!(stored[0].bytes, oversized.size() as u64);
     assert!(
-        (MAX_COMMAND_BYTES - 4..=MAX_COMMAND_BYTES).contains(&kept[0].command.len()),
+        (MAX_COMMAND_BYTES - 4..=MAX_COMMAND_BYTES).contains(&stored[0].command.len()),
         "{}",
-        kept[0].command.len()
+        stored[0].command.len()
     );
     for _ in 0..3 {
         store

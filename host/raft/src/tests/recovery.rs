@@ -18,7 +18,7 @@ async fn recovered_node_leads_a_new_group_with_all_rows() {
     }
     write(&first.store, &mut model, "of three").await;
     third.wait_for_rows(&model).await;
-    let lost = first.store.group().unwrap();
+    let old_group = first.store.group().unwrap();
     for member in [first, second, third] {
         member.stop(&network).await;
     }
@@ -28,10 +28,13 @@ async fn recovered_node_leads_a_new_group_with_all_rows() {
     let RecoverySummary { backup, node, members, group, last, .. } = offline::recover(&file).unwrap();
     assert_eq!((node, members.len()), (3, 3));
     assert!(std::fs::read(backup).unwrap() == before);
-    assert_ne!(group, lost);
-    let seen = offline::examine(&file).unwrap();
-    assert!(seen.findings.is_empty(), "{:?}", seen.findings);
-    assert_eq!((seen.facts.applied, seen.facts.last_log, seen.facts.snapshot), (Some(last), None, None));
+    assert_ne!(group, old_group);
+    let examination = offline::examine(&file).unwrap();
+    assert!(examination.findings.is_empty(), "{:?}", examination.findings);
+    assert_eq!(
+        (examination.facts.applied, examination.facts.last_log, examination.facts.snapshot),
+        (Some(last), None, None)
+    );
 
     // It leads at once with all rows, also after a restart.
     for name in ["of one", "of one again"] {
@@ -43,23 +46,25 @@ async fn recovered_node_leads_a_new_group_with_all_rows() {
     }
 
     // The old members return with a quorum of the old group. The two groups must not mix.
-    let mut old = model.clone();
+    let mut old_model = model.clone();
     let mut third = Member::start(&network, directory.path(), 3).await;
     let first = Member::start(&network, directory.path(), 1).await;
     let mut second = Member::start(&network, directory.path(), 2).await;
-    old.0.retain(|key, _| !format!("{key:?}").contains("of one"));
-    second.wait_for_rows(&old).await;
-    let led = async {
+    old_model.0.retain(|key, _| !format!("{key:?}").contains("of one"));
+    second.wait_for_rows(&old_model).await;
+    let leader_elected = async {
         while first.store.status().leader.is_none() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), led).await.expect("the old group elects a leader");
-    write(&first.store, &mut old, "of the old two").await;
+    tokio::time::timeout(Duration::from_secs(30), leader_elected)
+        .await
+        .expect("the old group elects a leader");
+    write(&first.store, &mut old_model, "of the old two").await;
     write(&third.store, &mut model, "of the new one").await;
     third.wait_for_rows(&model).await;
-    second.wait_for_rows(&old).await;
-    assert_eq!((first.store.group(), third.store.group()), (Some(lost), Some(group)));
+    second.wait_for_rows(&old_model).await;
+    assert_eq!((first.store.group(), third.store.group()), (Some(old_group), Some(group)));
     assert_eq!((first.store.status().members.len(), third.store.status().members.len()), (3, 1));
 
     let mut fourth = Member::start(&network, directory.path(), 4).await;

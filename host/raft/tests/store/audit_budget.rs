@@ -9,11 +9,13 @@ use std::time::Duration;
 const BUDGET: usize = 20;
 
 /// Waits until the log is within its budget, and returns its notes, newest first.
-async fn trimmed(store: &Store) -> Vec<Box<str>> {
+async fn wait_for_trim(store: &Store) -> Vec<Box<str>> {
     let poll = async {
         loop {
-            let entries =
-                store.audit_entries_before(AuditLogKind::Changes, u64::MAX, 1_000).await.expect("the audit log is readable");
+            let entries = store
+                .audit_entries_before(AuditLogKind::Changes, u64::MAX, 1_000)
+                .await
+                .expect("the audit log is readable");
             if entries.len() <= BUDGET {
                 return entries.into_iter().map(|(_, entry)| entry.note).collect();
             }
@@ -25,20 +27,20 @@ async fn trimmed(store: &Store) -> Vec<Box<str>> {
 
 #[tokio::test]
 async fn one_users_loop_evicts_only_its_own_entries() {
-    let parent_dir = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let options =
-        RaftOptions { audit_entries: BUDGET as u64, ..options(&parent_dir.path().join("muster.redb")) };
+        RaftOptions { audit_entries: BUDGET as u64, ..options(&directory.path().join("muster.redb")) };
     let node = Node::open(options).await;
     let note = async |user: &str, text: &str| {
-        let by = AuditActor { name: Some(user.into()), from: "127.0.0.1".into() };
-        node.store.audit_note(AuditContext::new(by, Millis(1)), text).await.unwrap();
+        let actor = AuditActor { name: Some(user.into()), from: "127.0.0.1".into() };
+        node.store.audit_note(AuditContext::new(actor, Millis(1)), text).await.unwrap();
     };
     note("admin", "first").await;
     for round in 0..2 {
         for number in 0..=BUDGET {
             note("ann", &format!("{round}.{number}")).await;
         }
-        let notes = trimmed(&node.store).await;
+        let notes = wait_for_trim(&node.store).await;
         assert!(notes.len() >= BUDGET - BUDGET / 10, "{notes:?}");
         assert_eq!((&*notes[0], &*notes[notes.len() - 1]), (&*format!("{round}.{BUDGET}"), "first"));
     }

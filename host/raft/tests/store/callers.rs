@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 #[tokio::test]
-async fn a_new_store_leads_at_once_and_knows_itself() {
+async fn new_store_is_leader_at_once() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = Node::open(options(&directory.path().join("muster.redb"))).await;
     let status = node.store.status();
@@ -51,7 +51,7 @@ async fn rejected_commands_change_nothing() {
 }
 
 #[tokio::test]
-async fn a_value_that_cannot_be_stored_is_refused_and_the_store_goes_on() {
+async fn unstorable_value_is_rejected_and_later_writes_succeed() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::open(options(&directory.path().join("muster.redb"))).await;
     let nan = Command::PatchOverlay {
@@ -85,7 +85,7 @@ async fn concurrent_writes_share_an_entry() {
 }
 
 #[tokio::test]
-async fn the_log_is_dropped_once_a_snapshot_covers_it() {
+async fn log_is_purged_once_a_snapshot_covers_it() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let small = RaftOptions { snapshot_after: 20, keep_entries: 5, ..options(&path) };
@@ -111,7 +111,7 @@ async fn the_log_is_dropped_once_a_snapshot_covers_it() {
 }
 
 #[tokio::test]
-async fn a_reader_that_stops_reading_slows_writes_down_and_loses_none() {
+async fn full_change_channel_applies_backpressure_without_loss() {
     let directory = tempfile::tempdir().unwrap();
     let options = options(&directory.path().join("muster.redb"));
     let options = RaftOptions { propose_timeout: Duration::from_millis(300), ..options };
@@ -170,7 +170,7 @@ async fn a_node_keeps_its_id_when_its_address_changes() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_to_join_others_does_not_start_a_cluster_of_its_own() {
+async fn joining_node_does_not_bootstrap() {
     let directory = tempfile::tempdir().unwrap();
     let options = options(&directory.path().join("muster.redb"));
     let waiting = RaftOptions { bootstrap: false, propose_timeout: Duration::from_millis(200), ..options };

@@ -28,7 +28,7 @@ pub(crate) fn snapshot_of(path: &Path) -> PathBuf {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_damaged_or_gone_is_made_again() {
+async fn damaged_or_missing_snapshot_is_rebuilt() {
     let (_directory, path) = populated_file().await;
     let faults: [fn(&Path); 3] = [
         |file| std::fs::remove_file(file).unwrap(),
@@ -52,13 +52,13 @@ async fn a_snapshot_that_is_damaged_or_gone_is_made_again() {
 }
 
 /// Yields 60 copies of a file, each with a different byte damaged: its offset, the path and the contents.
-pub(crate) fn damaged(path: &Path) -> impl Iterator<Item = (usize, PathBuf, Vec<u8>)> {
-    let whole = std::fs::read(path).unwrap();
-    let used: Vec<usize> = (0..whole.len()).filter(|at| whole[*at] != 0).collect();
+pub(crate) fn damaged_copies(path: &Path) -> impl Iterator<Item = (usize, PathBuf, Vec<u8>)> {
+    let original = std::fs::read(path).unwrap();
+    let used: Vec<usize> = (0..original.len()).filter(|at| original[*at] != 0).collect();
     let copy = path.with_extension("damaged");
     (0..60).map(move |step| {
         let at = used[step * used.len() / 60];
-        let mut bytes = whole.clone();
+        let mut bytes = original.clone();
         bytes[at] ^= 0x40;
         std::fs::write(&copy, &bytes).unwrap();
         (at, copy.clone(), bytes)

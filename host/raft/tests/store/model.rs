@@ -48,7 +48,7 @@ fn finite() -> impl Strategy<Value = f64> {
 }
 
 fn instances() -> impl Strategy<Value = Command> {
-    let flip = (name(), ip(), any::<bool>()).prop_map(|(name, ip, healthy)| HealthTransition {
+    let transition = (name(), ip(), any::<bool>()).prop_map(|(name, ip, healthy)| HealthTransition {
         service: service(&name),
         address: format!("{ip}:1"),
         healthy,
@@ -63,7 +63,7 @@ fn instances() -> impl Strategy<Value = Command> {
             service: service(&name),
             address: format!("{ip}:1"),
         }),
-        2 => vec(flip, 0..4).prop_map(|flips| Command::SetHealth { transitions: flips }),
+        2 => vec(transition, 0..4).prop_map(|transitions| Command::SetHealth { transitions }),
     ]
 }
 
@@ -131,22 +131,22 @@ fn switches() -> impl Strategy<Value = Command> {
 /// The history limit fits only a few contents.
 fn configurations() -> impl Strategy<Value = Command> {
     let text = prop_oneof!["[a-c]{0,9}", "x{3000}"];
-    let act = prop_oneof![
+    let op = prop_oneof![
         3 => text.prop_map(|text| {
-            let (md5, given) = (Md5([u8::try_from(text.len() % 256).unwrap_or_default(); 16]), Box::default());
-            ConfigOp::Publish { content: text, md5, metadata: given, gray: None, expected_md5: None }
+            let (md5, metadata) = (Md5([u8::try_from(text.len() % 256).unwrap_or_default(); 16]), Box::default());
+            ConfigOp::Publish { content: text, md5, metadata, gray: None, expected_md5: None }
         }),
         1 => Just(ConfigOp::Remove { gray: None }),
     ];
-    (name(), act).prop_map(|(name, act)| {
-        let keep = HistoryRetention { since: Millis(0), max_bytes: 4_000 };
+    (name(), op).prop_map(|(name, op)| {
+        let retention = HistoryRetention { since: Millis(0), max_bytes: 4_000 };
         let edit = ConfigEdit {
             key: configuration(&name),
-            op: act,
+            op,
             at: Millis(1),
             user: None,
             ip: "127.0.0.1".into(),
-            retention: keep,
+            retention,
         };
         edit.command()
     })
@@ -155,11 +155,10 @@ fn configurations() -> impl Strategy<Value = Command> {
 /// Returns publications of one configuration, 1 ms apart, with a history retention of 30 ms.
 fn series(bytes: usize, count: u64) -> Vec<Command> {
     let publish = |at| {
-        let (text, md5, given) = ("x".repeat(bytes), Md5([0; 16]), Box::default());
-        let act = ConfigOp::Publish { content: text, md5, metadata: given, gray: None, expected_md5: None };
-        let keep = HistoryRetention { since: at - Millis(30), max_bytes: 4_000 };
-        ConfigEdit { key: configuration("a"), op: act, at, user: None, ip: "".into(), retention: keep }
-            .command()
+        let (text, md5, metadata) = ("x".repeat(bytes), Md5([0; 16]), Box::default());
+        let op = ConfigOp::Publish { content: text, md5, metadata, gray: None, expected_md5: None };
+        let retention = HistoryRetention { since: at - Millis(30), max_bytes: 4_000 };
+        ConfigEdit { key: configuration("a"), op, at, user: None, ip: "".into(), retention }.command()
     };
     (0..count).map(Millis).map(publish).collect()
 }
@@ -185,21 +184,27 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-struct Run {
+struct ModelRun {
     directory: tempfile::TempDir,
     /// Number of files; each power cut continues in a copy.
-    files: u32,
+    file_count: u32,
     node: Node,
     model: MemoryRows,
     /// The same commands, with all history records stored by name.
     unappended: MemoryRows,
 }
 
-impl Run {
+impl ModelRun {
     async fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let node = Node::open(Self::options(directory.path().join("0.redb"))).await;
-        Self { directory, files: 0, node, model: MemoryRows::default(), unappended: MemoryRows::default() }
+        Self {
+            directory,
+            file_count: 0,
+            node,
+            model: MemoryRows::default(),
+            unappended: MemoryRows::default(),
+        }
     }
 
     fn options(path: PathBuf) -> RaftOptions {
@@ -207,62 +212,62 @@ impl Run {
     }
 
     fn path(&self) -> PathBuf {
-        self.directory.path().join(format!("{}.redb", self.files))
+        self.directory.path().join(format!("{}.redb", self.file_count))
     }
 
-    async fn read(&self) {
+    async fn assert_reads(&self) {
         for (key, row) in &self.model.0 {
             assert_eq!(self.node.store.get(key).await.unwrap().as_ref(), Some(row));
         }
         let key = configuration("a");
-        let past = self.unappended.0.iter().rev().filter_map(|(row, past)| match (row, past) {
-            (RowKey::History(config, number), Row::History(past)) if *config == key => {
-                Some((*number, (**past).clone()))
+        let history = self.unappended.0.iter().rev().filter_map(|(row, history)| match (row, history) {
+            (RowKey::History(config, number), Row::History(history)) if *config == key => {
+                Some((*number, (**history).clone()))
             }
             _ => None,
         });
-        let past: Vec<_> = past.collect();
+        let history: Vec<_> = history.collect();
         for (skip, take) in [(0, usize::MAX), (3, 20)] {
             let page = self.node.store.history(&key, skip, take).await.unwrap();
-            let wanted: Vec<_> = past.iter().skip(skip).take(take).cloned().collect();
-            assert_eq!((page.total, page.records), (past.len(), wanted));
+            let expected: Vec<_> = history.iter().skip(skip).take(take).cloned().collect();
+            assert_eq!((page.total, page.records), (history.len(), expected));
         }
     }
 
-    fn expect(&mut self, command: &Command) -> Reply {
+    fn apply_to_model(&mut self, command: &Command) -> Reply {
         if *command != Command::EnableHistoryAppend {
             self.unappended.run(command);
         }
         self.model.run(command).0
     }
 
-    async fn take(mut self, step: Step) -> Self {
+    async fn run_step(mut self, step: Step) -> Self {
         match step {
             Step::Propose(command) => {
-                let expected = self.expect(&command);
+                let expected = self.apply_to_model(&command);
                 assert_eq!(self.node.store.propose(command).await, Ok(expected));
             }
             Step::Concurrent(commands) => {
                 // Polled in order, so queued in order.
                 let writes = commands.iter().map(|command| self.node.store.propose(command.clone()));
-                let answers = futures_util::future::join_all(writes).await;
-                for (command, response) in commands.iter().zip(answers) {
-                    assert_eq!(response, Ok(self.expect(command)));
+                let responses = futures_util::future::join_all(writes).await;
+                for (command, response) in commands.iter().zip(responses) {
+                    assert_eq!(response, Ok(self.apply_to_model(command)));
                 }
             }
             Step::Snapshot => self.node.store.snapshot_now().await.unwrap(),
-            Step::Read => self.read().await,
+            Step::Read => self.assert_reads().await,
             Step::Restart => {
                 self.node.shutdown().await;
-                let path = self.directory.path().join(format!("{}.redb", self.files));
+                let path = self.directory.path().join(format!("{}.redb", self.file_count));
                 self.node = Node::open(Self::options(path)).await;
             }
             Step::PowerCut => {
                 let old = self.path();
-                self.files += 1;
+                self.file_count += 1;
                 std::fs::copy(old, self.path()).unwrap();
                 self.node.shutdown().await;
-                let path = self.directory.path().join(format!("{}.redb", self.files));
+                let path = self.directory.path().join(format!("{}.redb", self.file_count));
                 self.node = Node::open(Self::options(path)).await;
             }
         }
@@ -278,11 +283,11 @@ proptest! {
     fn rows_equal_the_model_after_any_steps(steps in vec(step(), 1..60)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            let mut run = Run::start().await;
+            let mut run = ModelRun::start().await;
             for step in steps {
-                run = run.take(step).await;
+                run = run.run_step(step).await;
             }
-            run.read().await;
+            run.assert_reads().await;
             run.node.shutdown().await;
         });
     }

@@ -1,7 +1,7 @@
 //! Tests for offline examination, export and recovery.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test")]
 
-use crate::files::{damaged, populated_file, snapshot_of};
+use crate::files::{damaged_copies, populated_file, snapshot_of};
 use crate::support::{Node, model, one_of_each, options, register};
 use muster_raft::offline::{Examination, FindingKind, RecoverError, examine, export, recover};
 use muster_raft::{OpenError, RaftOptions};
@@ -13,7 +13,7 @@ const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
 
-fn change(path: &Path, work: impl FnOnce(&redb::WriteTransaction)) {
+fn modify_file(path: &Path, work: impl FnOnce(&redb::WriteTransaction)) {
     let database = Database::open(path).unwrap();
     let txn = database.begin_write().unwrap();
     work(&txn);
@@ -30,12 +30,12 @@ fn assert_finding(path: &Path, kind: FindingKind, words: &[&str]) {
     let Examination { findings, .. } = examine(path).unwrap();
     let found = findings
         .iter()
-        .any(|finding| finding.kind == kind && words.iter().all(|word| finding.what.contains(word)));
+        .any(|finding| finding.kind == kind && words.iter().all(|word| finding.description.contains(word)));
     assert!(found, "no {words:?} in {findings:?}");
 }
 
 #[tokio::test]
-async fn a_good_file_has_no_findings_and_stays_byte_for_byte() {
+async fn intact_file_has_no_findings_and_is_not_modified() {
     let (_directory, path) = populated_file().await;
     let before = std::fs::read(&path).unwrap();
     let Examination { facts, findings, quarantine } = examine(&path).unwrap();
@@ -52,7 +52,7 @@ async fn a_good_file_has_no_findings_and_stays_byte_for_byte() {
 }
 
 #[tokio::test]
-async fn a_killed_node_s_file_is_good_and_its_log_is_exported_too() {
+async fn killed_node_has_no_findings_and_its_log_is_exported() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let node = Node::open(options(&path)).await;
@@ -64,9 +64,13 @@ async fn a_killed_node_s_file_is_good_and_its_log_is_exported_too() {
     let error = examine(&path).unwrap_err();
     assert!(matches!(error, OpenError::InUse { .. }), "{error:?}");
     node.shutdown().await;
-    let seen = examine(&killed).unwrap();
-    assert!(seen.findings.is_empty(), "{:?}", seen.findings);
-    assert!(seen.facts.applied < seen.facts.last_log, "this test needs rows that lag: {:?}", seen.facts);
+    let examination = examine(&killed).unwrap();
+    assert!(examination.findings.is_empty(), "{:?}", examination.findings);
+    assert!(
+        examination.facts.applied < examination.facts.last_log,
+        "this test needs rows that lag: {:?}",
+        examination.facts
+    );
     let mut lines = Vec::new();
     let exported = export(&killed, &mut lines).unwrap();
     assert_eq!((exported.rows, exported.unconfirmed), (50, 0));
@@ -82,21 +86,21 @@ async fn export_has_one_line_per_row() {
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(exported.rows, lines.len() as u64);
     let fields = |line: &Value| line.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
-    let of = |kind: &str| lines.iter().filter(|line| line["kind"] == kind).collect::<Vec<_>>();
-    assert_eq!(of("switches").iter().map(|line| fields(line)).collect::<Vec<_>>(), ["kind value"]);
-    assert_eq!(fields(of("service")[0]), "group kind namespace service value");
-    assert_eq!(fields(of("instance")[0]), "group id kind namespace service value");
-    let ids: Vec<&Value> = of("instance").iter().map(|line| &line["id"]).collect();
+    let of_kind = |kind: &str| lines.iter().filter(|line| line["kind"] == kind).collect::<Vec<_>>();
+    assert_eq!(of_kind("switches").iter().map(|line| fields(line)).collect::<Vec<_>>(), ["kind value"]);
+    assert_eq!(fields(of_kind("service")[0]), "group kind namespace service value");
+    assert_eq!(fields(of_kind("instance")[0]), "group id kind namespace service value");
+    let ids: Vec<&Value> = of_kind("instance").iter().map(|line| &line["id"]).collect();
     assert_eq!(ids, ["10.0.0.1:3306", "10.0.0.2:3306", "127.0.0.9:3306"]);
-    assert_eq!(of("instance")[1]["value"]["weight"].to_string(), (0.1 + 0.2).to_string());
-    let overlays: Vec<&Value> = of("overlay").iter().map(|line| &line["id"]).collect();
+    assert_eq!(of_kind("instance")[1]["value"]["weight"].to_string(), (0.1 + 0.2).to_string());
+    let overlays: Vec<&Value> = of_kind("overlay").iter().map(|line| &line["id"]).collect();
     assert_eq!(overlays, ["10.0.0.1:3306:DEFAULT", "10.0.0.2:3306:EAST"]);
-    assert_eq!(fields(of("config")[0]), "dataId group kind namespace value");
-    assert_eq!(fields(of("config-text")[0]), "dataId group id kind namespace value");
-    assert_eq!(fields(of("past-text")[0]), "id kind value");
+    assert_eq!(fields(of_kind("config")[0]), "dataId group kind namespace value");
+    assert_eq!(fields(of_kind("config-text")[0]), "dataId group id kind namespace value");
+    assert_eq!(fields(of_kind("past-text")[0]), "id kind value");
     let kinds = ["config", "config-text", "past", "past-text", "past-place", "config-counters", "namespace"];
-    assert_eq!(kinds.map(|kind| of(kind).len()), [1, 2, 4, 6, 4, 1, 1]);
-    assert_eq!(of("past-appended").len(), 2);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 2, 4, 6, 4, 1, 1]);
+    assert_eq!(of_kind("past-appended").len(), 2);
     let kinds = [
         "access-policy",
         "user",
@@ -109,27 +113,27 @@ async fn export_has_one_line_per_row() {
         "labels",
         "group-quota",
     ];
-    assert_eq!(kinds.map(|kind| of(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of("service").len() + 3 + 2 + 21 + 11);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1]);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 21 + 11);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
 
 #[tokio::test]
-async fn a_damaged_byte_is_found_or_does_not_matter() {
+async fn damaged_byte_is_reported_or_harmless() {
     let (_directory, path) = populated_file().await;
     let mut found = 0;
-    for (at, damaged, bytes) in damaged(&path) {
-        let looked = examine(&damaged);
+    for (at, damaged, bytes) in damaged_copies(&path) {
+        let result = examine(&damaged);
         assert!(std::fs::read(&damaged).unwrap() == bytes, "byte {at}: the file was modified");
         let mut rows = Vec::new();
-        match looked {
-            Ok(seen) if seen.findings.is_empty() => {
+        match result {
+            Ok(examination) if examination.findings.is_empty() => {
                 export(&damaged, &mut rows).unwrap();
                 assert_eq!(
                     // The token signing key is not exported.
                     rows.iter().filter(|byte| **byte == b'\n').count() as u64 + 1,
-                    seen.facts.rows,
+                    examination.facts.rows,
                     "byte {at}"
                 );
             }
@@ -142,37 +146,43 @@ async fn a_damaged_byte_is_found_or_does_not_matter() {
 
 #[tokio::test]
 async fn inconsistent_file_is_reported() {
-    let (directory, whole) = populated_file().await;
+    let (directory, original) = populated_file().await;
     let copy = |name: &str| {
         let path = directory.path().join(name);
-        std::fs::copy(&whole, &path).unwrap();
+        std::fs::copy(&original, &path).unwrap();
         path
     };
     let last = last_entry(&copy("look"));
 
     let gap = copy("gap");
-    change(&gap, |txn| drop(txn.open_table(LOG).unwrap().remove(last - 2).unwrap()));
-    assert_finding(&gap, FindingKind::Damage, &[&format!("entry {} where {} should", last - 1, last - 2)]);
+    modify_file(&gap, |txn| drop(txn.open_table(LOG).unwrap().remove(last - 2).unwrap()));
+    assert_finding(
+        &gap,
+        FindingKind::Damage,
+        &[&format!("entry {} where entry {} was expected", last - 1, last - 2)],
+    );
     assert!(matches!(recover(&gap), Err(RecoverError::Damaged { .. })));
 
     let entry = copy("entry");
-    change(&entry, |txn| drop(txn.open_table(LOG).unwrap().insert(last - 1, &br#"{"id":1}"#[..]).unwrap()));
+    modify_file(&entry, |txn| {
+        drop(txn.open_table(LOG).unwrap().insert(last - 1, &br#"{"id":1}"#[..]).unwrap())
+    });
     assert_finding(&entry, FindingKind::Damage, &[&format!("log entry {}", last - 1), "cannot be decoded"]);
 
-    let short = copy("short");
-    change(&short, |txn| {
+    let truncated = copy("short");
+    modify_file(&truncated, |txn| {
         txn.open_table(LOG).unwrap().retain_in(last - 1.., |_, _| false).unwrap();
         drop(txn.open_table(META).unwrap().remove("copy").unwrap());
     });
-    assert_finding(&short, FindingKind::Damage, &["no snapshot covers the rest"]);
+    assert_finding(&truncated, FindingKind::Damage, &["no snapshot covers the rest"]);
 
     let row = copy("row");
-    change(&row, |txn| {
+    modify_file(&row, |txn| {
         let mut rows = txn.open_table(ROWS).unwrap();
         let key = rows.last().unwrap().unwrap().0.value().to_vec();
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
-    std::fs::copy(snapshot_of(&whole), directory.path().join("row.snapshot-1")).unwrap();
+    std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
     assert_finding(&row, FindingKind::Damage, &["row Quota", "Sidecar"]);
     assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
 }
@@ -181,22 +191,27 @@ async fn inconsistent_file_is_reported() {
 async fn quarantined_and_undecodable_commands_are_reported() {
     let (_directory, path) = populated_file().await;
     let last = last_entry(&path);
-    change(&path, |txn| {
+    modify_file(&path, |txn| {
         let entry = format!(
             r#"{{"id":{{"term":1,"node":1,"index":{}}},"payload":{{"batch":{{"commands":[{{"Rename":{{}}}}]}}}}}}"#,
             last + 1
         );
         drop(txn.open_table(LOG).unwrap().insert(last + 1, entry.as_bytes()).unwrap());
     });
-    let named = format!("command 0 of log entry {}", last + 1);
-    assert_finding(&path, FindingKind::Quarantine, &["does not know", &named, "Rename"]);
+    let command_label = format!("command 0 of log entry {}", last + 1);
+    assert_finding(&path, FindingKind::Quarantine, &["does not know", &command_label, "Rename"]);
     let node = Node::open(options(&path)).await;
     assert_eq!(node.store.quarantined(), 1);
     node.shutdown().await;
     for _ in 0..2 {
-        assert_finding(&path, FindingKind::Quarantine, &["is in quarantine", &named, "Rename"]);
-        let seen = examine(&path).unwrap();
-        assert_eq!((seen.findings.len(), seen.quarantine.len()), (1, 1), "{:?}", seen.findings);
+        assert_finding(&path, FindingKind::Quarantine, &["is in quarantine", &command_label, "Rename"]);
+        let examination = examine(&path).unwrap();
+        assert_eq!(
+            (examination.findings.len(), examination.quarantine.len()),
+            (1, 1),
+            "{:?}",
+            examination.findings
+        );
         Node::open(options(&path)).await.shutdown().await;
     }
     assert_eq!(examine(&path).unwrap().quarantine[0].command, r#"{"Rename":{}}"#);

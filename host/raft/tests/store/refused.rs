@@ -1,7 +1,7 @@
 //! Unusable files are rejected with an error that names the file and the remedy.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use crate::files::{damaged, populated_file};
+use crate::files::{damaged_copies, populated_file};
 use crate::support::{Node, RowMap, model, one_of_each, options, register};
 use muster_raft::{CommittedChanges, OpenError, RaftOptions, Store};
 use redb::{Database, ReadableTable, TableDefinition};
@@ -21,7 +21,7 @@ async fn open(options: RaftOptions) -> Result<RowMap, OpenError> {
 }
 
 /// Asserts that opening `path` fails with an error that names the file, and returns the error.
-async fn refused(path: &Path) -> OpenError {
+async fn assert_rejected(path: &Path) -> OpenError {
     let error = open(options(path)).await.expect_err("the file must be rejected");
     assert!(error.to_string().contains(&path.display().to_string()), "{error}");
     error
@@ -39,7 +39,7 @@ async fn foreign_file_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     std::fs::write(&path, "listen = \"127.0.0.1:8848\"\n".repeat(1_000)).unwrap();
-    let error = refused(&path).await;
+    let error = assert_rejected(&path).await;
     assert!(matches!(error, OpenError::Corrupt { .. }), "{error:?}");
     assert!(error.to_string().contains("muster restore"), "{error}");
 }
@@ -49,10 +49,10 @@ async fn truncated_file_is_rejected() {
     let (_directory, path) = populated_file().await;
     let length = std::fs::metadata(&path).unwrap().len();
     for part in [1, 3, 7] {
-        let cut = path.with_extension(format!("cut{part}"));
-        std::fs::copy(&path, &cut).unwrap();
-        std::fs::File::options().write(true).open(&cut).unwrap().set_len(length * part / 8).unwrap();
-        let error = refused(&cut).await;
+        let truncated = path.with_extension(format!("cut{part}"));
+        std::fs::copy(&path, &truncated).unwrap();
+        std::fs::File::options().write(true).open(&truncated).unwrap().set_len(length * part / 8).unwrap();
+        let error = assert_rejected(&truncated).await;
         assert!(matches!(error, OpenError::Corrupt { .. } | OpenError::Io { .. }), "{error:?}");
     }
 }
@@ -60,17 +60,17 @@ async fn truncated_file_is_rejected() {
 #[tokio::test]
 async fn damaged_byte_is_detected_or_harmless() {
     let (_directory, path) = populated_file().await;
-    let mut refusals = 0;
-    for (at, damaged, _) in damaged(&path) {
+    let mut rejections = 0;
+    for (at, damaged, _) in damaged_copies(&path) {
         match open(options(&damaged)).await {
             Ok(rows) => assert_eq!(rows, model(&one_of_each()).0, "byte {at}"),
             Err(error) => {
-                refusals += 1;
+                rejections += 1;
                 assert!(error.to_string().contains("damaged"), "byte {at}: {error}");
             }
         }
     }
-    assert!(refusals > 20, "{refusals} of 60");
+    assert!(rejections > 20, "{rejections} of 60");
 }
 
 #[tokio::test]
@@ -94,7 +94,7 @@ async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
     let damaged = killed("damaged.redb", &bytes);
     assert!(matches!(muster_raft::offline::examine(&damaged), Err(OpenError::Corrupt { .. })));
     for _ in 0..2 {
-        let error = refused(&damaged).await;
+        let error = assert_rejected(&damaged).await;
         assert!(error.to_string().contains("its last commit"), "{error}");
     }
     // Without the counter it looks like a torn commit that was never acknowledged.
@@ -106,7 +106,7 @@ async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
 async fn newer_format_is_rejected() {
     let (_directory, path) = populated_file().await;
     put_meta(&path, "format", "4");
-    let error = refused(&path).await;
+    let error = assert_rejected(&path).await;
     assert!(matches!(error, OpenError::Newer { found: 4, supported: 3, .. }), "{error:?}");
 }
 
@@ -114,7 +114,7 @@ async fn newer_format_is_rejected() {
 async fn file_of_another_node_is_rejected() {
     let (_directory, path) = populated_file().await;
     let error = open(RaftOptions { node_id: Some(2), ..options(&path) }).await.unwrap_err();
-    assert!(matches!(error, OpenError::OtherNode { found: 1, wanted: 2, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::OtherNode { found: 1, expected: 2, .. }), "{error:?}");
 }
 
 #[tokio::test]
@@ -122,7 +122,7 @@ async fn locked_file_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let node = Node::open(options(&path)).await;
-    let error = refused(&path).await;
+    let error = assert_rejected(&path).await;
     assert!(matches!(error, OpenError::InUse { .. }), "{error:?}");
     node.store.propose(register("a", "10.0.0.1", 1)).await.unwrap();
     node.shutdown().await;
@@ -131,7 +131,7 @@ async fn locked_file_is_rejected() {
 #[tokio::test]
 async fn missing_directory_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
-    let error = refused(&directory.path().join("missing/muster.redb")).await;
+    let error = assert_rejected(&directory.path().join("missing/muster.redb")).await;
     assert!(matches!(error, OpenError::Io { .. }), "{error:?}");
 }
 
@@ -146,7 +146,7 @@ async fn undecodable_row_is_rejected() {
     drop(rows);
     txn.commit().unwrap();
     drop(database);
-    let error = refused(&path).await;
+    let error = assert_rejected(&path).await;
     assert!(matches!(error, OpenError::Undecodable { .. }), "{error:?}");
     assert!(error.to_string().contains("row Quota"), "{error}");
     assert!(error.to_string().contains("Sidecar"), "{error}");

@@ -30,27 +30,32 @@ fn contains_recorded(found: &Value, recorded: &Value) -> bool {
     }
 }
 
-async fn opens_as_it_was(release: &Path, file: &str) {
+async fn assert_opens(release: &Path, file: &str) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     std::fs::copy(release.join(file), &path).unwrap();
     assert_rows_preserved(release, file, &path, |_| true).await;
 }
 
-async fn is_restored_as_it_was(release: &Path, file: &str) {
+async fn assert_restores(release: &Path, file: &str) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let mut backup = BackupReader::new(BufReader::new(File::open(release.join(file)).unwrap()));
     offline::restore(&mut backup, &path, Some(1), &mut NoFiles).unwrap();
     // A restored cluster generates a new token key.
-    let is_of_tokens = |row: &Value| row[0]["Access"] == "Tokens";
-    assert_rows_preserved(release, file, &path, |row| !is_of_tokens(row)).await;
+    let is_token_secret = |row: &Value| row[0]["Access"] == "Tokens";
+    assert_rows_preserved(release, file, &path, |row| !is_token_secret(row)).await;
 }
 
-async fn assert_rows_preserved(release: &Path, file: &str, path: &Path, is_kept: impl Fn(&Value) -> bool) {
+async fn assert_rows_preserved(
+    release: &Path,
+    file: &str,
+    path: &Path,
+    is_expected: impl Fn(&Value) -> bool,
+) {
     let recorded = std::fs::read_to_string(release.join("rows.json")).unwrap();
     let recorded: Vec<Value> = serde_json::from_str(&recorded).unwrap();
-    let recorded: Value = recorded.into_iter().filter(|row| is_kept(row)).collect();
+    let recorded: Value = recorded.into_iter().filter(|row| is_expected(row)).collect();
     for start in ["first", "second"] {
         let mut node = Node::open(options(path)).await;
         let rows: Vec<_> = node.rows().clone().into_iter().collect();
@@ -62,8 +67,8 @@ async fn assert_rows_preserved(release: &Path, file: &str, path: &Path, is_kept:
             release.display()
         );
         node.store.snapshot_now().await.unwrap();
-        let again = node.store.propose(register("after-the-snapshot", "2001:db8::1", 5432)).await;
-        assert_eq!(again, Ok(Reply::Done));
+        let reply = node.store.propose(register("after-the-snapshot", "2001:db8::1", 5432)).await;
+        assert_eq!(reply, Ok(Reply::Done));
         node.shutdown().await;
     }
 }
@@ -75,15 +80,15 @@ async fn files_of_every_release_keep_their_rows() {
         assert!(releases.iter().any(|release| release.ends_with(first_of_its_format)), "{releases:?}");
     }
     for release in releases {
-        opens_as_it_was(&release, "muster.redb").await;
-        opens_as_it_was(&release, "killed.redb").await;
-        is_restored_as_it_was(&release, "backup.jsonl").await;
-        is_restored_as_it_was(&release, "export.jsonl").await;
+        assert_opens(&release, "muster.redb").await;
+        assert_opens(&release, "killed.redb").await;
+        assert_restores(&release, "backup.jsonl").await;
+        assert_restores(&release, "export.jsonl").await;
     }
 }
 
 #[test]
-fn a_field_that_is_lost_is_noticed() {
+fn lost_field_is_detected() {
     let recorded = serde_json::json!([{"a": 1, "b": {"c": [1, 2]}}]);
     assert!(contains_recorded(&serde_json::json!([{"a": 1, "b": {"c": [1, 2], "new": 0}}]), &recorded));
     assert!(!contains_recorded(&serde_json::json!([{"a": 1, "b": {}}]), &recorded));

@@ -20,40 +20,41 @@ async fn upload(store: &Store, id: u64, content: &str) {
         bytes: content.len() as u64,
     };
     let chunks = (0..).zip(chunks).map(|(number, text)| UploadOp::Chunk { id, number, text: text.into() });
-    for act in [begin].into_iter().chain(chunks) {
-        assert_eq!(store.propose(Command::Upload(act)).await.expect("the upload command is written"), Reply::Done);
+    for op in [begin].into_iter().chain(chunks) {
+        assert_eq!(
+            store.propose(Command::Upload(op)).await.expect("the upload command is written"),
+            Reply::Done
+        );
     }
 }
 
 #[tokio::test]
-async fn failed_uploads_are_in_no_backup_and_are_collected() {
+async fn failed_uploads_are_not_backed_up_and_are_removed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("muster.redb");
     let node = Node::open(RaftOptions { upload_timeout: Duration::from_secs(3_600), ..options(&path) }).await;
     let (published, failed) = ("published ".repeat(30_000), "failed ".repeat(30_000));
     upload(&node.store, 1, &published).await;
-    let act = ConfigOp::CommitUpload {
+    let op = ConfigOp::CommitUpload {
         upload: 1,
         md5: Md5([1; 16]),
         metadata: Box::default(),
         gray: None,
         expected_md5: None,
     };
-    let keep = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
-    let commit =
-        ConfigEdit { key: key(), op: act, at: Millis(1), user: None, ip: "".into(), retention: keep }
-            .command();
+    let retention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
+    let commit = ConfigEdit { key: key(), op, at: Millis(1), user: None, ip: "".into(), retention }.command();
     assert_eq!(node.store.propose(commit).await.unwrap(), Reply::Done);
     upload(&node.store, 2, &failed).await;
-    for piece in StagedPieces::stage("7-0".into(), 3, &split(&failed)).1 {
-        node.store.propose(piece).await.unwrap();
+    for command in StagedPieces::stage("7-0".into(), 3, &split(&failed)).1 {
+        node.store.propose(command).await.unwrap();
     }
 
-    let (moment, mut backup) = (node.store.backup_view(1).await.unwrap(), Vec::new());
-    let mut writer = BackupWriter::new(&mut backup, moment.head()).unwrap();
-    moment.write(&mut writer).unwrap();
+    let (view, mut backup) = (node.store.backup_view(1).await.unwrap(), Vec::new());
+    let mut writer = BackupWriter::new(&mut backup, view.header()).unwrap();
+    view.write(&mut writer).unwrap();
     writer.finish().unwrap();
-    drop(moment);
+    drop(view);
     let backup = String::from_utf8(backup).unwrap();
     assert_eq!(backup.matches(&published).count(), 2, "the content and its history record");
     assert!(!backup.contains("failed "));
@@ -61,10 +62,10 @@ async fn failed_uploads_are_in_no_backup_and_are_collected() {
 
     let mut node =
         Node::open(RaftOptions { upload_timeout: Duration::from_millis(20), ..options(&path) }).await;
-    let is_left =
+    let is_leftover =
         |key: &RowKey| matches!(key, RowKey::Upload(_) | RowKey::Chunk(2, _)) || key.as_piece().is_some();
     let collected = async {
-        while node.rows().keys().any(is_left) {
+        while node.rows().keys().any(is_leftover) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };

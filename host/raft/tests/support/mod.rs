@@ -24,8 +24,8 @@ use tokio::sync::mpsc;
 pub(crate) struct NoFiles;
 
 impl RestoreObserver for NoFiles {
-    fn file(&mut self, piece: &FileChunk) -> io::Result<()> {
-        Err(io::Error::other(piece.name.clone()))
+    fn file(&mut self, chunk: &FileChunk) -> io::Result<()> {
+        Err(io::Error::other(chunk.name.clone()))
     }
 
     fn rows(&mut self, _: u64) {}
@@ -153,13 +153,11 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::SetSwitch { entry: "tcpHealthParams".into(), value: tcp.into() },
         Command::Namespace {
             id: "dev".into(),
-            act: NamespaceOp::Create(Namespace {
-                name: "Entwicklung".into(), description: Some("é".into())
-            }),
+            op: NamespaceOp::Create(Namespace { name: "Entwicklung".into(), description: Some("é".into()) }),
         },
-        configure("a: 1\r\n", None),
-        configure("a: 2\u{1F600}\n", None),
-        configure("a: beta", GrayRule::beta("127.0.0.1,127.0.0.2")),
+        publish("a: 1\r\n", None),
+        publish("a: 2\u{1F600}\n", None),
+        publish("a: beta", GrayRule::beta("127.0.0.1,127.0.0.2")),
         access(access::AccessCommand::Initialize {
             token_secret: RedactedString("drawn".into()),
             policy: AuthPolicy { login_required: true },
@@ -191,16 +189,16 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::SetQuota { scope: QuotaScope::Cluster, quota: Some(QUOTA) },
         Command::SetQuota { scope: QuotaScope::Cluster, quota: None },
         Command::EnableHistoryAppend,
-        configure("a: 3", None),
+        publish("a: 3", None),
         edit(ConfigOp::Remove { gray: None }),
-        configure("a: 4", None),
+        publish("a: 4", None),
     ]
 }
 
 const QUOTA: Quota = Quota { quota: 9, max_size: 99, max_aggr_count: 999, max_aggr_size: 9_999 };
 
-fn access(act: access::AccessCommand) -> Command {
-    Command::Access(Box::new(act))
+fn access(op: access::AccessCommand) -> Command {
+    Command::Access(Box::new(op))
 }
 
 fn user() -> User {
@@ -217,8 +215,8 @@ fn permission() -> Permission {
 }
 
 fn key() -> ApiKey {
-    let (created, until) = (Millis(1_800_000_000_000), Some(Millis(1_900_000_000_000)));
-    ApiKey { digest: "00ff".into(), permissions: [permission()].into(), expires_at: until, created }
+    let (created, expires_at) = (Millis(1_800_000_000_000), Some(Millis(1_900_000_000_000)));
+    ApiKey { digest: "00ff".into(), permissions: [permission()].into(), expires_at, created }
 }
 
 /// Wraps `command` in an audit entry that uses every field.
@@ -248,8 +246,8 @@ fn entry() -> AuditEntry {
 }
 
 /// Publishes a configuration with every field used.
-fn configure(text: &str, gray: Option<GrayRule>) -> Command {
-    let given = PublishMetadata {
+fn publish(text: &str, gray: Option<GrayRule>) -> Command {
+    let metadata = PublishMetadata {
         kind: Some(ConfigType::Yaml),
         app: Some("shop".into()),
         tags: Some(vec!["a".into(), "b".into()]),
@@ -260,19 +258,20 @@ fn configure(text: &str, gray: Option<GrayRule>) -> Command {
         encrypted_key: "key".into(),
     };
     let md5 = Md5([text.len().try_into().expect("a short text"); 16]);
-    edit(ConfigOp::Publish { content: text.into(), md5, metadata: given.into(), gray, expected_md5: None })
+    edit(ConfigOp::Publish { content: text.into(), md5, metadata: metadata.into(), gray, expected_md5: None })
 }
 
-fn edit(act: ConfigOp) -> Command {
-    let (at, keep) = (Millis(1_800_000_000_000), HistoryRetention { since: Millis(0), max_bytes: u64::MAX });
+fn edit(op: ConfigOp) -> Command {
+    let (at, retention) =
+        (Millis(1_800_000_000_000), HistoryRetention { since: Millis(0), max_bytes: u64::MAX });
     let key = ConfigKey::new("dev", "G", "app.yaml");
     Command::Config(Box::new(ConfigEdit {
         key,
-        op: act,
+        op,
         at,
         user: Some("dana".into()),
         ip: "127.0.0.1".into(),
-        retention: keep,
+        retention,
     }))
 }
 

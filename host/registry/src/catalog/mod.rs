@@ -7,13 +7,13 @@ mod pattern;
 mod slots;
 
 pub(crate) use pattern::{NamePattern, PatternError};
-pub(crate) use slots::Busy;
+pub(crate) use slots::SlotsBusy;
 
 use crate::naming::{PublishedServices, SortedKeys};
 use muster_core::ServiceKey;
 use muster_core::access::{Action, Principal, ResourceKind, ResourceRef};
 use muster_protocols::http::PageRequest;
-use slots::{Slot, Slots};
+use slots::{SlotPermit, SlotPool};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(crate) enum SearchError {
     #[error(transparent)]
     Pattern(#[from] PatternError),
     #[error(transparent)]
-    Busy(#[from] Busy),
+    Busy(#[from] SlotsBusy),
     #[error("the search took more than {SEARCH_TIMEOUT:?}; use a simpler pattern")]
     TimedOut,
     #[error(transparent)]
@@ -39,21 +39,21 @@ pub(crate) enum SearchError {
 
 /// The sender of a request.
 #[derive(Clone, Debug)]
-pub(crate) struct Caller {
-    pub(crate) who: Principal,
+pub(crate) struct CatalogCaller {
+    pub(crate) principal: Principal,
     pub(crate) address: String,
 }
 
-impl Caller {
+impl CatalogCaller {
     /// Returns the key for per-caller limits: the user name, or the address of an anonymous caller.
     fn name(&self) -> &str {
-        self.who.name().unwrap_or(&self.address)
+        self.principal.name().unwrap_or(&self.address)
     }
 }
 
 /// Selects services. Those that the caller may not read are always excluded.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Search {
+pub(crate) struct ServiceSearch {
     /// `None` selects all namespaces.
     pub(crate) namespace: Option<String>,
     /// An exact group name; `None` selects all groups.
@@ -73,39 +73,43 @@ pub(crate) struct ServicePage {
 
 /// Searches the published services, with concurrency limits for expensive requests.
 #[derive(Debug)]
-pub(crate) struct Catalog {
+pub(crate) struct ServiceCatalog {
     published: Arc<PublishedServices>,
-    searches: Slots,
+    searches: SlotPool,
     /// Separate from `searches`, because a slow reader holds these.
-    downloads: Slots,
+    downloads: SlotPool,
 }
 
-impl Catalog {
+impl ServiceCatalog {
     pub(crate) fn new(published: Arc<PublishedServices>) -> Self {
-        Self { published, searches: Slots::new(16, 2), downloads: Slots::new(32, 4) }
+        Self { published, searches: SlotPool::new(16, 2), downloads: SlotPool::new(32, 4) }
     }
 
     /// Returns one page of the services that `search` selects.
     pub(crate) async fn find(
         &self,
-        caller: &Caller,
-        search: Search,
+        caller: &CatalogCaller,
+        search: ServiceSearch,
         page: PageRequest,
     ) -> Result<ServicePage, SearchError> {
         let start = page.number.saturating_sub(1).saturating_mul(page.size);
-        let wanted = start..start.saturating_add(page.size);
-        if let Some(found) = search.run_inline(&self.published, &caller.who, wanted.clone()) {
+        let page_range = start..start.saturating_add(page.size);
+        if let Some(found) = search.run_inline(&self.published, &caller.principal, page_range.clone()) {
             return found;
         }
-        let (published, who, cancel) = (self.published.clone(), caller.who.clone(), CancellationToken::new());
+        let (published, principal, cancel) =
+            (self.published.clone(), caller.principal.clone(), CancellationToken::new());
         let _stop_with_request = cancel.clone().drop_guard();
-        self.offload(caller, move || search.scan(&published, &who, wanted, || cancel.is_cancelled())).await?
+        self.offload(caller, move || {
+            search.scan(&published, &principal, page_range, || cancel.is_cancelled())
+        })
+        .await?
     }
 
     /// Runs `work` on a blocking thread, in one of the caller's slots.
     pub(crate) async fn offload<T: Send + 'static>(
         &self,
-        caller: &Caller,
+        caller: &CatalogCaller,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, SearchError> {
         let slot = self.searches.acquire(caller.name()).await?;
@@ -117,30 +121,30 @@ impl Catalog {
     }
 
     /// Waits for a slot in which to stream a long response.
-    pub(crate) async fn download_slot(&self, caller: &Caller) -> Result<Slot, Busy> {
+    pub(crate) async fn download_slot(&self, caller: &CatalogCaller) -> Result<SlotPermit, SlotsBusy> {
         self.downloads.acquire(caller.name()).await
     }
 }
 
-impl Search {
+impl ServiceSearch {
     /// Runs the search if it is cheap, and otherwise returns `None`.
     fn run_inline(
         &self,
         published: &PublishedServices,
-        who: &Principal,
-        wanted: Range<usize>,
+        principal: &Principal,
+        page_range: Range<usize>,
     ) -> Option<Result<ServicePage, SearchError>> {
         let namespace = self.namespace.as_deref()?;
         let (keys, positions) = self.candidates(published, namespace);
         let group = self.group.as_deref().unwrap_or("*");
-        let may_read_all = who.allows(
+        let may_read_all = principal.allows(
             Action::Read,
             &ResourceRef { group, ..ResourceRef::all_in(ResourceKind::Services, namespace) },
         );
         let patterns = [&self.group_pattern, &self.name_pattern];
         if may_read_all && patterns.into_iter().all(NamePattern::is_empty) {
             let position = |offset: usize| positions.start + offset.min(positions.len());
-            let page = position(wanted.start)..position(wanted.end);
+            let page = position(page_range.start)..position(page_range.end);
             let is_short = page.len() <= MAX_INLINE_ITEMS;
             return is_short.then(|| {
                 Ok(ServicePage { total: positions.len(), keys: keys.range(page).cloned().collect() })
@@ -148,15 +152,15 @@ impl Search {
         }
         let is_cheap =
             positions.len() <= MAX_INLINE_ITEMS && patterns.into_iter().all(NamePattern::is_literal);
-        is_cheap.then(|| self.scan(published, who, wanted, || false))
+        is_cheap.then(|| self.scan(published, principal, page_range, || false))
     }
 
     /// Scans all candidates and collects the matches within `page_range`.
     fn scan(
         &self,
         published: &PublishedServices,
-        who: &Principal,
-        wanted: Range<usize>,
+        principal: &Principal,
+        page_range: Range<usize>,
         is_cancelled: impl Fn() -> bool,
     ) -> Result<ServicePage, SearchError> {
         let (group, name) = (self.group_pattern.compile()?, self.name_pattern.compile()?);
@@ -164,15 +168,16 @@ impl Search {
         for namespace in self.namespace.clone().map_or_else(|| published.namespaces(), |item| [item].into()) {
             let (keys, positions) = self.candidates(published, &namespace);
             let may_read_all =
-                who.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, &namespace));
-            for key in
-                keys.range(positions).filter(|key| may_read_all || who.allows(Action::Read, &(*key).into()))
+                principal.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, &namespace));
+            for key in keys
+                .range(positions)
+                .filter(|key| may_read_all || principal.allows(Action::Read, &(*key).into()))
             {
                 if is_cancelled() {
                     return Err(SearchError::TimedOut);
                 }
                 if group.matches(key.group()) && name.matches(key.name()) {
-                    page.keys.extend(wanted.contains(&page.total).then(|| key.clone()));
+                    page.keys.extend(page_range.contains(&page.total).then(|| key.clone()));
                     page.total += 1;
                 }
             }

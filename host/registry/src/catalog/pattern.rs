@@ -22,7 +22,7 @@ pub(crate) struct NamePattern(String);
 
 /// A pattern that is searched for anywhere in a name.
 #[derive(Debug)]
-pub(super) enum Matcher<'a> {
+pub(super) enum NameMatcher<'a> {
     Literal(&'a str),
     Regex(Regex),
 }
@@ -42,16 +42,18 @@ impl NamePattern {
         !self.0.contains(['\\', '.', '+', '*', '?', '(', ')', '|', '[', ']', '{', '}', '^', '$'])
     }
 
-    pub(super) fn compile(&self) -> Result<Matcher<'_>, PatternError> {
+    pub(super) fn compile(&self) -> Result<NameMatcher<'_>, PatternError> {
         if self.is_literal() {
-            return Ok(Matcher::Literal(&self.0));
+            return Ok(NameMatcher::Literal(&self.0));
         }
         let mut builder = RegexBuilder::new(&self.0);
-        Ok(Matcher::Regex(builder.size_limit(MAX_COMPILED_BYTES).dfa_size_limit(MAX_COMPILED_BYTES).build()?))
+        Ok(NameMatcher::Regex(
+            builder.size_limit(MAX_COMPILED_BYTES).dfa_size_limit(MAX_COMPILED_BYTES).build()?,
+        ))
     }
 }
 
-impl Matcher<'_> {
+impl NameMatcher<'_> {
     pub(super) fn matches(&self, name: &str) -> bool {
         match self {
             Self::Literal(text) => name.contains(text),

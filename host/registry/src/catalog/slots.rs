@@ -13,44 +13,48 @@ const MAX_WAIT: Duration = Duration::from_secs(30);
 #[error(
     "too many searches or long lists of services are in progress; finish reading earlier ones, or try again later"
 )]
-pub(crate) struct Busy;
+pub(crate) struct SlotsBusy;
 
 /// A fixed number of slots. A caller at its limit waits in its own queue, so it does not delay others.
 #[derive(Debug)]
-pub(super) struct Slots {
-    all: Arc<Semaphore>,
+pub(super) struct SlotPool {
+    global: Arc<Semaphore>,
     per_caller: usize,
     callers: Mutex<HashMap<String, Weak<Semaphore>>>,
 }
 
 /// An acquired slot, released on drop.
 #[derive(Debug)]
-pub(crate) struct Slot {
+pub(crate) struct SlotPermit {
     _permits: [OwnedSemaphorePermit; 2],
 }
 
-impl Slots {
+impl SlotPool {
     pub(super) fn new(total: usize, per_caller: usize) -> Self {
-        Self { all: Arc::new(Semaphore::new(total)), per_caller, callers: Mutex::default() }
+        Self { global: Arc::new(Semaphore::new(total)), per_caller, callers: Mutex::default() }
     }
 
-    pub(super) async fn acquire(&self, caller: &str) -> Result<Slot, Busy> {
-        let own = self.share_of(caller);
-        let both =
-            async { Some([own.acquire_owned().await.ok()?, self.all.clone().acquire_owned().await.ok()?]) };
-        let permits = tokio::time::timeout(MAX_WAIT, both).await.ok().flatten().ok_or(Busy)?;
-        Ok(Slot { _permits: permits })
+    pub(super) async fn acquire(&self, caller: &str) -> Result<SlotPermit, SlotsBusy> {
+        let caller_semaphore = self.semaphore_for(caller);
+        let acquire_both = async {
+            Some([
+                caller_semaphore.acquire_owned().await.ok()?,
+                self.global.clone().acquire_owned().await.ok()?,
+            ])
+        };
+        let permits = tokio::time::timeout(MAX_WAIT, acquire_both).await.ok().flatten().ok_or(SlotsBusy)?;
+        Ok(SlotPermit { _permits: permits })
     }
 
-    fn share_of(&self, caller: &str) -> Arc<Semaphore> {
+    fn semaphore_for(&self, caller: &str) -> Arc<Semaphore> {
         let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(share) = callers.get(caller).and_then(Weak::upgrade) {
-            return share;
+        if let Some(semaphore) = callers.get(caller).and_then(Weak::upgrade) {
+            return semaphore;
         }
-        callers.retain(|_, share| share.strong_count() > 0);
-        let share = Arc::new(Semaphore::new(self.per_caller));
-        callers.insert(caller.to_owned(), Arc::downgrade(&share));
-        share
+        callers.retain(|_, semaphore| semaphore.strong_count() > 0);
+        let semaphore = Arc::new(Semaphore::new(self.per_caller));
+        callers.insert(caller.to_owned(), Arc::downgrade(&semaphore));
+        semaphore
     }
 }
 
@@ -60,8 +64,8 @@ mod tests {
     use futures_util::FutureExt;
 
     #[tokio::test]
-    async fn a_caller_with_its_share_waits_and_others_do_not() {
-        let slots = Slots::new(2, 1);
+    async fn caller_at_its_limit_does_not_block_others() {
+        let slots = SlotPool::new(2, 1);
         let first = slots.acquire("a").await.unwrap();
         let mut second = Box::pin(slots.acquire("a"));
         assert!((&mut second).now_or_never().is_none());

@@ -3,7 +3,7 @@
 use super::binding::{ActiveBinding, bind, validate_settings};
 use super::retries::RETRY_POLL_INTERVAL;
 use super::{FilterError, PushFilters, covers, lock};
-use crate::agreed::DesiredPlugins;
+use crate::desired_state::DesiredPlugins;
 use crate::naming::NamingHandle;
 use crate::plugins::PluginIdentity;
 use crate::secrets::SecretStore;
@@ -70,7 +70,7 @@ pub struct FilterBinder {
 
 impl std::fmt::Debug for FilterBinder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Binder").finish_non_exhaustive()
+        f.debug_struct("FilterBinder").finish_non_exhaustive()
     }
 }
 
@@ -84,7 +84,7 @@ impl FilterBinder {
         let mut bindings = Vec::new();
         for (plugin, bound) in self.desired.filter_bindings() {
             let bound = to_filter_settings(&plugin, bound)
-                .and_then(|to_filter_settings| Ok(bind(&self.plugins, &self.secrets, &to_filter_settings)?));
+                .and_then(|filter| Ok(bind(&self.plugins, &self.secrets, &filter)?));
             match bound {
                 Ok(binding) => bindings.push(ActiveBinding { is_cluster_wide: true, ..binding }),
                 Err(error) => {
@@ -153,11 +153,11 @@ impl FilterBinder {
         }
         validate_settings(&self.plugins, &requested).await?;
         let all = self.desired.filter_bindings();
-        let (own, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|(name, _)| name == plugin);
+        let (same_plugin, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|(name, _)| name == plugin);
         if let Some((plugin, _)) = others.into_iter().find(|(_, existing)| existing.scope == bound.scope) {
             return Err(BindError::ScopeTaken { plugin });
         }
-        if own.iter().filter(|(_, existing)| existing.scope != bound.scope).count() >= MAX_BINDINGS {
+        if same_plugin.iter().filter(|(_, existing)| existing.scope != bound.scope).count() >= MAX_BINDINGS {
             return Err(BindError::TooMany { plugin: plugin.to_owned() });
         }
         Ok(())

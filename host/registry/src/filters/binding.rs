@@ -54,15 +54,16 @@ impl PushFilters {
     /// changed.
     pub(super) fn set_cluster_bindings(&self, cluster_wide: Vec<ActiveBinding>) -> Vec<ServiceScope> {
         let before = self.0.bindings.load_full();
-        let known = |new: &ActiveBinding| before.iter().find(|old| new.is_equivalent(old)).cloned();
-        let cluster_wide = cluster_wide.into_iter().map(|new| known(&new).unwrap_or_else(|| Arc::new(new)));
+        let find_existing = |new: &ActiveBinding| before.iter().find(|old| new.is_equivalent(old)).cloned();
+        let cluster_wide =
+            cluster_wide.into_iter().map(|new| find_existing(&new).unwrap_or_else(|| Arc::new(new)));
         let mut bindings: Vec<_> = cluster_wide.chain(self.0.local_bindings.iter().cloned()).collect();
         bindings.sort_by_key(|binding| std::cmp::Reverse(specificity(&binding.scope)));
-        let missing = |item: &&Arc<ActiveBinding>, among: &[Arc<ActiveBinding>]| {
-            !among.iter().any(|other| Arc::ptr_eq(item, other))
+        let is_missing = |item: &&Arc<ActiveBinding>, list: &[Arc<ActiveBinding>]| {
+            !list.iter().any(|other| Arc::ptr_eq(item, other))
         };
-        let added = bindings.iter().filter(|item| missing(item, &before));
-        let removed = before.iter().filter(|item| missing(item, &bindings));
+        let added = bindings.iter().filter(|item| is_missing(item, &before));
+        let removed = before.iter().filter(|item| is_missing(item, &bindings));
         let changed: Vec<_> = added.chain(removed).map(|binding| binding.scope.clone()).collect();
         self.0.bindings.store(Arc::new(bindings));
         // The last results in these scopes came from a different filter.

@@ -29,7 +29,7 @@ pub struct FilterResult {
 #[derive(Clone, Debug, PartialEq)]
 pub enum FilterOutcome {
     /// The filter returned a selection, now or for an equivalent subscriber.
-    Answered {
+    Selected {
         /// The subscriber attributes that it read, with their values.
         inputs: SubscriberReads,
     },
@@ -107,7 +107,7 @@ impl PushFilters {
         recipient: &ListRecipient,
     ) -> Option<FilterResult> {
         let (inputs, indices) = binding.filter.memoise().then(|| list.get(&recipient.subscriber))??;
-        Some(FilterResult { indices, outcome: FilterOutcome::Answered { inputs } })
+        Some(FilterResult { indices, outcome: FilterOutcome::Selected { inputs } })
     }
 
     /// Calls the filter unless the result is cached. Must run on the guest threads.
@@ -141,7 +141,7 @@ impl PushFilters {
                 if binding.filter.memoise() {
                     list.insert(inputs.clone(), which.clone());
                 }
-                FilterResult { indices: which, outcome: FilterOutcome::Answered { inputs } }
+                FilterResult { indices: which, outcome: FilterOutcome::Selected { inputs } }
             }
             Err(error) => self.fallback_result(binding, &key, recipient, &list, &error),
         }

@@ -129,7 +129,7 @@ mod tests {
         (ServiceKey::new("", "", name), String::new(), false)
     }
 
-    fn from(address: &str) -> (SubscriberReads, FilterSubscriber) {
+    fn subscriber_at(address: &str) -> (SubscriberReads, FilterSubscriber) {
         let inputs = SubscriberReads { address: Some(address.into()), ..SubscriberReads::default() };
         (inputs, FilterSubscriber { address: address.into(), ..FilterSubscriber::default() })
     }
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn last_result_applies_to_instances_still_listed() {
         let mut results = LastResults::default();
-        let (inputs, subscriber) = from("10.9.0.1");
+        let (inputs, subscriber) = subscriber_at("10.9.0.1");
         results.record(&key("s"), &inputs, &Some([1, 2].into()), &list(10..14)); // Ports 11 and 12.
         assert_eq!(
             results.find(&key("s"), &subscriber, &list(12..20)),
@@ -146,14 +146,14 @@ mod tests {
         );
         assert_eq!(results.find(&key("s"), &subscriber, &list(9..14)), Some(Some([2, 3].into())));
         assert_eq!(results.find(&key("s"), &subscriber, &list(20..30)), None, "no selected instance remains");
-        assert_eq!(results.find(&key("s"), &from("10.9.0.2").1, &list(10..14)), None, "another subscriber");
+        assert_eq!(
+            results.find(&key("s"), &subscriber_at("10.9.0.2").1, &list(10..14)),
+            None,
+            "another subscriber"
+        );
         assert_eq!(results.find(&key("t"), &subscriber, &list(10..14)), None, "another service");
         results.record(&key("s"), &inputs, &None, &list(10..14));
-        assert_eq!(
-            results.find(&key("s"), &subscriber, &list(20..30)),
-            Some(None),
-            "the latest result wins"
-        );
+        assert_eq!(results.find(&key("s"), &subscriber, &list(20..30)), Some(None), "the latest result wins");
         results.record(&key("s"), &inputs, &Some([].into()), &list(10..14));
         assert_eq!(
             results.find(&key("s"), &subscriber, &list(10..14)),
@@ -173,7 +173,7 @@ mod tests {
                 let indices: InstanceIndices = Some(all.clone().into());
                 results.record(
                     &key(&format!("s{service}")),
-                    &from(&format!("{subscriber}")).0,
+                    &subscriber_at(&format!("{subscriber}")).0,
                     &indices,
                     &list(0..100),
                 );
@@ -183,11 +183,18 @@ mod tests {
         assert_eq!(results.bytes, total);
         assert!(total > 0 && total <= MAX_TOTAL_BYTES, "{total}");
         assert!(results.results.values().all(|entries| entries.len() <= MAX_RESULTS_PER_LIST));
-        assert!(results.find(&key("s39"), &from("99").1, &list(0..100)).is_some(), "the latest result is retained");
+        assert!(
+            results.find(&key("s39"), &subscriber_at("99").1, &list(0..100)).is_some(),
+            "the latest result is retained"
+        );
         for query in 0..1_000 {
             let key = (ServiceKey::new("", "", "s"), format!("{query:040000}"), false);
             results.record(&key, &SubscriberReads::default(), &None, &list(0..1));
         }
-        assert!(results.results.len() < 210, "client-supplied strings count towards the limit: {}", results.results.len());
+        assert!(
+            results.results.len() < 210,
+            "client-supplied strings count towards the limit: {}",
+            results.results.len()
+        );
     }
 }

@@ -30,32 +30,35 @@ impl FilterRetries {
         if matches!(error, PluginError::Disabled { .. }) {
             return; // Releasing the quarantine pushes the lists again.
         }
-        let first = || RetryState { remaining: Duration::ZERO, retried: true, next_backoff: INITIAL_BACKOFF };
-        let wait = self.0.entry(service.clone()).or_insert_with(first);
-        if !wait.retried {
+        let initial =
+            || RetryState { remaining: Duration::ZERO, retried: true, next_backoff: INITIAL_BACKOFF };
+        let state = self.0.entry(service.clone()).or_insert_with(initial);
+        if !state.retried {
             return;
         }
         let (remaining, next_backoff) = match error {
             // Quarantine has its own backoff. Add one interval, as the next poll may be imminent.
-            PluginError::Quarantined { retry_in, .. } => (*retry_in + RETRY_POLL_INTERVAL, wait.next_backoff),
-            _ => (wait.next_backoff, (wait.next_backoff * 2).min(MAX_BACKOFF)),
+            PluginError::Quarantined { retry_in, .. } => {
+                (*retry_in + RETRY_POLL_INTERVAL, state.next_backoff)
+            }
+            _ => (state.next_backoff, (state.next_backoff * 2).min(MAX_BACKOFF)),
         };
-        *wait = RetryState { remaining, retried: false, next_backoff };
+        *state = RetryState { remaining, retried: false, next_backoff };
     }
 
     /// Advances the timers and returns the services that are due for a retry.
     pub(super) fn advance(&mut self, elapsed: Duration) -> HashSet<ServiceKey> {
         let mut due = HashSet::new();
-        self.0.retain(|service, wait| {
-            wait.remaining = wait.remaining.saturating_sub(elapsed);
-            if !wait.remaining.is_zero() {
+        self.0.retain(|service, state| {
+            state.remaining = state.remaining.saturating_sub(elapsed);
+            if !state.remaining.is_zero() {
                 return true;
             }
-            if wait.retried {
+            if state.retried {
                 return false; // No failure since the retry.
             }
             due.insert(service.clone());
-            (wait.remaining, wait.retried) = (wait.next_backoff, true);
+            (state.remaining, state.retried) = (state.next_backoff, true);
             true
         });
         due

@@ -47,14 +47,14 @@ impl PushFilters {
         });
         let mut networks: Vec<_> = cluster_wide.chain(self.0.local_networks.iter().cloned()).collect();
         networks.sort_by_key(|network| std::cmp::Reverse(network.cidr.prefix_len()));
-        let is_new = **self.0.subscribers.load() != networks;
-        self.0.subscribers.store(Arc::new(networks));
-        is_new
+        let has_changed = **self.0.networks.load() != networks;
+        self.0.networks.store(Arc::new(networks));
+        has_changed
     }
 
     /// Returns the labelled networks, longest prefix first. The first one that contains an address applies.
     pub fn networks(&self) -> Arc<Vec<LabelledNetwork>> {
-        self.0.subscribers.load_full()
+        self.0.networks.load_full()
     }
 
     /// Collects the attributes that filters may read. Labels come only from operators: a client cannot choose
@@ -73,6 +73,6 @@ impl PushFilters {
     /// Returns the most specific labelled network that contains `ip`.
     pub(super) fn network(&self, ip: &str) -> Option<LabelledNetwork> {
         let ip = ip.parse::<IpAddr>().ok()?.to_canonical();
-        self.0.subscribers.load().iter().find(|network| network.cidr.contains(&ip)).cloned()
+        self.0.networks.load().iter().find(|network| network.cidr.contains(&ip)).cloned()
     }
 }

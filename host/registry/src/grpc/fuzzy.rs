@@ -6,7 +6,7 @@ mod pattern;
 pub(super) use pattern::parse_service_key;
 
 use arcstr::ArcStr;
-use budget::{Admission, OwnedPattern};
+use budget::{OwnedPattern, PatternAdmission};
 use muster_core::fuzzy::FuzzyPattern;
 use muster_core::naming::Quotas;
 use muster_core::{Millis, ServiceKey};
@@ -173,18 +173,18 @@ impl FuzzyWatches {
         let text = pattern.text().clone();
         let mut displaced = Vec::new();
         if !self.patterns.contains_key(&text) {
-            let new = OwnedPattern { pattern, user: user.map(ArcStr::from) };
-            match budget::admit(&self.patterns, &new, quotas) {
-                Admission::Accept => {}
-                Admission::Replace(old) => {
-                    self.patterns.remove(&old);
+            let owned = OwnedPattern { pattern, user: user.map(ArcStr::from) };
+            match budget::admit(&self.patterns, &owned, quotas) {
+                PatternAdmission::Accept => {}
+                PatternAdmission::Replace(evicted) => {
+                    self.patterns.remove(&evicted);
                     displaced.extend(
-                        self.watchers.extract_if(.., |(_, text), _| *text == old).map(|((id, _), _)| id),
+                        self.watchers.extract_if(.., |(_, text), _| *text == evicted).map(|((id, _), _)| id),
                     );
                 }
-                Admission::Refuse => return None,
+                PatternAdmission::Refuse => return None,
             }
-            self.patterns.insert(text.clone(), new);
+            self.patterns.insert(text.clone(), owned);
         }
         self.watchers.insert((id.clone(), text), Watcher { initializing, unacknowledged: 0 });
         Some(displaced)
@@ -201,11 +201,11 @@ impl FuzzyWatches {
     ) -> WatchStatus {
         let matches = services.filter(|service| pattern_matches(pattern, service)).map(service_key);
         let matches: BTreeSet<String> = matches.take(MAX_MATCHES).collect();
-        let full = matches.len() >= MAX_MATCHES;
+        let is_at_limit = matches.len() >= MAX_MATCHES;
         let watcher = (id.clone(), pattern.text().clone());
         let added: Vec<String> = matches.difference(received).cloned().collect();
         // At the limit, a deleted service is indistinguishable from one beyond the limit.
-        let removed = received.difference(&matches).filter(|key| !full && key.len() <= MAX_KEY_BYTES);
+        let removed = received.difference(&matches).filter(|key| !is_at_limit && key.len() <= MAX_KEY_BYTES);
         let mut removed: Vec<String> = removed.take(MAX_MATCHES).cloned().collect();
         self.held.remove(&watcher);
         let has_capacity =
@@ -217,7 +217,7 @@ impl FuzzyWatches {
         if initializing || !added.is_empty() || !removed.is_empty() {
             self.syncs.insert(watcher, PendingSync { due: now + SYNC_DELAY, initializing, added, removed });
         }
-        if full { WatchStatus::AtMatchLimit } else { WatchStatus::Active }
+        if is_at_limit { WatchStatus::AtMatchLimit } else { WatchStatus::Active }
     }
 
     /// Builds the messages for the part of a difference that still holds. Deletions are repeated as separate
@@ -229,9 +229,10 @@ impl FuzzyWatches {
         exists: &impl Fn(&str) -> bool,
     ) -> Vec<OutgoingMessage> {
         let (id, text) = watcher;
-        let added = sync.added.iter().filter(|key| exists(key)).map(|key| context(key, ADD));
+        let added = sync.added.iter().filter(|key| exists(key)).map(|key| sync_entry(key, ADD));
         let removed: Vec<&String> = sync.removed.iter().filter(|key| !exists(key)).collect();
-        let contexts: Vec<SyncEntry> = added.chain(removed.iter().map(|key| context(key, DELETE))).collect();
+        let contexts: Vec<SyncEntry> =
+            added.chain(removed.iter().map(|key| sync_entry(key, DELETE))).collect();
         let sync_type = if sync.initializing { INIT } else { DIFF };
         let total_batch = contexts.len().div_ceil(SYNC_BATCH_SIZE);
         if let Some(watcher) = self.watchers.get_mut(watcher) {
@@ -244,7 +245,7 @@ impl FuzzyWatches {
             total_batch,
             current_batch: index + 1,
         });
-        let finish = (sync.initializing && contexts.is_empty()).then(|| finish(text));
+        let finish = (sync.initializing && contexts.is_empty()).then(|| finish_message(text));
         let deletions = removed.iter().map(|key| WatchMessage::Change {
             sync_type: CHANGED,
             service_key: (*key).clone(),
@@ -297,13 +298,13 @@ impl FuzzyWatches {
         if matching.is_empty() {
             return Vec::new();
         }
-        let connection: BTreeSet<&ArcStr> =
+        let connections: BTreeSet<&ArcStr> =
             self.watchers.keys().filter(|(_, p)| matching.contains(p)).map(|(id, _)| id).collect();
         let changed_type = if added { ADD } else { DELETE };
         let message =
             WatchMessage::Change { sync_type: CHANGED, service_key: service_key(service), changed_type };
         let message = Arc::new(message);
-        connection.into_iter().map(|id| (id.clone(), message.clone())).collect()
+        connections.into_iter().map(|id| (id.clone(), message.clone())).collect()
     }
 
     /// Records an acknowledgement. The last one of an initial sync schedules the finish message.
@@ -316,7 +317,7 @@ impl FuzzyWatches {
         }
         watcher.unacknowledged = watcher.unacknowledged.saturating_sub(1);
         if watcher.unacknowledged == 0 && watcher.initializing {
-            let message = Arc::new(finish(pattern));
+            let message = Arc::new(finish_message(pattern));
             self.schedule(now + FINISH_DELAY, id, message);
         }
     }
@@ -364,11 +365,11 @@ fn pattern_matches(pattern: &FuzzyPattern, service: &ServiceKey) -> bool {
     pattern.matches(service.namespace(), service.group(), service.name())
 }
 
-fn context(key: &str, changed_type: &'static str) -> SyncEntry {
+fn sync_entry(key: &str, changed_type: &'static str) -> SyncEntry {
     SyncEntry { service_key: key.to_owned(), changed_type }
 }
 
-fn finish(pattern: &ArcStr) -> WatchMessage {
+fn finish_message(pattern: &ArcStr) -> WatchMessage {
     WatchMessage::Sync {
         sync_type: FINISH,
         group_key_pattern: pattern.clone(),

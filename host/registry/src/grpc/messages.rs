@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn n025_n026_unknown_and_computed_fields_are_ignored_and_nulls_count_as_left_out() {
+    fn n025_n026_unknown_computed_and_null_fields_are_ignored() {
         let text = r#"{"headers":{},"requestId":null,"namespace":null,"serviceName":"orders","groupName":"G",
             "type":"registerInstance","new":{"a":1},"module":"naming",
             "instance":{"instanceId":null,"ip":"10.0.0.5","port":8080,"weight":2,"clusterName":null,
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn n011_an_instance_id_of_the_client_is_kept() {
+    fn n011_client_supplied_instance_id_is_preserved() {
         let body: InstanceBody = serde_json::from_str(r#"{"ip":"a","port":1,"instanceId":"mine"}"#).unwrap();
         assert_eq!(body.instance().unwrap().instance_id(&ServiceKey::new("", "", "s")), "mine");
     }

@@ -22,8 +22,8 @@ use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::ResourceKind;
 use muster_core::switches::Switches;
 use muster_core::{ClientId, Millis, ServiceKey};
-use muster_protocols::answers;
 use muster_protocols::grpc::{ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer};
+use muster_protocols::grpc_handler;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -63,12 +63,12 @@ pub struct GrpcNaming {
     server: Arc<GrpcServer>,
     push_queue: PushQueue,
     watches: Mutex<FuzzyWatches>,
-    watch_work: Notify,
+    watches_changed: Notify,
 }
 
 impl std::fmt::Debug for GrpcNaming {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("grpc::Services").finish_non_exhaustive()
+        f.debug_struct("GrpcNaming::Services").finish_non_exhaustive()
     }
 }
 
@@ -93,37 +93,37 @@ impl GrpcNaming {
             server,
             push_queue: PushQueue::new(MAX_QUEUED_SUBSCRIBERS),
             watches: Mutex::new(FuzzyWatches::with_hold(held_until)),
-            watch_work: Notify::new(),
+            watches_changed: Notify::new(),
         })
     }
 
     /// Registers the naming requests.
-    pub fn requests(self: &Arc<Self>, table: &mut GrpcRouteTable) {
-        let mut of_services = table.scope(self, ResourceKind::Services);
-        of_services.write("InstanceRequest", "InstanceResponse", answers!(requests::ephemeral));
-        of_services.write("PersistentInstanceRequest", "InstanceResponse", answers!(requests::persistent));
-        of_services.write("BatchInstanceRequest", "BatchInstanceResponse", answers!(requests::batch));
-        of_services.read(
+    pub fn register_routes(self: &Arc<Self>, table: &mut GrpcRouteTable) {
+        let mut routes = table.scope(self, ResourceKind::Services);
+        routes.write("InstanceRequest", "InstanceResponse", grpc_handler!(requests::ephemeral));
+        routes.write("PersistentInstanceRequest", "InstanceResponse", grpc_handler!(requests::persistent));
+        routes.write("BatchInstanceRequest", "BatchInstanceResponse", grpc_handler!(requests::batch));
+        routes.read(
             "SubscribeServiceRequest",
             "SubscribeServiceResponse",
-            answers!(requests::subscribe),
+            grpc_handler!(requests::subscribe),
         );
-        of_services.read("ServiceQueryRequest", "QueryServiceResponse", answers!(requests::query));
-        of_services.read("ServiceListRequest", "ServiceListResponse", answers!(requests::list));
-        of_services.read("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", answers!(watch::watch));
+        routes.read("ServiceQueryRequest", "QueryServiceResponse", grpc_handler!(requests::query));
+        routes.read("ServiceListRequest", "ServiceListResponse", grpc_handler!(requests::list));
+        routes.read("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", grpc_handler!(watch::watch));
     }
 
     /// Spawns the push tasks.
-    pub fn start(self: &Arc<Self>, push: &Tasks) {
-        let services = self.clone();
-        push.spawn("grpc-push", |stop| services.run_pushes(stop));
-        let services = self.clone();
-        push.spawn("grpc-fuzzy", |stop| services.sync_watches(stop));
+    pub fn start(self: &Arc<Self>, tasks: &Tasks) {
+        let grpc_naming = self.clone();
+        tasks.spawn("grpc-push", |stop| grpc_naming.run_pushes(stop));
+        let grpc_naming = self.clone();
+        tasks.spawn("grpc-fuzzy", |stop| grpc_naming.sync_watches(stop));
     }
 
     fn notify_watcher(&self, id: &ArcStr, message: Arc<fuzzy::WatchMessage>) {
-        if let Some((connection, services)) = self.server.connection(id).zip(self.this.upgrade()) {
-            connection.send_request(self.clock.now(), Arc::new(WatchNotification { services, message }));
+        if let Some((connection, grpc_naming)) = self.server.connection(id).zip(self.this.upgrade()) {
+            connection.send_request(self.clock.now(), Arc::new(WatchNotification { grpc_naming, message }));
         }
     }
 
@@ -132,7 +132,7 @@ impl GrpcNaming {
             let due = self.watches().next_deadline();
             tokio::select! {
                 () = self.clock.sleep_until(due) => {}
-                () = self.watch_work.notified() => {}
+                () = self.watches_changed.notified() => {}
                 () = stop.cancelled() => return Ok(()),
             }
             // Send while holding the lock, so that later changes are sent later.
@@ -148,7 +148,7 @@ impl GrpcNaming {
         found.is_some_and(|found| !found.snapshot.instances.is_empty())
     }
 
-    fn subscriber_identity<'a>(&self, connection: &'a Connection) -> SubscriberInfo<'a> {
+    fn subscriber_info<'a>(&self, connection: &'a Connection) -> SubscriberInfo<'a> {
         let setup = connection.setup();
         SubscriberInfo {
             ip: &connection.ip,

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 /// An encoded list, shared by its recipients.
 struct EncodedPush {
-    services: Arc<GrpcNaming>,
+    grpc_naming: Arc<GrpcNaming>,
     service: ServiceKey,
     /// The message from the ServiceInfo to the end.
     tail: Bytes,
@@ -29,7 +29,7 @@ struct EncodedPush {
 
 impl std::fmt::Debug for EncodedPush {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("List").field("service", &self.service).finish_non_exhaustive()
+        f.debug_struct("EncodedPush").field("service", &self.service).finish_non_exhaustive()
     }
 }
 
@@ -43,16 +43,16 @@ impl ServerRequest for EncodedPush {
     }
 
     fn on_ack(&self, _: &Arc<Connection>, after: Millis) {
-        self.services.server.push_metrics().record_ack(after);
+        self.grpc_naming.server.push_metrics().record_ack(after);
     }
 
     /// Schedules a retry for this client only.
     fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            self.services.server.push_metrics().failed();
+            self.grpc_naming.server.push_metrics().failed();
             let (client, service) = (client(connection), self.service.clone());
             let retry =
-                self.services.naming.step(move |naming, now| naming.push_failed(now, &client, &service));
+                self.grpc_naming.naming.step(move |naming, now| naming.push_failed(now, &client, &service));
             if retry.await.is_err() {
                 tracing::warn!(connection = &*connection.id, "push not retried: the node is shutting down");
             }
@@ -71,9 +71,9 @@ impl Pusher for GrpcNaming {
     }
 
     fn existence_changed(&self, service: &ServiceKey, exists: bool) {
-        let to = self.watches().changed(service, exists);
-        let may_read = |id: &str| self.server.connection(id).is_some_and(|to| to.may_read(service));
-        for (id, message) in to.into_iter().filter(|(id, _)| may_read(id)) {
+        let target = self.watches().changed(service, exists);
+        let may_read = |id: &str| self.server.connection(id).is_some_and(|target| target.may_read(service));
+        for (id, message) in target.into_iter().filter(|(id, _)| may_read(id)) {
             self.notify_watcher(&id, message);
         }
     }
@@ -99,11 +99,11 @@ impl GrpcNaming {
         };
         for chunk in to.chunks(FILTER_BATCH_SIZE) {
             let chunk: Vec<_> = chunk.iter().filter_map(connected).collect();
-            let identities: Vec<_> = chunk
+            let subscribers: Vec<_> = chunk
                 .iter()
-                .map(|(clusters, connection)| (&**clusters, self.subscriber_identity(connection)))
+                .map(|(clusters, connection)| (&**clusters, self.subscriber_info(connection)))
                 .collect();
-            let selections = self.lists.select_for(&snapshot, &identities).await;
+            let selections = self.lists.select_for(&snapshot, &subscribers).await;
             for ((clusters, connection), selections) in chunk.iter().zip(selections) {
                 let key = (clusters.clone(), selections);
                 let list = match lists.get(&key) {
@@ -122,13 +122,13 @@ impl GrpcNaming {
         self: &Arc<Self>,
         snapshot: &ServiceSnapshot,
         clusters: &str,
-        selections: &InstanceIndices,
+        indices: &InstanceIndices,
     ) -> Arc<dyn ServerRequest> {
-        let (hosts, protected) = self.lists.encode(snapshot, clusters, selections);
+        let (hosts, protected) = self.lists.encode(snapshot, clusters, indices);
         let mut tail = Vec::with_capacity(hosts.len() + 320);
         self.write_head(&snapshot.key, clusters, protected, &mut tail);
         tail.extend_from_slice(&hosts);
         tail.push(b'}');
-        Arc::new(EncodedPush { services: self.clone(), service: snapshot.key.clone(), tail: tail.into() })
+        Arc::new(EncodedPush { grpc_naming: self.clone(), service: snapshot.key.clone(), tail: tail.into() })
     }
 }

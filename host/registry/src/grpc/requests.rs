@@ -3,7 +3,7 @@
 use super::errors::{invalid_instance, over_quota, registration_error};
 use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
 use super::{GrpcNaming, client};
-use crate::catalog::{Caller, Search};
+use crate::catalog::{CatalogCaller, ServiceSearch};
 use crate::json;
 use muster_core::naming::Subscription;
 use muster_core::{Instance, ServiceKey, validate};
@@ -36,18 +36,18 @@ struct ServiceListResponse {
 
 /// `InstanceRequest`.
 pub(super) async fn ephemeral(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
-    let done = instance(call, &request, false).await?;
-    Ok(call.reply(OperationResponse { r#type: done }))
+    let operation = instance(call, &request, false).await?;
+    Ok(call.reply(OperationResponse { r#type: operation }))
 }
 
 /// `PersistentInstanceRequest`.
 pub(super) async fn persistent(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
-    let done = instance(call, &request, true).await?;
-    Ok(call.reply(OperationResponse { r#type: done }))
+    let operation = instance(call, &request, true).await?;
+    Ok(call.reply(OperationResponse { r#type: operation }))
 }
 
-fn validate_service(services: &GrpcNaming, key: ServiceKey) -> Result<ServiceKey, HandlerError> {
-    if services.options.limits.check {
+fn validate_service(grpc_naming: &GrpcNaming, key: ServiceKey) -> Result<ServiceKey, HandlerError> {
+    if grpc_naming.options.limits.check {
         validate::namespace(key.namespace())?;
         validate::group(key.group())?;
         validate::service(key.name())?;
@@ -55,13 +55,13 @@ fn validate_service(services: &GrpcNaming, key: ServiceKey) -> Result<ServiceKey
     Ok(key)
 }
 
-fn validate_instance(services: &GrpcNaming, body: &InstanceBody) -> Result<Instance, HandlerError> {
+fn validate_instance(grpc_naming: &GrpcNaming, body: &InstanceBody) -> Result<Instance, HandlerError> {
     let instance = body.instance().ok_or(validate::InvalidParam::Port)?;
-    if services.options.limits.check {
+    if grpc_naming.options.limits.check {
         validate::ip(&instance.ip)?;
         validate::instance_id(&body.instance_id)?;
         validate::clusters(&instance.cluster)?;
-        validate::metadata(&instance.metadata, services.options.limits.metadata_length)?;
+        validate::metadata(&instance.metadata, grpc_naming.options.limits.metadata_length)?;
     }
     Ok(instance)
 }
@@ -71,10 +71,10 @@ async fn instance(
     request: &InstanceRequest,
     persistent: bool,
 ) -> Result<&'static str, HandlerError> {
-    let (services, connection, key) = (call.app, call.connection, request.key());
+    let (grpc_naming, connection, key) = (call.app, call.connection, request.key());
     call.authorize(&key)?;
-    let key = validate_service(services, key)?;
-    let instance = request.instance.as_ref().map(|body| validate_instance(services, body)).transpose()?;
+    let key = validate_service(grpc_naming, key)?;
+    let instance = request.instance.as_ref().map(|body| validate_instance(grpc_naming, body)).transpose()?;
     let require =
         |instance: Option<Instance>| instance.ok_or_else(|| GrpcFailure::coded(codes::INVALID, NO_INSTANCE));
     match request.kind.as_str() {
@@ -82,21 +82,21 @@ async fn instance(
             let instance = require(instance)?;
             validate::instance(&instance.cluster, &instance.metadata).map_err(invalid_instance)?;
             if persistent {
-                services
+                grpc_naming
                     .naming
                     .register(connection.ip.to_string(), key, Instance { ephemeral: false, ..instance })
                     .await?;
             } else {
-                publish(services, connection, key, vec![instance]).await?;
+                publish(grpc_naming, connection, key, vec![instance]).await?;
             }
             Ok(REGISTER)
         }
         DEREGISTER => {
             if persistent {
                 let instance = require(instance)?;
-                services.naming.deregister(key, &instance.ip, instance.port, false).await?;
+                grpc_naming.naming.deregister(key, &instance.ip, instance.port, false).await?;
             } else {
-                withdraw(services, connection, key, instance).await?;
+                withdraw(grpc_naming, connection, key, instance).await?;
             }
             Ok(DEREGISTER)
         }
@@ -110,13 +110,13 @@ fn unsupported(kind: &str) -> HandlerError {
 
 /// `BatchInstanceRequest`.
 pub(super) async fn batch(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
-    let services = call.app;
-    let key = validate_service(services, request.key())?;
+    let grpc_naming = call.app;
+    let key = validate_service(grpc_naming, request.key())?;
     call.authorize(&key)?;
     if request.kind != BATCH_REGISTER {
         return Err(unsupported(&request.kind));
     }
-    let quotas = &services.options.limits.quotas;
+    let quotas = &grpc_naming.options.limits.quotas;
     let array = request.instances.as_deref().map_or("[]", |array| array.get());
     let (elements, count) = json::elements(array, quotas.batch_instances)?;
     quotas.check_batch(count).map_err(over_quota)?;
@@ -125,20 +125,20 @@ pub(super) async fn batch(call: &GrpcContext<'_, GrpcNaming>, request: InstanceR
     if instances.iter().any(|body| !body.ephemeral) {
         return Err(GrpcFailure::coded(codes::INVALID, "a batch may contain only ephemeral instances").into());
     }
-    let instances = instances.iter().map(|body| validate_instance(services, body));
-    publish(services, call.connection, key, instances.collect::<Result<_, _>>()?).await?;
+    let instances = instances.iter().map(|body| validate_instance(grpc_naming, body));
+    publish(grpc_naming, call.connection, key, instances.collect::<Result<_, _>>()?).await?;
     Ok(call.reply(OperationResponse { r#type: BATCH_REGISTER }))
 }
 
 /// Registers instances for a connection, unless it has closed or is not a naming client.
 async fn publish(
-    services: &GrpcNaming,
+    grpc_naming: &GrpcNaming,
     connection: &Arc<Connection>,
     key: ServiceKey,
     instances: Vec<Instance>,
 ) -> Result<(), HandlerError> {
     let (client, address) = (client(connection), connection.ip.clone());
-    let result = services.naming.step(move |naming, now| {
+    let result = grpc_naming.naming.step(move |naming, now| {
         naming.last_seen(&client).map(|_| naming.register_from(now, Some(&address), &client, &key, instances))
     });
     match result.await? {
@@ -150,14 +150,19 @@ async fn publish(
 /// Removes a connection's instances from a service, whatever address the request names (N238). Also removes
 /// stale copies at that address, which the client may have registered over an earlier connection.
 async fn withdraw(
-    services: &GrpcNaming,
+    grpc_naming: &GrpcNaming,
     connection: &Connection,
     key: ServiceKey,
-    named: Option<Instance>,
+    instance: Option<Instance>,
 ) -> Result<(), HandlerError> {
     let client = client(connection);
-    let step = services.naming.step(move |naming, now| {
-        naming.deregister_at(now, &client, &key, named.as_ref().map(|named| (&*named.ip, named.port)));
+    let step = grpc_naming.naming.step(move |naming, now| {
+        naming.deregister_at(
+            now,
+            &client,
+            &key,
+            instance.as_ref().map(|instance| (&*instance.ip, instance.port)),
+        );
     });
     Ok(step.await?)
 }
@@ -169,12 +174,12 @@ fn disconnected(connection: &Connection, operation: &str) -> GrpcFailure {
 
 /// `SubscribeServiceRequest`.
 pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: SubscribeRequest) -> GrpcResult {
-    let (services, connection) = (call.app, call.connection);
+    let (grpc_naming, connection) = (call.app, call.connection);
     let app = call.request.header("app").filter(|app| !app.is_empty()).map(validate::truncate_label);
     let app = app.map_or_else(|| connection.setup().map(|s| s.app.clone()).unwrap_or_default(), Into::into);
-    let key = validate_service(services, request.key())?;
+    let key = validate_service(grpc_naming, request.key())?;
     call.authorize(&key)?;
-    if services.options.limits.check {
+    if grpc_naming.options.limits.check {
         validate::clusters(&request.clusters)?;
     }
     let client = client(connection);
@@ -191,16 +196,16 @@ pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: Subsc
     };
     let service = key.clone();
     let (is_subscribe, address) = (request.subscribe, connection.ip.clone());
-    let known = services.naming.step(move |naming, now| {
-        let known = naming.last_seen(&client).is_some();
-        match (known, is_subscribe) {
+    let is_connected = grpc_naming.naming.step(move |naming, now| {
+        let is_connected = naming.last_seen(&client).is_some();
+        match (is_connected, is_subscribe) {
             (true, true) => naming.subscribe_from(now, Some(&address), subscription)?,
             (_, false) => naming.unsubscribe(&client, &service),
             (false, true) => {}
         }
-        Ok(known)
+        Ok(is_connected)
     });
-    if !known.await?.map_err(over_quota)? && is_subscribe {
+    if !is_connected.await?.map_err(over_quota)? && is_subscribe {
         return Err(disconnected(connection, "subscribe service").into());
     }
     service_info(call, &key, &request.clusters, false).await
@@ -224,13 +229,13 @@ async fn service_info(
     clusters: &str,
     healthy_only: bool,
 ) -> GrpcResult {
-    let (services, connection) = (call.app, call.connection);
-    services.lists.ensure_current(key)?;
+    let (grpc_naming, connection) = (call.app, call.connection);
+    grpc_naming.lists.ensure_current(key)?;
     let (hosts, protected) =
-        services.lists.hosts(key, clusters, healthy_only, &services.subscriber_identity(connection)).await;
+        grpc_naming.lists.hosts(key, clusters, healthy_only, &grpc_naming.subscriber_info(connection)).await;
     let mut json = Vec::with_capacity(512);
     json.extend_from_slice(br#"{"resultCode":200,"errorCode":0,"message":"success","serviceInfo":"#);
-    services.write_head(key, clusters, protected, &mut json);
+    grpc_naming.write_head(key, clusters, protected, &mut json);
     Ok(call.reply_encoded(&json, hosts, r#","success":true}"#.into()))
 }
 
@@ -244,8 +249,8 @@ pub(super) async fn list(call: &GrpcContext<'_, GrpcNaming>, request: ListReques
     let number = usize::try_from(request.page_no).unwrap_or(1);
     let size = usize::try_from(request.page_size).unwrap_or(0).min(MAX_PAGE_SIZE);
     let (namespace, group) = (Some(scope.namespace().to_owned()), Some(scope.group().to_owned()));
-    let search = Search { namespace, group, ..Search::default() };
-    let caller = Caller { who: call.principal.clone(), address: call.connection.ip.to_string() };
+    let search = ServiceSearch { namespace, group, ..ServiceSearch::default() };
+    let caller = CatalogCaller { principal: call.principal.clone(), address: call.connection.ip.to_string() };
     let found = call.app.lists.catalog().find(&caller, search, PageRequest { number, size }).await?;
     let service_names = found.keys.iter().map(|key| key.name().to_owned()).collect();
     Ok(call.reply(ServiceListResponse { count: found.total, service_names }))

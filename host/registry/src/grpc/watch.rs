@@ -20,7 +20,7 @@ const MAX_UNACKNOWLEDGED: u32 = 1_000;
 const MAX_QUOTED_CHARS: usize = 256;
 
 pub(super) struct WatchNotification {
-    pub(super) services: Arc<GrpcNaming>,
+    pub(super) grpc_naming: Arc<GrpcNaming>,
     pub(super) message: Arc<WatchMessage>,
 }
 
@@ -37,8 +37,8 @@ impl ServerRequest for WatchNotification {
 
     fn on_ack(&self, connection: &Arc<Connection>, _: Millis) {
         connection.reset_push_failures();
-        self.services.watches().acknowledged(self.services.clock.now(), &connection.id, &self.message);
-        self.services.watch_work.notify_one();
+        self.grpc_naming.watches().acknowledged(self.grpc_naming.clock.now(), &connection.id, &self.message);
+        self.grpc_naming.watches_changed.notify_one();
     }
 
     fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
@@ -49,30 +49,37 @@ impl ServerRequest for WatchNotification {
             );
             connection.close.cancel();
         } else {
-            self.services.watches().failed(self.services.clock.now(), &connection.id, self.message.clone());
-            self.services.watch_work.notify_one();
+            self.grpc_naming.watches().failed(
+                self.grpc_naming.clock.now(),
+                &connection.id,
+                self.message.clone(),
+            );
+            self.grpc_naming.watches_changed.notify_one();
         }
         Box::pin(std::future::ready(()))
     }
 }
 
 pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequest) -> GrpcResult {
-    let (services, connection, kind) = (call.app, call.connection, call.response_type);
+    let (grpc_naming, connection, kind) = (call.app, call.connection, call.response_type);
     if request.watch_type == "CANCEL_WATCH" {
-        services.watches().cancel(&connection.id, &request.group_key_pattern);
+        grpc_naming.watches().cancel(&connection.id, &request.group_key_pattern);
         return Ok(call.reply(EmptyBody {}));
     }
     let text = request.group_key_pattern.as_str();
     let pattern = FuzzyPattern::parse(text).ok_or_else(|| {
         let text = text.chars().take(MAX_QUOTED_CHARS).collect::<String>();
-        GrpcFailure::coded(codes::INVALID, format!("invalid pattern {text}; expected namespace>>group>>service"))
+        GrpcFailure::coded(
+            codes::INVALID,
+            format!("invalid pattern {text}; expected namespace>>group>>service"),
+        )
     })?;
     call.authorize(pattern.resource(ResourceKind::Services))?;
     let failure = |error_code, message: &str| {
         GrpcFailure { result_code: codes::FAIL, error_code, message: message.into() }.payload(kind).into()
     };
-    let quotas = &services.options.limits.quotas;
-    let displaced = services.watches().watch(
+    let quotas = &grpc_naming.options.limits.quotas;
+    let displaced = grpc_naming.watches().watch(
         &connection.id,
         call.principal.name(),
         pattern.clone(),
@@ -82,25 +89,29 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
     let Some(displaced) = displaced else { return Ok(failure(50310, "fuzzy watch pattern over limit")) };
     // The protocol cannot end a watch, so close the connection. The client then repeats its request and is
     // rejected.
-    for other in displaced.iter().filter_map(|id| services.server.connection(id)) {
+    for other in displaced.iter().filter_map(|id| grpc_naming.server.connection(id)) {
         tracing::warn!(
             connection = &*other.id,
             "closing connection: the fuzzy watch pattern limit is reached and its user has the most patterns"
         );
         other.close.cancel();
     }
-    let alive =
-        services.naming.published().index(pattern.resource(ResourceKind::Services).namespace).with_instances;
-    let now = services.clock.now();
+    let with_instances = grpc_naming
+        .naming
+        .published()
+        .index(pattern.resource(ResourceKind::Services).namespace)
+        .with_instances;
+    let now = grpc_naming.clock.now();
     let empty = std::collections::BTreeSet::new();
     let received = request.received_group_keys.as_ref().unwrap_or(&empty);
-    let watched = services.watches().compare(now, &connection.id, &pattern, received, alive.iter());
-    if services.server.connection(&connection.id).is_none() {
+    let status =
+        grpc_naming.watches().compare(now, &connection.id, &pattern, received, with_instances.iter());
+    if grpc_naming.server.connection(&connection.id).is_none() {
         // The connection closed in the meantime, perhaps before the watch was added.
-        services.watches().remove_connection(&connection.id);
+        grpc_naming.watches().remove_connection(&connection.id);
     }
-    services.watch_work.notify_one();
-    Ok(match watched {
+    grpc_naming.watches_changed.notify_one();
+    Ok(match status {
         WatchStatus::Active => call.reply(EmptyBody {}),
         WatchStatus::AtMatchLimit => failure(50311, "fuzzy watch pattern matched count over limit"),
     })

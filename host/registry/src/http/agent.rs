@@ -21,12 +21,14 @@ pub(crate) fn supports_udp_push(agent: &str, switches: &Switches) -> bool {
     ];
     let minimum = kinds.iter().find(|(prefix, _)| agent.starts_with(prefix)).map(|(_, minimum)| *minimum);
     // This runs for every poll, and `str::find` takes longer to set up than to scan a user agent.
-    let mark = agent.as_bytes().windows(2).position(|two| two == b":v");
-    minimum.zip(mark).is_some_and(|(minimum, mark)| at_least(&agent[mark + 2..], minimum))
+    let version_marker = agent.as_bytes().windows(2).position(|pair| pair == b":v");
+    minimum
+        .zip(version_marker)
+        .is_some_and(|(minimum, version_marker)| is_version_at_least(&agent[version_marker + 2..], minimum))
 }
 
 /// Compares versions numerically; missing components are 0.
-fn at_least(version: &str, minimum: &str) -> bool {
+fn is_version_at_least(version: &str, minimum: &str) -> bool {
     numbers(version).cmp(numbers(minimum)) != std::cmp::Ordering::Less
 }
 
@@ -50,8 +52,8 @@ mod tests {
     fn n191_n192_n193_only_known_agents_get_udp_pushes() {
         assert!(supports_udp("Nacos-Java-Client:v1.4.3") && supports_udp("Nacos-Go-Client:v1.0.0"));
         assert!(supports_udp("Nacos-C-Client:v1.0.12") && !supports_udp("Nacos-C-Client:v1.0.9"));
-        for silent in ["Nacos-Python-Client:v0.1.16", "curl/8.0", "", "Nacos-Java-Client"] {
-            assert!(!supports_udp(silent), "{silent}");
+        for unsupported in ["Nacos-Python-Client:v0.1.16", "curl/8.0", "", "Nacos-Java-Client"] {
+            assert!(!supports_udp(unsupported), "{unsupported}");
         }
     }
 

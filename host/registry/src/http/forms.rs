@@ -129,16 +129,16 @@ pub(crate) fn metadata(text: Option<&str>) -> Result<Metadata, ApiError> {
         let json = serde_json::from_str(text).map(|MetadataJson(metadata)| metadata);
         return json.map_err(|error| incorrect(&format!(" (as JSON: {error})")));
     }
-    fn pair(piece: &str) -> Option<(&str, &str)> {
-        let (key, value) = piece.split_once('=')?;
+    fn pair(pair_text: &str) -> Option<(&str, &str)> {
+        let (key, value) = pair_text.split_once('=')?;
         let (key, value) = (key.trim(), value.trim());
         (!value.is_empty() && !value.contains('=')).then_some((key, value))
     }
-    let pieces = text.trim_end_matches([',', ' ']);
-    if pieces.is_empty() {
+    let pairs = text.trim_end_matches([',', ' ']);
+    if pairs.is_empty() {
         return Ok(Metadata::new());
     }
-    pieces.split(',').map(pair).collect::<Option<Metadata>>().ok_or_else(|| incorrect(""))
+    pairs.split(',').map(pair).collect::<Option<Metadata>>().ok_or_else(|| incorrect(""))
 }
 
 /// Numbers and booleans are read as strings; nulls are skipped.
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn n053_text_that_is_neither_is_refused() {
+    fn n053_malformed_metadata_is_rejected() {
         let rejected = |text| metadata(Some(text)).unwrap_err().text().into_owned();
         for bad in ["k", "k=", "k=v=w", "k=v,,l=w", ",k=v"] {
             assert_eq!(rejected(bad), format!("metadata format incorrect:{bad}"));
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn beats_of_every_client_are_understood() {
+    fn heartbeats_of_all_clients_are_parsed() {
         let node: BeatJson =
             serde_json::from_str(r#"{"ip":"10.0.0.5","port":"8080","weight":1,"load":null,"stopped":false}"#)
                 .unwrap();

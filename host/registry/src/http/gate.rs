@@ -26,7 +26,7 @@ pub struct NamingGate {
     /// Whether this node is serving.
     pub status: Arc<NodeStatus>,
     /// Parameter limits.
-    pub check_limits: ParamLimits,
+    pub limits: ParamLimits,
 }
 
 impl RequestFilter for NamingGate {
@@ -37,7 +37,7 @@ impl RequestFilter for NamingGate {
     }
 
     fn check(&self, path: &str, params: &Params<'_>) -> Result<(), ApiError> {
-        if is_naming(path) { Ok(check_limits(params, &self.check_limits)?) } else { Ok(()) }
+        if is_naming(path) { Ok(check_limits(params, &self.limits)?) } else { Ok(()) }
     }
 }
 
@@ -50,12 +50,12 @@ fn check_traffic(head: &Parts, switches: &Switches, status: &NodeStatus) -> Opti
     if let Some(limited) = limited_status(head, switches) {
         return Some(reply::empty(limited));
     }
-    let now = status.effective(switches);
-    let reading = matches!(head.method, Method::GET | Method::HEAD);
-    let passes = match now {
+    let effective = status.effective(switches);
+    let is_read = matches!(head.method, Method::GET | Method::HEAD);
+    let passes = match effective {
         ServerStatus::Up => true,
-        ServerStatus::WriteOnly => !reading,
-        ServerStatus::ReadOnly => reading,
+        ServerStatus::WriteOnly => !is_read,
+        ServerStatus::ReadOnly => is_read,
         ServerStatus::Starting | ServerStatus::Down | ServerStatus::Paused => false,
     };
     if passes || agent(&head.headers).starts_with(SERVER_PREFIX) {
@@ -65,7 +65,10 @@ fn check_traffic(head: &Parts, switches: &Switches, status: &NodeStatus) -> Opti
         Some(reason) => format!("detailed error message: {reason}"),
         None => "please try again later!".into(),
     };
-    Some(reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("server is {}now, {detail}", now.as_str())))
+    Some(reply::text(
+        StatusCode::SERVICE_UNAVAILABLE,
+        format!("server is {}now, {detail}", effective.as_str()),
+    ))
 }
 
 /// Returns the configured status if the path and query start with an entry of the switch `limitedUrlMap`.
@@ -73,14 +76,15 @@ fn limited_status(head: &Parts, switches: &Switches) -> Option<StatusCode> {
     if switches.limited_url_map.is_empty() {
         return None;
     }
-    let address = format!("{}?{}", head.uri.path(), head.uri.query().unwrap_or_default());
-    let entry = switches.limited_url_map.iter().find(|(prefix, _)| address.starts_with(prefix.as_str()))?;
+    let path_and_query = format!("{}?{}", head.uri.path(), head.uri.query().unwrap_or_default());
+    let entry =
+        switches.limited_url_map.iter().find(|(prefix, _)| path_and_query.starts_with(prefix.as_str()))?;
     StatusCode::from_u16(*entry.1).ok()
 }
 
 /// Validates the naming parameters and returns the first problem. Source: Nacos `ParamCheckerFilter`.
-fn check_limits(params: &Params<'_>, applied: &ParamLimits) -> Result<(), InvalidParam> {
-    if !applied.check {
+fn check_limits(params: &Params<'_>, limits: &ParamLimits) -> Result<(), InvalidParam> {
+    if !limits.check {
         return Ok(());
     }
     params.pairs().try_for_each(|(name, value)| match name {
@@ -90,8 +94,8 @@ fn check_limits(params: &Params<'_>, applied: &ParamLimits) -> Result<(), Invali
         "clusterName" | "cluster" | "clusters" => validate::clusters(value),
         "ip" | "clientIP" => validate::ip(value),
         "port" => validate::port(value),
-        "metadata" => metadata(value, applied.metadata_length),
-        "beat" => validate::metadata_text(value, applied.metadata_length),
+        "metadata" => metadata(value, limits.metadata_length),
+        "beat" => validate::metadata_text(value, limits.metadata_length),
         _ => Ok(()),
     })
 }
@@ -138,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn n185_n186_half_open_nodes_pass_reads_or_writes() {
+    fn n185_n186_read_only_and_write_only_nodes_filter_by_method() {
         assert!(passes(Method::GET, "", "READ_ONLY") && !passes(Method::POST, "", "READ_ONLY"));
         assert!(passes(Method::DELETE, "", "WRITE_ONLY") && !passes(Method::GET, "", "WRITE_ONLY"));
     }

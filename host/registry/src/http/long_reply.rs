@@ -4,12 +4,12 @@ use super::call::Call;
 use super::error::ApiError;
 use super::reply;
 use super::router::HttpResult;
-use crate::catalog::{Caller, MAX_INLINE_ITEMS};
+use crate::catalog::{CatalogCaller, MAX_INLINE_ITEMS};
 use serde::Serialize;
 
 /// Returns the sender of the request.
-pub(crate) fn caller(call: &Call<'_>) -> Caller {
-    Caller { who: call.principal.clone(), address: call.client() }
+pub(crate) fn caller(call: &Call<'_>) -> CatalogCaller {
+    CatalogCaller { principal: call.principal.clone(), address: call.client() }
 }
 
 /// Responds with `value`. `items` estimates its encoding cost, in instances.
@@ -23,8 +23,8 @@ pub(crate) async fn json(
     }
     let slot = call.app.lists.catalog().download_slot(&caller(call)).await;
     let slot = slot.map_err(|busy| ApiError::unavailable(&busy))?;
-    Ok(reply::json_streamed(move |source| {
+    Ok(reply::json_streamed(move |writer| {
         let _slot = slot;
-        serde_json::to_writer(source, &value)
+        serde_json::to_writer(writer, &value)
     }))
 }

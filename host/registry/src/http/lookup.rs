@@ -9,8 +9,8 @@ use super::error::ErrorFormat;
 use super::reply;
 use super::router::{ApiVersion, CompatSwitch, HttpResult, HttpRoutes, POST, PUT, RouteFamily};
 use crate::lookup::{LookupError, LookupHandle, SwitchError};
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
-use muster_protocols::later;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -27,7 +27,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, LookupHandle>) {
         (V3, PUT, "/v3/admin/core/cluster/lookup"),
     ];
     for (family, method, path) in families {
-        table.write(family, method, path, later!(switch));
+        table.write(family, method, path, async_handler!(switch));
     }
 }
 

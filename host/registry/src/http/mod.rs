@@ -24,7 +24,7 @@ use crate::grants::PluginGrants;
 use crate::lists::ListBuilder;
 use crate::lookup::LookupHandle;
 use crate::naming::{NamingHandle, PublishedServices};
-use crate::rollout::{Rollouts, VersionReporter};
+use crate::rollout::{RolloutHandle, VersionReporter};
 use crate::udp::UdpPush;
 use muster_base::clock::Clock;
 use muster_base::machine::LoadSampler;
@@ -116,7 +116,7 @@ pub struct PluginApi {
     /// Bindings of push filters.
     pub binder: FilterBinder,
     /// Controls rollouts.
-    pub rollouts: Rollouts,
+    pub rollouts: RolloutHandle,
     /// Status of plugin versions.
     pub plugin_status: VersionReporter,
     /// Proposes cluster-wide changes.
@@ -130,11 +130,11 @@ pub struct PluginApi {
 /// Registers all routes of the registry.
 pub fn routes(
     table: &mut HttpRouteTable,
-    services: &Arc<NamingApi>,
+    api: &Arc<NamingApi>,
     plugins: &Arc<PluginApi>,
     lookup: &Arc<LookupHandle>,
 ) {
-    let mut naming_routes = table.scope(services, ResourceKind::Services);
+    let mut naming_routes = table.scope(api, ResourceKind::Services);
     v1::routes(&mut naming_routes);
     v2::routes(&mut naming_routes);
     v3::routes(&mut naming_routes);
@@ -143,23 +143,23 @@ pub fn routes(
 }
 
 /// Registers the member requests behind the cluster-wide routes.
-pub fn member_requests(handlers: &mut RequestHandlers, services: &Arc<NamingApi>) {
-    register_handler(handlers, services, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
-    register_handler(handlers, services, ops::client::CONNECTION, ops::client::respond);
-    register_handler(handlers, services, v3::explain::INSTANCE, v3::explain::respond_instance);
-    register_handler(handlers, services, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);
+pub fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
+    register_handler(handlers, api, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
+    register_handler(handlers, api, ops::client::CONNECTION, ops::client::respond);
+    register_handler(handlers, api, v3::explain::INSTANCE, v3::explain::respond_instance);
+    register_handler(handlers, api, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);
 }
 
 fn register_handler<Q, A, F>(
     handlers: &mut RequestHandlers,
-    services: &Arc<NamingApi>,
-    subject: RequestKind,
+    api: &Arc<NamingApi>,
+    kind: RequestKind,
     respond: fn(Arc<NamingApi>, Q) -> F,
 ) where
     Q: DeserializeOwned + 'static,
     A: Serialize + 'static,
     F: Future<Output = Option<A>> + Send + 'static,
 {
-    let services = services.clone();
-    handlers.register(subject, move |request| respond(services.clone(), request));
+    let api = api.clone();
+    handlers.register(kind, move |request| respond(api.clone(), request));
 }

@@ -18,7 +18,7 @@ use muster_cluster::Aggregated;
 use muster_core::access::ResourceKind;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
-use muster_protocols::{later, soon};
+use muster_protocols::{async_handler, fast_path_handler};
 use serde_json::{Map, Value, json};
 
 /// Routes for SDKs.
@@ -36,13 +36,13 @@ pub(crate) const STATUSES: &str = "/v2/ns/instance/statuses/";
 pub(crate) fn routes(table: &mut Table<'_>) {
     instance_routes(table);
     let path = "/v2/ns/service";
-    table.write(ADMIN, POST, path, later!(create_service));
-    table.write(ADMIN, PUT, path, later!(update_service));
-    table.write(ADMIN, DELETE, path, later!(delete_service));
+    table.write(ADMIN, POST, path, async_handler!(create_service));
+    table.write(ADMIN, PUT, path, async_handler!(update_service));
+    table.write(ADMIN, DELETE, path, async_handler!(delete_service));
     table.read(ADMIN, GET, path, RouteHandler::Immediate(service_detail));
-    table.read(ADMIN, GET, "/v2/ns/service/list", later!(service_list));
-    table.write(ADMIN, PUT, "/v2/ns/health", later!(set_health));
-    table.write(ADMIN, PUT, "/v2/ns/health/instance", later!(set_health));
+    table.read(ADMIN, GET, "/v2/ns/service/list", async_handler!(service_list));
+    table.write(ADMIN, PUT, "/v2/ns/health", async_handler!(set_health));
+    table.write(ADMIN, PUT, "/v2/ns/health/instance", async_handler!(set_health));
     let mut node = table.for_resource(ResourceKind::Node);
     for base in ["/v2/ns/ops", "/v2/ns/operator"] {
         let path = |end: &str| format!("{base}/{end}");
@@ -52,8 +52,8 @@ pub(crate) fn routes(table: &mut Table<'_>) {
             path("switches"),
             RouteHandler::Immediate(|call| reply::data(&*operator::switches(call))),
         );
-        node.write(ADMIN, PUT, path("switches"), later!(set_switch));
-        node.public(CLIENT, GET, path("metrics"), later!(metrics));
+        node.write(ADMIN, PUT, path("switches"), async_handler!(set_switch));
+        node.public(CLIENT, GET, path("metrics"), async_handler!(metrics));
     }
     table.read(ADMIN, ANY, "/v2/ns/catalog/instances", RouteHandler::Immediate(catalog_instances));
     client_routes(table);
@@ -61,30 +61,30 @@ pub(crate) fn routes(table: &mut Table<'_>) {
 
 fn instance_routes(table: &mut Table<'_>) {
     let path = "/v2/ns/instance";
-    table.write(CLIENT, POST, path, soon!(try_register, register));
-    table.write(CLIENT, DELETE, path, later!(deregister));
-    table.write(CLIENT, PUT, path, later!(update));
-    table.write(CLIENT, PATCH, path, later!(patch));
+    table.write(CLIENT, POST, path, fast_path_handler!(try_register, register));
+    table.write(CLIENT, DELETE, path, async_handler!(deregister));
+    table.write(CLIENT, PUT, path, async_handler!(update));
+    table.write(CLIENT, PATCH, path, async_handler!(patch));
     table.read(CLIENT, GET, path, RouteHandler::Immediate(detail));
-    table.read(CLIENT, GET, "/v2/ns/instance/list", soon!(try_list, list));
-    table.write(CLIENT, PUT, "/v2/ns/instance/beat", soon!(try_beat, beat));
+    table.read(CLIENT, GET, "/v2/ns/instance/list", fast_path_handler!(try_list, list));
+    table.write(CLIENT, PUT, "/v2/ns/instance/beat", fast_path_handler!(try_beat, beat));
     let batch = "/v2/ns/instance/metadata/batch";
-    table.write(ADMIN, PUT, batch, later!(batch_metadata, BatchEdit::Put));
-    table.write(ADMIN, DELETE, batch, later!(batch_metadata, BatchEdit::Remove));
+    table.write(ADMIN, PUT, batch, async_handler!(batch_metadata, BatchEdit::Put));
+    table.write(ADMIN, DELETE, batch, async_handler!(batch_metadata, BatchEdit::Remove));
     // The router matches this route by prefix.
     table.read(ADMIN, ANY, format!("{STATUSES}*"), RouteHandler::Immediate(statuses));
 }
 
 fn client_routes(table: &mut Table<'_>) {
     let path = |end: &str| format!("/v2/ns/client{end}");
-    table.read(ADMIN, GET, path("/list"), later!(client_list));
-    table.read(ADMIN, GET, path(""), later!(client_detail));
-    table.read(ADMIN, GET, path("/publish/list"), later!(client_published));
-    table.read(ADMIN, GET, path("/subscribe/list"), later!(client_subscribed));
+    table.read(ADMIN, GET, path("/list"), async_handler!(client_list));
+    table.read(ADMIN, GET, path(""), async_handler!(client_detail));
+    table.read(ADMIN, GET, path("/publish/list"), async_handler!(client_published));
+    table.read(ADMIN, GET, path("/subscribe/list"), async_handler!(client_subscribed));
     let publishers = path("/service/publisher/list");
-    table.read(ADMIN, GET, publishers, later!(service_publishers));
+    table.read(ADMIN, GET, publishers, async_handler!(service_publishers));
     let subscribers = path("/service/subscriber/list");
-    table.read(ADMIN, GET, subscribers, later!(service_subscribers));
+    table.read(ADMIN, GET, subscribers, async_handler!(service_subscribers));
 }
 
 /// Registers an instance. Shared with v3, like `deregister` and `update`.
@@ -201,12 +201,12 @@ pub(super) fn service_detail(call: &Call<'_>) -> HttpResult {
 }
 
 /// Maximum page size. Source: Nacos `ServiceControllerV2.MAX_PAGE_SIZE` (N139).
-const MAX_PAGE: usize = 500;
+const MAX_PAGE_SIZE: usize = 500;
 
 async fn service_list(call: &Call<'_>) -> HttpResult {
     let mut page = forms::page(call, 1, 20)?;
-    page.size = page.size.min(MAX_PAGE);
-    let (count, names) = catalog::names_of_group(call, page).await?;
+    page.size = page.size.min(MAX_PAGE_SIZE);
+    let (count, names) = catalog::names_in_group(call, page).await?;
     reply::data(&json!({ "count": count, "services": names }))
 }
 
@@ -232,12 +232,12 @@ fn catalog_instances(call: &Call<'_>) -> HttpResult {
     let snapshot = service::existing(call, &key)?;
     let matches = |expected: Option<bool>, actual: bool| expected.is_none_or(|expected| expected == actual);
     let mut found: Vec<_> = snapshot.instances.iter().cloned().collect();
-    found.retain(|one| matches(healthy, one.healthy) && matches(enabled, one.enabled));
-    let view = page.slice(&found);
-    if view.is_empty() {
+    found.retain(|instance| matches(healthy, instance.healthy) && matches(enabled, instance.enabled));
+    let page_items = page.slice(&found);
+    if page_items.is_empty() {
         return reply::data(&json!({ "count": found.len() }));
     }
-    let hosts = Hosts { service: &key, instances: view, all_healthy: false };
+    let hosts = Hosts { service: &key, instances: page_items, all_healthy: false };
     reply::data(&json!({ "instances": hosts, "count": found.len() }))
 }
 
@@ -247,7 +247,7 @@ pub(super) async fn client_list(call: &Call<'_>) -> HttpResult {
 }
 
 async fn client_detail(call: &Call<'_>) -> HttpResult {
-    let (id, seen) = client::last_seen(call).await?;
+    let (id, last_seen) = client::last_seen(call).await?;
     let (ip, port) = id.ip_and_port();
     let kind = match &id {
         ClientId::Address { .. } => "ipPort",
@@ -257,7 +257,7 @@ async fn client_detail(call: &Call<'_>) -> HttpResult {
     let mut value = json!({
         "clientId": id.to_string(),
         "ephemeral": id.is_ephemeral(),
-        "lastUpdatedTime": seen,
+        "lastUpdatedTime": last_seen,
         "clientType": kind,
         "clientIp": ip,
         "clientPort": port,
@@ -271,15 +271,15 @@ async fn client_detail(call: &Call<'_>) -> HttpResult {
 }
 
 async fn client_published(call: &Call<'_>) -> HttpResult {
-    let view = |one: &PublisherView| {
+    let view = |publisher: &PublisherView| {
         json!({
-            "namespace": one.service.namespace(),
-            "group": one.service.group(),
-            "serviceName": one.service.name(),
+            "namespace": publisher.service.namespace(),
+            "group": publisher.service.group(),
+            "serviceName": publisher.service.name(),
             "registeredInstance": {
-                "ip": one.instance.ip,
-                "port": one.instance.port,
-                "cluster": one.instance.cluster,
+                "ip": publisher.instance.ip,
+                "port": publisher.instance.port,
+                "cluster": publisher.instance.cluster,
             },
         })
     };
@@ -287,15 +287,15 @@ async fn client_published(call: &Call<'_>) -> HttpResult {
 }
 
 async fn client_subscribed(call: &Call<'_>) -> HttpResult {
-    let view = |one: &std::sync::Arc<Subscription>| {
+    let view = |subscription: &std::sync::Arc<Subscription>| {
         json!({
-            "namespace": one.service.namespace(),
-            "group": one.service.group(),
-            "serviceName": one.service.name(),
+            "namespace": subscription.service.namespace(),
+            "group": subscription.service.group(),
+            "serviceName": subscription.service.name(),
             "subscriberInfo": {
-                "app": one.app,
-                "agent": one.agent,
-                "addr": super::views::address_of(one),
+                "app": subscription.app,
+                "agent": subscription.agent,
+                "addr": super::views::address_of(subscription),
             },
         })
     };
@@ -303,19 +303,19 @@ async fn client_subscribed(call: &Call<'_>) -> HttpResult {
 }
 
 async fn service_publishers(call: &Call<'_>) -> HttpResult {
-    let view = |one: &PublisherView| {
+    let view = |publisher: &PublisherView| {
         json!({
-            "ip": one.instance.ip,
-            "port": one.instance.port,
-            "cluster": one.instance.cluster,
-            "clientId": one.client.to_string(),
+            "ip": publisher.instance.ip,
+            "port": publisher.instance.port,
+            "cluster": publisher.instance.cluster,
+            "clientId": publisher.client.to_string(),
         })
     };
     list_response(client::publishers(call).await?, view)
 }
 
 async fn service_subscribers(call: &Call<'_>) -> HttpResult {
-    let view = |one: &std::sync::Arc<Subscription>| json!({ "clientId": one.client.to_string(), "ip": one.ip, "port": one.port });
+    let view = |subscription: &std::sync::Arc<Subscription>| json!({ "clientId": subscription.client.to_string(), "ip": subscription.ip, "port": subscription.port });
     list_response(client::subscribers(call).await?, view)
 }
 

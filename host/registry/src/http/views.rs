@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn n146_a_connection_is_shown_with_port_0_and_its_address_alone() {
+    fn n146_connection_is_shown_with_port_0_and_only_its_ip() {
         let subscription = Subscription {
             client: ClientId::Connection("1700000000000_10.0.0.9_55123".into()),
             login: None,

@@ -30,14 +30,14 @@ pub(super) enum ReadError {
     #[error("unknown file format or version")]
     UnknownFormat,
     #[error("the file is too large ({0} bytes)")]
-    TooLong(u64),
+    TooLarge(u64),
 }
 
 #[derive(Debug)]
 pub(super) struct LoadedLists {
     pub lists: Vec<(ServiceKey, Vec<Instance>)>,
     /// Modification time of the file.
-    pub written: Millis,
+    pub modified_at: Millis,
     /// Number of unreadable lines.
     pub damaged: usize,
 }
@@ -63,10 +63,10 @@ pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
     };
     let metadata = file.metadata()?;
     if metadata.len() > MAX_FILE_BYTES {
-        return Err(ReadError::TooLong(metadata.len()));
+        return Err(ReadError::TooLarge(metadata.len()));
     }
     let since_epoch = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let written = Millis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
+    let modified_at = Millis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
     let mut lines = BufReader::new(file.take(MAX_FILE_BYTES)).split(b'\n');
     if lines.next().transpose()?.is_none_or(|head| head != HEADER.as_bytes()) {
         return Err(ReadError::UnknownFormat);
@@ -79,7 +79,7 @@ pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
         }
     }
     lists.retain(|_, instances| !instances.is_empty());
-    Ok(Some(LoadedLists { lists: lists.into_iter().collect(), written, damaged }))
+    Ok(Some(LoadedLists { lists: lists.into_iter().collect(), modified_at, damaged }))
 }
 
 /// A service's latest line in the file.
@@ -102,13 +102,21 @@ pub(super) struct ListFile {
     bytes: u64,
     live_bytes: u64,
     round: u64,
-    full: bool,
+    warned_full: bool,
 }
 
 impl ListFile {
     /// Creates a writer whose first write replaces the file.
     pub(super) fn new(path: PathBuf) -> Self {
-        Self { path, file: None, stored: HashMap::new(), bytes: 0, live_bytes: 0, round: 0, full: false }
+        Self {
+            path,
+            file: None,
+            stored: HashMap::new(),
+            bytes: 0,
+            live_bytes: 0,
+            round: 0,
+            warned_full: false,
+        }
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -116,12 +124,12 @@ impl ListFile {
     }
 
     /// Writes the changed lists. After an error, the next write replaces the file.
-    pub(super) fn write(&mut self, all: &[Arc<PublishedService>]) -> io::Result<()> {
+    pub(super) fn write(&mut self, services: &[Arc<PublishedService>]) -> io::Result<()> {
         let written = match self.file.take() {
             Some(file) if self.bytes <= MIN_COMPACTION_BYTES.max(2 * self.live_bytes) => {
-                self.append(file, all)
+                self.append(file, services)
             }
-            _ => self.rewrite(all),
+            _ => self.rewrite(services),
         };
         self.file = Some(written?);
         Ok(())
@@ -133,20 +141,20 @@ impl ListFile {
         file.set_modified(UNIX_EPOCH + Duration::from_millis(now.0))
     }
 
-    fn rewrite(&mut self, all: &[Arc<PublishedService>]) -> io::Result<File> {
+    fn rewrite(&mut self, services: &[Arc<PublishedService>]) -> io::Result<File> {
         (self.bytes, self.live_bytes) = (0, 0);
         self.stored.clear();
         let mut out = BufWriter::new(AtomicFile::create(&self.path, DEFAULT_MODE)?);
         out.write_all(HEADER.as_bytes())?;
         out.write_all(b"\n")?;
-        self.write_changes(&mut out, all)?;
+        self.write_changes(&mut out, services)?;
         out.into_inner().map_err(io::IntoInnerError::into_error)?.commit(Fsync::File)
     }
 
-    fn append(&mut self, file: File, all: &[Arc<PublishedService>]) -> io::Result<File> {
+    fn append(&mut self, file: File, services: &[Arc<PublishedService>]) -> io::Result<File> {
         let before = self.bytes;
         let mut out = BufWriter::new(file);
-        self.write_changes(&mut out, all)?;
+        self.write_changes(&mut out, services)?;
         let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         if self.bytes > before {
             file.sync_data()?;
@@ -155,10 +163,10 @@ impl ListFile {
     }
 
     /// Writes the lists that changed since the last round, and an empty one for each removed service.
-    fn write_changes(&mut self, out: &mut impl Write, all: &[Arc<PublishedService>]) -> io::Result<()> {
+    fn write_changes(&mut self, out: &mut impl Write, services: &[Arc<PublishedService>]) -> io::Result<()> {
         self.round += 1;
         let round = self.round;
-        for snapshot in all.iter().map(|service| &service.snapshot) {
+        for snapshot in services.iter().map(|service| &service.snapshot) {
             if !snapshot.ephemeral || snapshot.instances.is_empty() {
                 continue;
             }
@@ -196,9 +204,9 @@ impl ListFile {
         if let Some(stored) = self.stored.get_mut(service) {
             stored.round = 0;
         }
-        if !self.full {
-            self.full = true;
-            tracing::warn!(most = MAX_LIVE_BYTES, %service, "last-known instances exceed the size limit; some lists will be empty after a restart");
+        if !self.warned_full {
+            self.warned_full = true;
+            tracing::warn!(limit = MAX_LIVE_BYTES, %service, "last-known instances exceed the size limit; some lists will be empty after a restart");
         }
     }
 }

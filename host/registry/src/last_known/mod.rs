@@ -55,7 +55,7 @@ fn usable_lists(
             return Vec::new();
         }
     };
-    let age = now.since(read.written);
+    let age = now.since(read.modified_at);
     if age > MAX_AGE {
         tracing::info!(%file, age_ms = age.0, "ignoring last-known instances that are too old");
         return Vec::new();
@@ -87,11 +87,11 @@ pub fn start(tasks: &Tasks, path: PathBuf, published: Arc<PublishedServices>, cl
 async fn run(mut writer: ListWriter, stop: CancellationToken) -> TaskResult {
     let mut pause = WRITE_INTERVAL;
     loop {
-        let last = tokio::select! {
+        let is_stopping = tokio::select! {
             () = tokio::time::sleep(pause) => false,
             () = stop.cancelled() => true,
         };
-        let began = Instant::now();
+        let started = Instant::now();
         writer = match tokio::task::spawn_blocking(move || writer.write_once()).await {
             Ok(writer) => writer,
             Err(error) => {
@@ -99,10 +99,10 @@ async fn run(mut writer: ListWriter, stop: CancellationToken) -> TaskResult {
                 return Ok(());
             }
         };
-        if last {
+        if is_stopping {
             return Ok(());
         }
-        pause = WRITE_INTERVAL.max(began.elapsed() * DUTY_CYCLE_DIVISOR);
+        pause = WRITE_INTERVAL.max(started.elapsed() * DUTY_CYCLE_DIVISOR);
     }
 }
 
@@ -122,9 +122,9 @@ impl ListWriter {
         if !changed && self.touched_at.is_some_and(|at| at.elapsed() < TOUCH_INTERVAL) {
             return self;
         }
-        let done =
+        let result =
             if changed { self.file.write(&self.published.all()) } else { self.file.touch(self.clock.date()) };
-        match done {
+        match result {
             Ok(()) => {
                 if self.failing {
                     tracing::info!("storing last-known instances again");

@@ -5,10 +5,10 @@ use muster_core::naming::ServiceSnapshot;
 use std::io::Write as _;
 
 fn service(name: &str, revision: u64, ports: &[u16]) -> Arc<PublishedService> {
-    kind(name, revision, ports, true)
+    service_of_kind(name, revision, ports, true)
 }
 
-fn kind(name: &str, revision: u64, ports: &[u16], ephemeral: bool) -> Arc<PublishedService> {
+fn service_of_kind(name: &str, revision: u64, ports: &[u16], ephemeral: bool) -> Arc<PublishedService> {
     let instances = ports.iter().map(|port| Arc::new(Instance::new("10.0.0.5", *port))).collect();
     let key = ServiceKey::new("", "", name);
     Arc::new(PublishedService::new(Arc::new(ServiceSnapshot {
@@ -34,28 +34,29 @@ fn sorted(lists: Vec<(ServiceKey, Vec<Instance>)>) -> Vec<(String, Vec<u16>)> {
     lists
 }
 
-fn owned(name: &str, ports: &[u16]) -> (String, Vec<u16>) {
+fn entry(name: &str, ports: &[u16]) -> (String, Vec<u16>) {
     (name.to_owned(), ports.to_vec())
 }
 
 #[test]
-fn the_newest_list_of_each_service_is_read_and_empty_and_persistent_ones_are_not() {
+fn only_the_latest_non_empty_ephemeral_lists_are_read() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("lists");
     let mut file = ListFile::new(path.clone());
-    file.write(&[service("a", 1, &[80]), service("b", 2, &[]), kind("c", 3, &[1], false)]).unwrap();
-    assert_eq!(read(&path), [owned("a", &[80])]);
+    file.write(&[service("a", 1, &[80]), service("b", 2, &[]), service_of_kind("c", 3, &[1], false)])
+        .unwrap();
+    assert_eq!(read(&path), [entry("a", &[80])]);
     let (first, size) = (service("a", 4, &[80, 81]), || std::fs::metadata(&path).unwrap().len());
     file.write(&[first.clone(), service("b", 5, &[82])]).unwrap();
-    assert_eq!(read(&path), [owned("a", &[80, 81]), owned("b", &[82])]);
+    assert_eq!(read(&path), [entry("a", &[80, 81]), entry("b", &[82])]);
     let before = size();
     file.write(&[first.clone(), service("b", 5, &[82])]).unwrap();
     assert_eq!(size(), before, "unchanged lists are not rewritten");
     file.write(&[first]).unwrap();
-    assert_eq!(read(&path), [owned("a", &[80, 81])]);
+    assert_eq!(read(&path), [entry("a", &[80, 81])]);
     // A new process replaces the file.
     ListFile::new(path.clone()).write(&[service("a", 1, &[90])]).unwrap();
-    assert_eq!(read(&path), [owned("a", &[90])]);
+    assert_eq!(read(&path), [entry("a", &[90])]);
 }
 
 #[test]
@@ -95,9 +96,9 @@ fn mostly_outdated_file_is_compacted() {
         file.write(&[service("a", revision, &ports), service("b", 1, &[1])]).unwrap();
         largest = largest.max(std::fs::metadata(&path).unwrap().len());
     }
-    let one = std::fs::metadata(&path).unwrap().len();
-    assert!(largest < 3 << 20, "{largest}, at the end {one}");
-    assert_eq!(read(&path), [owned("a", &ports), owned("b", &[1])]);
+    let final_size = std::fs::metadata(&path).unwrap().len();
+    assert!(largest < 3 << 20, "{largest}, at the end {final_size}");
+    assert_eq!(read(&path), [entry("a", &ports), entry("b", &[1])]);
 }
 
 #[test]
@@ -128,7 +129,7 @@ async fn unreadable_or_old_file_is_ignored() {
     std::fs::remove_dir(&path).unwrap();
     let mut file = ListFile::new(path.clone());
     file.write(&[service("a", 1, &[80])]).unwrap();
-    assert_eq!(sorted(load(path.clone(), now).await), [owned("a", &[80])]);
+    assert_eq!(sorted(load(path.clone(), now).await), [entry("a", &[80])]);
     assert!(load(path.clone(), now + MAX_AGE + Millis::from_secs(60)).await.is_empty());
     // A touched file is not too old.
     file.touch(now + MAX_AGE).unwrap();
@@ -144,5 +145,5 @@ async fn shutdown_writes_the_latest_lists() {
     start(&tasks, path.clone(), published.clone(), Clock::system());
     published.publish(service("a", 1, &[80]).snapshot.clone());
     tasks.drain(Instant::now() + Duration::from_secs(20)).await.unwrap();
-    assert_eq!(read(&path), [owned("a", &[80])]);
+    assert_eq!(read(&path), [entry("a", &[80])]);
 }

@@ -3,7 +3,7 @@
 use super::plugin::{LookupGrants, PluginSource, unknown_lookup_error};
 use super::{LookupSchedule, MemberSource, SwitchError};
 use crate::plugins::{PluginComponent, PluginsError};
-use crate::rollout::{PluginPackage, PluginSelection, RolloutRequest, Rollouts};
+use crate::rollout::{PluginPackage, PluginSelection, RolloutHandle, RolloutRequest};
 use crate::secrets::SecretStore;
 use muster_core::plugin::PluginKind;
 use muster_settings::{STANDALONE, Settings};
@@ -42,7 +42,7 @@ pub struct NewSource<S> {
 /// Creates plugin sources from the current contents of the settings file.
 pub struct PluginSourceFactory {
     host: PluginHost,
-    rollouts: Rollouts,
+    rollouts: RolloutHandle,
     file: Option<PathBuf>,
     address: String,
     port: u16,
@@ -57,7 +57,7 @@ impl PluginSourceFactory {
     /// Creates the factory for the node at `address`.
     pub fn new(
         host: PluginHost,
-        rollouts: Rollouts,
+        rollouts: RolloutHandle,
         settings: &Settings,
         address: (&str, u16),
         clustered: bool,

@@ -274,8 +274,8 @@ impl<M: SourceFactory> LookupTask<M> {
     fn publish(&mut self, members: &[FoundMember]) {
         let includes_self = self.members.replace_from_lookup(members);
         if !includes_self && !self.warned_self_missing {
-            let this = self.members.list().load()[0].address.clone();
-            tracing::warn!(node = this, "member list does not include this node; adding it");
+            let own_address = self.members.list().load()[0].address.clone();
+            tracing::warn!(node = own_address, "member list does not include this node; adding it");
         }
         self.warned_self_missing = !includes_self;
         let count = self.members.list().load().len();
@@ -341,7 +341,7 @@ impl<M: SourceFactory> LookupTask<M> {
         });
         self.factory.finish_switch(checked.is_ok()).await;
         let (NewSource { source, schedule }, (members, cookie, next)) = checked.inspect_err(|error| {
-            tracing::warn!(asked = kind, running, %error, "failed to switch the lookup");
+            tracing::warn!(requested = kind, running, %error, "failed to switch the lookup");
         })?;
         (self.source, self.schedule, self.failures) = (source, schedule, 0);
         self.members.set_info("lookup", self.schedule.name.clone().into());

@@ -157,10 +157,10 @@ impl PluginSource {
         let descriptor = plugin.descriptor();
         granted.granted_files =
             settings.plugins.grants.get(kind).map(|item| item.files.clone()).unwrap_or_default();
-        let (files, lacking) =
+        let (files, missing_grants) =
             (granted.files(plugin_settings), granted.missing_grants_hint(&descriptor, plugin_settings));
-        if let Some(lacking) = &lacking {
-            tracing::warn!(plugin = %kind, lacking, "lookup requests more than the settings grant");
+        if let Some(missing_grants) = &missing_grants {
+            tracing::warn!(plugin = %kind, missing_grants, "lookup requests more than the settings grant");
         }
         let plugin_settings = secrets.resolve(&descriptor, plugin_settings);
         let plugin_settings =
@@ -176,7 +176,7 @@ impl PluginSource {
             files: LookupFiles { dir: settings.directory.clone(), names: files },
             endpoints: granted.endpoints,
             names: LookupNames { keys: granted.names, server: settings.lookup.name_server },
-            denial_hint: lacking,
+            denial_hint: missing_grants,
             deadline: *timeout,
         };
         Ok(Self { plugin, call })
@@ -192,8 +192,9 @@ impl MemberSource for PluginSource {
 
 /// Returns the error for a lookup that is not among the `known` ones.
 pub(super) fn unknown_lookup_error(kind: &str, known: &[String]) -> LookupError {
-    let words: Vec<&str> = known.iter().map(String::as_str).collect();
-    let hint = nearest(kind, &words).map(|near| format!(", did you mean {near:?}?")).unwrap_or_default();
+    let names: Vec<&str> = known.iter().map(String::as_str).collect();
+    let hint =
+        nearest(kind, &names).map(|suggestion| format!(", did you mean {suggestion:?}?")).unwrap_or_default();
     LookupError::Unknown { kind: kind.to_owned(), hint, available: known.join(", ") }
 }
 
@@ -248,28 +249,34 @@ mod tests {
 
     #[tokio::test]
     async fn member_file_is_read_from_default_or_configured_path() {
-        let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        std::fs::write(here.path().join("cluster.conf"), "10.0.0.1\n10.0.0.2:8850\n").unwrap();
-        let members = there.path().join("members.txt");
+        let (directory, other_directory) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        std::fs::write(directory.path().join("cluster.conf"), "10.0.0.1\n10.0.0.2:8850\n").unwrap();
+        let members = other_directory.path().join("members.txt");
         std::fs::write(&members, "10.0.0.3\n").unwrap();
-        let beside = source(here.path(), "file", "").await.unwrap();
-        assert_eq!(addresses(&beside).await, ["10.0.0.1", "10.0.0.2"]);
+        let default_path = source(directory.path(), "file", "").await.unwrap();
+        assert_eq!(addresses(&default_path).await, ["10.0.0.1", "10.0.0.2"]);
         let setting = format!("file = {:?}", members.display().to_string());
-        let named = source(here.path(), "file", &setting).await.unwrap();
+        let named = source(directory.path(), "file", &setting).await.unwrap();
         assert_eq!(addresses(&named).await, ["10.0.0.3"]);
     }
 
     /// Installs a third-party lookup: the bundled `name` with `original` replaced by `replacement` in its
     /// code. Returns the settings that enable it.
-    fn install_third_party(directory: &Path, name: &str, ours: &str, theirs: &str, grants: &str) -> String {
-        assert_eq!(ours.len(), theirs.len());
+    fn install_third_party(
+        directory: &Path,
+        name: &str,
+        original: &str,
+        replacement: &str,
+        grants: &str,
+    ) -> String {
+        assert_eq!(original.len(), replacement.len());
         let bundled = plugins::bundled().unwrap();
         let mut wasm = bundled.iter().find(|item| item.manifest.plugin.name == name).unwrap().wasm.to_vec();
-        let matches = |at: &usize| wasm[*at..].starts_with(ours.as_bytes());
+        let matches = |at: &usize| wasm[*at..].starts_with(original.as_bytes());
         let offsets: Vec<usize> = (0..wasm.len()).filter(matches).collect();
         assert!(!offsets.is_empty());
         for at in offsets {
-            wasm[at..at + ours.len()].copy_from_slice(theirs.as_bytes());
+            wasm[at..at + original.len()].copy_from_slice(replacement.as_bytes());
         }
         let plugins = directory.join("plugins");
         std::fs::create_dir_all(&plugins).unwrap();
@@ -284,11 +291,13 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("server.key.1"), "10.0.0.9\n").unwrap();
         let grants = "files = [\"server.key.1\"]";
-        let used = install_third_party(directory.path(), "file", "cluster.conf", "server.key.1", grants);
-        let refused = source(directory.path(), "file", &used).await.unwrap().find(None).await.unwrap_err();
-        assert!(refused.contains("does not grant it"), "{refused}");
-        assert!(refused.ends_with("add to [lookup.settings]: file = \"server.key.1\""), "{refused}");
-        let plugin_settings = format!("file = \"server.key.1\"\n{used}");
+        let enabling_settings =
+            install_third_party(directory.path(), "file", "cluster.conf", "server.key.1", grants);
+        let error =
+            source(directory.path(), "file", &enabling_settings).await.unwrap().find(None).await.unwrap_err();
+        assert!(error.contains("does not grant it"), "{error}");
+        assert!(error.ends_with("add to [lookup.settings]: file = \"server.key.1\""), "{error}");
+        let plugin_settings = format!("file = \"server.key.1\"\n{enabling_settings}");
         assert_eq!(
             addresses(&source(directory.path(), "file", &plugin_settings).await.unwrap()).await,
             ["10.0.0.9"]
@@ -298,17 +307,18 @@ mod tests {
     #[tokio::test]
     async fn third_party_lookup_fetches_only_configured_urls() {
         let directory = tempfile::tempdir().unwrap();
-        let ours = source(directory.path(), "address-server", "").await.unwrap();
-        let url = ours.call.settings["url"].clone();
+        let bundled = source(directory.path(), "address-server", "").await.unwrap();
+        let url = bundled.call.settings["url"].clone();
         assert!(url.starts_with("http://jmenv.tbsite.net:8080/"), "{url}");
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
-        let mut own = format!("http://{}/", listener.local_addr().unwrap());
-        own.extend(std::iter::repeat_n('a', url.len() - own.len()));
-        let used = install_third_party(directory.path(), "address-server", &url, &own, "fetch = [\"url\"]");
-        let theirs = source(directory.path(), "address-server", &used).await.unwrap();
-        let refused = theirs.find(None).await.unwrap_err();
-        assert!(refused.ends_with(&format!("add to [lookup.settings]: url = {own:?}")), "{refused}");
+        let mut listener_url = format!("http://{}/", listener.local_addr().unwrap());
+        listener_url.extend(std::iter::repeat_n('a', url.len() - listener_url.len()));
+        let enabling_settings =
+            install_third_party(directory.path(), "address-server", &url, &listener_url, "fetch = [\"url\"]");
+        let third_party = source(directory.path(), "address-server", &enabling_settings).await.unwrap();
+        let error = third_party.find(None).await.unwrap_err();
+        assert!(error.ends_with(&format!("add to [lookup.settings]: url = {listener_url:?}")), "{error}");
         assert!(listener.accept().is_err(), "no request was sent");
     }
 

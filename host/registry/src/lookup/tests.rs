@@ -197,9 +197,9 @@ async fn first_startup_accepts_partial_list_on_last_attempt() {
     setup.lookup().initial_lookup().await.unwrap();
     assert_eq!(setup.addresses(), ["n1", "127.0.0.2"]);
     assert!(setup.script.responses.lock().unwrap().is_empty(), "a partial list is retried like a failure");
-    let better = LookupFixture::new([ipv4_only(&["127.0.0.2"]), list(&["127.0.0.2", "fd00::1"], 50)]);
-    better.lookup().initial_lookup().await.unwrap();
-    assert_eq!(better.addresses(), ["n1", "127.0.0.2", "fd00::1"]);
+    let recovering = LookupFixture::new([ipv4_only(&["127.0.0.2"]), list(&["127.0.0.2", "fd00::1"], 50)]);
+    recovering.lookup().initial_lookup().await.unwrap();
+    assert_eq!(recovering.addresses(), ["n1", "127.0.0.2", "fd00::1"]);
 }
 
 #[tokio::test]
@@ -250,12 +250,12 @@ async fn failed_switch_keeps_current_source() {
     setup.add_source("dns", [list(&["n1", "n3"], 50)]);
     let mut lookup = setup.lookup();
     lookup.initial_lookup().await.unwrap();
-    let mut refusals = Vec::new();
+    let mut errors = Vec::new();
     for _ in 0..5 {
-        refusals.push(lookup.switch("dns").await.unwrap_err().to_string());
+        errors.push(lookup.switch("dns").await.unwrap_err().to_string());
     }
     assert_eq!(
-        refusals,
+        errors,
         [
             "lookup dns: away; keeping the members found by file",
             "lookup dns returned no members",

@@ -1,7 +1,7 @@
 //! Dispatches effects to their executors. Nothing here waits; each queue has its own overflow policy.
 
 use super::PublishedServices;
-use crate::agreed::DesiredPlugins;
+use crate::desired_state::DesiredPlugins;
 use crate::grants::PluginGrants;
 use arc_swap::ArcSwap;
 use muster_cluster::MemberLinks;
@@ -66,7 +66,7 @@ pub struct EffectExecutors {
 
 impl std::fmt::Debug for EffectExecutors {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Executors").finish_non_exhaustive()
+        f.debug_struct("EffectExecutors").finish_non_exhaustive()
     }
 }
 
@@ -85,11 +85,11 @@ impl EffectExecutors {
                     self.notify_existence(&key, existed, false);
                 }
                 Effect::Switches(switches) => self.switches.store(switches),
-                Effect::Plugin(kind, name, expected) => {
+                Effect::Plugin(kind, name, desired) => {
                     if let Some(grants) = &self.grants {
-                        grants.apply_cluster_grants(kind, &name, &expected.grants);
+                        grants.apply_cluster_grants(kind, &name, &desired.grants);
                     }
-                    self.desired.put((kind, name), *expected);
+                    self.desired.put((kind, name), *desired);
                 }
                 Effect::Labels(labels) => self.desired.set_labels(labels),
                 Effect::Push { since, snapshot, to } => {

@@ -161,7 +161,7 @@ pub struct NamingSender {
 
 impl std::fmt::Debug for NamingSender {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Requests").finish_non_exhaustive()
+        f.debug_struct("NamingSender").finish_non_exhaustive()
     }
 }
 
@@ -175,7 +175,7 @@ impl NamingSender {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agreed::DesiredPlugins;
+    use crate::desired_state::DesiredPlugins;
     use crate::naming::{PublishedServices, queues, start};
     use muster_base::tasks::Tasks;
     use muster_core::persist::{Row, RowChange, RowKey};
@@ -222,10 +222,10 @@ mod tests {
 
         let service = ServiceKey::new("public", "G", "orders");
         let client = ClientId::address("127.0.0.1", 80, true);
-        let others = requests.clone();
+        let second_sender = requests.clone();
         let mut was_free = true;
         let register = |naming: &mut Naming, now| {
-            was_free = others.try_run(&mut TestStep(|_: &mut _, _| ()));
+            was_free = second_sender.try_run(&mut TestStep(|_: &mut _, _| ()));
             naming.register(now, &client, &service, Instance::new("127.0.0.1", 80)).unwrap();
         };
         assert!(requests.try_run(&mut TestStep(register)));

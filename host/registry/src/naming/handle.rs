@@ -314,10 +314,10 @@ impl NamingHandle {
         service: ServiceKey,
         metadata: ServiceMetadata,
     ) -> Result<(), WriteError> {
-        let known = self.published.get(&service);
-        let known = known.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
+        let published = self.published.get(&service);
+        let published = published.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
         let ServiceMetadata { protect_threshold, metadata, selector, .. } = metadata;
-        let ephemeral = known.snapshot.ephemeral;
+        let ephemeral = published.snapshot.ephemeral;
         let command = Command::UpdateService { service, ephemeral, protect_threshold, metadata, selector };
         self.propose(command).await
     }
@@ -354,9 +354,9 @@ impl NamingHandle {
         cluster: String,
         settings: ClusterSettings,
     ) -> Result<(), WriteError> {
-        let known = self.published.get(&service);
-        let known = known.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
-        let ephemeral = known.snapshot.ephemeral;
+        let published = self.published.get(&service);
+        let published = published.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
+        let ephemeral = published.snapshot.ephemeral;
         let (key, name, new) = (service.clone(), cluster.clone(), settings.clone());
         let _lock = self.edit_locks.lock(&service).await;
         let check = move |naming: &mut Naming, _| -> Result<(), RegisterError> {
@@ -416,8 +416,8 @@ impl NamingHandle {
         port: u16,
         healthy: bool,
     ) -> Result<(), WriteError> {
-        let flips = vec![HealthTransition { service, address: format!("{ip}:{port}"), healthy }];
-        self.propose(Command::SetHealth { transitions: flips }).await
+        let transitions = vec![HealthTransition { service, address: format!("{ip}:{port}"), healthy }];
+        self.propose(Command::SetHealth { transitions }).await
     }
 
     /// Sets a switch, on this node only if `is_local` (N181). An unknown entry changes nothing (N180).

@@ -36,7 +36,7 @@ pub struct NamingInbox {
 
 impl std::fmt::Debug for NamingInbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Inbox").finish_non_exhaustive()
+        f.debug_struct("NamingInbox").finish_non_exhaustive()
     }
 }
 

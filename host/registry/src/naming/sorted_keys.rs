@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn it_equals_a_set_while_chunks_split_and_disappear() {
+    fn matches_a_btree_set_across_chunk_splits_and_removals() {
         let (mut keys, mut model) = (SortedKeys::default(), BTreeSet::new());
         for (step, count, is_member) in
             [(7, 2_000, true), (1, 900, false), (11, 3_000, true), (13, 3_000, false)]

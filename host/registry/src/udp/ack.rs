@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_no_acknowledgement() {
+    fn other_datagrams_are_not_acknowledgements() {
         for text in [
             "",
             "{",

@@ -23,7 +23,7 @@ use muster_core::switches::Switches;
 use muster_core::{Millis, ServiceKey};
 use muster_protocols::access::Authenticator;
 use packet::Packet;
-use pending::{PendingPackets, Timeout};
+use pending::{PendingPackets, TimeoutAction};
 pub(crate) use queue::{PushBatch, PushQueue};
 use std::collections::HashMap;
 use std::io;
@@ -55,7 +55,7 @@ pub struct UdpOptions {
     /// The effective switches, for `cacheMillis`.
     pub switches: Arc<ArcSwap<Switches>>,
     /// Decides whether a subscriber may still be notified.
-    pub guard: Arc<dyn Authenticator>,
+    pub authenticator: Arc<dyn Authenticator>,
     /// The clock.
     pub clock: Clock,
 }
@@ -178,12 +178,12 @@ impl UdpPushInner {
         let snapshot = lists.newest(snapshot);
         let mut packets: HashMap<(ArcStr, InstanceIndices), Arc<Packet>> = HashMap::new();
         for chunk in to.chunks(FILTER_BATCH_SIZE) {
-            let identities = chunk.iter().map(|to| {
+            let subscribers = chunk.iter().map(|to| {
                 let Subscription { ip, app, agent, clusters, .. } = &**to;
                 (&**clusters, SubscriberInfo { ip, app, agent })
             });
-            let identities: Vec<_> = identities.collect();
-            for (to, selection) in chunk.iter().zip(lists.select_for(&snapshot, &identities).await) {
+            let subscribers: Vec<_> = subscribers.collect();
+            for (to, selection) in chunk.iter().zip(lists.select_for(&snapshot, &subscribers).await) {
                 let key = (to.clusters.clone(), selection);
                 let packet = match packets.get(&key) {
                     Some(packet) => packet.clone(),
@@ -202,7 +202,7 @@ impl UdpPushInner {
         // An address that does not parse fails later, when the packet is sent.
         let address = || to.ip.parse().unwrap_or(IpAddr::from([0, 0, 0, 0]));
         to.login.is_none()
-            || self.options.guard.may_receive(to.login.as_deref(), address(), &(&to.service).into())
+            || self.options.authenticator.may_receive(to.login.as_deref(), address(), &(&to.service).into())
     }
 
     fn packet(&self, service: &ServiceKey, clusters: &str, (hosts, protected): &EncodedHosts) -> Arc<Packet> {
@@ -228,9 +228,9 @@ impl UdpPushInner {
         };
         let address = SocketAddr::new(ip.to_canonical(), to.port);
         // Track the packet first, since the acknowledgement may arrive before `send_to` returns.
-        let tracked = lock(&self.pending).packets(Instant::now(), address, to, packet.clone());
-        self.counts.replaced.fetch_add(tracked.replaced, Ordering::Relaxed);
-        self.counts.failed.fetch_add(tracked.dropped, Ordering::Relaxed);
+        let evictions = lock(&self.pending).packets(Instant::now(), address, to, packet.clone());
+        self.counts.replaced.fetch_add(evictions.replaced, Ordering::Relaxed);
+        self.counts.failed.fetch_add(evictions.dropped, Ordering::Relaxed);
         self.resend.notify_one();
         if let Err(error) = self.transmit(&packet, address).await {
             tracing::debug!(client = %to.client, %service, %error, "failed to send a push");
@@ -268,8 +268,8 @@ impl UdpPushInner {
 
     fn acknowledged(&self, datagram: &[u8], from: SocketAddr) {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
-        let known = Ack::parse(datagram).is_some_and(|ack| lock(&self.pending).remove(from, ack.key));
-        if known {
+        let was_pending = Ack::parse(datagram).is_some_and(|ack| lock(&self.pending).remove(from, ack.key));
+        if was_pending {
             self.counts.succeeded.fetch_add(1, Ordering::Relaxed);
         } else {
             tracing::trace!(%from, "ignoring a datagram that matches no pending push");
@@ -293,11 +293,11 @@ impl UdpPushInner {
                 let due = lock(&self.pending).due(Instant::now());
                 match due {
                     None => break,
-                    Some(Timeout::Expired) => {
+                    Some(TimeoutAction::Expired) => {
                         self.counts.failed.fetch_add(1, Ordering::Relaxed);
                     }
-                    Some(Timeout::Resend(_, _, to)) if !self.may_receive(&to) => {}
-                    Some(Timeout::Resend(address, packet, _)) => {
+                    Some(TimeoutAction::Resend(_, _, to)) if !self.may_receive(&to) => {}
+                    Some(TimeoutAction::Resend(address, packet, _)) => {
                         self.counts.resent.fetch_add(1, Ordering::Relaxed);
                         if let Err(error) = self.transmit(&packet, address).await {
                             tracing::debug!(%address, %error, "failed to resend a push");

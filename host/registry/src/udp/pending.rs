@@ -27,7 +27,7 @@ pub(super) struct Evictions {
 
 /// What to do with a packet whose timeout has passed.
 #[derive(Debug)]
-pub(super) enum Timeout {
+pub(super) enum TimeoutAction {
     Resend(SocketAddr, Arc<Packet>, Arc<Subscription>),
     /// The retransmission was not acknowledged either.
     Expired,
@@ -92,20 +92,20 @@ impl PendingPackets {
     }
 
     /// Handles one packet whose timeout has passed.
-    pub(super) fn due(&mut self, now: Instant) -> Option<Timeout> {
+    pub(super) fn due(&mut self, now: Instant) -> Option<TimeoutAction> {
         while self.order.front().is_some_and(|(due, _)| *due <= now) {
             let (_, id) = self.order.pop_front()?;
             match self.packets.get_mut(&id) {
                 None => {} // Acknowledged or replaced.
                 Some(sent) if sent.resent => {
                     self.remove(id.0, id.1);
-                    return Some(Timeout::Expired);
+                    return Some(TimeoutAction::Expired);
                 }
                 Some(sent) => {
                     sent.resent = true;
-                    let again = Timeout::Resend(id.0, sent.packet.clone(), sent.subscription.clone());
+                    let resend = TimeoutAction::Resend(id.0, sent.packet.clone(), sent.subscription.clone());
                     self.schedule(now, id);
-                    return Some(again);
+                    return Some(resend);
                 }
             }
         }
@@ -154,10 +154,10 @@ mod tests {
         assert!(pending.due(start + Duration::from_millis(9_999)).is_none());
         let first = pending.due(start + TIMEOUT);
         assert!(
-            matches!(first, Some(Timeout::Resend(address, packet, _)) if address == to(1) && packet.key == 7)
+            matches!(first, Some(TimeoutAction::Resend(address, packet, _)) if address == to(1) && packet.key == 7)
         );
         assert!(pending.due(start + TIMEOUT).is_none());
-        assert!(matches!(pending.due(start + 2 * TIMEOUT), Some(Timeout::Expired)));
+        assert!(matches!(pending.due(start + 2 * TIMEOUT), Some(TimeoutAction::Expired)));
         assert!(pending.due(start + 10 * TIMEOUT).is_none() && pending.len() == 0);
     }
 
@@ -171,14 +171,14 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_state_replaces_an_unanswered_older_one() {
+    fn newer_packet_replaces_an_unacknowledged_one() {
         let (mut pending, start) = (PendingPackets::new(10, TIMEOUT), Instant::now());
         send(&mut pending, start, 1, "s", 7);
         assert_eq!(send(&mut pending, start, 1, "other", 8), Evictions::default());
         assert_eq!(send(&mut pending, start, 1, "s", 9), Evictions { replaced: 1, dropped: 0 });
         let due: Vec<u64> = std::iter::from_fn(|| match pending.due(start + TIMEOUT)? {
-            Timeout::Resend(_, packet, _) => Some(packet.key),
-            Timeout::Expired => None,
+            TimeoutAction::Resend(_, packet, _) => Some(packet.key),
+            TimeoutAction::Expired => None,
         })
         .collect();
         assert_eq!(due, [8, 9]);

@@ -180,9 +180,9 @@ mod tests {
         let mut queue = QueueState::new(65_536);
         let all = |range: std::ops::Range<u32>| {
             range.map(|n| {
-                let mut one = Subscription::clone(&subscription("a", 1));
-                one.client = ClientId::Connection(n.to_string().into());
-                Arc::new(one)
+                let mut subscriber = Subscription::clone(&subscription("a", 1));
+                subscriber.client = ClientId::Connection(n.to_string().into());
+                Arc::new(subscriber)
             })
         };
         let capacity = 65_536_u32;

@@ -44,7 +44,7 @@ impl Fixture {
             max_pending: NonZeroUsize::new(100).unwrap(),
             lists: ListBuilder::new(Arc::default(), PushFilters::default(), Protection::Nacos),
             switches: Arc::default(),
-            guard: Arc::new(muster_protocols::access::AllowAll),
+            authenticator: Arc::new(muster_protocols::access::AllowAll),
             clock: Clock::starting_at(Millis(1_700_000_000_000)),
         };
         let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -112,7 +112,7 @@ async fn n198_n199_an_acknowledgement_as_text_or_number_stops_the_resend() {
 }
 
 #[tokio::test]
-async fn n200_without_an_acknowledgement_the_same_packet_comes_exactly_once_more() {
+async fn n200_unacknowledged_push_is_resent_exactly_once() {
     let setup = Fixture::new().await;
     setup.push(1);
     let first = setup.receive().await.0;
@@ -135,9 +135,9 @@ async fn queued_pushes_are_sent_at_shutdown() {
 #[tokio::test]
 async fn invalid_subscriber_does_not_affect_others() {
     let setup = Fixture::new().await;
-    let mut named = Subscription::clone(&subscription("orders", 7));
-    named.ip = "not an address".into();
-    setup.push.push(Millis(0), snapshot("orders", 1), vec![Arc::new(named), subscription("orders", 0)]);
+    let mut invalid = Subscription::clone(&subscription("orders", 7));
+    invalid.ip = "not an address".into();
+    setup.push.push(Millis(0), snapshot("orders", 1), vec![Arc::new(invalid), subscription("orders", 0)]);
     setup.wait_for(|counters| counters.failed == 1).await;
     setup.push(2);
     assert_eq!(json(&setup.receive().await.0)["type"], "dom");

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 const MANIFEST: &str = "[plugin]\nname = \"own\"\nkind = \"member-lookup\"\n";
 
-fn own() -> PluginIdentity {
+fn test_identity() -> PluginIdentity {
     (PluginKind::MemberLookup, "own".into())
 }
 
@@ -65,7 +65,7 @@ impl TestNode {
     /// Records a file as refused, as a running node would.
     fn refuse(&self, name: &str) {
         let (package, mut store) = (PluginPackage::read(&self.file(name)).unwrap(), self.store());
-        store.entry(&package.component.identity(), VersionOrigin::Folder).directory_file =
+        store.entry(&package.component.identity(), VersionOrigin::Directory).directory_file =
             Some(package.digests());
         store.save().unwrap();
     }
@@ -76,7 +76,7 @@ impl TestNode {
         let files = trust::Package { wasm: wasm.into(), manifest: MANIFEST.into(), signature: None };
         let mut store = self.store();
         let digests = store.store(&PluginPackage::new("own".into(), files).unwrap()).unwrap();
-        store.entry(&own(), VersionOrigin::Installed).active = Some(digests.clone());
+        store.entry(&test_identity(), VersionOrigin::Installed).active = Some(digests.clone());
         store.save().unwrap();
         digests
     }
@@ -112,7 +112,7 @@ fn corrupt_or_missing_stored_file_error_names_file_and_fix() {
 }
 
 #[test]
-fn an_installed_version_that_is_no_longer_trusted_stops_the_start() {
+fn untrusted_installed_version_prevents_startup() {
     let mut node = TestNode::new();
     node.install("one");
     node.settings.plugins.unsigned = Some(UnsignedPolicy::Deny);
@@ -140,7 +140,7 @@ fn a_file_that_was_signed_later_replaces_the_stored_one() {
         trust::Signatures::sign(&key, &trust::PackageStatement::new(b"one", MANIFEST.as_bytes()), None);
     fs::write(node.file("own.sig"), signature.to_string()).unwrap();
     assert_eq!(node.start(), runs("one"));
-    assert!(node.store().get(&own()).unwrap().active.as_ref().unwrap().signature.is_some());
+    assert!(node.store().get(&test_identity()).unwrap().active.as_ref().unwrap().signature.is_some());
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn the_active_version_stays_until_its_file_is_gone() {
 fn selecting_writes_nothing() {
     let node = TestNode::new();
     node.put("own", "one", MANIFEST);
-    assert!(PluginSelection::from_settings(&node.settings).unwrap().take_new(&own()).is_some());
+    assert!(PluginSelection::from_settings(&node.settings).unwrap().take_new(&test_identity()).is_some());
     assert!(!node.settings.node.data_dir.exists());
 }
 
@@ -189,7 +189,7 @@ fn unusable_files_are_skipped_with_a_hint() {
 }
 
 #[test]
-fn an_unsigned_file_stops_only_the_start_that_sees_it_first() {
+fn unsigned_file_prevents_startup_unless_already_refused() {
     let mut node = TestNode::new();
     node.settings.plugins.unsigned = Some(UnsignedPolicy::Deny);
     node.put("own", "one", MANIFEST);

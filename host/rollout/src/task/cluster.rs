@@ -6,7 +6,7 @@ use crate::candidate::{PluginRollouts, RolloutScope};
 use crate::handle::ReplySender;
 use crate::package::VersionOrigin;
 use crate::plugins::PluginIdentity;
-use crate::registry::Registry;
+use crate::registry::RolloutRegistry;
 use crate::status::MembersView;
 use crate::task::RolloutTask;
 use crate::task::rollback::failure_record;
@@ -41,10 +41,15 @@ pub(crate) struct FinishedProposal {
 impl RolloutProposal {
     /// Submits the proposal. `date` is the current time, for the audit log. Operator requests are audited by
     /// the API layer.
-    pub(crate) async fn run(self, store: &Store, registry: &dyn Registry, date: Millis) -> FinishedProposal {
+    pub(crate) async fn run(
+        self,
+        store: &Store,
+        registry: &dyn RolloutRegistry,
+        date: Millis,
+    ) -> FinishedProposal {
         let (kind, name) = self.identity.clone();
         let is_change = !matches!(self.action, PluginOp::Ready { .. });
-        let write = store.execute(Command::Plugin { kind, name, act: self.action.clone() });
+        let write = store.execute(Command::Plugin { kind, name, op: self.action.clone() });
         let result = if self.reply.is_none() && is_change {
             let actor = AuditActor { name: Some(SYSTEM_ACTOR.into()), from: "".into() };
             AuditContext::new(actor, date).scope(write).await
@@ -63,7 +68,7 @@ pub(crate) struct VoterSet {
     is_leader: bool,
     /// This node and the connected voters of the Raft group.
     alive: BTreeSet<u64>,
-    voters: usize,
+    voter_count: usize,
 }
 
 impl RolloutTask {
@@ -75,18 +80,18 @@ impl RolloutTask {
         VoterSet {
             node: status.node_id,
             is_leader: status.role == RaftRole::Leader && status.leader.is_some(),
-            voters: voters.clone().count(),
+            voter_count: voters.clone().count(),
             alive: voters.filter(is_alive).collect(),
         }
     }
 
     /// Returns the members' progress with the candidate of a plugin.
-    pub(crate) fn members(&self, identity: &PluginIdentity, group: &VoterSet) -> Option<MembersView> {
+    pub(crate) fn members(&self, identity: &PluginIdentity, voter_set: &VoterSet) -> Option<MembersView> {
         let row = self.context.desired.get(identity)?;
-        let pending = row.candidate.as_ref().filter(|_| group.voters > 1)?;
-        let waiting = group.alive.iter().filter(|id| !pending.ready.contains_key(id));
+        let desired_candidate = row.candidate.as_ref().filter(|_| voter_set.voter_count > 1)?;
+        let waiting = voter_set.alive.iter().filter(|id| !desired_candidate.ready.contains_key(id));
         Some(MembersView {
-            ready: pending.ready.keys().copied().collect(),
+            ready: desired_candidate.ready.keys().copied().collect(),
             waiting: waiting.copied().collect(),
         })
     }
@@ -95,8 +100,9 @@ impl RolloutTask {
     pub(crate) fn is_desired(&self, identity: &PluginIdentity, digests: &PluginDigests) -> bool {
         let row = self.context.desired.get(identity);
         row.is_some_and(|row| {
-            let pending = row.candidate.as_ref().map(|pending| &pending.version);
-            row.active.as_ref() == Some(digests) || pending == Some(digests)
+            let desired_candidate =
+                row.candidate.as_ref().map(|desired_candidate| &desired_candidate.version);
+            row.active.as_ref() == Some(digests) || desired_candidate == Some(digests)
         })
     }
 
@@ -125,10 +131,10 @@ impl RolloutTask {
 
     /// Proposes the local results that are not committed yet.
     pub(crate) fn propose_updates(&mut self) {
-        let group = self.voter_set();
+        let voter_set = self.voter_set();
         for (identity, row) in self.context.desired.all().iter() {
             let Some(plugin) = self.plugins.get_mut(identity) else { continue };
-            if let Some(action) = next_proposal(plugin, row, &group)
+            if let Some(action) = next_proposal(plugin, row, &voter_set)
                 && self.proposing.insert(identity.clone())
             {
                 self.proposals.push(RolloutProposal { identity: identity.clone(), action, reply: None });
@@ -146,7 +152,7 @@ impl RolloutTask {
         if let Some(serial) = candidate.as_ref().and_then(|candidate| candidate.cluster_serial()) {
             return Ok(Some(PluginOp::RollBack { serial, by: None, reason: reason() }));
         }
-        let is_local = candidate.is_some_and(|candidate| candidate.scope == RolloutScope::Own);
+        let is_local = candidate.is_some_and(|candidate| candidate.scope == RolloutScope::Local);
         match self.context.desired.get(identity).filter(|row| row.active.is_some() && !is_local) {
             None => Ok(None),
             Some(row) if row.has_previous => {
@@ -168,8 +174,8 @@ impl RolloutTask {
     pub(crate) async fn reconcile(&mut self, identity: &PluginIdentity) {
         let Some(row) = self.context.desired.get(identity) else { return };
         if let Some(plugin) = self.plugins.get_mut(identity) {
-            let is_over = |serial: u64| !can_withdraw(&row, serial);
-            plugin.refused.take_if(|(serial, _)| is_over(*serial));
+            let is_final = |serial: u64| !can_withdraw(&row, serial);
+            plugin.refused.take_if(|(serial, _)| is_final(*serial));
         }
         self.reconcile_disabled(identity, row.disabled).await;
         self.reconcile_active(identity, &row).await;
@@ -193,11 +199,11 @@ impl RolloutTask {
     async fn reconcile_active(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
         let entry = self.store.get(identity);
         let local = entry.and_then(|entry| entry.active.as_ref());
-        let before = entry.filter(|entry| entry.has_previous).and_then(|entry| entry.previous.as_ref());
+        let previous = entry.filter(|entry| entry.has_previous).and_then(|entry| entry.previous.as_ref());
         match &row.active {
             Some(desired)
                 if local == Some(desired) || self.refused_serial(identity) == Some(row.active_serial) => {}
-            Some(desired) if before == Some(desired) && self.is_not_candidate(identity, desired) => {
+            Some(desired) if previous == Some(desired) && self.is_not_candidate(identity, desired) => {
                 self.withdraw_active(identity, row.rolled_back.as_ref()).await;
             }
             Some(desired) => self.catch_up(identity, desired, row.active_serial).await,
@@ -225,7 +231,7 @@ impl RolloutTask {
         let now = self.context.clock.now();
         let candidate = self
             .candidate(identity)
-            .filter(|item| item.digests == *desired && item.scope != RolloutScope::Own);
+            .filter(|item| item.digests == *desired && item.scope != RolloutScope::Local);
         let Some(candidate) = candidate else {
             if self.plugins.get(identity).is_none_or(|plugin| plugin.missed != Some(serial)) {
                 self.store.entry(identity, VersionOrigin::Installed).candidate = Some(desired.clone());
@@ -282,11 +288,11 @@ impl RolloutTask {
     async fn reconcile_candidate(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
         let local = self.candidate(identity).and_then(|candidate| candidate.cluster_serial());
         match &row.candidate {
-            Some(pending) if self.refused_serial(identity) == Some(pending.serial) => {}
-            Some(pending) if local == Some(pending.serial) => {
-                self.reconcile_promotion(identity, pending.promotion).await
+            Some(desired_candidate) if self.refused_serial(identity) == Some(desired_candidate.serial) => {}
+            Some(desired_candidate) if local == Some(desired_candidate.serial) => {
+                self.reconcile_promotion(identity, desired_candidate.promotion).await
             }
-            Some(pending) => self.start_candidate(identity, pending).await,
+            Some(desired_candidate) => self.start_candidate(identity, desired_candidate).await,
             None => {
                 if let Some(serial) = local.filter(|serial| *serial != row.active_serial) {
                     let withdrawn = row.rolled_back.as_ref().filter(|withdrawn| withdrawn.serial == serial);
@@ -301,27 +307,27 @@ impl RolloutTask {
     }
 
     /// Starts the rollout of the cluster's candidate.
-    async fn start_candidate(&mut self, identity: &PluginIdentity, pending: &CandidateVersion) {
+    async fn start_candidate(&mut self, identity: &PluginIdentity, desired_candidate: &CandidateVersion) {
         if self.candidate(identity).is_some_and(|item| item.rollout.stage() != RolloutStage::Probation) {
             self.abort_candidate(identity, RollbackReason::Replaced).await;
         }
         let entry = self.store.entry(identity, VersionOrigin::Installed);
-        entry.proposed.take_if(|sending| *sending == pending.version);
-        entry.candidate = Some(pending.version.clone());
-        entry.approved.clone_from(&pending.approved);
+        entry.proposed.take_if(|proposed| *proposed == desired_candidate.version);
+        entry.candidate = Some(desired_candidate.version.clone());
+        entry.approved.clone_from(&desired_candidate.approved);
         self.save().await;
         self.begin(
             identity,
-            pending.version.clone(),
+            desired_candidate.version.clone(),
             VersionOrigin::Installed,
-            RolloutScope::Cluster(pending.serial),
+            RolloutScope::Cluster(desired_candidate.serial),
         );
         self.fetch(identity);
     }
 
     async fn reconcile_promotion(&mut self, identity: &PluginIdentity, to: Promotion) {
         let now = self.context.clock.now();
-        let Some(candidate) = self.candidate(identity).filter(|candidate| candidate.pushed < to) else {
+        let Some(candidate) = self.candidate(identity).filter(|candidate| candidate.promotion < to) else {
             return;
         };
         let decision = match (to, candidate.rollout.stage()) {
@@ -335,38 +341,40 @@ impl RolloutTask {
             // Reconciled again after validation.
             _ => return,
         };
-        candidate.pushed = to;
+        candidate.promotion = to;
         self.apply_decision(identity, decision.unwrap_or(RolloutDecision::Stay)).await;
     }
 }
 
 /// Returns the next action to propose for this plugin, if any.
-fn next_proposal(plugin: &mut PluginRollouts, row: &DesiredPlugin, group: &VoterSet) -> Option<PluginOp> {
+fn next_proposal(plugin: &mut PluginRollouts, row: &DesiredPlugin, voter_set: &VoterSet) -> Option<PluginOp> {
     if let Some((serial, reason)) = &plugin.refused {
         let (serial, reason) = (*serial, reason.clone());
         return can_withdraw(row, serial).then_some(PluginOp::RollBack {
             serial,
-            by: Some(group.node),
+            by: Some(voter_set.node),
             reason,
         });
     }
-    let pending = row.candidate.as_ref()?;
-    let candidate = plugin.candidate.as_ref().filter(|item| item.cluster_serial() == Some(pending.serial))?;
-    let serial = pending.serial;
-    if let Some(tried) = candidate.rollout.ready()
-        && pending.ready.get(&group.node) != Some(&tried)
+    let desired_candidate = row.candidate.as_ref()?;
+    let candidate =
+        plugin.candidate.as_ref().filter(|item| item.cluster_serial() == Some(desired_candidate.serial))?;
+    let serial = desired_candidate.serial;
+    if let Some(exercised) = candidate.rollout.ready()
+        && desired_candidate.ready.get(&voter_set.node) != Some(&exercised)
     {
-        return Some(PluginOp::Ready { serial, node: group.node, exercised: tried });
+        return Some(PluginOp::Ready { serial, node: voter_set.node, exercised });
     }
     // Require two consecutive checks, because a member may be reconnecting.
-    let is_unanimous = group.is_leader && may_activate(pending, &group.alive);
+    let is_unanimous = voter_set.is_leader && may_activate(desired_candidate, &voter_set.alive);
     let was_unanimous = std::mem::replace(&mut plugin.unanimous, is_unanimous);
     (is_unanimous && was_unanimous).then_some(PluginOp::Activate { serial })
 }
 
 /// Returns whether the version with this serial can be withdrawn.
 fn can_withdraw(row: &DesiredPlugin, serial: u64) -> bool {
-    let is_pending = row.candidate.as_ref().is_some_and(|pending| pending.serial == serial);
+    let is_pending =
+        row.candidate.as_ref().is_some_and(|desired_candidate| desired_candidate.serial == serial);
     is_pending || (row.active_serial == serial && row.has_previous)
 }
 

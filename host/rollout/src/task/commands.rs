@@ -1,6 +1,6 @@
 //! Operator commands of the rollout task.
 
-use crate::handle::SwitchCommand;
+use crate::handle::RolloutCommand;
 use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin, check_trust};
 use crate::plugins::PluginIdentity;
@@ -15,7 +15,7 @@ impl RolloutTask {
     /// Handles a command. Replies immediately, or once its action has been committed through Raft.
     pub(crate) async fn handle_command(
         &mut self,
-        SwitchCommand { identity, request, actor, reply }: SwitchCommand,
+        RolloutCommand { identity, request, actor, reply }: RolloutCommand,
     ) {
         self.record_request(&identity, &request, actor);
         let action = match request {
@@ -25,7 +25,7 @@ impl RolloutTask {
             RolloutRequest::Install { package, approved } => {
                 self.prepare_install(&identity, *package, approved).await.map(Some)
             }
-            RolloutRequest::Promote { to_the_end: to_active } => self.promote(&identity, to_active).await,
+            RolloutRequest::Promote { to_active } => self.promote(&identity, to_active).await,
             RolloutRequest::RollBack => self.roll_back(&identity).await,
             RolloutRequest::SetDisabled(disabled) => self.set_disabled(&identity, disabled).map(Some),
             RolloutRequest::Adopt(package) => self.adopt(&identity, &package).await.map(|()| None),
@@ -47,8 +47,8 @@ impl RolloutTask {
     /// Returns whether the package was found in this standalone node's plugin directory. It is then trusted
     /// and approved as a local file, whoever sends it.
     fn is_local_file(&self, identity: &PluginIdentity, package: &PluginPackage) -> bool {
-        let found = self.store.get(identity).and_then(|entry| entry.directory_file.as_ref());
-        self.is_local(identity) && found == Some(&package.digests())
+        let directory_file = self.store.get(identity).and_then(|entry| entry.directory_file.as_ref());
+        self.is_local(identity) && directory_file == Some(&package.digests())
     }
 
     /// Checks that a version may be installed. Runs before anything is stored, because the sender is
@@ -67,7 +67,7 @@ impl RolloutTask {
             .map_err(|source| RolloutError::NotTrusted { name: name(), source })?;
         let is_active =
             self.store.get(identity).is_some_and(|entry| entry.active.as_ref() == Some(&package.digests()));
-        if is_active { Err(RolloutError::IsActive { name: name() }) } else { Ok(()) }
+        if is_active { Err(RolloutError::AlreadyActive { name: name() }) } else { Ok(()) }
     }
 
     async fn store(&mut self, package: &PluginPackage) -> Result<PluginDigests, RolloutError> {
@@ -97,14 +97,14 @@ impl RolloutTask {
         package: PluginPackage,
         approved: Option<String>,
     ) -> Result<(), RolloutError> {
-        self.check_installable(identity, &package, VersionOrigin::Folder)?;
+        self.check_installable(identity, &package, VersionOrigin::Directory)?;
         if let Some(candidate) = self.candidate(identity)
             && candidate.rollout.stage() != RolloutStage::Probation
         {
             self.abort_candidate(identity, RollbackReason::Replaced).await;
         }
         let version = self.store(&package).await?;
-        let entry = self.store.entry(identity, VersionOrigin::Folder);
+        let entry = self.store.entry(identity, VersionOrigin::Directory);
         (entry.candidate, entry.approved) = (Some(version), approved);
         self.save().await;
         self.begin_local(identity.clone(), package);
@@ -123,7 +123,7 @@ impl RolloutTask {
             date,
             HistoryEvent::Switched,
         );
-        self.store.entry(identity, VersionOrigin::Folder).activate_file(version);
+        self.store.entry(identity, VersionOrigin::Directory).activate_file(version);
         self.save().await;
         Ok(())
     }
@@ -139,7 +139,7 @@ impl RolloutTask {
         // Work on a copy: in a cluster rollout, this member only determines which action to propose.
         let mut rollout = candidate.rollout.clone();
         let decision = rollout.promote(now, to_active);
-        let decision = decision.map_err(|source| RolloutError::NotNow { name: name(), source })?;
+        let decision = decision.map_err(|source| RolloutError::NotPromotable { name: name(), source })?;
         tracing::info!(plugin = identity.1, to_active, "operator promoted the candidate");
         if let Some(serial) = candidate.cluster_serial() {
             let to = if matches!(decision, RolloutDecision::Enter(_)) {

@@ -31,10 +31,10 @@ impl RolloutTask {
             return;
         }
         let path = package.component.origin.clone();
-        let holder = last.and_then(|last| {
+        let other_file = last.and_then(|last| {
             self.watcher.as_ref()?.find_other_file(&path, &identity, &last).map(Path::to_owned)
         });
-        if let Some(first) = holder {
+        if let Some(first) = other_file {
             let error = PluginsError::DuplicateName { name: identity.1, first, second: path };
             tracing::warn!(%error, "skipping file in plugins.directory");
             return;
@@ -53,7 +53,7 @@ impl RolloutTask {
         let is_untrusted = matches!(installed, Err(RolloutError::NotTrusted { .. }));
         match installed {
             Ok(()) => tracing::info!(file = origin, "found new version in plugins.directory"),
-            Err(RolloutError::IsActive { .. }) => {}
+            Err(RolloutError::AlreadyActive { .. }) => {}
             Err(error) => {
                 tracing::warn!(file = origin, %error, "skipping file in plugins.directory");
                 // An untrusted file prevents startup unless the running node has recorded it.
@@ -62,7 +62,7 @@ impl RolloutTask {
                 }
             }
         }
-        let entry = self.store.entry(&identity, VersionOrigin::Folder);
+        let entry = self.store.entry(&identity, VersionOrigin::Directory);
         (entry.directory_file, entry.retry) = (Some(digests), is_untrusted);
         self.save().await;
     }

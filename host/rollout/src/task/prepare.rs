@@ -8,20 +8,18 @@ use crate::plugins::PluginIdentity;
 use crate::preparation::{FinishedStep, PendingStep, PreparationStep, StepOutput};
 use crate::validation::PluginUsers;
 use crate::version_store::signing_statement;
-use muster_core::rollout::{
-    PluginDigests, Promotion, Rollout, RolloutMode, RolloutStage, TrialMode as Tried,
-};
+use muster_core::rollout::{PluginDigests, Promotion, Rollout, RolloutMode, RolloutStage, TrialMode};
 use muster_trust::{self as trust, Capabilities, NotApproved};
 use muster_wasm::{PluginInfo, PluginManifest, PluginVersion};
 use std::sync::Arc;
 
 impl RolloutTask {
     pub(crate) fn begin_local(&mut self, identity: PluginIdentity, package: PluginPackage) {
-        self.begin(&identity, package.digests(), VersionOrigin::Folder, RolloutScope::Own);
+        self.begin(&identity, package.digests(), VersionOrigin::Directory, RolloutScope::Local);
         let trust = self.trust.clone();
         self.queue_step(
             identity,
-            PreparationStep::Verify(Arc::new(package), trust, VersionOrigin::Folder, None),
+            PreparationStep::Verify(Arc::new(package), trust, VersionOrigin::Directory, None),
         );
     }
 
@@ -35,15 +33,15 @@ impl RolloutTask {
         self.serial += 1;
         // End the trial of a version on probation, which this one replaces.
         self.end_trial(identity);
-        let quorum = if scope == RolloutScope::Own { RolloutMode::Standalone } else { RolloutMode::Cluster };
+        let mode = if scope == RolloutScope::Local { RolloutMode::Standalone } else { RolloutMode::Cluster };
         let candidate = LocalCandidate {
             serial: self.serial,
             digests,
             origin,
             scope,
-            pushed: Promotion::None,
+            promotion: Promotion::None,
             files_missing: false,
-            rollout: Rollout::new(self.context.clock.now(), self.check_limits.clone(), quorum),
+            rollout: Rollout::new(self.context.clock.now(), self.limits.clone(), mode),
             version: None,
             trial: None,
             baseline: muster_wasm::PluginCounters::default(),
@@ -121,8 +119,8 @@ impl RolloutTask {
             }
             Ok(StepOutput::Validated(is_in_use)) => {
                 candidate.rollout.prepared(now, RolloutStage::Validated);
-                let is_tried = is_in_use && !is_first && !is_catching_up;
-                let tried = if is_tried { Tried::OnTargets } else { Tried::None };
+                let needs_trial = is_in_use && !is_first && !is_catching_up;
+                let tried = if needs_trial { TrialMode::OnTargets } else { TrialMode::None };
                 candidate.rollout.validated(now, tried)
             }
         };
@@ -146,8 +144,8 @@ impl RolloutTask {
     }
 
     fn users(&self, identity: &PluginIdentity) -> PluginUsers {
-        let agreed = self.context.registry.cluster_filters();
-        let filters: Vec<_> = self.filters.iter().cloned().chain(agreed).collect();
+        let cluster_filters = self.context.registry.cluster_filters();
+        let filters: Vec<_> = self.filters.iter().cloned().chain(cluster_filters).collect();
         PluginUsers::collect(identity.0, &identity.1, &*self.context.registry, &filters, &self.lookup)
     }
 }

@@ -54,7 +54,7 @@ impl RolloutTask {
                 // A member that is catching up rolls back only locally: the others have accepted the version.
                 let Some(plugin) = self.plugins.get_mut(identity) else { return };
                 match scope {
-                    RolloutScope::Own => {}
+                    RolloutScope::Local => {}
                     RolloutScope::Cluster(serial) => plugin.refused = Some((serial, message)),
                     RolloutScope::CatchUp(serial) => plugin.missed = Some(serial),
                 }
@@ -72,7 +72,7 @@ impl RolloutTask {
     /// Makes probes also call the inactive version, with fresh statistics. `other` is the candidate, or the
     /// previous version during probation.
     fn start_trial(&mut self, identity: &PluginIdentity, stage: RolloutStage, other: Option<&PluginVersion>) {
-        let shadow_share = self.check_limits.shadow_share;
+        let shadow_share = self.limits.shadow_share;
         let Some(check) = other.and_then(PluginVersion::health_check) else { return };
         let trial = Arc::new(VersionTrial::new(check, stage, shadow_share));
         if let Some(candidate) = self.candidate(identity) {

@@ -35,8 +35,8 @@ impl RolloutTask {
                 return;
             }
             RolloutRequest::Adopt(_) => return,
-            RolloutRequest::Promote { to_the_end: false } => "promoted to the next stage",
-            RolloutRequest::Promote { to_the_end: true } => "activated without waiting",
+            RolloutRequest::Promote { to_active: false } => "promoted to the next stage",
+            RolloutRequest::Promote { to_active: true } => "activated without waiting",
             RolloutRequest::RollBack => "rollback requested",
             RolloutRequest::SetDisabled(true) => "quarantined",
             RolloutRequest::SetDisabled(false) => "released from quarantine",
@@ -53,10 +53,10 @@ impl RolloutTask {
     }
 
     /// Returns the event that describes how a new candidate arrived.
-    pub(crate) fn arrival_event(&mut self, digests: &PluginDigests, bond: RolloutScope) -> HistoryEvent {
-        match (self.last_installed.take_if(|sent| sent.0 == *digests), bond) {
+    pub(crate) fn arrival_event(&mut self, digests: &PluginDigests, scope: RolloutScope) -> HistoryEvent {
+        match (self.last_installed.take_if(|installed| installed.0 == *digests), scope) {
             (Some((_, actor)), _) => HistoryEvent::Installed(actor),
-            (None, RolloutScope::Own) => HistoryEvent::Found,
+            (None, RolloutScope::Local) => HistoryEvent::Found,
             (None, RolloutScope::Cluster(_)) => HistoryEvent::Replicated,
             (None, RolloutScope::CatchUp(_)) => HistoryEvent::CaughtUp,
         }
@@ -74,19 +74,19 @@ impl RolloutTask {
         let Some(plugin) = self.plugins.get_mut(identity) else { return };
         let Some(candidate) = &plugin.candidate else { return };
         let digests = candidate.digests.clone();
-        let left = candidate.rollout.previous_stage();
-        if left == RolloutStage::Validated {
+        let previous_stage = candidate.rollout.previous_stage();
+        if previous_stage == RolloutStage::Validated {
             plugin.history.record(
                 &digests,
                 date,
                 HistoryEvent::Validated(identity.0 == PluginKind::HealthCheck),
             );
         }
-        let step = match decision {
+        let event = match decision {
             RolloutDecision::Stay | RolloutDecision::RollBack(_) => return,
             RolloutDecision::Ready if is_standalone => return,
             RolloutDecision::Enter(RolloutStage::Canary { share })
-                if matches!(left, RolloutStage::Canary { .. }) =>
+                if matches!(previous_stage, RolloutStage::Canary { .. }) =>
             {
                 HistoryEvent::Widened(*share)
             }
@@ -106,7 +106,7 @@ impl RolloutTask {
             );
             plugin.history.set_version_name(previous, active.unwrap_or_default());
         }
-        plugin.history.record(&digests, date, step);
+        plugin.history.record(&digests, date, event);
         if let Some(version) = version {
             plugin.history.set_version_name(&digests, version);
         }

@@ -29,7 +29,7 @@ impl RolloutTask {
         };
         let reason = failure.reason.clone();
         let index =
-            muster_core::rollout::RollbackReason::LABELS.iter().position(|word| *word == reason.as_str());
+            muster_core::rollout::RollbackReason::LABELS.iter().position(|label| *label == reason.as_str());
         if let Some(count) = index.and_then(|index| self.shared.0.counts.rolled_back.get(index)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
@@ -64,8 +64,8 @@ impl RolloutTask {
 
     /// Reactivates the previous version.
     pub(crate) async fn restore_previous(&mut self, identity: &PluginIdentity) -> Result<(), RolloutError> {
-        let none = || RolloutError::NoPrevious { name: identity.1.clone() };
-        let entry = self.store.get(identity).filter(|entry| entry.has_previous).ok_or_else(none)?;
+        let no_previous = || RolloutError::NoPrevious { name: identity.1.clone() };
+        let entry = self.store.get(identity).filter(|entry| entry.has_previous).ok_or_else(no_previous)?;
         let (previous_digests, replaced) = (entry.previous.clone(), entry.active.clone());
         let version_name = self.active(identity).map(|version| version.info().version);
         let cached = self.plugins.get_mut(identity).and_then(|plugin| plugin.previous.take());
@@ -83,7 +83,7 @@ impl RolloutTask {
         let entry = self.store.entry(identity, VersionOrigin::Installed);
         entry.active = entry.previous.take();
         if entry.active.is_some() && entry.active == entry.directory_file {
-            entry.origin = VersionOrigin::Folder;
+            entry.origin = VersionOrigin::Directory;
         }
         entry.has_previous = false;
         self.save().await;
@@ -117,7 +117,7 @@ impl RolloutTask {
         identity: &PluginIdentity,
         digests: Option<&PluginDigests>,
     ) -> Result<PluginVersion, RolloutError> {
-        let invalid = |reason: String| RolloutError::Previous { name: identity.1.clone(), reason };
+        let invalid = |reason: String| RolloutError::PreviousUnloadable { name: identity.1.clone(), reason };
         let component = match digests {
             Some(digests) => {
                 let package = self.store.package(digests)?;

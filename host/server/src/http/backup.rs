@@ -2,15 +2,15 @@
 
 use super::V3;
 use muster_base::clock::Clock;
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
 use muster_protocols::http::stream::{BodyWriter, stream};
-use muster_protocols::later;
 use muster_raft::Store;
 use muster_raft::backup::{BackupError, BackupStats, BackupView, BackupWriter};
-use muster_registry::rollout::Files;
+use muster_registry::rollout::PluginFiles;
 use tokio::sync::Semaphore;
 
 /// Limits concurrent backups. Each holds a thread and keeps the pages that it reads from being reused.
@@ -20,12 +20,12 @@ static BACKUP_SLOTS: Semaphore = Semaphore::const_new(2);
 pub(crate) struct BackupApi {
     pub(crate) store: Store,
     /// Installed plugin files.
-    pub(crate) files: Files,
+    pub(crate) files: PluginFiles,
     pub(crate) clock: Clock,
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, BackupApi>) {
-    table.read(V3, GET, "/v3/admin/muster/backup", later!(backup));
+    table.read(V3, GET, "/v3/admin/muster/backup", async_handler!(backup));
 }
 
 /// Starts the response after a read barrier, so the backup has every write acknowledged before the request.
@@ -34,12 +34,12 @@ async fn backup(call: &HttpCall<'_, BackupApi>) -> HttpResult {
     let permit = BACKUP_SLOTS.try_acquire().map_err(|_| ApiError::unavailable(&busy))?;
     let view =
         call.app.store.backup_view(call.app.clock.date().0).await.map_err(|error| start_error(&error))?;
-    let (source, stream) = stream();
+    let (body, stream) = stream();
     let files = call.app.files.clone();
     // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
         let _permit = permit;
-        match write(&view, &files, source) {
+        match write(&view, &files, body) {
             Ok(BackupStats { rows, bytes }) => tracing::info!(rows, bytes, "backup completed"),
             Err(error) => tracing::warn!(error, "backup failed"),
         }
@@ -47,15 +47,15 @@ async fn backup(call: &HttpCall<'_, BackupApi>) -> HttpResult {
     Ok(reply::json_lines(stream))
 }
 
-fn write(view: &BackupView, files: &Files, mut source: BodyWriter) -> Result<BackupStats, String> {
-    let mut writer = BackupWriter::new(&mut source, view.head()).map_err(|error| error.to_string())?;
+fn write(view: &BackupView, files: &PluginFiles, mut body: BodyWriter) -> Result<BackupStats, String> {
+    let mut writer = BackupWriter::new(&mut body, view.header()).map_err(|error| error.to_string())?;
     let rows = view.write(&mut writer).map_err(|error| error.to_string());
-    let all =
-        rows.and_then(|()| files.export(&mut |piece| writer.file(piece)).map_err(|error| error.to_string()));
-    match all {
+    let result =
+        rows.and_then(|()| files.export(&mut |chunk| writer.file(chunk)).map_err(|error| error.to_string()));
+    match result {
         Ok(()) => writer
             .finish()
-            .and_then(|written| source.finish().map(|()| written))
+            .and_then(|written| body.finish().map(|()| written))
             .map_err(|error| error.to_string()),
         Err(reason) => {
             // The client may have gone.

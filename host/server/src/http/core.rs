@@ -28,7 +28,7 @@ pub(crate) struct CoreApi {
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {
-    let path = |end: &str| format!("/v1/core/cluster/{end}");
+    let path = |suffix: &str| format!("/v1/core/cluster/{suffix}");
     table.read(V1, GET, path("self"), RouteHandler::Immediate(|call| reply::rest(&local_member(call)?)));
     table.read(V1, GET, path("nodes"), RouteHandler::Immediate(nodes));
     table.read(V1, GET, path("simple/nodes"), RouteHandler::Immediate(simple_nodes));
@@ -40,7 +40,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {
     );
     table.write(V1, POST, path("report"), RouteHandler::Immediate(report));
     table.write(V1, POST, path("server/leave"), RouteHandler::Immediate(leave));
-    let path = |end: &str| format!("/v2/core/cluster/{end}");
+    let path = |suffix: &str| format!("/v2/core/cluster/{suffix}");
     table.read(V2, GET, path("node/self"), RouteHandler::Immediate(|call| reply::data(&local_member(call)?)));
     table.read(
         V2,
@@ -50,7 +50,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {
     );
     table.read(V2, GET, path("node/list"), RouteHandler::Immediate(node_list));
     table.write(V2, DELETE, path("nodes"), RouteHandler::Immediate(remove_nodes));
-    let path = |end: &str| format!("/v3/admin/core/{end}");
+    let path = |suffix: &str| format!("/v3/admin/core/{suffix}");
     table.read(
         V3,
         GET,
@@ -72,7 +72,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {
 }
 
 fn local_member(call: &HttpCall<'_, CoreApi>) -> Result<Member, ApiError> {
-    call.app.members.own().ok_or_else(|| ApiError::server_error(&"the member list is empty"))
+    call.app.members.own_member().ok_or_else(|| ApiError::server_error(&"the member list is empty"))
 }
 
 fn is_up(member: &Member) -> bool {
@@ -121,15 +121,15 @@ fn remove_nodes(call: &HttpCall<'_, CoreApi>) -> HttpResult {
 
 fn node_list(call: &HttpCall<'_, CoreApi>) -> HttpResult {
     let address = call.params.or("address", "");
-    let state = call.params.get("state").map(|word| {
-        let unknown = || ApiError::bad_request(codes::ILLEGAL_STATE, format!("Illegal state: {word}"));
-        MemberState::from_name(word).ok_or_else(unknown)
+    let state = call.params.get("state").map(|name| {
+        let unknown = || ApiError::bad_request(codes::ILLEGAL_STATE, format!("Illegal state: {name}"));
+        MemberState::from_name(name).ok_or_else(unknown)
     });
     let state = state.transpose()?;
-    let expected = |member: &Member| {
+    let matches = |member: &Member| {
         member.address.starts_with(address) && state.is_none_or(|state| state == member.state)
     };
-    reply::data(&call.app.members.members(expected))
+    reply::data(&call.app.members.members(matches))
 }
 
 /// Returns the node's state with the keys of Nacos's module states.

@@ -10,13 +10,13 @@ use muster_base::status::NodeStatus;
 use muster_cluster::{Aggregated, MemberClient, MissingMember, PeerResponse, RequestHandlers, RequestKind};
 use muster_core::cluster::NodeId;
 use muster_core::cluster::rebalance::{self, Transfer};
+use muster_protocols::async_handler;
 use muster_protocols::grpc::{ConnectionCounts, GrpcServer};
 use muster_protocols::http::HttpCall;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, POST, RouteHandler};
-use muster_protocols::later;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::future::ready;
@@ -70,8 +70,9 @@ impl LoaderApi {
     }
 
     fn local_load(&self) -> MemberLoad {
-        let ConnectionCounts { clients, total: all } = self.grpc.connection_counts();
-        let [sdk_connections, connections] = [clients, all].map(|count| count.try_into().unwrap_or(u32::MAX));
+        let ConnectionCounts { clients, total } = self.grpc.connection_counts();
+        let [sdk_connections, connections] =
+            [clients, total].map(|count| count.try_into().unwrap_or(u32::MAX));
         let machine = self.machine.load(self.clock.now());
         let ready = self.grpc_enabled && self.status.readiness_error().is_none();
         MemberLoad { sdk_connections, connections, load: machine.load, cpu: machine.cpu, ready }
@@ -87,7 +88,9 @@ impl LoaderApi {
     }
 
     fn redirect_local(&self, redirects: &[Redirect]) -> usize {
-        let targets = redirects.iter().flat_map(|one| std::iter::repeat_n(one.address.as_str(), one.count));
+        let targets = redirects
+            .iter()
+            .flat_map(|redirect| std::iter::repeat_n(redirect.address.as_str(), redirect.count));
         let moved = self.grpc.redirect(targets);
         tracing::info!(moved, ?redirects, "asked clients to reconnect to other members");
         moved
@@ -106,28 +109,31 @@ impl LoaderApi {
         loads.retain(|load| load.value.ready);
         let counts: Vec<usize> = loads.iter().map(|load| load.value.sdk_connections as usize).collect();
         let transfers = rebalance::plan(&counts, tolerance);
-        let mut orders = Vec::new();
+        let mut requests = Vec::new();
         for (index, load) in loads.iter().enumerate() {
-            let redirect =
-                |one: &Transfer| Redirect { count: one.count, address: loads[one.to].member.clone() };
-            let redirects: Vec<_> = transfers.iter().filter(|one| one.from == index).map(redirect).collect();
+            let redirect = |transfer: &Transfer| Redirect {
+                count: transfer.count,
+                address: loads[transfer.to].member.clone(),
+            };
+            let redirects: Vec<_> =
+                transfers.iter().filter(|transfer| transfer.from == index).map(redirect).collect();
             if !redirects.is_empty() {
-                orders.push(self.redirect(load.id, redirects));
+                requests.push(self.redirect(load.id, redirects));
             }
         }
-        missing.extend(join_all(orders).await.into_iter().filter_map(Result::err));
+        missing.extend(join_all(requests).await.into_iter().filter_map(Result::err));
         missing
     }
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, LoaderApi>) {
-    for (family, change, base) in [(V2, GET, "/v2/core/loader"), (V3, POST, "/v3/admin/core/loader")] {
-        let path = |end: &str| format!("{base}/{end}");
+    for (family, write_method, base) in [(V2, GET, "/v2/core/loader"), (V3, POST, "/v3/admin/core/loader")] {
+        let path = |suffix: &str| format!("{base}/{suffix}");
         table.read(family, GET, path("current"), RouteHandler::Immediate(current));
-        table.read(family, GET, path("cluster"), later!(cluster));
-        table.write(family, change, path("reloadCurrent"), RouteHandler::Immediate(reload_current));
-        table.write(family, change, path("reloadClient"), RouteHandler::Immediate(reload_client));
-        table.write(family, change, path("smartReloadCluster"), later!(smart_reload));
+        table.read(family, GET, path("cluster"), async_handler!(cluster));
+        table.write(family, write_method, path("reloadCurrent"), RouteHandler::Immediate(reload_current));
+        table.write(family, write_method, path("reloadClient"), RouteHandler::Immediate(reload_client));
+        table.write(family, write_method, path("smartReloadCluster"), async_handler!(smart_reload));
     }
 }
 
@@ -212,13 +218,12 @@ async fn cluster(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
 
 fn detail(response: &PeerResponse<MemberLoad>, v2: bool) -> Value {
     let (address, values) = (&response.member, &response.value);
-    let (sdk, all, load, cpu) =
+    let (sdk, total, load, cpu) =
         (values.sdk_connections, values.connections, values.load.to_string(), values.cpu.to_string());
     if v2 {
-        let metric =
-            json!({ "sdkConCount": sdk.to_string(), "conCount": all.to_string(), "load": load, "cpu": cpu });
+        let metric = json!({ "sdkConCount": sdk.to_string(), "conCount": total.to_string(), "load": load, "cpu": cpu });
         json!({ "address": address, "metric": metric })
     } else {
-        json!({ "address": address, "sdkConCount": sdk, "conCount": all, "load": load, "cpu": cpu })
+        json!({ "address": address, "sdkConCount": sdk, "conCount": total, "load": load, "cpu": cpu })
     }
 }

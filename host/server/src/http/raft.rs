@@ -3,11 +3,11 @@
 //! status.
 
 use super::{V1, V2, V3};
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, POST};
-use muster_protocols::later;
 use muster_raft::{Member, MembershipError, QuarantinedCommand, RaftStatus, Store};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -18,9 +18,9 @@ const MAX_LISTED_COMMANDS: usize = 100;
 pub(super) fn routes(table: &mut HttpRoutes<'_, Store>) {
     let families = [(V1, "/v1/core/ops/raft"), (V2, "/v2/core/ops/raft"), (V3, "/v3/admin/core/ops/raft")];
     for (family, path) in families {
-        table.write(family, POST, path, later!(command));
+        table.write(family, POST, path, async_handler!(command));
     }
-    table.read(V3, GET, families[2].1, later!(status));
+    table.read(V3, GET, families[2].1, async_handler!(status));
 }
 
 async fn status(call: &HttpCall<'_, Store>) -> HttpResult {
@@ -49,7 +49,7 @@ fn status_view(
     stored: &[QuarantinedCommand],
 ) -> Value {
     let member = |member: &Member| json!({"id": member.id, "address": member.address, "voter": member.voter});
-    let command = |one: &QuarantinedCommand| json!({"index": one.index, "number": one.number, "bytes": one.bytes, "reason": one.reason});
+    let command = |entry: &QuarantinedCommand| json!({"index": entry.index, "number": entry.number, "bytes": entry.bytes, "reason": entry.reason});
     json!({
         "id": status.node_id,
         "group": group,
@@ -115,16 +115,19 @@ async fn command(call: &HttpCall<'_, Store>) -> HttpResult {
 
 /// Removes members by address or id, one at a time. Returns the remaining number of voters.
 async fn remove(store: &Store, request: &RaftCommand) -> Result<usize, ApiError> {
-    let known = store.status().members;
-    let ids: Vec<u64> =
-        request.value.split(',').map(|name| resolve_member(&known, name.trim())).collect::<Result<_, _>>()?;
+    let members = store.status().members;
+    let ids: Vec<u64> = request
+        .value
+        .split(',')
+        .map(|name| resolve_member(&members, name.trim()))
+        .collect::<Result<_, _>>()?;
     let mut remaining = 0;
     for id in ids {
         remaining = store.remove_member(id, request.force).await.map_err(|error| match &error {
             MembershipError::NotLeader { leader: Some(leader) } => {
-                let leader = known.iter().find(|member| member.id == *leader);
-                let at = leader.map_or("another member", |member| member.address.as_str());
-                ApiError::illegal(format!("this node is not the leader; send the request to {at}"))
+                let leader = members.iter().find(|member| member.id == *leader);
+                let address = leader.map_or("another member", |member| member.address.as_str());
+                ApiError::illegal(format!("this node is not the leader; send the request to {address}"))
             }
             MembershipError::NoQuorum { .. } => {
                 ApiError::illegal(format!("{error}; or repeat the request with \"force\": true"))
@@ -148,17 +151,18 @@ async fn remove(store: &Store, request: &RaftCommand) -> Result<usize, ApiError>
 }
 
 /// Resolves an address or id to exactly one member.
-fn resolve_member(known: &[Member], name: &str) -> Result<u64, ApiError> {
+fn resolve_member(members: &[Member], name: &str) -> Result<u64, ApiError> {
     let matching: Vec<&Member> =
-        known.iter().filter(|member| member.address == name || member.id.to_string() == name).collect();
+        members.iter().filter(|member| member.address == name || member.id.to_string() == name).collect();
     match matching.as_slice() {
-        [one] => Ok(one.id),
+        [member] => Ok(member.id),
         [] => {
-            let all: Vec<String> = known.iter().map(|one| format!("{} ({})", one.address, one.id)).collect();
-            Err(ApiError::illegal(format!("'{name}' is not in the group, which has {}", all.join(", "))))
+            let listed: Vec<String> =
+                members.iter().map(|member| format!("{} ({})", member.address, member.id)).collect();
+            Err(ApiError::illegal(format!("'{name}' is not in the group, which has {}", listed.join(", "))))
         }
         several => {
-            let ids: Vec<String> = several.iter().map(|one| one.id.to_string()).collect();
+            let ids: Vec<String> = several.iter().map(|member| member.id.to_string()).collect();
             Err(ApiError::illegal(format!(
                 "several members have the address '{name}'; use the id {}",
                 ids.join(" or ")
@@ -172,12 +176,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_means_one_member_or_none() {
+    fn name_must_resolve_to_exactly_one_member() {
         let member = |id, address: &str| Member { id, address: address.into(), voter: true };
-        let known = [member(1, "a:7848"), member(2, "b:7848"), member(3, "b:7848")];
-        assert_eq!(resolve_member(&known, "a:7848").unwrap(), 1);
-        assert_eq!(resolve_member(&known, "3").unwrap(), 3);
-        assert!(resolve_member(&known, "b:7848").unwrap_err().text().contains("2 or 3"));
-        assert!(resolve_member(&known, "c:7848").unwrap_err().text().contains("b:7848 (2)"));
+        let members = [member(1, "a:7848"), member(2, "b:7848"), member(3, "b:7848")];
+        assert_eq!(resolve_member(&members, "a:7848").unwrap(), 1);
+        assert_eq!(resolve_member(&members, "3").unwrap(), 3);
+        assert!(resolve_member(&members, "b:7848").unwrap_err().text().contains("2 or 3"));
+        assert!(resolve_member(&members, "c:7848").unwrap_err().text().contains("b:7848 (2)"));
     }
 }

@@ -3,11 +3,11 @@
 use super::V3;
 use crate::overview::{NodeOverview, STATUS};
 use muster_cluster::{MemberLinks, MemberRoster, PeerRequestError};
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
-use muster_protocols::later;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(crate) struct StatusApi {
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, StatusApi>) {
-    table.read(V3, GET, "/v3/admin/muster/status", later!(status));
+    table.read(V3, GET, "/v3/admin/muster/status", async_handler!(status));
 }
 
 /// Returns this node's status, or with `scope=cluster` that of every member, this node first.
@@ -37,8 +37,8 @@ async fn status(call: &HttpCall<'_, StatusApi>) -> HttpResult {
 
 async fn member_statuses(call: &HttpCall<'_, StatusApi>) -> Vec<Value> {
     let members = call.app.members.members(|_| true);
-    let requests = members.iter().enumerate().map(async |(at, member)| {
-        let status = match (at, call.app.links.as_ref().zip(member.id)) {
+    let requests = members.iter().enumerate().map(async |(index, member)| {
+        let status = match (index, call.app.links.as_ref().zip(member.id)) {
             (0, _) => Ok(call.app.overview.to_json().await),
             (_, Some((links, id))) => links.request(id, STATUS, &(), MEMBER_TIMEOUT).await,
             (_, None) => Err(PeerRequestError::NeverReached),

@@ -42,9 +42,9 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 
 /// Responds to a path that has no route, or none for this method.
 pub(crate) fn fallback(head: &Parts, path: &str, other_method: Option<ErrorFormat>) -> HttpResponse {
-    if let Some(dialect) = other_method.filter(|_| !path.starts_with(V1_NAMING)) {
+    if let Some(format) = other_method.filter(|_| !path.starts_with(V1_NAMING)) {
         let text = format!("Request method '{}' is not supported", head.method);
-        return ApiError::coded(StatusCode::METHOD_NOT_ALLOWED, codes::SERVER_ERROR, text).render(dialect);
+        return ApiError::coded(StatusCode::METHOD_NOT_ALLOWED, codes::SERVER_ERROR, text).render(format);
     }
     let unsupported = UNSUPPORTED.iter().find(|(prefix, _)| path.starts_with(prefix));
     match unsupported.filter(|_| other_method.is_none()) {
@@ -54,7 +54,7 @@ pub(crate) fn fallback(head: &Parts, path: &str, other_method: Option<ErrorForma
     }
 }
 
-fn dialect_of(path: &str) -> ErrorFormat {
+fn error_format_for(path: &str) -> ErrorFormat {
     if path.starts_with("/v2/") || path.starts_with("/v3/") {
         ErrorFormat::Envelope
     } else {
@@ -64,7 +64,8 @@ fn dialect_of(path: &str) -> ErrorFormat {
 
 fn not_implemented(path: &str, feature: &str) -> HttpResponse {
     let text = format!("{feature} is not available on this node");
-    ApiError::coded(StatusCode::NOT_IMPLEMENTED, codes::API_FUNCTION_DISABLED, text).render(dialect_of(path))
+    ApiError::coded(StatusCode::NOT_IMPLEMENTED, codes::API_FUNCTION_DISABLED, text)
+        .render(error_format_for(path))
 }
 
 /// Source: Nacos `DistroFilter`.
@@ -75,7 +76,7 @@ fn no_such_api(head: &Parts) -> HttpResponse {
 fn not_found(head: &Parts, path: &str) -> HttpResponse {
     let method: &Method = &head.method;
     let text = format!("no such api:{method}:{}", head.uri.path());
-    ApiError::not_found(codes::RESOURCE_NOT_FOUND, text).render(dialect_of(path))
+    ApiError::not_found(codes::RESOURCE_NOT_FOUND, text).render(error_format_for(path))
 }
 
 #[cfg(test)]
@@ -99,9 +100,9 @@ mod tests {
     }
 
     #[test]
-    fn no_reason_is_shadowed_by_a_more_general_one() {
-        for (at, (path, _)) in UNSUPPORTED.iter().enumerate() {
-            assert!(!UNSUPPORTED[..at].iter().any(|(prefix, _)| path.starts_with(prefix)), "{path}");
+    fn no_prefix_is_shadowed_by_a_more_general_one() {
+        for (index, (path, _)) in UNSUPPORTED.iter().enumerate() {
+            assert!(!UNSUPPORTED[..index].iter().any(|(prefix, _)| path.starts_with(prefix)), "{path}");
         }
     }
 }

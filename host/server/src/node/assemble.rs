@@ -5,7 +5,7 @@ use super::error::StartError;
 use super::limits::rate_limits;
 use super::ports::{self, BoundPort, GrpcPorts, Ports};
 use super::ready::{self, ReadyFile};
-use super::{Node, PortsTls, ShutdownStages, durable, frontend, members, parts, registry};
+use super::{Node, PortsTls, ShutdownStages, durable, frontend, members, registry, setup};
 use crate::overview::{self, NodeOverview};
 use muster_access::AccountIndex;
 use muster_base::clock::Clock;
@@ -50,7 +50,7 @@ pub(super) struct OpenedNode {
     cluster: Option<(BoundPort, Psk, MemberLinks)>,
     /// The advertised host.
     host: String,
-    plugins: parts::LoadedPlugins,
+    plugins: setup::LoadedPlugins,
     /// Index of configurations; follows the store from its first row.
     configs: Arc<ConfigIndex>,
     /// Users and permissions; follows the store likewise.
@@ -75,25 +75,25 @@ impl OpenedNode {
         let ready = ReadyFile::new(data_dir.file("muster.ready"))?;
         let secrets = SecretStore::load(&settings.secrets)?.with_grants(settings.plugins.granted_secrets());
         let tls = PortsTls {
-            http: ReloadableTls::new(parts::http_tls(settings)?),
-            grpc: ReloadableTls::new(parts::grpc_tls(settings)?),
+            http: ReloadableTls::new(setup::http_tls(settings)?),
+            grpc: ReloadableTls::new(setup::grpc_tls(settings)?),
         };
-        parts::bootstrap_password(settings, &secrets)?;
-        let key = parts::member_key(settings, &secrets)?;
+        setup::bootstrap_password(settings, &secrets)?;
+        let key = setup::member_key(settings, &secrets)?;
         let Ports { http, grpc, cluster } = Ports::bind(settings)?;
         muster_base::self_connections::watch(http.1);
-        let cluster = cluster.zip(key).map(|(taken, key)| (taken, key, MemberLinks::default()));
-        let own_address = || parts::own_address(http.1.ip()).to_string();
-        let host = settings.node.address.clone().unwrap_or_else(own_address);
+        let cluster = cluster.zip(key).map(|(port, key)| (port, key, MemberLinks::default()));
+        let default_host = || setup::advertised_address(http.1.ip()).to_string();
+        let host = settings.node.address.clone().unwrap_or_else(default_host);
         let (requests, committed, inbox) = naming::queues();
-        let options = parts::raft_options(settings, &data_dir, &host, http.1.port());
+        let options = setup::raft_options(settings, &data_dir, &host, http.1.port());
         let transport = cluster.as_ref().map(|(_, _, links)| Arc::new(links.clone()) as Arc<dyn Transport>);
         let (configs, accounts) = (Arc::new(ConfigIndex::default()), Arc::new(AccountIndex::default()));
         let dispatcher = ChangeDispatcher { configs: configs.clone(), accounts: accounts.clone() };
-        let feed = ChangeFeed { naming: committed, configurations: Some(Arc::new(dispatcher)) };
+        let feed = ChangeFeed { naming: committed, observer: Some(Arc::new(dispatcher)) };
         // Poll the store first: its file is read on another thread while this one creates the plugin host.
         let (opened, plugins) =
-            tokio::join!(Store::open_with_transport(transport, options, feed), parts::load_plugins(settings));
+            tokio::join!(Store::open_with_transport(transport, options, feed), setup::load_plugins(settings));
         let (store, rows) = opened?;
         let standalone_id = settings.node.id.map_or(1, NonZeroU64::get);
         if cluster.is_none() && store.node_id() != standalone_id && store.has_peers().await {
@@ -143,13 +143,13 @@ impl OpenedNode {
         let clock = Clock::system();
         let status = Arc::new(NodeStatus::default());
         durable::spawn_status_updates(&stages.work, store.clone(), Arc::clone(&status));
-        parts::spawn_clock(&stages.work, clock.clone());
-        parts::watch_store(&stages.work, store.clone());
-        let access = parts::access(settings, &secrets, self.accounts, store.clone(), clock.clone())?;
+        setup::spawn_clock(&stages.work, clock.clone());
+        setup::watch_store(&stages.work, store.clone());
+        let access = setup::access(settings, &secrets, self.accounts, store.clone(), clock.clone())?;
         access.start(&stages.work, self.is_new);
         let configs =
-            ConfigService::new(self.configs, store.clone(), clock.clone(), parts::config_options(settings));
-        let node = parts::StartContext {
+            ConfigService::new(self.configs, store.clone(), clock.clone(), setup::config_options(settings));
+        let context = setup::StartContext {
             settings,
             stages: &stages,
             data_dir: &data_dir,
@@ -163,8 +163,8 @@ impl OpenedNode {
             host,
             port: http.port(),
         };
-        let inbox = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
-        let registry = registry::start(&node, self.plugins, inbox, &configs, tls.grpc.clone()).await?;
+        let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
+        let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
         let overview = NodeOverview::new(overview::OverviewSources {
             status: Arc::clone(&status),
             store: store.clone(),
@@ -174,21 +174,21 @@ impl OpenedNode {
             plugins: registry.plugins.clone(),
             members: registry.members.list(),
         });
-        let hub = members::join(&node, &registry, &configs, &overview, cluster).await?;
+        let hub = members::join(&context, &registry, &configs, &overview, cluster).await?;
 
         access.wait_initialized().await;
         // Apply the stored filter bindings before any list is served.
         let _ = registry.naming.step(|_, _| ()).await;
         registry.binder.sync_bindings().await;
         let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;
-        let front = frontend::frontend(&node, &registry, &configs, overview);
+        let frontend = frontend::frontend(&context, &registry, &configs, overview);
         let listener = ports::listen("http.bind", http_socket, http)?;
         registry.members.mark_ready();
         hub.iter().for_each(muster_cluster::ClusterHub::ready);
         durable::update_status(&store, &status);
         status.set(ServerStatus::Up, None);
         let http_tls = tls.http.clone();
-        stages.front.spawn("http", |stop| muster_protocols::http::serve(listener, front, http_tls, stop));
+        stages.front.spawn("http", |stop| muster_protocols::http::serve(listener, frontend, http_tls, stop));
         let mut grpc_address = None;
         if let Some(GrpcPorts { clients: (socket, address), members }) = grpc {
             let clients = ports::listen("grpc.bind", socket, address)?;
@@ -199,14 +199,14 @@ impl OpenedNode {
         let line = ready::line(http, udp, grpc_address);
         ready.write(&line)?;
         tracing::info!(%http, %udp, grpc = ?grpc_address, after = ?started_at.elapsed(), "ready");
-        let grace = settings.http.shutdown_timeout;
+        let shutdown_timeout = settings.http.shutdown_timeout;
         Ok(Node {
             stages,
             store,
             configs,
             ready,
-            line,
-            shutdown_timeout: grace,
+            ready_line: line,
+            shutdown_timeout,
             http,
             udp,
             tls,

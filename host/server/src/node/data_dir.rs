@@ -69,7 +69,7 @@ impl DataDir {
 
     /// Returns whether nothing durable was ever written. A crash before the first write leaves an empty file.
     pub(super) fn is_new(&self) -> bool {
-        fs::metadata(self.file(DATA_FILE)).map_or(true, |found| found.len() == 0)
+        fs::metadata(self.file(DATA_FILE)).map_or(true, |metadata| metadata.len() == 0)
     }
 }
 
@@ -157,9 +157,9 @@ fn restrict(path: &Path) -> io::Result<bool> {
 fn acquire_lock(
     path: &Path,
     lock: &mut File,
-    take: impl Fn(&File) -> Result<(), TryLockError>,
+    try_lock: impl Fn(&File) -> Result<(), TryLockError>,
 ) -> Result<(), DataDirError> {
-    match take(lock) {
+    match try_lock(lock) {
         Ok(()) => Ok(()),
         Err(TryLockError::WouldBlock) => {
             let mut pid = String::new();
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_share_it_create_nothing_and_keep_nodes_out() {
+    fn read_lock_is_shared_creates_nothing_and_excludes_nodes() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("data");
         fs::create_dir(&path).unwrap();
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_cannot_be_a_directory_is_named() {
+    fn error_names_the_unusable_path() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("file");
         fs::write(&path, "").unwrap();

@@ -13,11 +13,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) fn spawn_status_updates(tasks: &Tasks, store: Store, status: Arc<NodeStatus>) {
     update_status(&store, &status);
     tasks.spawn("durable data", |stop| async move {
-        let mut standing = store.join_state();
+        let mut join_state = store.join_state();
         loop {
             tokio::select! {
                 () = sleep(POLL_INTERVAL) => update_status(&store, &status),
-                Ok(()) = standing.changed() => update_status(&store, &status),
+                Ok(()) = join_state.changed() => update_status(&store, &status),
                 () = stop.cancelled() => return Ok(()),
             }
         }
@@ -26,13 +26,13 @@ pub(super) fn spawn_status_updates(tasks: &Tasks, store: Store, status: Arc<Node
 
 pub(super) fn update_status(store: &Store, status: &NodeStatus) {
     // Read in this order, because current data is always loaded.
-    let behind = not_current_reason(&store.join_state().borrow());
-    let unloaded = store.check_loaded().err().map(|error| error.to_string());
-    match &unloaded {
+    let not_current = not_current_reason(&store.join_state().borrow());
+    let not_loaded = store.check_loaded().err().map(|error| error.to_string());
+    match &not_loaded {
         None => status.data_loaded.set_ok(),
         Some(reason) => status.data_loaded.set_failed(reason),
     }
-    match behind.or(unloaded) {
+    match not_current.or(not_loaded) {
         None => status.data_current.set_ok(),
         Some(reason) => status.data_current.set_failed(reason),
     }
@@ -59,8 +59,8 @@ fn unwritable_reason(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option
 }
 
 /// Returns why this node's durable data is not up to date.
-fn not_current_reason(standing: &JoinState) -> Option<String> {
-    match standing {
+fn not_current_reason(join_state: &JoinState) -> Option<String> {
+    match join_state {
         JoinState::CaughtUp => None,
         JoinState::NoGroup => Some(
             "this node belongs to no group yet: the Raft group is bootstrapped once all listed \

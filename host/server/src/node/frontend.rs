@@ -1,7 +1,7 @@
 //! Builds the HTTP front end from the node's components.
 
-use super::parts::{self, StartContext};
 use super::registry::RunningRegistry;
+use super::setup::{self, StartContext};
 use crate::http::{self, BackupApi, CoreApi, MetricsApi, RouteStates, StatusApi};
 use crate::overview::NodeOverview;
 use muster_access::AccessControl;
@@ -12,45 +12,35 @@ use muster_registry::http::{NamingGate, PluginApi};
 use std::sync::Arc;
 
 pub(super) fn frontend(
-    node: &StartContext<'_>,
+    context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
     overview: NodeOverview,
 ) -> HttpFrontend {
-    let states = route_states(node, registry, configs, overview);
-    let limits = parts::param_limits(node.settings);
-    let gate =
-        NamingGate { naming: registry.naming.clone(), status: node.status.clone(), check_limits: limits };
-    let settings = parts::http_settings(node.settings);
+    let states = route_states(context, registry, configs, overview);
+    let limits = setup::param_limits(context.settings);
+    let gate = NamingGate { naming: registry.naming.clone(), status: context.status.clone(), limits };
+    let settings = setup::http_settings(context.settings);
     HttpFrontend {
         body_reader: BodyReader::new(settings.limits),
         settings,
-        router: http::router(&states, &node.rate_limits),
-        status: node.status.clone(),
+        router: http::router(&states, &context.rate_limits),
+        status: context.status.clone(),
         filters: vec![Arc::new(gate)],
-        authenticator: Arc::new(node.access.clone()),
+        authenticator: Arc::new(context.access.clone()),
         fallback: http::fallback,
     }
 }
 
 fn route_states(
-    node: &StartContext<'_>,
+    context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
     overview: NodeOverview,
 ) -> RouteStates {
-    let StartContext { clock, status, store, links, port, access, .. } = node;
+    let StartContext { clock, status, store, links, port, access, .. } = context;
     let RunningRegistry {
-        naming,
-        push,
-        grpc,
-        plugins,
-        grants,
-        binder,
-        rollouts,
-        plugin_status: lives,
-        roster,
-        ..
+        naming, push, grpc, plugins, grants, binder, rollouts, plugin_status, roster, ..
     } = registry;
     let published = naming.published().clone();
     let used_namespaces = move || published.namespaces();
@@ -61,7 +51,7 @@ fn route_states(
             grants: grants.clone(),
             binder: binder.clone(),
             rollouts: rollouts.clone(),
-            plugin_status: lives.clone(),
+            plugin_status: plugin_status.clone(),
             naming: naming.clone(),
             members: roster.clone(),
             links: links.clone(),
@@ -79,7 +69,7 @@ fn route_states(
             status: status.clone(),
             port: *port,
             access: access.clone(),
-            history_days: node.settings.config.history.as_secs() / (24 * 3600),
+            history_days: context.settings.config.history.as_secs() / (24 * 3600),
         }),
         loader: registry.loader.clone(),
         store: Arc::new(store.clone()),

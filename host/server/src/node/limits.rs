@@ -15,9 +15,9 @@ pub fn rate_limits(settings: &Settings) -> Result<RateLimits, StartError> {
     for api in limits.apis.keys() {
         if !apis.iter().any(|(name, path)| name == api || path == api) {
             let names: Vec<&str> = apis.iter().map(|(name, _)| name.as_str()).collect();
-            let part =
+            let substring_match =
                 || names.iter().copied().find(|name| name.to_lowercase().contains(&api.to_lowercase()));
-            let suggestion = nearest(api, &names).or_else(part).map(str::to_owned);
+            let suggestion = nearest(api, &names).or_else(substring_match).map(str::to_owned);
             return Err(StartError::UnknownApi { api: api.clone(), suggestion });
         }
     }

@@ -10,17 +10,17 @@ mod error;
 mod frontend;
 mod limits;
 mod members;
-mod parts;
 mod ports;
 mod ready;
 mod registry;
 mod renewals;
+mod setup;
 
 pub use data_dir::DataDirError;
 pub use data_dir::{DATA_FILE, DataDir, LOCK_FILE, ReadOnlyDataDir};
 pub use error::{RunError, StartError};
 pub use limits::rate_limits;
-pub use parts::{bootstrap_password, grpc_tls, http_tls, member_key};
+pub use setup::{bootstrap_password, grpc_tls, http_tls, member_key};
 
 use assemble::OpenedNode;
 use muster_base::tasks::{Tasks, UnfinishedTasks};
@@ -49,7 +49,7 @@ pub struct Node {
     store: Store,
     configs: ConfigService,
     ready: ReadyFile,
-    line: String,
+    ready_line: String,
     shutdown_timeout: Duration,
     http: SocketAddr,
     udp: SocketAddr,
@@ -131,7 +131,7 @@ impl Node {
 
     /// `muster ready http=IP:PORT udp=IP:PORT grpc=IP:PORT`
     pub fn ready_line(&self) -> &str {
-        &self.line
+        &self.ready_line
     }
 
     /// Returns the HTTP address.
@@ -157,12 +157,12 @@ impl Node {
     /// Runs until `stop` resolves or a task fails, then shuts down gracefully.
     pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
         tokio::select! {
-            () = stop => tracing::info!(grace = ?self.shutdown_timeout, "shutting down"),
+            () = stop => tracing::info!(timeout = ?self.shutdown_timeout, "shutting down"),
             () = self.stages.front.failed() => {}
         }
-        let stages_failed = self.stages.front.clone();
+        let front = self.stages.front.clone();
         let drained = self.drain().await;
-        match stages_failed.take_failure() {
+        match front.take_failure() {
             Some(failed) => Err(failed.into()),
             None => drained,
         }
@@ -192,8 +192,8 @@ impl Node {
         ];
         let store_deadline = deadline.max(Instant::now() + MIN_STORE_SHUTDOWN);
         let closed = tokio::time::timeout_at(store_deadline, self.store.shutdown()).await;
-        for (stage, end) in results {
-            end.map_err(|UnfinishedTasks(names)| UnfinishedTasks(format!("{stage}: {names}")))?;
+        for (stage, result) in results {
+            result.map_err(|UnfinishedTasks(names)| UnfinishedTasks(format!("{stage}: {names}")))?;
         }
         match closed {
             Ok(closed) => closed?,

@@ -2,7 +2,7 @@
 
 use super::LISTEN_BACKLOG;
 use super::error::StartError;
-use super::parts;
+use super::setup;
 use muster_base::member::PORT_OFFSET;
 use muster_settings::{GRPC_OFFSET, Settings};
 use std::io;
@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use tokio::net::{TcpListener, TcpSocket};
 
 /// Attempts to find a free set of ports when the HTTP port is 0.
-const PORT_TRIES: usize = 50;
+const MAX_BIND_ATTEMPTS: usize = 50;
 
 pub(super) type BoundPort = (TcpSocket, SocketAddr);
 
@@ -31,13 +31,13 @@ impl Ports {
     /// Binds the enabled ports without listening, so that early connections are refused rather than left
     /// waiting.
     pub(super) fn bind(settings: &Settings) -> Result<Self, StartError> {
-        let mut tries = if settings.http.bind.port() == 0 { PORT_TRIES } else { 1 };
+        let mut attempts = if settings.http.bind.port() == 0 { MAX_BIND_ATTEMPTS } else { 1 };
         loop {
-            tries -= 1;
+            attempts -= 1;
             let http = bind_port("http.bind", settings.http.bind)?;
             match bind_others(settings, http.1) {
                 Ok((grpc, cluster)) => return Ok(Self { http, grpc, cluster }),
-                Err(error) if tries == 0 => return Err(error),
+                Err(error) if attempts == 0 => return Err(error),
                 Err(_) => {}
             }
         }
@@ -56,18 +56,18 @@ fn bind_others(
     };
     let cluster = || bind_at_offset("cluster.bind", settings.cluster.bind, http, PORT_OFFSET);
     let grpc = settings.grpc.enabled.then(grpc).transpose()?;
-    let cluster = parts::is_clustered(settings).then(cluster).transpose()?;
+    let cluster = setup::is_clustered(settings).then(cluster).transpose()?;
     Ok((grpc, cluster))
 }
 
 fn bind_at_offset(
     key: &'static str,
-    given: Option<SocketAddr>,
+    configured: Option<SocketAddr>,
     http: SocketAddr,
     offset: u16,
 ) -> Result<BoundPort, StartError> {
     let at_offset = || http.port().checked_add(offset).map(|port| SocketAddr::new(http.ip(), port));
-    let address = given.or_else(at_offset).ok_or_else(|| StartError::Bind {
+    let address = configured.or_else(at_offset).ok_or_else(|| StartError::Bind {
         key,
         address: http,
         source: io::Error::other(format!(
@@ -78,14 +78,14 @@ fn bind_at_offset(
 }
 
 fn bind_port(key: &'static str, address: SocketAddr) -> Result<BoundPort, StartError> {
-    let take = || {
+    let try_bind = || {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.set_reuseaddr(true)?; // Do not wait for connections of the previous process.
         socket.bind(address)?;
         let bound = socket.local_addr()?;
         Ok((socket, bound))
     };
-    take().map_err(|source| StartError::Bind { key, address, source })
+    try_bind().map_err(|source| StartError::Bind { key, address, source })
 }
 
 pub(super) fn listen(

@@ -1,7 +1,7 @@
 //! Starts the registry: the naming loop, its executors and the member lookup.
 
 use super::error::StartError;
-use super::parts::{self, LoadedPlugins, StartContext};
+use super::setup::{self, LoadedPlugins, StartContext};
 use crate::http::LoaderApi;
 use arc_swap::ArcSwap;
 use muster_cluster::{MemberClient, MemberList, MemberRoster};
@@ -12,14 +12,14 @@ use muster_core::switches::Switches;
 use muster_protocols::grpc::{GrpcRouteTable, GrpcServer};
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::InitialRows;
-use muster_registry::agreed::DesiredPlugins;
+use muster_registry::desired_state::DesiredPlugins;
 use muster_registry::filters::{FilterBinder, PushFilters};
 use muster_registry::grants::PluginGrants;
 use muster_registry::lists::ListBuilder;
 use muster_registry::lookup::LookupHandle;
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingSender, PublishedServices, Pusher};
 use muster_registry::plugins::PluginsError;
-use muster_registry::rollout::{self, Files, Rollouts, VersionReporter};
+use muster_registry::rollout::{self, PluginFiles, RolloutHandle, VersionReporter};
 use muster_registry::rollout_target::RolloutTarget;
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_registry::{grpc, http, opinions, probe};
@@ -43,8 +43,8 @@ pub(super) struct RunningRegistry {
     pub(super) plugins: PluginHost,
     pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
-    pub(super) rollouts: Rollouts,
-    pub(super) files: Files,
+    pub(super) rollouts: RolloutHandle,
+    pub(super) files: PluginFiles,
     pub(super) plugin_status: VersionReporter,
     pub(super) members: MemberList,
     pub(super) roster: MemberRoster,
@@ -55,13 +55,13 @@ pub(super) struct RunningRegistry {
 }
 
 pub(super) async fn start(
-    node: &StartContext<'_>,
+    context: &StartContext<'_>,
     plugins: LoadedPlugins,
     inbox: RegistryInputs,
     configs: &ConfigService,
     tls: ReloadableTls,
 ) -> Result<RunningRegistry, StartError> {
-    let StartContext { settings, stages, clock, secrets, store, links, .. } = node;
+    let StartContext { settings, stages, clock, secrets, store, links, .. } = context;
     let LoadedPlugins { host: plugins, granted, installed } = plugins;
     let filters = PushFilters::load(&plugins, secrets, &settings.filters, &settings.subscribers).await?;
     let published = Arc::new(PublishedServices::default());
@@ -69,26 +69,27 @@ pub(super) async fn start(
     let naming =
         NamingHandle::new(inbox.requests, store.clone(), Arc::clone(&published), Arc::clone(&switches));
     let lists = ListBuilder::new(Arc::clone(&published), filters.clone(), settings.naming.protection);
-    let lists = lists.with_status(Arc::clone(&node.status));
+    let lists = lists.with_status(Arc::clone(&context.status));
     let options = UdpOptions {
         ack_timeout: settings.udp.ack_timeout,
         max_pending: settings.udp.max_pending,
         lists: lists.clone(),
         switches: Arc::clone(&switches),
-        guard: Arc::new(node.access.clone()),
+        authenticator: Arc::new(context.access.clone()),
         clock: clock.clone(),
     };
-    let push = parts::bind_udp(settings, options).await?;
-    let server = GrpcServer::new(Arc::clone(&node.status), clock.clone(), parts::grpc_options(settings), tls);
+    let push = setup::bind_udp(settings, options).await?;
+    let server =
+        GrpcServer::new(Arc::clone(&context.status), clock.clone(), setup::grpc_options(settings), tls);
     let services = grpc::GrpcNaming::new(
         naming.clone(),
         lists.clone(),
         Arc::clone(&switches),
         clock.clone(),
-        parts::push_options(settings),
+        setup::push_options(settings),
         server.clone(),
     );
-    let (rollouts, rollout_requests) = Rollouts::new();
+    let (rollouts, rollout_requests) = RolloutHandle::new();
     let desired = DesiredPlugins::default();
     let binder = FilterBinder {
         filters,
@@ -98,7 +99,7 @@ pub(super) async fn start(
         naming: naming.clone(),
         sync_lock: Arc::default(),
     };
-    let versions = rollout::RolloutContext {
+    let rollout_context = rollout::RolloutContext {
         plugins: plugins.clone(),
         secrets: secrets.clone(),
         desired: desired.clone(),
@@ -125,16 +126,16 @@ pub(super) async fn start(
         proposals,
     };
     let id = NodeId(store.node_id());
-    let inputs = parts::NamingInputs {
+    let inputs = setup::NamingInputs {
         rows: inbox.rows,
         inbox: inbox.inbox,
         executors,
         member: links.is_some().then_some(id),
     };
-    parts::start_naming(settings, stages, node.data_dir, clock, inputs).await?;
+    setup::start_naming(settings, stages, context.data_dir, clock, inputs).await?;
     push.start(&stages.push);
     services.start(&stages.push);
-    serve_grpc(&server, &services, configs, node);
+    serve_grpc(&server, &services, configs, context);
     let prober = probe::ProbeContext {
         plugins: plugins.clone(),
         secrets: secrets.clone(),
@@ -142,23 +143,23 @@ pub(super) async fn start(
         targets: Arc::new(settings.health.targets.clone()),
     };
     probe::start(&stages.work, prober, naming.clone(), probe_jobs);
-    let follower = binder.clone();
-    stages.work.spawn("filters", |stop| follower.retry_failed(stop));
+    let retrying_binder = binder.clone();
+    stages.work.spawn("filters", |stop| retrying_binder.retry_failed(stop));
     if let Some(links) = links {
         opinions::start(&stages.work, links.clone(), naming.clone(), opinion_receiver);
     }
     probe::start_proposals(&stages.work, naming.clone(), clock.clone(), commands);
 
-    let members = MemberList::new(&node.host, node.port);
-    let lookup = parts::start_lookup(node, &plugins, granted, rollouts.clone(), members.clone()).await?;
+    let members = MemberList::new(&context.host, context.port);
+    let lookup = setup::start_lookup(context, &plugins, granted, rollouts.clone(), members.clone()).await?;
     // Record new plugin files as active only now that the filters and the lookup work.
     installed.save().map_err(PluginsError::from)?;
-    rollouts.start(&stages.work, rollout_requests, versions, installed, settings);
+    rollouts.start(&stages.work, rollout_requests, rollout_context, installed, settings);
     let plugin_status =
         VersionReporter::new(plugins.clone(), rollouts.clone(), members.list(), clock.clone());
     members.set_id(id);
     members.set_info("raftMetaData", muster_cluster::raft_info(&store.status()));
-    let roster = MemberRoster::new(members.list(), Arc::clone(&node.status), clock.clone());
+    let roster = MemberRoster::new(members.list(), Arc::clone(&context.status), clock.clone());
     let services = Arc::new(http::NamingApi {
         naming: naming.clone(),
         lists,
@@ -168,17 +169,17 @@ pub(super) async fn start(
         members: roster.clone(),
         peers: MemberClient::new(id, roster.clone(), links.clone()),
         grpc: server.clone(),
-        status: node.status.clone(),
+        status: context.status.clone(),
         machine: Arc::default(),
         clock: clock.clone(),
-        limits: parts::param_limits(settings),
-        port: node.port,
+        limits: setup::param_limits(settings),
+        port: context.port,
     });
     let loader = Arc::new(LoaderApi {
         grpc: server.clone(),
         grpc_enabled: settings.grpc.enabled,
         peers: services.peers.clone(),
-        status: node.status.clone(),
+        status: context.status.clone(),
         machine: services.machine.clone(),
         clock: clock.clone(),
     });
@@ -205,17 +206,17 @@ fn serve_grpc(
     server: &GrpcServer,
     services: &Arc<grpc::GrpcNaming>,
     configs: &ConfigService,
-    node: &StartContext<'_>,
+    context: &StartContext<'_>,
 ) {
-    let listeners = ConfigGrpcService::new(configs.clone(), node.clock.clone());
+    let listeners = ConfigGrpcService::new(configs.clone(), context.clock.clone());
     let mut table = GrpcRouteTable::new();
-    services.requests(&mut table);
+    services.register_routes(&mut table);
     listeners.register_handlers(&mut table);
-    table.serve_without_data(crate::without_data::REQUESTS);
-    node.access.set_grpc_requests(table.requirements());
+    table.serve_without_data(crate::without_data::GRPC_REQUESTS);
+    context.access.set_grpc_requests(table.requirements());
     server.set_handlers(
-        table.with_rate_limits(&node.rate_limits),
+        table.with_rate_limits(&context.rate_limits),
         vec![services.clone(), listeners],
-        Arc::new(node.access.clone()),
+        Arc::new(context.access.clone()),
     );
 }

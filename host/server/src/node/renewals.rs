@@ -8,10 +8,10 @@ use std::time::Duration;
 
 const RENEWALS: RequestKind = RequestKind { name: "renewals", supported_by_all: false };
 /// Interval between batches of new logins. SDKs renew a token at least a second before it expires.
-const INTERVAL: Duration = Duration::from_millis(250);
+const SEND_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) fn receive(answers: &mut RequestHandlers, access: AccessControl) {
-    answers.register(RENEWALS, move |renewals: Vec<Renewal>| {
+pub(super) fn register_handler(handlers: &mut RequestHandlers, access: AccessControl) {
+    handlers.register(RENEWALS, move |renewals: Vec<Renewal>| {
         renewals.iter().for_each(|renewal| access.renewals().insert(renewal));
         std::future::ready(Some(true))
     });
@@ -22,7 +22,7 @@ pub(super) fn start_sending(tasks: &Tasks, access: AccessControl, peers: MemberC
     tasks.spawn("login-renewals", |stop| async move {
         let send = async {
             loop {
-                tokio::time::sleep(INTERVAL).await;
+                tokio::time::sleep(SEND_INTERVAL).await;
                 let renewals = access.renewals().take_unsent();
                 if !renewals.is_empty() {
                     peers.request_all::<bool>(RENEWALS, &renewals).await;

@@ -21,9 +21,9 @@ async fn request(node: SocketAddr, method: &str, path: &str) -> String {
         "{method} /nacos{path} HTTP/1.1\r\nhost: n\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut reply = String::new();
-    stream.read_to_string(&mut reply).await.unwrap();
-    reply
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
 }
 
 async fn stop(node: Node) -> Result<(), RunError> {
@@ -41,15 +41,15 @@ async fn node_keeps_persistent_data_across_a_restart() {
         "{ready}"
     );
     let register = "/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=1&ephemeral=false";
-    let reply = request(node.http(), "POST", register).await;
-    assert!(reply.starts_with("HTTP/1.1 200") && reply.ends_with("ok"), "{reply}");
+    let response = request(node.http(), "POST", register).await;
+    assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("ok"), "{response}");
     stop(node).await.unwrap();
     assert!(!directory.path().join("muster.ready").exists());
 
-    let again = Node::start(&settings(directory.path())).await.unwrap();
-    let reply = request(again.http(), "GET", "/v1/ns/instance/list?serviceName=db").await;
-    assert!(reply.contains("\"ip\":\"127.0.0.1\""), "{reply}");
-    stop(again).await.unwrap();
+    let restarted = Node::start(&settings(directory.path())).await.unwrap();
+    let response = request(restarted.http(), "GET", "/v1/ns/instance/list?serviceName=db").await;
+    assert!(response.contains("\"ip\":\"127.0.0.1\""), "{response}");
+    stop(restarted).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -111,14 +111,14 @@ async fn register_until(node: SocketAddr, client: u16, stop: &CancellationToken)
         if stream.write_all(request.as_bytes()).await.is_err() {
             return responses;
         }
-        let mut reply = vec![0; 4_096];
-        match stream.read(&mut reply).await {
+        let mut response = vec![0; 4_096];
+        match stream.read(&mut response).await {
             Ok(0) | Err(_) => return responses,
             Ok(length) => {
-                let reply = String::from_utf8_lossy(&reply[..length]);
-                assert!(reply.starts_with("HTTP/1.1 200") && reply.ends_with("ok"), "{reply}");
+                let response = String::from_utf8_lossy(&response[..length]);
+                assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("ok"), "{response}");
                 responses += 1;
-                if reply.to_lowercase().contains("connection: close") {
+                if response.to_lowercase().contains("connection: close") {
                     return responses;
                 }
             }
@@ -128,13 +128,13 @@ async fn register_until(node: SocketAddr, client: u16, stop: &CancellationToken)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_start_that_fails_leaves_the_data_free_for_the_next() {
+async fn failed_start_releases_the_data_directory() {
     let directory = tempfile::tempdir().unwrap();
-    let mut wrong = settings(directory.path());
-    wrong.lookup.kind = "nobody".into();
-    assert!(matches!(Node::start(&wrong).await.unwrap_err(), StartError::Lookup(_)));
-    wrong.lookup.kind = "standalone".into();
-    wrong.plugins.directory = Some(directory.path().join("none"));
-    assert!(matches!(Node::start(&wrong).await.unwrap_err(), StartError::Plugins(_)));
+    let mut invalid = settings(directory.path());
+    invalid.lookup.kind = "nobody".into();
+    assert!(matches!(Node::start(&invalid).await.unwrap_err(), StartError::Lookup(_)));
+    invalid.lookup.kind = "standalone".into();
+    invalid.plugins.directory = Some(directory.path().join("none"));
+    assert!(matches!(Node::start(&invalid).await.unwrap_err(), StartError::Plugins(_)));
     stop(Node::start(&settings(directory.path())).await.unwrap()).await.unwrap();
 }

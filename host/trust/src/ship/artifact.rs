@@ -1,7 +1,7 @@
 //! Converts a plugin to and from an OCI image manifest with a WebAssembly config and one layer.
 
 use super::reference::OciDigest;
-use crate::{MAX_MANIFEST, Package};
+use crate::{MAX_MANIFEST_BYTES, Package};
 use bytes::Bytes;
 use muster_wasm::{ComponentInfo, LoadError, MAX_COMPONENT_BYTES};
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ const TITLE: &str = "org.opencontainers.image.title";
 const PLUGIN_MANIFEST: &str = "io.github.muster-registry.plugin.manifest";
 const PLUGIN_SIGNATURE: &str = "io.github.muster-registry.plugin.signature";
 /// Maximum size of an image manifest, in bytes. Registries may reject more than 4 MiB.
-pub(super) const MAX_IMAGE_MANIFEST: usize = 1 << 20;
+pub(super) const MAX_IMAGE_MANIFEST_BYTES: usize = 1 << 20;
 /// The layout requires a date. A fixed one keeps the digest reproducible.
 const CREATED: &str = "1970-01-01T00:00:00Z";
 
@@ -64,7 +64,7 @@ impl BlobDescriptor {
     }
 
     /// Returns the size if it is at most `max`.
-    pub(super) fn len(&self, max: usize) -> Option<usize> {
+    pub(super) fn size_within(&self, max: usize) -> Option<usize> {
         usize::try_from(self.size).ok().filter(|size| *size <= max)
     }
 }
@@ -115,8 +115,8 @@ impl NamedPackage {
     /// Fails if the manifest is invalid or the name is not a valid file name.
     pub fn new(package: Package) -> Result<Self, ArtifactError> {
         let name = package.parse_manifest()?.plugin.name;
-        let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-        if name.starts_with('.') || !name.chars().all(plain) {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+        if name.starts_with('.') || !name.chars().all(is_allowed) {
             return Err(ArtifactError::Name(name));
         }
         Ok(Self { name, package })
@@ -205,26 +205,26 @@ impl ArtifactManifest {
     /// See [`ArtifactError`].
     pub fn read(image_manifest: &[u8]) -> Result<Self, ArtifactError> {
         let mut image: ImageManifest = serde_json::from_slice(image_manifest)?;
-        let other = |reason: String| Err(ArtifactError::Other(reason));
+        let reject = |reason: String| Err(ArtifactError::Other(reason));
         if image.config.media_type != CONFIG_TYPE {
-            return other(format!("its config is {:?}, not {CONFIG_TYPE:?}", image.config.media_type));
+            return reject(format!("its config is {:?}, not {CONFIG_TYPE:?}", image.config.media_type));
         }
         let layer = match <[BlobDescriptor; 1]>::try_from(image.layers) {
             Ok([layer]) if layer.media_type == LAYER_TYPE => layer,
-            Ok([layer]) => return other(format!("its layer is {:?}, not {LAYER_TYPE:?}", layer.media_type)),
-            Err(layers) => return other(format!("it has {} layers, not one", layers.len())),
+            Ok([layer]) => return reject(format!("its layer is {:?}, not {LAYER_TYPE:?}", layer.media_type)),
+            Err(layers) => return reject(format!("it has {} layers, not one", layers.len())),
         };
-        if layer.len(MAX_COMPONENT_BYTES).is_none() {
-            return other(format!(
+        if layer.size_within(MAX_COMPONENT_BYTES).is_none() {
+            return reject(format!(
                 "the component has {} bytes, and the limit is {MAX_COMPONENT_BYTES}",
                 layer.size
             ));
         }
         let Some(manifest) = image.annotations.remove(PLUGIN_MANIFEST) else {
-            return other(format!("the annotation {PLUGIN_MANIFEST} is missing"));
+            return reject(format!("the annotation {PLUGIN_MANIFEST} is missing"));
         };
-        if manifest.len() > MAX_MANIFEST {
-            return other(format!("its manifest exceeds the limit of {MAX_MANIFEST} bytes"));
+        if manifest.len() > MAX_MANIFEST_BYTES {
+            return reject(format!("its manifest exceeds the limit of {MAX_MANIFEST_BYTES} bytes"));
         }
         let signature = image.annotations.remove(PLUGIN_SIGNATURE).map(Bytes::from);
         Ok(Self { layer, manifest: manifest.into(), signature })
@@ -237,7 +237,7 @@ impl ArtifactManifest {
 
     /// Returns the component's size in bytes.
     pub fn size(&self) -> usize {
-        self.layer.len(MAX_COMPONENT_BYTES).unwrap_or(MAX_COMPONENT_BYTES)
+        self.layer.size_within(MAX_COMPONENT_BYTES).unwrap_or(MAX_COMPONENT_BYTES)
     }
 
     /// Verifies the component and completes the package.
@@ -311,15 +311,14 @@ pub(super) mod tests {
         let (plugin, inspection) = plugin("one");
         let artifact = OciArtifact::new(&plugin, &inspection).unwrap();
         let good = String::from_utf8(artifact.manifest.to_vec()).unwrap();
-        for (right, wrong, expected) in [
+        for (from, to, expected) in [
             ("vnd.wasm.config.v0", "vnd.oci.image.config.v1", "config"),
             ("application/wasm", "application/tar", "layer"),
             ("plugin.manifest", "plugin.manifesto", "annotation"),
             ("\"size\":4", "\"size\":4000000000", "bytes"),
             ("sha256:", "sha512:", "sha256"),
         ] {
-            let error =
-                ArtifactManifest::read(good.replace(right, wrong).as_bytes()).unwrap_err().to_string();
+            let error = ArtifactManifest::read(good.replace(from, to).as_bytes()).unwrap_err().to_string();
             assert!(error.contains(expected), "{expected}: {error}");
         }
         let mut image: serde_json::Value = serde_json::from_str(&good).unwrap();

@@ -1,7 +1,7 @@
 //! Plugin bundles: tar files in the OCI image layout (OCI image specification 1.1, "Image layout").
 
 use super::artifact::{
-    ArtifactError, ArtifactManifest, BlobDescriptor, MANIFEST_TYPE, MAX_IMAGE_MANIFEST, NamedPackage,
+    ArtifactError, ArtifactManifest, BlobDescriptor, MANIFEST_TYPE, MAX_IMAGE_MANIFEST_BYTES, NamedPackage,
     OciArtifact,
 };
 use super::reference::OciDigest;
@@ -13,7 +13,7 @@ use std::io::{self, Read, Write};
 use tar::{Archive, Builder, EntryType, Header};
 
 /// Maximum size of a bundle, in bytes. A bundle is read into memory.
-pub const MAX_BUNDLE: u64 = 256 << 20;
+pub const MAX_BUNDLE_BYTES: u64 = 256 << 20;
 /// Maximum number of plugins in a bundle.
 const MAX_PLUGINS: usize = 256;
 /// Content of the `oci-layout` file.
@@ -31,7 +31,7 @@ pub enum BundleError {
     Io(#[from] io::Error),
     /// The file is not a valid bundle.
     #[error("invalid bundle: {0}")]
-    Other(String),
+    Invalid(String),
     /// An entry is not a valid plugin.
     #[error("{name}: {source}")]
     Artifact {
@@ -61,15 +61,15 @@ pub fn write(
     out: impl Write,
 ) -> Result<Vec<OciDigest>, BundleError> {
     if plugins.len() > MAX_PLUGINS {
-        return Err(BundleError::Other(format!(
+        return Err(BundleError::Invalid(format!(
             "{} plugins exceed the limit of {MAX_PLUGINS}",
             plugins.len()
         )));
     }
     let (mut blobs, mut manifests) = (BTreeMap::new(), Vec::new());
     for (plugin, inspection) in plugins {
-        let failed = |source| BundleError::Artifact { name: plugin.name.clone(), source };
-        let artifact = OciArtifact::new(plugin, inspection).map_err(failed)?;
+        let artifact_error = |source| BundleError::Artifact { name: plugin.name.clone(), source };
+        let artifact = OciArtifact::new(plugin, inspection).map_err(artifact_error)?;
         let mut entry = BlobDescriptor::new(MANIFEST_TYPE, &artifact.manifest);
         entry.annotations.insert(REF_NAME.to_owned(), plugin.name.clone());
         manifests.push(entry);
@@ -77,7 +77,7 @@ pub fn write(
             blobs.insert(blob_path(&OciDigest::compute(blob)), blob.clone());
         }
     }
-    let digests = manifests.iter().map(|one| one.digest.clone()).collect();
+    let digests = manifests.iter().map(|entry| entry.digest.clone()).collect();
     let index = ImageIndex { schema_version: 2, media_type: Some(INDEX_TYPE.into()), manifests };
     let index = serde_json::to_vec(&index).map_err(io::Error::from)?;
     let mut tar = Builder::new(out);
@@ -109,11 +109,11 @@ fn blob_path(digest: &OciDigest) -> String {
 /// See [`BundleError`].
 pub fn read(input: impl Read) -> Result<Vec<NamedPackage>, BundleError> {
     let files = files(input)?;
-    let other = |reason: String| BundleError::Other(reason);
-    let index = files.get(INDEX_FILE).ok_or_else(|| other(format!("{INDEX_FILE} is missing")))?;
-    let index: ImageIndex = serde_json::from_slice(index).map_err(|error| other(error.to_string()))?;
+    let invalid = |reason: String| BundleError::Invalid(reason);
+    let index = files.get(INDEX_FILE).ok_or_else(|| invalid(format!("{INDEX_FILE} is missing")))?;
+    let index: ImageIndex = serde_json::from_slice(index).map_err(|error| invalid(error.to_string()))?;
     if index.manifests.is_empty() || index.manifests.len() > MAX_PLUGINS {
-        return Err(other(format!("found {} plugins, expected 1 to {MAX_PLUGINS}", index.manifests.len())));
+        return Err(invalid(format!("found {} plugins, expected 1 to {MAX_PLUGINS}", index.manifests.len())));
     }
     let plugin = |entry: &BlobDescriptor| {
         let name = entry.annotations.get(REF_NAME).cloned().unwrap_or_else(|| entry.digest.to_string());
@@ -124,12 +124,12 @@ pub fn read(input: impl Read) -> Result<Vec<NamedPackage>, BundleError> {
         let read = || {
             let manifest = blob(&entry.digest)?;
             entry.digest.check(&manifest)?;
-            if manifest.len() > MAX_IMAGE_MANIFEST {
+            if manifest.len() > MAX_IMAGE_MANIFEST_BYTES {
                 return Err(ArtifactError::Other("its image manifest is too large".into()));
             }
-            let shipped = ArtifactManifest::read(&manifest)?;
-            let component = blob(shipped.component())?;
-            shipped.into_package(component)
+            let artifact = ArtifactManifest::read(&manifest)?;
+            let component = blob(artifact.component())?;
+            artifact.into_package(component)
         };
         read().map_err(|source| BundleError::Artifact { name, source })
     };
@@ -139,8 +139,8 @@ pub fn read(input: impl Read) -> Result<Vec<NamedPackage>, BundleError> {
 /// Reads the regular files of a tar archive.
 fn files(input: impl Read) -> Result<BTreeMap<String, Bytes>, BundleError> {
     let mut files = BTreeMap::new();
-    let mut remaining = MAX_BUNDLE;
-    let mut tar = Archive::new(input.take(MAX_BUNDLE));
+    let mut remaining = MAX_BUNDLE_BYTES;
+    let mut tar = Archive::new(input.take(MAX_BUNDLE_BYTES));
     for entry in tar.entries()? {
         let entry = entry?;
         if entry.header().entry_type() == EntryType::Directory {
@@ -149,16 +149,16 @@ fn files(input: impl Read) -> Result<BTreeMap<String, Bytes>, BundleError> {
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let path = path.strip_prefix("./").unwrap_or(&path).to_owned();
         if entry.header().entry_type() != EntryType::Regular {
-            return Err(BundleError::Other(format!("{path:?} is not a regular file")));
+            return Err(BundleError::Invalid(format!("{path:?} is not a regular file")));
         }
-        remaining = remaining
-            .checked_sub(entry.size())
-            .ok_or_else(|| BundleError::Other(format!("it exceeds the limit of {MAX_BUNDLE} bytes")))?;
+        remaining = remaining.checked_sub(entry.size()).ok_or_else(|| {
+            BundleError::Invalid(format!("it exceeds the limit of {MAX_BUNDLE_BYTES} bytes"))
+        })?;
         let size = entry.size();
         let mut bytes = Vec::new();
         entry.take(size).read_to_end(&mut bytes)?;
         if files.insert(path.clone(), Bytes::from(bytes)).is_some() {
-            return Err(BundleError::Other(format!("{path:?} occurs twice")));
+            return Err(BundleError::Invalid(format!("{path:?} occurs twice")));
         }
     }
     Ok(files)
@@ -192,8 +192,8 @@ mod tests {
         changed[layer] = b'W';
         let error = read(&changed[..]).unwrap_err().to_string();
         assert!(error.contains("digest mismatch"), "{error}");
-        for cut in [0, 100, 600, bytes.len() / 2] {
-            assert!(read(&bytes[..cut]).is_err(), "{cut} bytes");
+        for length in [0, 100, 600, bytes.len() / 2] {
+            assert!(read(&bytes[..length]).is_err(), "{length} bytes");
         }
         assert!(read(&vec![b'x'; 2048][..]).is_err());
     }

@@ -18,21 +18,22 @@ impl AuthChallenge {
     /// Selects a challenge from the headers. Prefers `Bearer`, which may not need a password.
     pub(super) fn choose<'a>(headers: impl Iterator<Item = &'a str>) -> Option<Self> {
         let mut supported: Vec<Self> = headers.flat_map(parse_header).filter_map(Self::from_raw).collect();
-        let token = supported.iter().position(|one| matches!(one, Self::Bearer { .. })).unwrap_or(0);
-        (!supported.is_empty()).then(|| supported.swap_remove(token))
+        let index =
+            supported.iter().position(|challenge| matches!(challenge, Self::Bearer { .. })).unwrap_or(0);
+        (!supported.is_empty()).then(|| supported.swap_remove(index))
     }
 
     fn from_raw(RawChallenge { scheme, parameters }: RawChallenge) -> Option<Self> {
-        let named = |name: &str| {
+        let parameter = |name: &str| {
             let found = parameters.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
             found.map(|(_, value)| value.clone())
         };
         match scheme.to_ascii_lowercase().as_str() {
             "basic" => Some(Self::Basic),
             "bearer" => Some(Self::Bearer {
-                realm: named("realm")?,
-                service: named("service"),
-                scope: named("scope"),
+                realm: parameter("realm")?,
+                service: parameter("service"),
+                scope: parameter("scope"),
             }),
             _ => None,
         }
@@ -98,7 +99,7 @@ fn unquote(text: &str) -> Option<String> {
         match chars.next()? {
             '"' => return Some(value),
             '\\' => value.push(chars.next()?),
-            letter => value.push(letter),
+            c => value.push(c),
         }
     }
 }

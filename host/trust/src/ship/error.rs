@@ -8,12 +8,12 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
     /// The registry is unreachable.
-    #[error("{host}: {why}")]
+    #[error("{host}: {reason}")]
     Unreachable {
         /// The host.
         host: String,
         /// The cause.
-        why: String,
+        reason: String,
     },
     /// The registry returned an unexpected status.
     #[error("{method} {uri}: {status}{}{excerpt}", if excerpt.is_empty() { "" } else { ": " })]
@@ -34,20 +34,20 @@ pub enum RegistryError {
         host: String,
     },
     /// The response is invalid.
-    #[error("{host}: {why}")]
+    #[error("{host}: {reason}")]
     InvalidResponse {
         /// The registry's host.
         host: String,
         /// The cause.
-        why: String,
+        reason: String,
     },
     /// A CA or client certificate file is invalid.
-    #[error("{}: {why}", path.display())]
+    #[error("{}: {reason}", path.display())]
     Certificates {
         /// The certificate file.
         path: PathBuf,
         /// The cause.
-        why: String,
+        reason: String,
     },
     /// The reference has no digest. Tags are mutable, so they cannot be pulled.
     #[error("{0} is not pinned: pull requires REFERENCE@sha256:…, as printed by `muster plugin push`")]

@@ -23,7 +23,7 @@ mod registry;
 mod transport;
 
 pub use artifact::{ArtifactError, ArtifactManifest, NamedPackage, OciArtifact};
-pub use bundle::{BundleError, MAX_BUNDLE, read, write};
+pub use bundle::{BundleError, MAX_BUNDLE_BYTES, read, write};
 pub use error::RegistryError;
 pub use reference::{OciDigest, OciReference, ReferenceError};
 pub use registry::{RegistryClient, RegistryCredentials, RegistryOptions};

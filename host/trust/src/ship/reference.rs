@@ -30,7 +30,7 @@ impl TryFrom<String> for OciDigest {
             |hex: &str| hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         match text.strip_prefix("sha256:") {
             Some(hex) if is_hex(hex) => Ok(Self(text)),
-            _ => Err(ReferenceError::OciDigest(text)),
+            _ => Err(ReferenceError::Digest(text)),
         }
     }
 }
@@ -61,7 +61,7 @@ pub enum ReferenceError {
     Tag(String),
     /// The digest is invalid.
     #[error("invalid digest {0:?}: expected sha256: and 64 lower-case hex digits")]
-    OciDigest(String),
+    Digest(String),
 }
 
 /// The location of an artifact.
@@ -83,12 +83,12 @@ impl FromStr for OciReference {
     /// Source: OCI distribution specification 1.1, "Pulling manifests".
     fn from_str(text: &str) -> Result<Self, ReferenceError> {
         let bare = text.strip_prefix("oci://").unwrap_or(text);
-        let (named, digest) = match bare.split_once('@') {
-            Some((named, digest)) => (named, Some(OciDigest::try_from(digest.to_owned())?)),
+        let (name, digest) = match bare.split_once('@') {
+            Some((name, digest)) => (name, Some(OciDigest::try_from(digest.to_owned())?)),
             None => (bare, None),
         };
         let no_registry = || ReferenceError::Registry(text.to_owned());
-        let (registry, path) = named.split_once('/').ok_or_else(no_registry)?;
+        let (registry, path) = name.split_once('/').ok_or_else(no_registry)?;
         // Docker would treat any other first component as a Docker Hub namespace.
         let is_host = registry.contains(['.', ':']) || registry == "localhost";
         if !is_host || registry.parse::<http::uri::Authority>().is_err() || registry.contains('@') {
@@ -118,17 +118,17 @@ impl fmt::Display for OciReference {
 
 /// Returns whether `part` is a valid repository path component.
 fn is_path_component(part: &str) -> bool {
-    let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let is_word_byte = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let ends = [part.bytes().next(), part.bytes().last()];
-    ends.into_iter().all(|end| end.is_some_and(plain))
-        && part.bytes().all(|byte| plain(byte) || matches!(byte, b'.' | b'_' | b'-'))
+    ends.into_iter().all(|end| end.is_some_and(is_word_byte))
+        && part.bytes().all(|byte| is_word_byte(byte) || matches!(byte, b'.' | b'_' | b'-'))
 }
 
 fn is_tag(tag: &str) -> bool {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+    let is_word_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     tag.len() <= 128
-        && tag.bytes().next().is_some_and(plain)
-        && tag.bytes().all(|byte| plain(byte) || matches!(byte, b'.' | b'-'))
+        && tag.bytes().next().is_some_and(is_word_byte)
+        && tag.bytes().all(|byte| is_word_byte(byte) || matches!(byte, b'.' | b'-'))
 }
 
 #[cfg(test)]
@@ -143,23 +143,23 @@ mod tests {
             let pinned = format!("{text}@{digest}");
             assert_eq!(pinned.parse::<OciReference>().unwrap().to_string(), pinned);
         }
-        let read: OciReference = "oci://localhost:5000/probe:1".parse().unwrap();
-        assert_eq!((read.registry.as_str(), read.repository.as_str()), ("localhost:5000", "probe"));
-        assert_eq!(read.tag.as_deref(), Some("1"));
+        let parsed: OciReference = "oci://localhost:5000/probe:1".parse().unwrap();
+        assert_eq!((parsed.registry.as_str(), parsed.repository.as_str()), ("localhost:5000", "probe"));
+        assert_eq!(parsed.tag.as_deref(), Some("1"));
     }
 
     #[test]
     fn invalid_references_are_rejected() {
         use ReferenceError as Error;
-        let refused = |text: &str| text.parse::<OciReference>().unwrap_err();
+        let parse_error = |text: &str| text.parse::<OciReference>().unwrap_err();
         for text in ["probe", "team/probe:1", "user@host.io/x", "a b.c/x", "/x"] {
-            assert!(matches!(refused(text), Error::Registry(_) | Error::OciDigest(_)), "{text}");
+            assert!(matches!(parse_error(text), Error::Registry(_) | Error::Digest(_)), "{text}");
         }
         for text in ["a.b/Probe", "a.b/", "a.b/x//y", "a.b/-x", "a.b/../x"] {
-            assert!(matches!(refused(text), Error::Repository(_)), "{text}");
+            assert!(matches!(parse_error(text), Error::Repository(_)), "{text}");
         }
-        assert!(matches!(refused("a.b/x:"), Error::Tag(_)));
-        assert!(matches!(refused("a.b/x:.y"), Error::Tag(_)));
-        assert!(matches!(refused("a.b/x@sha256:AB"), Error::OciDigest(_)));
+        assert!(matches!(parse_error("a.b/x:"), Error::Tag(_)));
+        assert!(matches!(parse_error("a.b/x:.y"), Error::Tag(_)));
+        assert!(matches!(parse_error("a.b/x@sha256:AB"), Error::Digest(_)));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A command makes only five or six requests, so each uses its own connection.
 
-use super::artifact::{ArtifactManifest, MANIFEST_TYPE, MAX_IMAGE_MANIFEST, NamedPackage, OciArtifact};
+use super::artifact::{ArtifactManifest, MANIFEST_TYPE, MAX_IMAGE_MANIFEST_BYTES, NamedPackage, OciArtifact};
 use super::challenge::AuthChallenge;
 use super::error::RegistryError;
 use super::location;
@@ -27,7 +27,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for one request; enough for 64 MiB over a slow link.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum size of a response other than a blob.
-const MAX_RESPONSE_BYTES: usize = MAX_IMAGE_MANIFEST;
+const MAX_RESPONSE_BYTES: usize = MAX_IMAGE_MANIFEST_BYTES;
 /// Maximum number of redirects for a blob.
 const MAX_REDIRECTS: usize = 5;
 /// Credentials for a registry.
@@ -45,7 +45,7 @@ pub struct RegistryOptions {
     /// Whether to connect without TLS.
     pub plain_http: bool,
     /// PEM file with additional CA certificates.
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     /// Credentials, if any.
     pub credentials: Option<RegistryCredentials>,
 }
@@ -93,16 +93,16 @@ impl RegistryClient {
     /// # Errors
     /// Returns [`RegistryError::Certificates`] if the CA file is invalid.
     pub fn new(reference: &OciReference, options: RegistryOptions) -> Result<Self, RegistryError> {
-        let RegistryOptions { plain_http, authorities, credentials } = options;
-        let reason = |_| RegistryError::Unreachable {
+        let RegistryOptions { plain_http, ca_file, credentials } = options;
+        let invalid_host = |_| RegistryError::Unreachable {
             host: reference.registry.clone(),
-            why: "expected HOST[:PORT]".into(),
+            reason: "expected HOST[:PORT]".into(),
         };
         Ok(Self {
             scheme: if plain_http { Scheme::HTTP } else { Scheme::HTTPS },
-            authority: reference.registry.parse().map_err(reason)?,
+            authority: reference.registry.parse().map_err(invalid_host)?,
             repository: reference.repository.clone(),
-            tls: if plain_http { None } else { Some(connector(authorities.as_deref(), None)?) },
+            tls: if plain_http { None } else { Some(connector(ca_file.as_deref(), None)?) },
             credentials,
             authorization: None,
         })
@@ -123,7 +123,8 @@ impl RegistryClient {
         let digest = artifact.digest();
         let name = tag.map_or_else(|| digest.to_string(), str::to_owned);
         let outgoing = RegistryRequest::new(Method::PUT, self.uri(&format!("manifests/{name}"))?);
-        self.expect(outgoing.with_body(MANIFEST_TYPE, &artifact.manifest), &[StatusCode::CREATED]).await?;
+        self.send_expecting(outgoing.with_body(MANIFEST_TYPE, &artifact.manifest), &[StatusCode::CREATED])
+            .await?;
         Ok(digest)
     }
 
@@ -136,12 +137,12 @@ impl RegistryClient {
         let begin = RegistryRequest::new(Method::POST, self.uri("blobs/uploads/")?);
         let begin = begin.with_body("application/octet-stream", &Bytes::new());
         let base = begin.uri.clone();
-        let accepted = self.expect(begin, &[StatusCode::ACCEPTED]).await?;
+        let accepted = self.send_expecting(begin, &[StatusCode::ACCEPTED]).await?;
         let location = self.location(&base, &accepted)?;
-        let join = if location.query().is_some() { '&' } else { '?' };
-        let location = self.parse(&format!("{location}{join}digest={digest}"))?;
+        let separator = if location.query().is_some() { '&' } else { '?' };
+        let location = self.parse(&format!("{location}{separator}digest={digest}"))?;
         let put = RegistryRequest::new(Method::PUT, location).with_body("application/octet-stream", blob);
-        self.expect(put, &[StatusCode::CREATED]).await.map(drop)
+        self.send_expecting(put, &[StatusCode::CREATED]).await.map(drop)
     }
 
     /// Pulls the plugin with this digest and verifies everything received.
@@ -151,15 +152,15 @@ impl RegistryClient {
     pub async fn pull(&mut self, digest: &OciDigest) -> Result<NamedPackage, RegistryError> {
         let mut outgoing = RegistryRequest::new(Method::GET, self.uri(&format!("manifests/{digest}"))?);
         outgoing.headers.insert(ACCEPT, http::HeaderValue::from_static(MANIFEST_TYPE));
-        let manifest = self.expect(outgoing, &[StatusCode::OK]).await?.body;
+        let manifest = self.send_expecting(outgoing, &[StatusCode::OK]).await?.body;
         digest.check(&manifest)?;
-        let shipped = ArtifactManifest::read(&manifest)?;
-        let component = self.blob(shipped.component(), shipped.size()).await?;
-        Ok(shipped.into_package(component)?)
+        let artifact = ArtifactManifest::read(&manifest)?;
+        let component = self.pull_blob(artifact.component(), artifact.size()).await?;
+        Ok(artifact.into_package(component)?)
     }
 
     /// Downloads a blob, following redirects.
-    async fn blob(&mut self, digest: &OciDigest, size: usize) -> Result<Bytes, RegistryError> {
+    async fn pull_blob(&mut self, digest: &OciDigest, size: usize) -> Result<Bytes, RegistryError> {
         let mut location = self.uri(&format!("blobs/{digest}"))?;
         for _ in 0..=MAX_REDIRECTS {
             let mut outgoing = RegistryRequest::new(Method::GET, location);
@@ -188,7 +189,7 @@ impl RegistryClient {
     }
 
     fn invalid_response(&self, reason: &str) -> RegistryError {
-        RegistryError::InvalidResponse { host: self.authority.to_string(), why: reason.to_owned() }
+        RegistryError::InvalidResponse { host: self.authority.to_string(), reason: reason.to_owned() }
     }
 
     /// Resolves the response's `Location` header against `base`.
@@ -200,7 +201,7 @@ impl RegistryClient {
             .map_err(|_| self.invalid_response(&format!("invalid URL {location:?}")))
     }
 
-    async fn expect(
+    async fn send_expecting(
         &mut self,
         outgoing: RegistryRequest,
         expected: &[StatusCode],
@@ -226,9 +227,9 @@ impl RegistryClient {
         let challenges = response.headers.get_all(WWW_AUTHENTICATE).iter();
         let challenge = AuthChallenge::choose(challenges.filter_map(|value| value.to_str().ok()));
         self.authorization = Some(match challenge {
-            Some(AuthChallenge::Basic) => self.basic()?,
+            Some(AuthChallenge::Basic) => self.basic_authorization()?,
             Some(AuthChallenge::Bearer { realm, service, scope }) => {
-                self.token(&realm, service, scope).await?
+                self.bearer_authorization(&realm, service, scope).await?
             }
             None => return Ok(response),
         });
@@ -239,15 +240,15 @@ impl RegistryClient {
         Ok(retried)
     }
 
-    fn basic(&self) -> Result<String, RegistryError> {
-        let unknown = || RegistryError::Unauthorized { host: self.authority.to_string() };
-        let RegistryCredentials { user, password } = self.credentials.as_ref().ok_or_else(unknown)?;
+    fn basic_authorization(&self) -> Result<String, RegistryError> {
+        let unauthorized = || RegistryError::Unauthorized { host: self.authority.to_string() };
+        let RegistryCredentials { user, password } = self.credentials.as_ref().ok_or_else(unauthorized)?;
         Ok(format!("Basic {}", STANDARD.encode(format!("{user}:{}", password.reveal()))))
     }
 
     /// Fetches a bearer token and returns the `Authorization` value. Source: the distribution project's
     /// "Token Authentication Specification".
-    async fn token(
+    async fn bearer_authorization(
         &self,
         realm: &str,
         service: Option<String>,
@@ -259,11 +260,11 @@ impl RegistryClient {
                 query.append_pair(key, &value);
             }
         }
-        let join = if realm.contains('?') { '&' } else { '?' };
-        let uri = self.parse(&format!("{realm}{join}{}", query.finish()))?;
+        let separator = if realm.contains('?') { '&' } else { '?' };
+        let uri = self.parse(&format!("{realm}{separator}{}", query.finish()))?;
         let mut outgoing = RegistryRequest::new(Method::GET, uri);
         if self.credentials.is_some() {
-            outgoing.headers.insert(AUTHORIZATION, self.header(&self.basic()?)?);
+            outgoing.headers.insert(AUTHORIZATION, self.header(&self.basic_authorization()?)?);
         }
         let response = self.exchange(&outgoing).await?;
         if response.status == StatusCode::UNAUTHORIZED {
@@ -294,19 +295,19 @@ impl RegistryClient {
 
     async fn exchange(&self, outgoing: &RegistryRequest) -> Result<RegistryResponse, RegistryError> {
         let host = outgoing.uri.host().unwrap_or_default().to_owned();
-        let unreachable = |reason: String| RegistryError::Unreachable { host: host.clone(), why: reason };
+        let unreachable = |reason: String| RegistryError::Unreachable { host: host.clone(), reason };
         if outgoing.uri.scheme() != Some(&self.scheme) {
             return Err(unreachable(format!("{} does not use {}", outgoing.uri, self.scheme)));
         }
-        let request = self.request(outgoing)?;
-        let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+        let request = self.build_request(outgoing)?;
+        let bare_host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         let port = outgoing.uri.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
         let connecting = async {
-            let stream = TcpStream::connect((bare.as_str(), port)).await?;
+            let stream = TcpStream::connect((bare_host.as_str(), port)).await?;
             match &self.tls {
                 None => Ok(RegistryStream::Plain(stream)),
                 Some(tls) => {
-                    let name = ServerName::try_from(bare.clone()).map_err(std::io::Error::other)?;
+                    let name = ServerName::try_from(bare_host.clone()).map_err(std::io::Error::other)?;
                     tls.connect(name, stream).await.map(|stream| RegistryStream::Tls(Box::new(stream)))
                 }
             }
@@ -326,7 +327,7 @@ impl RegistryClient {
             .map_err(unreachable)
     }
 
-    fn request(&self, outgoing: &RegistryRequest) -> Result<Request<Full<Bytes>>, RegistryError> {
+    fn build_request(&self, outgoing: &RegistryRequest) -> Result<Request<Full<Bytes>>, RegistryError> {
         let path = outgoing.uri.path_and_query().map_or("/", PathAndQuery::as_str);
         let authority = outgoing.uri.authority().map(Authority::as_str).unwrap_or_default();
         let mut request = Request::new(Full::new(outgoing.body.clone()));
@@ -367,8 +368,8 @@ mod tests {
                     }
                 }
                 let request = String::from_utf8_lossy(&request);
-                let known = responses.iter().find(|(first, _)| request.starts_with(first));
-                let response = known.map_or("404 Not Found\r\n", |(_, response)| response);
+                let matched = responses.iter().find(|(prefix, _)| request.starts_with(prefix));
+                let response = matched.map_or("404 Not Found\r\n", |(_, response)| response);
                 let (head, body) = response.split_once("\n\n").unwrap_or((response.trim_end(), ""));
                 let head = head.replace('\n', "\r\n");
                 let length = body.len();
@@ -379,8 +380,8 @@ mod tests {
         address
     }
 
-    fn registry(at: SocketAddr) -> RegistryClient {
-        let reference: OciReference = format!("{at}/a/b").parse().unwrap();
+    fn registry(address: SocketAddr) -> RegistryClient {
+        let reference: OciReference = format!("{address}/a/b").parse().unwrap();
         RegistryClient::new(&reference, RegistryOptions { plain_http: true, ..RegistryOptions::default() })
             .unwrap()
     }
@@ -389,10 +390,10 @@ mod tests {
     async fn upload_follows_a_relative_location() {
         for location in ["session1?state=a", "./session1?state=a", "/v2/a/b/blobs/uploads/session1?state=a"] {
             let accepted = format!("202 Accepted\nLocation: {location}");
-            let done = "201 Created".to_owned();
-            let taken = "PUT /v2/a/b/blobs/uploads/session1?state=a&digest=sha256:";
-            let at = server(vec![("POST /v2/a/b/blobs/uploads/ ", accepted), (taken, done)]).await;
-            registry(at).push_blob(&Bytes::from_static(b"blob")).await.unwrap();
+            let created = "201 Created".to_owned();
+            let upload = "PUT /v2/a/b/blobs/uploads/session1?state=a&digest=sha256:";
+            let address = server(vec![("POST /v2/a/b/blobs/uploads/ ", accepted), (upload, created)]).await;
+            registry(address).push_blob(&Bytes::from_static(b"blob")).await.unwrap();
         }
     }
 
@@ -401,9 +402,9 @@ mod tests {
         let second = ("GET /second/blob?key=1 ", "200 OK\n\nblob".to_owned());
         let first = ("GET /first/one ", "302 Found\nLocation: /second/blob?key=1".to_owned());
         let store = server(vec![first, second]).await;
-        let sent = format!("307 Temporary Redirect\nLocation: http://{store}/first/one");
-        let at = server(vec![("GET /v2/a/b/blobs/sha256:", sent)]).await;
-        let blob = registry(at).blob(&OciDigest::compute(b"blob"), 4).await.unwrap();
+        let redirect = format!("307 Temporary Redirect\nLocation: http://{store}/first/one");
+        let address = server(vec![("GET /v2/a/b/blobs/sha256:", redirect)]).await;
+        let blob = registry(address).pull_blob(&OciDigest::compute(b"blob"), 4).await.unwrap();
         assert_eq!(blob, b"blob"[..]);
     }
 
@@ -416,8 +417,8 @@ mod tests {
         );
         let mut registry = registry(server(vec![("GET /v2/a/b/blobs/", challenge)]).await);
         // The request is retried with the token, but this mock always returns 401.
-        let refused = registry.blob(&OciDigest::compute(b"blob"), 4).await.unwrap_err();
-        assert!(matches!(refused, RegistryError::Unauthorized { .. }), "{refused}");
+        let error = registry.pull_blob(&OciDigest::compute(b"blob"), 4).await.unwrap_err();
+        assert!(matches!(error, RegistryError::Unauthorized { .. }), "{error}");
         assert_eq!(registry.authorization.as_deref(), Some("Bearer t"));
     }
 
@@ -425,12 +426,12 @@ mod tests {
     fn credentials_are_sent_only_to_the_registry() {
         let reference: OciReference = "registry.host:5000/a/b".parse().unwrap();
         let credentials = RegistryCredentials { user: "me".into(), password: Secret::new("hush") };
-        let options = RegistryOptions { plain_http: true, authorities: None, credentials: Some(credentials) };
+        let options = RegistryOptions { plain_http: true, ca_file: None, credentials: Some(credentials) };
         let mut registry = RegistryClient::new(&reference, options).unwrap();
-        registry.authorization = Some(registry.basic().unwrap());
+        registry.authorization = Some(registry.basic_authorization().unwrap());
         let authorization = |text: &str| {
             let outgoing = RegistryRequest::new(Method::GET, text.parse().unwrap());
-            let headers = registry.request(&outgoing).unwrap().headers().clone();
+            let headers = registry.build_request(&outgoing).unwrap().headers().clone();
             assert!(!format!("{headers:?}").contains("bWU6aHVzaA"), "the password appears in debug output");
             headers.contains_key(AUTHORIZATION)
         };

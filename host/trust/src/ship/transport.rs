@@ -69,17 +69,14 @@ pub(super) async fn send(
 ///
 /// # Errors
 /// Fails if a file contains no valid certificate or key.
-pub fn connector(
-    authorities: Option<&Path>,
-    client_cert: Option<&Path>,
-) -> Result<TlsConnector, RegistryError> {
+pub fn connector(ca_file: Option<&Path>, client_cert: Option<&Path>) -> Result<TlsConnector, RegistryError> {
     let certificate_error = |path: Option<&Path>, reason| RegistryError::Certificates {
         path: path.map(Path::to_owned).unwrap_or_default(),
-        why: reason,
+        reason,
     };
-    let invalid = |reason: String| certificate_error(authorities, reason);
+    let invalid = |reason: String| certificate_error(ca_file, reason);
     let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
-    if let Some(path) = authorities {
+    if let Some(path) = ca_file {
         let certificates = CertificateDer::pem_file_iter(path).map_err(|error| invalid(error.to_string()))?;
         let before = roots.len();
         for certificate in certificates {

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use wasmtime::component::Resource;
 
 impl GuestState {
-    fn filter(&mut self) -> wasmtime::Result<&mut FilterView> {
+    fn filter_view(&mut self) -> wasmtime::Result<&mut FilterView> {
         match &mut self.call.scope {
             CallScope::Filter(view) => Ok(view),
             _ => Err(wasmtime::format_err!("there is no list outside of `select`")),
@@ -35,7 +35,7 @@ impl GuestState {
             HostCallSource::Replayed(Ok(value)) => Ok(value),
             HostCallSource::Replayed(Err(never)) => match never {},
             HostCallSource::Live(pending) => {
-                let value = value(self.filter()?)?;
+                let value = value(self.filter_view()?)?;
                 self.call.end_host_call(&pending, started, || Ok::<_, Never>(value.clone()));
                 Ok(value)
             }

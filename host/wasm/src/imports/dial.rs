@@ -28,7 +28,7 @@ use tokio::{
 use wasmtime::component::Resource;
 
 /// Maximum number of bytes returned by one read.
-const MAX_READ: u64 = 64 << 10;
+const MAX_READ_BYTES: u64 = 64 << 10;
 
 type DialResult<T> = wasmtime::Result<Result<T, DialError>>;
 
@@ -51,8 +51,9 @@ impl Host for GuestState {
                         _ => connect(&mut self.call, timeout_ms).await,
                     };
                 self.call.replay.record(|| PrefixCall::Connect(timeout_ms), result.is_ok());
-                let open = || self.call.tape.as_ref().map(crate::trace::TraceTape::next_connection_number);
-                let number = if result.is_ok() { open() } else { None };
+                let next_number =
+                    || self.call.tape.as_ref().map(crate::trace::TraceTape::next_connection_number);
+                let number = if result.is_ok() { next_number() } else { None };
                 let recorded = || result.as_ref().map(|_| number.unwrap_or_default()).map_err(Clone::clone);
                 self.call.end_host_call(&pending, started, recorded);
                 (result, number)
@@ -67,7 +68,7 @@ impl Host for GuestState {
                 if let (Some(tape), Some(number)) = (&self.call.tape, number) {
                     tape.bind(connection.rep(), number);
                 }
-                self.call.open += 1;
+                self.call.open_connections += 1;
                 Ok(Ok(connection))
             }
             Err(error) => Ok(Err(error)),
@@ -83,7 +84,7 @@ impl Host for GuestState {
             None => "none".to_owned(),
         });
         let Some(connection) = kept else { return Ok(None) };
-        self.call.open += 1;
+        self.call.open_connections += 1;
         Ok(Some(self.table.push(connection)?))
     }
 
@@ -94,7 +95,7 @@ impl Host for GuestState {
     ) -> wasmtime::Result<()> {
         let started = Instant::now();
         let connection = self.table.delete(connection)?;
-        self.call.open = self.call.open.saturating_sub(1);
+        self.call.open_connections = self.call.open_connections.saturating_sub(1);
         if goodbye.len() > MAX_GOODBYE_BYTES {
             return Err(wasmtime::Error::msg(format!(
                 "dial.keep: a farewell of more than {MAX_GOODBYE_BYTES} bytes"
@@ -135,7 +136,7 @@ impl HostConnection for GuestState {
         let connection = table.get_mut(&this)?;
         let source = call.begin_host_call::<Result<TraceBytes, DialError>>(
             "dial.read",
-            |sent| json!({"connection": sent.connection(this.rep()), "max": max}),
+            |encoder| json!({"connection": encoder.connection(this.rep()), "max": max}),
         )?;
         let pending = match source {
             HostCallSource::Replayed(result) => return Ok(result.map(|bytes| bytes.0)),
@@ -143,7 +144,7 @@ impl HostConnection for GuestState {
         };
         let result = match call
             .replay
-            .next_reply(|cached| matches!(cached, PrefixCall::Read(most) if *most == max))?
+            .next_reply(|cached| matches!(cached, PrefixCall::Read(cached_max) if *cached_max == max))?
         {
             Some(PrefixReply::Read(result)) => result,
             _ => read(call, connection, max).await,
@@ -192,8 +193,8 @@ impl HostConnection for GuestState {
         let started = Instant::now();
         let Self { table, call, .. } = self;
         let connection = table.get_mut(&this)?;
-        let source = call.begin_host_call("dial.start-tls", |sent| {
-            json!({"connection": sent.connection(this.rep()), "server-name": server_name, "verify": verify})
+        let source = call.begin_host_call("dial.start-tls", |encoder| {
+            json!({"connection": encoder.connection(this.rep()), "server-name": server_name, "verify": verify})
         })?;
         let pending = match source {
             HostCallSource::Replayed(result) => return Ok(result),
@@ -221,7 +222,7 @@ impl HostConnection for GuestState {
         let connection = table.get_mut(&this)?;
         let source = call.begin_host_call::<Result<Option<String>, SecureError>>(
             "dial.secure",
-            |sent| json!({"connection": sent.connection(this.rep()), "wishes": sent.value(options.to_json())}),
+            |encoder| json!({"connection": encoder.connection(this.rep()), "wishes": encoder.value(options.to_json())}),
         )?;
         let pending = match source {
             HostCallSource::Replayed(result) => return Ok(result),
@@ -246,7 +247,7 @@ impl HostConnection for GuestState {
 
     async fn drop(&mut self, this: Resource<TargetConnection>) -> wasmtime::Result<()> {
         self.table.delete(this)?;
-        self.call.open = self.call.open.saturating_sub(1);
+        self.call.open_connections = self.call.open_connections.saturating_sub(1);
         self.call.replay.stop_recording();
         Ok(())
     }
@@ -257,7 +258,7 @@ pub(crate) async fn read(
     connection: &mut TargetConnection,
     max: u32,
 ) -> Result<Vec<u8>, DialError> {
-    let capacity = u64::from(max).min(MAX_READ).min(call.traffic);
+    let capacity = u64::from(max).min(MAX_READ_BYTES).min(call.traffic);
     if capacity == 0 {
         if max > 0 {
             // At least one byte was requested.

@@ -17,7 +17,7 @@ use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, Respons
 use crate::sanitize::one_line;
 use crate::trace::HostCallSource;
 use destination::{
-    FetchDestination, FetchPeer, MAX_CHECK_BODY, MAX_LOOKUP_BODY, endpoint_of, invalid_url,
+    FetchDestination, FetchPeer, MAX_CHECK_BODY_BYTES, MAX_LOOKUP_BODY_BYTES, invalid_url, parse_endpoint,
     target_destination,
 };
 use muster_core::plugin::SettingError;
@@ -27,7 +27,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use transport::{addresses, exchange, plain, with_deadline};
+use transport::{addresses, exchange, exchange_plain, with_deadline};
 use wasmtime::component::Resource;
 
 impl From<FetchError> for SecureError {
@@ -102,14 +102,14 @@ impl GuestState {
     ) -> wasmtime::Result<FetchResult> {
         let started = Instant::now();
         self.call.on_endpoint = endpoint.is_some() && self.call.target().is_some();
-        let source = self.call.begin_host_call("fetch.send", |sent| {
+        let source = self.call.begin_host_call("fetch.send", |encoder| {
             let mut input = json!({
-                "endpoint": endpoint, "method": request.method, "path": sent.value(request.path.as_str()),
-                "headers": sent.value(json!(request.headers)), "body": sent.bytes(&request.body),
+                "endpoint": endpoint, "method": request.method, "path": encoder.value(request.path.as_str()),
+                "headers": encoder.value(json!(request.headers)), "body": encoder.bytes(&request.body),
                 "timeout-ms": request.timeout_ms,
             });
             if let Some(tls_options) = &tls_options {
-                input["tls"] = sent.value(tls_options.to_json());
+                input["tls"] = encoder.value(tls_options.to_json());
             }
             input
         })?;
@@ -123,8 +123,8 @@ impl GuestState {
         let summary = || format!("{} {}", one_line(&request.method, 16), one_line(&request.path, 256));
         let summary = self.call.trace.is_some().then(summary).unwrap_or_default();
         let is_match = |cached: &PrefixCall| {
-            matches!(cached, PrefixCall::Fetch(cached_request, inner, cached_tls)
-                if *inner == detail && *cached_tls == tls_options && is_same_request(cached_request, &request))
+            matches!(cached, PrefixCall::Fetch(cached_request, cached_detail, cached_tls)
+                if *cached_detail == detail && *cached_tls == tls_options && is_same_request(cached_request, &request))
         };
         let result = match self.call.replay.next_reply(|cached| endpoint.is_none() && is_match(cached))? {
             Some(PrefixReply::Fetched(result)) => *result,
@@ -184,21 +184,24 @@ impl CallState {
         let PreparedRequest { destination, request, deadline } = prepared;
         let max_body = destination.max_body;
         // A status code cannot leak a secret.
-        let unsealed = self.unsealed.as_deref().filter(|_| detail == ResponseDetail::All);
+        let secrets = self.secrets.as_deref().filter(|_| detail == ResponseDetail::All);
         // Read past the limit so that a secret straddling it is still redacted.
-        let longest = unsealed.map_or(0, CallSecrets::max_pattern_len);
-        let read = (detail == ResponseDetail::All).then_some(max_body + longest);
+        let max_secret_len = secrets.map_or(0, CallSecrets::max_pattern_len);
+        let read_limit = (detail == ResponseDetail::All).then_some(max_body + max_secret_len);
         let mut result = match (destination.tls, destination.host) {
             // Hot path for most checks, hundreds of times per second: no separate task. Boxed here and below
             // to avoid copying the future on every request.
             (None, FetchPeer::Addresses(addresses)) => {
-                self.wait(with_deadline(deadline, Box::pin(plain(addresses, request, read)))).await?
+                self.wait(with_deadline(deadline, Box::pin(exchange_plain(addresses, request, read_limit))))
+                    .await?
             }
-            (tls, host) => self.wait_on_task(deadline, Box::pin(exchange(tls, host, request, read))).await?,
+            (tls, host) => {
+                self.wait_on_task(deadline, Box::pin(exchange(tls, host, request, read_limit))).await?
+            }
         };
         if let Ok(response) = &mut result {
-            if let Some(unsealed) = self.unsealed.as_deref().filter(|_| detail == ResponseDetail::All) {
-                redact_response(unsealed, response, max_body);
+            if let Some(secrets) = self.secrets.as_deref().filter(|_| detail == ResponseDetail::All) {
+                redact_response(secrets, response, max_body);
             }
             self.traffic = self.traffic.saturating_sub(response.body.len() as u64);
         }
@@ -210,10 +213,10 @@ impl CallState {
     async fn wait_on_task<T: Send + 'static>(
         &mut self,
         deadline: Option<Instant>,
-        inner: impl Future<Output = T> + Send + 'static,
+        future: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, FetchError> {
         #[allow(clippy::disallowed_methods, reason = "aborted with the guest call, which has a deadline")]
-        let task = AbortOnDrop(tokio::spawn(inner));
+        let task = AbortOnDrop(tokio::spawn(future));
         let result = self.wait(with_deadline(deadline, task.join())).await?;
         result.ok_or_else(|| FetchError::Other("aborted".into()))
     }
@@ -236,15 +239,15 @@ impl CallState {
                 );
             }
             (CallScope::Target(_, endpoints), Some(_)) => {
-                (endpoints.clone().unwrap_or_default(), MAX_CHECK_BODY)
+                (endpoints.clone().unwrap_or_default(), MAX_CHECK_BODY_BYTES)
             }
-            (CallScope::Lookup(_, endpoints, _), Some(_)) => (Arc::clone(endpoints), MAX_LOOKUP_BODY),
+            (CallScope::Lookup(_, endpoints, _), Some(_)) => (Arc::clone(endpoints), MAX_LOOKUP_BODY_BYTES),
             _ => return Err(FetchError::Denied.into()),
         };
         let key = endpoint.unwrap_or_default();
         match endpoints.get(key) {
             Some(Some(url)) => {
-                let (destination, name) = endpoint_of(url, &request.path, max_body)?;
+                let (destination, name) = parse_endpoint(url, &request.path, max_body)?;
                 match (name, tls_options) {
                     (Some(name), tls_options) => {
                         let default_options = GuestTlsOptions::default();
@@ -275,11 +278,11 @@ impl CallState {
     /// Replaces secret references in the headers with their values.
     fn substitute_secrets(&mut self, request: &mut Request) -> Result<(), FetchError> {
         for (_, value) in &mut request.headers {
-            match sealed_secrets::substitute(self.unsealed.as_deref(), value) {
+            match sealed_secrets::substitute(self.secrets.as_deref(), value) {
                 Ok(filled) => *value = filled,
                 Err(missing) => {
                     if !missing.is_granted {
-                        let granted = self.unsealed.as_ref().map(|unsealed| unsealed.keys());
+                        let granted = self.secrets.as_ref().map(|secrets| secrets.keys());
                         let granted = granted.unwrap_or_default();
                         self.deny_name("sealed-secrets", granted, &missing.key);
                     }
@@ -356,8 +359,8 @@ impl GuestState {
             .filter(|address| check(address).is_ok())
             .map(|address| SocketAddr::new(*address, port))
             .collect();
-        let refused = found.iter().find_map(|address| Some((*address, check(address).err()?)));
-        match (granted.is_empty(), refused) {
+        let denied = found.iter().find_map(|address| Some((*address, check(address).err()?)));
+        match (granted.is_empty(), denied) {
             (false, _) => Ok(FetchDestination { host: FetchPeer::Addresses(granted), ..destination }),
             (true, Some((address, missing))) => {
                 self.deny_host(missing, name.as_deref(), SocketAddr::new(address, port));
@@ -369,11 +372,11 @@ impl GuestState {
 }
 
 /// Redacts the secrets that were sent from the response.
-fn redact_response(unsealed: &CallSecrets, response: &mut Response, max_body: usize) {
+fn redact_response(secrets: &CallSecrets, response: &mut Response, max_body: usize) {
     for (name, value) in &mut response.headers {
-        (*name, *value) = (unsealed.redact_text(name), unsealed.redact_text(value));
+        (*name, *value) = (secrets.redact_text(name), secrets.redact_text(value));
     }
-    response.body = unsealed.redact(&response.body);
+    response.body = secrets.redact(&response.body);
     response.cut |= response.body.len() > max_body;
     response.body.truncate(max_body);
 }

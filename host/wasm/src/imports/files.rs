@@ -26,7 +26,7 @@ impl Host for GuestState {
         let result = match &self.call.scope {
             CallScope::Lookup(dir, ..) if dir.names.contains(&name) => {
                 let (dir, name) = (Arc::clone(dir), name.clone());
-                let reading = tokio::task::spawn_blocking(move || read_below(&dir.path, &name));
+                let reading = tokio::task::spawn_blocking(move || read_within(&dir.path, &name));
                 self.call.wait(reading).await.unwrap_or(Err(FileError::Unreadable))
             }
             // No manifest change would help; the caller supplies the hint.
@@ -51,9 +51,9 @@ impl Host for GuestState {
 }
 
 /// Reads `dir`/`name`, following symbolic links only if they resolve within `dir`.
-fn read_below(dir: &Path, name: &str) -> Result<Content, FileError> {
-    let plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-    if !plain || name.contains('\0') {
+fn read_within(dir: &Path, name: &str) -> Result<Content, FileError> {
+    let is_plain_path = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
+    if !is_plain_path || name.contains('\0') {
         return Err(FileError::Denied);
     }
     let dir = dir.canonicalize().map_err(file_error)?;
@@ -101,7 +101,7 @@ mod tests {
         symlink("../secret", dir.join("escape")).unwrap();
         symlink("sub/list", dir.join("inside")).unwrap();
         symlink("..", dir.join("up")).unwrap();
-        let read = |name: &str| simplify(read_below(&dir, name));
+        let read = |name: &str| simplify(read_within(&dir, name));
         let denied = format!("{:?}", FileError::Denied);
         for name in ["../secret", "/etc/passwd", "escape", "up/secret", "sub/../../secret", "./sub/../list\0"]
         {
@@ -118,9 +118,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let write = |size| fs::write(root.path().join("f"), vec![0; size]).unwrap();
         write(1 << 20);
-        assert!(read_below(root.path(), "f").is_ok());
+        assert!(read_within(root.path(), "f").is_ok());
         write((1 << 20) + 1);
-        assert_eq!(simplify(read_below(root.path(), "f")), Err(format!("{:?}", FileError::TooLarge)));
+        assert_eq!(simplify(read_within(root.path(), "f")), Err(format!("{:?}", FileError::TooLarge)));
     }
 
     #[test]
@@ -128,7 +128,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let stamp = |text| {
             fs::write(root.path().join("f"), text).unwrap();
-            read_below(root.path(), "f").map(|content| content.stamp).ok()
+            read_within(root.path(), "f").map(|content| content.stamp).ok()
         };
         assert_eq!(stamp("a"), stamp("a"));
         assert_ne!(stamp("a"), stamp("b"));

@@ -8,7 +8,7 @@ use crate::trace::json::Never;
 use serde_json::json;
 
 /// Maximum length of a log line, in bytes.
-const MAX_LOG_LINE: usize = 512;
+const MAX_LOG_LINE_BYTES: usize = 512;
 
 impl Host for GuestState {
     fn log(&mut self, level: Level, message: String) -> wasmtime::Result<()> {
@@ -16,7 +16,7 @@ impl Host for GuestState {
         self.call.replay.mark_uncacheable();
         let source = self.call.begin_host_call::<Result<(), Never>>(
             "host.log",
-            |sent| json!({"level": level_name(level), "message": sent.value(message.as_str())}),
+            |encoder| json!({"level": level_name(level), "message": encoder.value(message.as_str())}),
         )?;
         if let HostCallSource::Live(pending) = source {
             self.call.end_host_call(&pending, started, || Ok::<(), Never>(()));
@@ -32,7 +32,7 @@ impl Host for GuestState {
             return Ok(());
         }
         self.call.log_lines -= 1;
-        let (plugin, message) = (&*self.plugin, sanitize::one_line(&message, MAX_LOG_LINE));
+        let (plugin, message) = (&*self.plugin, sanitize::one_line(&message, MAX_LOG_LINE_BYTES));
         match level {
             Level::Debug => tracing::debug!(plugin, message, "plugin log"),
             Level::Info => tracing::info!(plugin, message, "plugin log"),

@@ -33,10 +33,10 @@ impl Host for GuestState {
     async fn addresses(&mut self, key: String) -> wasmtime::Result<NameResult<Vec<String>>> {
         self.look_up("names.addresses", key, |server, name| async move {
             let servers = dns::servers(server).await?;
-            let dns::ResolvedAddresses { addresses: known, lacks_ipv6 } =
+            let dns::ResolvedAddresses { addresses: resolved, lacks_ipv6 } =
                 dns::addresses(&servers, &name, dns::AAAA_TIMEOUT).await?;
             Ok(NameRecords {
-                records: limit_records(known.iter().map(ToString::to_string).collect())?,
+                records: limit_records(resolved.iter().map(ToString::to_string).collect())?,
                 lacks_ipv6,
             })
         })
@@ -118,27 +118,33 @@ impl GuestState {
 
 async fn services(servers: &[SocketAddr], name: &str) -> NameResult<NameRecords<Service>> {
     let found = dns::services(servers, name).await?;
-    let mut known: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
+    let mut addresses_by_target: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
     for (target, address) in found.additional {
-        known.entry(target).or_default().insert(address);
+        addresses_by_target.entry(target).or_default().insert(address);
     }
     let targets: BTreeSet<&str> = found.services.iter().map(|service| service.target.as_str()).collect();
-    let unknown: Vec<&str> = targets.into_iter().filter(|target| !known.contains_key(*target)).collect();
-    if found.services.len() > MAX_RECORDS || unknown.len() > MAX_TARGETS {
+    let unresolved: Vec<&str> =
+        targets.into_iter().filter(|target| !addresses_by_target.contains_key(*target)).collect();
+    if found.services.len() > MAX_RECORDS || unresolved.len() > MAX_TARGETS {
         return Err(NameError::TooMany);
     }
     let mut lacks_ipv6 = false;
-    for target in unknown {
+    for target in unresolved {
         let found =
             dns::addresses(servers, target, dns::RESOLUTION_DELAY).await.map_err(|error| match error {
                 DnsError::Missing => NameError::Other(one_line(&format!("{target} has no address"), 256)),
                 other => other.into(),
             })?;
         lacks_ipv6 |= found.lacks_ipv6;
-        known.insert(target.to_owned(), found.addresses.into_iter().collect());
+        addresses_by_target.insert(target.to_owned(), found.addresses.into_iter().collect());
     }
     let service = |record: dns::SrvRecord| Service {
-        addresses: known.get(&record.target).into_iter().flatten().map(ToString::to_string).collect(),
+        addresses: addresses_by_target
+            .get(&record.target)
+            .into_iter()
+            .flatten()
+            .map(ToString::to_string)
+            .collect(),
         target: record.target,
         port: record.port,
         priority: record.priority,

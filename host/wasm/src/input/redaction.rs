@@ -17,10 +17,10 @@ pub(crate) struct SecretRedactor {
 impl SecretRedactor {
     pub(crate) fn new(values: impl IntoIterator<Item = String>) -> Self {
         let values: Vec<String> = values.into_iter().filter(|value| !value.is_empty()).collect();
-        let mut forms: Vec<_> = values.iter().flat_map(|value| encodings(value)).collect();
+        let mut patterns: Vec<_> = values.iter().flat_map(|value| encodings(value)).collect();
         // Longest first, because one pattern may contain another.
-        forms.sort_by_key(|pattern| std::cmp::Reverse(pattern.len()));
-        Self { withhold: !values.is_empty(), patterns: forms }
+        patterns.sort_by_key(|pattern| std::cmp::Reverse(pattern.len()));
+        Self { withhold: !values.is_empty(), patterns }
     }
 
     /// Creates a redactor for a replay, in which withheld data is not compared.
@@ -42,10 +42,10 @@ impl SecretRedactor {
     pub(crate) fn redact(&self, bytes: &[u8]) -> Vec<u8> {
         let mut redacted = bytes.to_vec();
         for pattern in &self.patterns {
-            let mut at = 0;
-            while let Some(found) = find(&redacted[at..], pattern) {
-                redacted[at + found..at + found + pattern.len()].fill(b'*');
-                at += found + pattern.len();
+            let mut offset = 0;
+            while let Some(found) = find(&redacted[offset..], pattern) {
+                redacted[offset + found..offset + found + pattern.len()].fill(b'*');
+                offset += found + pattern.len();
             }
         }
         redacted
@@ -92,9 +92,9 @@ fn base64_infix(bytes: &[u8], offset: usize) -> Option<Vec<u8>> {
     let digits = STANDARD_NO_PAD.encode(&padded);
     let first = (offset * 8).div_ceil(6);
     let last = padded.len() * 8 / 6;
-    let inside = digits.get(first..last)?;
+    let infix = digits.get(first..last)?;
     // A shorter pattern would match too much other text.
-    (inside.len() >= 4).then(|| inside.as_bytes().to_vec())
+    (infix.len() >= 4).then(|| infix.as_bytes().to_vec())
 }
 
 #[cfg(test)]

@@ -105,14 +105,14 @@ impl CallSecrets {
 ///
 /// # Errors
 /// Returns [`MissingSecret`] for the first reference that cannot be resolved.
-pub(crate) fn substitute(unsealed: Option<&CallSecrets>, text: &str) -> Result<String, MissingSecret> {
+pub(crate) fn substitute(secrets: Option<&CallSecrets>, text: &str) -> Result<String, MissingSecret> {
     let mut substituted = String::new();
     let mut rest = text;
-    while let Some((before, from)) = rest.split_once(REFERENCE_PREFIX) {
-        let Some((key, after)) = from.split_once(REFERENCE_SUFFIX) else { break };
-        let value = unsealed.and_then(|unsealed| unsealed.values.get(key)).ok_or_else(|| MissingSecret {
+    while let Some((before, tail)) = rest.split_once(REFERENCE_PREFIX) {
+        let Some((key, after)) = tail.split_once(REFERENCE_SUFFIX) else { break };
+        let value = secrets.and_then(|secrets| secrets.values.get(key)).ok_or_else(|| MissingSecret {
             key: key.to_owned(),
-            is_granted: unsealed.is_some_and(|unsealed| unsealed.sealed.placeholder(key).is_some()),
+            is_granted: secrets.is_some_and(|secrets| secrets.sealed.placeholder(key).is_some()),
         })?;
         substituted.push_str(before);
         substituted.push_str(value);
@@ -179,8 +179,8 @@ mod tests {
     #[test]
     fn only_sealed_references_are_substituted() {
         let settings = Settings::from([("token".into(), "s3cret".into()), ("other".into(), "seen".into())]);
-        let unsealed = sealed(&["token"]).unwrap().for_call(&settings).unwrap();
-        let substituted = |text| substitute(Some(&unsealed), text);
+        let secrets = sealed(&["token"]).unwrap().for_call(&settings).unwrap();
+        let substituted = |text| substitute(Some(&secrets), text);
         assert_eq!(substituted("Bearer ${secret.token}"), Ok("Bearer s3cret".into()));
         assert_eq!(substituted("${secret.token}${secret.token}"), Ok("s3crets3cret".into()));
         assert_eq!(substituted("${secret.token"), Ok("${secret.token".into()));
@@ -193,24 +193,24 @@ mod tests {
         );
         assert_eq!(substituted("${secret.}"), missing("", false));
         assert_eq!(substitute(None, "${secret.token}"), missing("token", false));
-        let without = sealed(&["token"]).unwrap().for_call(&Settings::new()).unwrap();
-        assert_eq!(substitute(Some(&without), "${secret.token}"), missing("token", true));
+        let unset = sealed(&["token"]).unwrap().for_call(&Settings::new()).unwrap();
+        assert_eq!(substitute(Some(&unset), "${secret.token}"), missing("token", true));
     }
 
     #[test]
     fn only_sendable_secrets_are_redacted() {
         let key = "-----BEGIN PRIVATE KEY-----\nMC4C\n-----END PRIVATE KEY-----".to_owned();
         let settings = Settings::from([("token".into(), "s3cret".into()), ("other".into(), key.clone())]);
-        let unsealed = sealed(&["token", "other"]).unwrap().for_call(&settings).unwrap();
-        assert_eq!(unsealed.redact_text("it is s3cret"), "it is ******");
-        assert_eq!((unsealed.redact_text(&key), unsealed.max_pattern_len()), (key, 12));
+        let secrets = sealed(&["token", "other"]).unwrap().for_call(&settings).unwrap();
+        assert_eq!(secrets.redact_text("it is s3cret"), "it is ******");
+        assert_eq!((secrets.redact_text(&key), secrets.max_pattern_len()), (key, 12));
     }
 
     #[test]
     fn substitution_is_not_recursive() {
         let settings =
             Settings::from([("token".into(), "${secret.other}".into()), ("other".into(), "x".into())]);
-        let unsealed = sealed(&["token", "other"]).unwrap().for_call(&settings).unwrap();
-        assert_eq!(substitute(Some(&unsealed), "${secret.token}"), Ok("${secret.other}".into()));
+        let secrets = sealed(&["token", "other"]).unwrap().for_call(&settings).unwrap();
+        assert_eq!(substitute(Some(&secrets), "${secret.token}"), Ok("${secret.other}".into()));
     }
 }

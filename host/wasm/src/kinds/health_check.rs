@@ -125,7 +125,7 @@ async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bo
         plugin.replay_cache.update(&call.settings, has_pooled, update, verdict);
     }
     if let Some(pooled) = report.pooled.take() {
-        if matches!(report.result, Err(CallFailure::OutsideTooSlow)) {
+        if matches!(report.result, Err(CallFailure::IoTimedOut)) {
             // The pooled connection was not used: a new one timed out, and this one may be dead too.
             has_pooled = false;
         } else {
@@ -145,9 +145,9 @@ async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bo
     }
     let result = match report.result {
         Ok(verdict) => Ok(verdict),
-        Err(CallFailure::OutsideTooSlow) if has_pooled => Ok(stale_connection_verdict(report.took)),
-        Err(CallFailure::OutsideTooSlow) => Ok(timeout_verdict(report.took)),
-        Err(CallFailure::EndpointTooSlow) => Err(plugin.endpoint_timed_out(report.took)),
+        Err(CallFailure::IoTimedOut) if has_pooled => Ok(stale_connection_verdict(report.took)),
+        Err(CallFailure::IoTimedOut) => Ok(timeout_verdict(report.took)),
+        Err(CallFailure::EndpointTimedOut) => Err(plugin.endpoint_timed_out(report.took)),
         Err(CallFailure::Plugin(error)) => Err(error),
     };
     if let Ok(verdict) = &result {
@@ -182,7 +182,7 @@ async fn invoke(
         deadline: call.deadline,
         cpu: None,
         settings: Some(Arc::clone(&call.settings)),
-        unsealed: plugin.sealed.for_call(&call.settings),
+        secrets: plugin.sealed.for_call(&call.settings),
         trace: call.trace,
         tape,
         reuse,

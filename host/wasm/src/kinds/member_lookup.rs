@@ -24,7 +24,7 @@ use wasmtime::Store;
 /// Maximum number of members in one result.
 const MAX_MEMBERS: usize = 1024;
 /// Maximum size in bytes of the cookie passed to the next call.
-const MAX_COOKIE: usize = 4 << 10;
+const MAX_COOKIE_BYTES: usize = 4 << 10;
 /// Range of the interval until the next call.
 const MIN_INTERVAL_MS: u32 = 1000;
 const MAX_INTERVAL_MS: u32 = 3_600_000;
@@ -83,7 +83,7 @@ pub(crate) async fn find(
     let report = invoke(plugin, call, None, false).await;
     report.result.map_err(|failure| match failure {
         CallFailure::Plugin(error) => error,
-        CallFailure::OutsideTooSlow | CallFailure::EndpointTooSlow => plugin.endpoint_timed_out(report.took),
+        CallFailure::IoTimedOut | CallFailure::EndpointTimedOut => plugin.endpoint_timed_out(report.took),
     })
 }
 
@@ -115,7 +115,7 @@ async fn invoke(
     let settings = plugin.descriptor.with_defaults(&call.settings);
     let request = CallRequest {
         settings: Some(Arc::clone(&call.settings)),
-        unsealed: plugin.sealed.for_call(&settings),
+        secrets: plugin.sealed.for_call(&settings),
         tape,
         reuse,
         ..CallRequest::new(CallScope::Lookup(dir, endpoints, names), call.deadline)
@@ -155,20 +155,20 @@ fn validate_output(output: wit::Answer, lacks_ipv6: bool) -> Result<LookupRespon
         wit::Answer::Unchanged(ms) => return Ok(LookupResponse::Unchanged(next(ms))),
         wit::Answer::Changed(output) => output,
     };
-    if output.cookie.len() > MAX_COOKIE {
+    if output.cookie.len() > MAX_COOKIE_BYTES {
         return Err(GuestError::TooLarge(format!("a cookie of {} bytes", output.cookie.len())));
     }
     if output.members.len() > MAX_MEMBERS {
         return Err(GuestError::TooLarge(format!("{} members", output.members.len())));
     }
-    let members = output.members.into_iter().map(member).collect::<Result<_, _>>()?;
+    let members = output.members.into_iter().map(validate_member).collect::<Result<_, _>>()?;
     Ok(LookupResponse::Changed { members, cookie: output.cookie, next: next(output.next_ms), lacks_ipv6 })
 }
 
-fn member(output: wit::Member) -> Result<FoundMember, GuestError> {
+fn validate_member(output: wit::Member) -> Result<FoundMember, GuestError> {
     let is_valid = |text: &str| text.len() <= MAX_TEXT_LEN && !text.chars().any(char::is_control);
-    let plain = output.address.chars().all(|c| !c.is_whitespace() && c != '/');
-    if output.address.is_empty() || !is_valid(&output.address) || !plain {
+    let is_bare_host = output.address.chars().all(|c| !c.is_whitespace() && c != '/');
+    if output.address.is_empty() || !is_valid(&output.address) || !is_bare_host {
         return Err(GuestError::Invalid(format!(
             "not an address: {:?}",
             sanitize::one_line(&output.address, 64)

@@ -114,7 +114,7 @@ pub(crate) async fn select(
         }
         (Err(CallFailure::Plugin(error)), _) => Err(error),
         // A filter has no I/O to wait for.
-        (Err(CallFailure::OutsideTooSlow | CallFailure::EndpointTooSlow), _) => {
+        (Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut), _) => {
             Err(PluginError::Deadline { plugin: plugin(), after: report.took })
         }
     }

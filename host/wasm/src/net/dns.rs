@@ -114,15 +114,15 @@ pub(crate) async fn addresses(
 ) -> Result<ResolvedAddresses, DnsError> {
     let (v4, v6) =
         join_queries(query(servers, name, TYPE::A), query(servers, name, TYPE::AAAA), aaaa_timeout).await;
-    let (mut known, lacks_ipv6) = match (v4, v6) {
+    let (mut merged, lacks_ipv6) = match (v4, v6) {
         (Ok(v4), Ok(v6)) => ([v4.addresses, v6.addresses].concat(), false),
         (Ok(found), Err(DnsError::Missing)) | (Err(DnsError::Missing), Ok(found)) => (found.addresses, false),
         (Ok(found), Err(_)) => (found.addresses, true),
         (Err(DnsError::Missing), Err(error)) | (Err(error), _) => return Err(error),
     };
-    known.sort_unstable();
-    known.dedup();
-    Ok(ResolvedAddresses { addresses: known, lacks_ipv6 })
+    merged.sort_unstable();
+    merged.dedup();
+    Ok(ResolvedAddresses { addresses: merged, lacks_ipv6 })
 }
 
 /// Awaits both queries, the second for at most `aaaa_timeout` after the first succeeds.
@@ -133,14 +133,14 @@ async fn join_queries(
 ) -> (Result<DnsRecords, DnsError>, Result<DnsRecords, DnsError>) {
     let (mut first, mut second) = (pin!(first), pin!(second));
     tokio::select! {
-        one = &mut first => {
-            let other = match &one {
+        first_result = &mut first => {
+            let second_result = match &first_result {
                 Ok(_) => timeout(aaaa_timeout, second).await.unwrap_or(Err(DnsError::TimedOut)),
                 Err(_) => second.await,
             };
-            (one, other)
+            (first_result, second_result)
         }
-        other = &mut second => (first.await, other),
+        second_result = &mut second => (first.await, second_result),
     }
 }
 
@@ -157,7 +157,7 @@ pub(crate) async fn services(servers: &[SocketAddr], name: &str) -> Result<DnsRe
 /// Queries the servers in turn until one responds.
 async fn query(servers: &[SocketAddr], name: &str, kind: TYPE) -> Result<DnsRecords, DnsError> {
     let name = validate_name(name)?;
-    let mut last = DnsError::TimedOut;
+    let mut last_error = DnsError::TimedOut;
     for server in (0..ATTEMPTS).flat_map(|_| servers) {
         let id = rand::random();
         let packet = build_query(id, name, kind)?;
@@ -171,7 +171,7 @@ async fn query(servers: &[SocketAddr], name: &str, kind: TYPE) -> Result<DnsReco
                 parsed => Ok(parsed),
             }
         };
-        last = match timeout(QUERY_TIMEOUT, exchange).await {
+        last_error = match timeout(QUERY_TIMEOUT, exchange).await {
             Err(_) => DnsError::TimedOut,
             Ok(Err(error)) => DnsError::Other(format!("{server}: {error}")),
             Ok(Ok(DnsResponse::Found(records))) => return Ok(records),
@@ -183,15 +183,20 @@ async fn query(servers: &[SocketAddr], name: &str, kind: TYPE) -> Result<DnsReco
             }
         };
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Validates a fully qualified name and strips its trailing dot.
 fn validate_name(name: &str) -> Result<&str, DnsError> {
     let name = name.strip_suffix('.').unwrap_or(name);
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    let label = |label: &str| !label.is_empty() && label.len() <= 63 && label.chars().all(plain);
-    if name.len() > MAX_NAME_LEN || !name.split('.').all(label) { Err(DnsError::BadName) } else { Ok(name) }
+    let is_label_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let is_label =
+        |is_label: &str| !is_label.is_empty() && is_label.len() <= 63 && is_label.chars().all(is_label_char);
+    if name.len() > MAX_NAME_LEN || !name.split('.').all(is_label) {
+        Err(DnsError::BadName)
+    } else {
+        Ok(name)
+    }
 }
 
 fn build_query(id: u16, name: &str, kind: TYPE) -> Result<Vec<u8>, DnsError> {
@@ -372,13 +377,13 @@ mod tests {
     fn corrupt_responses_do_not_panic() {
         let local = RData::A(A { address: Ipv4Addr::LOCALHOST.into() });
         let good = reply(7, "a.example", TYPE::A, vec![local]).build_bytes_vec_compressed().unwrap();
-        for at in 0..good.len() {
+        for index in 0..good.len() {
             for value in 0..=u8::MAX {
                 let mut bytes = good.clone();
-                bytes[at] = value;
+                bytes[index] = value;
                 parse_response(&bytes, 7, "a.example", TYPE::A);
             }
-            parse_response(&good[..at], 7, "a.example", TYPE::A);
+            parse_response(&good[..index], 7, "a.example", TYPE::A);
         }
     }
 

@@ -125,7 +125,7 @@ fn look_up(name: &str) -> ResolveResult {
     // Request one socket type, or each address is returned three times.
     let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
     let found = getaddrinfo(Some(name), None, Some(hints)).map_err(classify)?;
-    let addresses: Arc<[IpAddr]> = found.filter_map(Result::ok).map(|one| one.sockaddr.ip()).collect();
+    let addresses: Arc<[IpAddr]> = found.filter_map(Result::ok).map(|info| info.sockaddr.ip()).collect();
     if addresses.is_empty() { Err(ResolveError::Missing("no address".into())) } else { Ok(addresses) }
 }
 

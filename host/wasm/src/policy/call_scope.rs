@@ -69,8 +69,8 @@ impl GrantedNames {
     ) -> Arc<Self> {
         let common = granted.iter().filter(|key| requested.contains(key));
         let name = |key: &String| settings.get(key).map(|name| name.trim()).filter(|name| !name.is_empty());
-        let named = common.map(|key| (key.clone(), name(key).map(str::to_owned)));
-        Arc::new(Self { by_key: named.collect(), server })
+        let entries = common.map(|key| (key.clone(), name(key).map(str::to_owned)));
+        Arc::new(Self { by_key: entries.collect(), server })
     }
 }
 

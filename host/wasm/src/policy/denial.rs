@@ -28,8 +28,9 @@ impl AccessDenial {
     }
 
     pub(crate) fn in_settings(plugin: &str, line: String) -> Self {
-        let bare = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-        let key = if plugin.chars().all(bare) { plugin.to_owned() } else { format!("{plugin:?}") };
+        let is_bare_key_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+        let key =
+            if plugin.chars().all(is_bare_key_char) { plugin.to_owned() } else { format!("{plugin:?}") };
         Self { section: format!("plugins.grants.{key}"), file: "the node's settings", line, limit: None }
     }
 

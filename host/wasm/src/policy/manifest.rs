@@ -159,7 +159,7 @@ impl Default for FaultPolicy {
 }
 
 /// Maximum linear memory that a manifest may allow, in bytes: the size of a pool slot.
-pub const MAX_MEMORY: u64 = 128 << 20;
+pub const MAX_MEMORY_BYTES: u64 = 128 << 20;
 
 impl PluginManifest {
     /// Returns the manifest of a bundled plugin. A health check may dial its target; other kinds get no
@@ -196,7 +196,7 @@ impl PluginManifest {
         if self.plugin.name.is_empty() || self.plugin.name.len() > 64 {
             return Err("plugin.name: must be 1 to 64 bytes".into());
         }
-        if !(64 << 10..=MAX_MEMORY).contains(&memory) {
+        if !(64 << 10..=MAX_MEMORY_BYTES).contains(&memory) {
             return Err("limits.memory: must be from \"64KiB\" to \"128MiB\"".into());
         }
         if in_flight == 0 {
@@ -294,7 +294,7 @@ fn maybe_duration<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration
         .map(|ms| Duration::from_millis(ms.into()))
         .or_else(|| number("s").map(|s| Duration::from_secs(s.into())));
     match parsed {
-        Some(length) if !length.is_zero() => Ok(Some(length)),
+        Some(duration) if !duration.is_zero() => Ok(Some(duration)),
         _ => Err(D::Error::custom(format!("must be a duration such as \"500ms\" or \"10s\", got {text:?}"))),
     }
 }
@@ -341,17 +341,17 @@ mod tests {
 
     #[test]
     fn error_names_the_unknown_key() {
-        for (wrong, key) in [("memory =", "memroy ="), ("dial =", "dail ="), ("[faults]", "[fualts]")]
-            .map(|(valid, wrong)| (MYSQL.replace(valid, wrong), wrong.trim_matches(['[', ']', '=', ' '])))
-        {
-            let error = PluginManifest::parse(&wrong).unwrap_err().to_string();
+        for (invalid, key) in [("memory =", "memroy ="), ("dial =", "dail ="), ("[faults]", "[fualts]")].map(
+            |(valid, invalid)| (MYSQL.replace(valid, invalid), invalid.trim_matches(['[', ']', '=', ' '])),
+        ) {
+            let error = PluginManifest::parse(&invalid).unwrap_err().to_string();
             assert!(error.contains(key), "{key} is not named in: {error}");
         }
     }
 
     #[test]
     fn invalid_units_and_limits_are_rejected() {
-        for (valid, wrong, expected) in [
+        for (valid, invalid, expected) in [
             ("\"32MiB\"", "\"32MB\"", "16MiB"),
             ("\"32MiB\"", "\"1GiB\"", "128MiB"),
             ("\"500ms\"", "\"500\"", "500ms"),
@@ -365,7 +365,7 @@ mod tests {
             ("\"health-check\"", "\"push-filter\"", "grants.dial"),
             ("api = \"0.1\"", "sha256 = \"AB\"", "sha256"),
         ] {
-            let error = PluginManifest::parse(&MYSQL.replace(valid, wrong)).unwrap_err().to_string();
+            let error = PluginManifest::parse(&MYSQL.replace(valid, invalid)).unwrap_err().to_string();
             assert!(error.contains(expected), "{expected} is not in: {error}");
         }
     }

@@ -27,15 +27,15 @@ impl CappedLimits {
 }
 
 /// Lowers the limits of `manifest` to `caps`.
-pub(crate) fn apply_caps(bounds: PluginLimitCaps, manifest: &mut PluginManifest) -> CappedLimits {
+pub(crate) fn apply_caps(caps: PluginLimitCaps, manifest: &mut PluginManifest) -> CappedLimits {
     let cpu = manifest.cpu();
     let limits = &mut manifest.limits;
-    limits.memory = bounds.memory.map_or(limits.memory, |max| max.min(limits.memory));
-    if let Some(max) = bounds.cpu {
+    limits.memory = caps.memory.map_or(limits.memory, |max| max.min(limits.memory));
+    if let Some(max) = caps.cpu {
         limits.cpu = Some(max.min(cpu));
     }
-    let connections = bounds.connections.filter(|max| *max < limits.connections);
-    let traffic = bounds.traffic.filter(|max| *max < limits.traffic);
+    let connections = caps.connections.filter(|max| *max < limits.connections);
+    let traffic = caps.traffic.filter(|max| *max < limits.traffic);
     limits.connections = connections.unwrap_or(limits.connections);
     limits.traffic = traffic.unwrap_or(limits.traffic);
     CappedLimits { connections: connections.is_some(), traffic: traffic.is_some() }

@@ -12,7 +12,7 @@ use super::circuit_breaker::CallOutcome;
 use super::engine::TICK;
 use super::plugin::{GuestInstance, LoadedPlugin};
 use crate::PluginError;
-use crate::imports::first_step;
+use crate::imports::probe_prefix;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
 use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
 use crate::sandbox::wasi::DialledPeers;
@@ -46,17 +46,17 @@ pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
         Err(error) => return reject(error, request.pooled),
     };
     let (_permits, started) = match acquire_permits(plugin, arrived, request.deadline).await {
-        Ok(acquire_permits) => acquire_permits,
+        Ok(acquired) => acquired,
         Err(error) => return reject(error, request.pooled),
     };
     let report = call_with_limits(plugin, request, started, export).await;
     let ended = started + report.took;
     match &report.result {
-        Ok(_) | Err(CallFailure::OutsideTooSlow) => {
+        Ok(_) | Err(CallFailure::IoTimedOut) => {
             plugin.meter.record_call(report.took);
             admitted.finish(CallOutcome::Success, ended);
         }
-        Err(CallFailure::EndpointTooSlow) => {
+        Err(CallFailure::EndpointTimedOut) => {
             plugin.meter.record_failure(&plugin.endpoint_timed_out(report.took), report.took);
             admitted.finish(CallOutcome::Neutral, ended);
         }
@@ -65,12 +65,12 @@ pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
         }
         Err(CallFailure::Plugin(error)) => {
             plugin.meter.record_failure(error, report.took);
-            let end = if error.counts_toward_quarantine(W::KIND) {
+            let outcome = if error.counts_toward_quarantine(W::KIND) {
                 CallOutcome::Fault
             } else {
                 CallOutcome::Neutral
             };
-            if admitted.finish(end, ended) {
+            if admitted.finish(outcome, ended) {
                 drop(plugin.clear_caches());
             }
             tracing::debug!(plugin = &*plugin.name, code = error.code(), %error, "plugin call failed");
@@ -87,7 +87,7 @@ async fn call_uncounted<W: PluginWorld, E: GuestExport<W>>(
     export: &E,
 ) -> CallReport<E::Output> {
     let (_permits, started) = match acquire_permits(plugin, arrived, request.deadline).await {
-        Ok(acquire_permits) => acquire_permits,
+        Ok(acquired) => acquired,
         Err(error) => return CallReport::not_started(error),
     };
     call_with_limits(plugin, request, started, export).await
@@ -99,7 +99,7 @@ async fn acquire_permits<W: PluginWorld>(
     arrived: Instant,
     timeout: Duration,
 ) -> Result<([SemaphorePermit<'_>; 2], Instant), PluginError> {
-    let (per_plugin, global) = (&plugin.permits, &plugin.core.in_flight);
+    let (per_plugin, global) = (&plugin.permits, &plugin.shared.in_flight);
     if let Ok(per_plugin) = per_plugin.try_acquire()
         && let Ok(global) = global.try_acquire()
     {
@@ -130,8 +130,8 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
     let expires_at = started + deadline;
     let (tape, reuse) = (request.tape, request.reuse);
     let mut call = CallState::new(&plugin.manifest, request.scope, expires_at, request.trace, tape.clone());
-    (call.settings, call.unsealed, call.check_input) =
-        (request.settings, request.unsealed, request.check_input);
+    (call.settings, call.secrets, call.check_input) =
+        (request.settings, request.secrets, request.check_input);
     if let Some(cpu) = request.cpu {
         call.ticks = u32::try_from(cpu.as_millis()).unwrap_or(u32::MAX);
     }
@@ -139,12 +139,12 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
     let ticks = call.ticks;
     (call.replay, call.pooled) = (request.replay, request.pooled);
     // Whether a slow target left the guest little time.
-    let mut was_late = false;
+    let mut target_was_slow = false;
     if matches!(call.replay, ProbeReplay::Cached(_)) {
         // Wait for the target without occupying an instance.
-        let opened = timeout_at(expires_at, Box::pin(first_step::run_prefix(&mut call))).await;
-        let early_result = if opened.is_err() {
-            Some(Err(CallFailure::OutsideTooSlow))
+        let prefix_result = timeout_at(expires_at, Box::pin(probe_prefix::run_prefix(&mut call))).await;
+        let early_result = if prefix_result.is_err() {
+            Some(Err(CallFailure::IoTimedOut))
         } else {
             export.cached_output(&mut call).map(Ok)
         };
@@ -152,14 +152,14 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
             let report = CallReport::without_guest(result, Instant::now() - started);
             return CallReport { pooled: call.pooled, ..report };
         }
-        was_late = started.elapsed() > deadline / 2;
+        target_was_slow = started.elapsed() > deadline / 2;
     }
-    let _running = plugin.core.ticker.running();
+    let _running = plugin.shared.ticker.running();
     let mut guest = if may_share { plugin.take_idle(request.tenant.as_deref()) } else { None };
     // Boxed because the future is large and would be copied once per enclosing function.
     let running = Box::pin(run(plugin, &mut guest, call, request.tenant, export));
     let mut busy = BusyTime::default();
-    let end = if tape.is_some() || plugin.manifest.grants.wasi_sockets {
+    let call_result = if tape.is_some() || plugin.manifest.grants.wasi_sockets {
         timeout_at(expires_at, measure_busy_time(running, &mut busy)).await
     } else {
         timeout_at(expires_at, running).await
@@ -167,8 +167,8 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
     let now = Instant::now();
     let took = now - started;
     let Some(mut guest) = guest else {
-        let error = match end {
-            Err(_) if was_late => late_response_error(plugin),
+        let error = match call_result {
+            Err(_) if target_was_slow => late_response_error(plugin),
             Ok(Err(error)) => instantiation_error(plugin, error),
             Ok(Ok(_)) | Err(_) => PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline },
         };
@@ -177,16 +177,16 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
     let (waiting, on_endpoint) = (guest.store.data().call.waiting, guest.store.data().call.on_endpoint);
     // A timeout of another endpoint says nothing about the check's target.
     let timeout_failure =
-        || if on_endpoint { CallFailure::EndpointTooSlow } else { CallFailure::OutsideTooSlow };
+        || if on_endpoint { CallFailure::EndpointTimedOut } else { CallFailure::IoTimedOut };
     let stderr = |guest: &GuestInstance<W>| guest.store.data().stderr.summary();
-    let replay_mismatch = matches!(&end, Ok(Err(error)) if error.is::<PrefixMismatch>());
-    let result = match end {
+    let replay_mismatch = matches!(&call_result, Ok(Err(error)) if error.is::<PrefixMismatch>());
+    let result = match call_result {
         Ok(Ok(Ok(output))) => Ok(output),
         Ok(Ok(Err(trouble))) => Err(CallFailure::Plugin(guest_error(plugin, trouble))),
         Ok(Err(error)) if error.is::<RecordedTimeout>() => Err(timeout_failure()),
         Ok(Err(error)) => Err(CallFailure::Plugin(trap_error(plugin, error, stderr(&guest)))),
         Err(_) if waiting => Err(timeout_failure()),
-        Err(_) if was_late => Err(CallFailure::Plugin(late_response_error(plugin))),
+        Err(_) if target_was_slow => Err(CallFailure::Plugin(late_response_error(plugin))),
         Err(_) => Err(socket_timeout(&guest, busy, took).unwrap_or_else(|| {
             CallFailure::Plugin(PluginError::Deadline { plugin: plugin.name.to_string(), after: deadline })
         })),
@@ -251,8 +251,8 @@ fn socket_timeout<W: PluginWorld>(
 ) -> Option<CallFailure> {
     match guest.store.data().sockets.as_ref().filter(|_| busy.was_waiting(took))?.dialled() {
         DialledPeers::None => None,
-        DialledPeers::Target => Some(CallFailure::OutsideTooSlow),
-        DialledPeers::Others => Some(CallFailure::EndpointTooSlow),
+        DialledPeers::Target => Some(CallFailure::IoTimedOut),
+        DialledPeers::Others => Some(CallFailure::EndpointTimedOut),
     }
 }
 

@@ -141,9 +141,9 @@ impl CircuitBreakers {
             if self.recent_successes.iter().flatten().any(is_served) {
                 return None;
             }
-            let users =
+            let callers =
                 self.per_caller.iter().filter(|(caller, _)| !matches!(caller, PluginCaller::Validation(_)));
-            users.filter_map(|(_, breaker)| quarantine(breaker)).min()
+            callers.filter_map(|(_, breaker)| quarantine(breaker)).min()
         })
     }
 
@@ -155,7 +155,10 @@ impl CircuitBreakers {
     }
 
     fn serves_others(&self, now: Millis, caller: PluginCaller) -> bool {
-        self.recent_successes.iter().flatten().any(|(other, at)| *other != caller && now.since(*at) < WINDOW)
+        self.recent_successes
+            .iter()
+            .flatten()
+            .any(|(other, succeeded_at)| *other != caller && now.since(*succeeded_at) < WINDOW)
     }
 
     /// Returns whether the plugin rather than the caller is at fault: it fails for the node itself or for
@@ -242,7 +245,7 @@ impl CircuitBreaker {
                 let bucket = self.bucket(now);
                 bucket.calls += 1;
                 bucket.faults += 1;
-                if self.consecutive_faults >= MAX_CONSECUTIVE_FAULTS || self.half_failed(now) {
+                if self.consecutive_faults >= MAX_CONSECUTIVE_FAULTS || self.exceeds_fault_rate(now) {
                     return self.open(now);
                 }
             }
@@ -293,7 +296,7 @@ impl CircuitBreaker {
         bucket
     }
 
-    fn half_failed(&self, now: Millis) -> bool {
+    fn exceeds_fault_rate(&self, now: Millis) -> bool {
         let recent = self.buckets.iter().filter(|bucket| now.since(bucket.start) < WINDOW);
         let (calls, faults) = recent.fold((0, 0), |(c, f), bucket| (c + bucket.calls, f + bucket.faults));
         calls >= MIN_WINDOW_CALLS && faults * 2 >= calls

@@ -108,7 +108,7 @@ impl CodeCache {
     }
 
     /// If the cache has grown, evicts least recently used code until at most [`MAX_UNUSED_BYTES`] remain
-    /// besides the digests `in_use`.
+    /// besides the digests `lock_failure`.
     ///
     /// Files that cannot be read or deleted are skipped: another process may be evicting concurrently.
     pub(crate) fn evict(&self, engine: &Engine, in_use: impl FnOnce() -> Vec<String>) {
@@ -118,7 +118,9 @@ impl CodeCache {
         let in_use: HashSet<PathBuf> =
             in_use().iter().map(|digest| self.dir.join(file_name(engine, digest))).collect();
         let Ok(entries) = fs::read_dir(&self.dir) else { return };
-        let is_code = |path: &Path| path.extension().is_some_and(|end| end == "cwasm" || end == "tmp");
+        let is_code = |path: &Path| {
+            path.extension().is_some_and(|extension| extension == "cwasm" || extension == "tmp")
+        };
         let unused =
             entries.flatten().filter(|entry| is_code(&entry.path()) && !in_use.contains(&entry.path()));
         let mut unused: Vec<(SystemTime, u64, PathBuf)> = unused
@@ -197,9 +199,9 @@ fn file_name(engine: &Engine, digest: &str) -> String {
 
 /// Rejects a path that another user could have written.
 fn check_private(path: &Path, is_expected_type: bool) -> Result<(), CodeCacheError> {
-    let found = fs::symlink_metadata(path)?;
+    let metadata = fs::symlink_metadata(path)?;
     let our_uid = fs::metadata("/proc/self")?.uid();
-    if is_expected_type && found.uid() == our_uid && found.mode() & 0o077 == 0 {
+    if is_expected_type && metadata.uid() == our_uid && metadata.mode() & 0o077 == 0 {
         Ok(())
     } else {
         Err(CodeCacheError::NotPrivate(path.to_owned()))
@@ -207,8 +209,8 @@ fn check_private(path: &Path, is_expected_type: bool) -> Result<(), CodeCacheErr
 }
 
 fn read_private(path: &Path) -> io::Result<Vec<u8>> {
-    let found = fs::symlink_metadata(path)?;
-    check_private(path, found.is_file()).map_err(io::Error::other)?;
+    let metadata = fs::symlink_metadata(path)?;
+    check_private(path, metadata.is_file()).map_err(io::Error::other)?;
     let mut bytes = Vec::new();
     fs::File::open(path)?.read_to_end(&mut bytes)?;
     Ok(bytes)

@@ -66,12 +66,12 @@ fn check_setting(setting: &types::Setting) -> Result<(), String> {
         types::Kind::Integer((low, high)) if low > high => {
             return invalid(format!("range {low} to {high} is empty"));
         }
-        types::Kind::Choice(words) => {
-            let distinct: BTreeSet<_> = words.iter().collect();
-            if words.is_empty() || words.len() > MAX_CHOICES || distinct.len() < words.len() {
+        types::Kind::Choice(choices) => {
+            let distinct: BTreeSet<_> = choices.iter().collect();
+            if choices.is_empty() || choices.len() > MAX_CHOICES || distinct.len() < choices.len() {
                 return invalid(format!("a choice must have 1 to {MAX_CHOICES} distinct values"));
             }
-            if !words.iter().all(|word| is_identifier(word)) {
+            if !choices.iter().all(|choice| is_identifier(choice)) {
                 return invalid("a choice value is empty, too long or not printable".into());
             }
         }
@@ -120,7 +120,7 @@ fn spec(setting: types::Setting) -> SettingSpec {
             types::Kind::Text => SettingKind::Text,
             types::Kind::Integer((low, high)) => SettingKind::Integer(low, high),
             types::Kind::Boolean => SettingKind::Boolean,
-            types::Kind::Choice(words) => SettingKind::Choice(words),
+            types::Kind::Choice(choices) => SettingKind::Choice(choices),
             types::Kind::Secret => SettingKind::Secret,
         },
         required: setting.required,
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn invalid_settings_are_rejected_with_a_reason() {
-        let choice = |words: &[&str]| Kind::Choice(words.iter().map(|w| (*w).to_owned()).collect());
+        let choice = |choices: &[&str]| Kind::Choice(choices.iter().map(|w| (*w).to_owned()).collect());
         for (invalid, expected) in [
             (vec![setting("a", Kind::Text, None), setting("a", Kind::Text, None)], "twice"),
             (vec![setting("n", Kind::Integer((5, 1)), None)], "is empty"),
@@ -197,7 +197,7 @@ mod tests {
             let invalid = types::Descriptor { version: version.into(), ..descriptor(vec![]) };
             assert!(validate(invalid, "X").is_err(), "{version:?}");
         }
-        let fine = types::Descriptor { version: "1.2.3-rc.1+build".into(), ..descriptor(vec![]) };
-        assert!(validate(fine, "X").is_ok());
+        let valid = types::Descriptor { version: "1.2.3-rc.1+build".into(), ..descriptor(vec![]) };
+        assert!(validate(valid, "X").is_ok());
     }
 }

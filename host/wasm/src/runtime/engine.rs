@@ -2,9 +2,9 @@
 //!
 //! Every setting was benchmarked. `host/wasm/README.md` gives the rationale and lists the numbered pitfalls.
 
-use super::pool_size::{self, COMPACT_GUARD, MIN_POOL, PoolSize, ProcessLimits};
+use super::pool_size::{self, COMPACT_GUARD_BYTES, MIN_POOL, PoolSize, ProcessLimits};
 use crate::HostError;
-use crate::policy::manifest::MAX_MEMORY;
+use crate::policy::manifest::MAX_MEMORY_BYTES;
 use std::{
     sync::{
         Arc,
@@ -23,24 +23,24 @@ pub(crate) const TICK: Duration = Duration::from_millis(1);
 pub const MAX_POOL: u32 = 4096;
 
 /// Stack sizes of a guest and of its fiber. The difference is for host functions, which run on the fiber.
-const WASM_STACK: usize = 512 << 10;
-const FIBER_STACK: usize = 1 << 20;
+const WASM_STACK_BYTES: usize = 512 << 10;
+const FIBER_STACK_BYTES: usize = 1 << 20;
 
 /// Number of ticks without a call after which the epoch thread parks.
 const IDLE_TICKS: u32 = 100;
 
 /// Builds the engine with `requested` pool slots, or as many as fit. Returns it with the number of slots.
-pub(crate) fn engine(wanted: u32) -> Result<(Engine, u32), HostError> {
-    if !(MIN_POOL..=MAX_POOL).contains(&wanted) {
+pub(crate) fn engine(requested: u32) -> Result<(Engine, u32), HostError> {
+    if !(MIN_POOL..=MAX_POOL).contains(&requested) {
         return Err(HostError::Options(format!(
             "the instance pool must have {MIN_POOL} to {MAX_POOL} slots"
         )));
     }
     let mut failure = String::new();
-    for size in pool_size::candidates(wanted, ProcessLimits::current()) {
+    for size in pool_size::candidates(requested, ProcessLimits::current()) {
         match Engine::new(&config(size)) {
             Ok(engine) => {
-                size.log_if_reduced(wanted);
+                size.log_if_reduced(requested);
                 return Ok((engine, size.slots));
             }
             Err(error) => failure = format!("{error:#}"),
@@ -57,12 +57,15 @@ fn config(PoolSize { slots, is_compact }: PoolSize) -> Config {
         .allocation_strategy(InstanceAllocationStrategy::Pooling(pool(slots)))
         .epoch_interruption(true)
         .memory_init_cow(true)
-        .max_wasm_stack(WASM_STACK)
-        .async_stack_size(FIBER_STACK)
+        .max_wasm_stack(WASM_STACK_BYTES)
+        .async_stack_size(FIBER_STACK_BYTES)
         // Parallel compilation would take every core while clients are being served.
         .parallel_compilation(false);
     if is_compact {
-        config.memory_reservation(MAX_MEMORY).memory_guard_size(COMPACT_GUARD).memory_may_move(false);
+        config
+            .memory_reservation(MAX_MEMORY_BYTES)
+            .memory_guard_size(COMPACT_GUARD_BYTES)
+            .memory_may_move(false);
     }
     config
 }
@@ -76,7 +79,7 @@ fn pool(slots: u32) -> PoolingAllocationConfig {
         .total_core_instances(8 * slots)
         .total_tables(4 * slots)
         // Upper limits; each store's limiter enforces the per-plugin limits.
-        .max_memory_size(usize::try_from(MAX_MEMORY).unwrap_or(usize::MAX))
+        .max_memory_size(usize::try_from(MAX_MEMORY_BYTES).unwrap_or(usize::MAX))
         .table_elements(50_000)
         .max_memories_per_component(4)
         .max_unused_warm_slots(64)

@@ -51,9 +51,9 @@ pub fn inspect(wasm: &[u8]) -> Result<ComponentInfo, LoadError> {
         return Err(LoadError::TooLarge { size: wasm.len(), max: MAX_COMPONENT_BYTES });
     }
     let (imports, exports) = interfaces(wasm)?;
-    let bare = |name: &str| name.split('@').next().unwrap_or(name).to_owned();
+    let unversioned = |name: &str| name.split('@').next().unwrap_or(name).to_owned();
     let found = exports.iter().find_map(|export| {
-        let (_, kind, world) = EXPORTS.iter().find(|(name, ..)| *name == bare(export))?;
+        let (_, kind, world) = EXPORTS.iter().find(|(name, ..)| *name == unversioned(export))?;
         Some((*kind, *world, export.split('@').nth(1).unwrap_or("").to_owned()))
     });
     let Some((kind, world, api)) = found else {
@@ -68,17 +68,13 @@ pub fn inspect(wasm: &[u8]) -> Result<ComponentInfo, LoadError> {
 
 /// Returns the names of the imports and exports.
 fn interfaces(wasm: &[u8]) -> Result<(Vec<String>, Vec<String>), LoadError> {
-    let unreadable = |text: &str| LoadError::NotAComponent(crate::sanitize::one_line(text, 512));
-    if let Some(what) = diagnose_header(wasm) {
-        return Err(unreadable(what));
+    let invalid = |text: &str| LoadError::NotAComponent(crate::sanitize::one_line(text, 512));
+    if let Some(reason) = diagnose_header(wasm) {
+        return Err(invalid(reason));
     }
     let ComponentInterfaces { imports, exports, has_code } =
-        parse_interfaces(wasm).map_err(|error| unreadable(&error))?;
-    if has_code {
-        Ok((imports, exports))
-    } else {
-        Err(unreadable("it is a package of interfaces without code"))
-    }
+        parse_interfaces(wasm).map_err(|error| invalid(&error))?;
+    if has_code { Ok((imports, exports)) } else { Err(invalid("it is a package of interfaces without code")) }
 }
 
 #[derive(Default)]

@@ -37,7 +37,7 @@ pub(crate) fn verify_component(wasm: &[u8], manifest: &PluginManifest) -> Result
         return Err(LoadError::Version { plugin: name(), found: inspection.api, supported });
     }
     for import in &inspection.imports {
-        if let Err(hint) = linker::check(manifest, import) {
+        if let Err(hint) = linker::check_import(manifest, import) {
             return Err(LoadError::NotGranted { plugin: name(), import: import.clone(), hint });
         }
     }
@@ -47,7 +47,7 @@ pub(crate) fn verify_component(wasm: &[u8], manifest: &PluginManifest) -> Result
 /// Compiles the component, or loads it from the cache, and links it. Blocks for a long time: do not call on
 /// async threads.
 pub(crate) fn prepare<W: PluginWorld>(
-    core: &Arc<HostShared>,
+    shared: &Arc<HostShared>,
     cache: Option<&CodeCache>,
     wasm: &[u8],
     manifest: PluginManifest,
@@ -57,31 +57,31 @@ pub(crate) fn prepare<W: PluginWorld>(
         plugin: manifest.plugin.name.clone(),
         text: crate::sanitize::one_line(&format!("{error:#}"), 512),
     };
-    let component = load_or_compile(core, cache, wasm, &inspection.sha256).map_err(fail)?;
-    let pre = linker::linker(&core.engine, &manifest)
+    let component = load_or_compile(shared, cache, wasm, &inspection.sha256).map_err(fail)?;
+    let pre = linker::linker(&shared.engine, &manifest)
         .and_then(|linker| linker.instantiate_pre(&component))
         .and_then(W::prepare)
         .map_err(fail)?;
-    Ok(LoadedPlugin::new(Arc::clone(core), manifest, inspection, pre))
+    Ok(LoadedPlugin::new(Arc::clone(shared), manifest, inspection, pre))
 }
 
 fn load_or_compile(
-    core: &HostShared,
+    shared: &HostShared,
     cache: Option<&CodeCache>,
     wasm: &[u8],
     digest: &str,
 ) -> wasmtime::Result<Component> {
-    let cached = || cache.and_then(|cache| cache.load(&core.engine, digest));
+    let cached = || cache.and_then(|cache| cache.load(&shared.engine, digest));
     if let Some(component) = cached() {
         return Ok(component);
     }
-    let _turn = core.compiling.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn_guard = shared.compiling.lock().unwrap_or_else(PoisonError::into_inner);
     // Another node sharing the cache may have compiled it in the meantime.
     if let Some(component) = cached() {
         return Ok(component);
     }
-    let component = Component::from_binary(&core.engine, wasm)?;
-    if let Some(Err(error)) = cache.map(|cache| cache.store(&core.engine, digest, &component)) {
+    let component = Component::from_binary(&shared.engine, wasm)?;
+    if let Some(Err(error)) = cache.map(|cache| cache.store(&shared.engine, digest, &component)) {
         tracing::warn!(%error, "failed to cache compiled code");
     }
     Ok(component)
@@ -89,12 +89,12 @@ fn load_or_compile(
 
 /// Fetches and validates the plugin's descriptor.
 pub(crate) async fn describe<W: PluginWorld>(plugin: LoadedPlugin<W>) -> Result<LoadedPlugin<W>, LoadError> {
-    let invalid = |text| LoadError::Description { plugin: plugin.name.to_string(), text };
+    let invalid = |text| LoadError::InvalidDescriptor { plugin: plugin.name.to_string(), text };
     let report = call::call(&plugin, CallRequest::for_metadata(), &DescribeCall).await;
     let reported = match report.result {
         Ok(reported) => reported,
         Err(CallFailure::Plugin(error)) => return Err(LoadError::Describe(error)),
-        Err(CallFailure::OutsideTooSlow | CallFailure::EndpointTooSlow) => {
+        Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut) => {
             return Err(invalid("describe timed out waiting for I/O".into()));
         }
     };

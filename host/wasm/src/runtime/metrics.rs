@@ -72,14 +72,14 @@ impl PluginMeter {
 
     pub(crate) fn record_failure(&self, error: &PluginError, took: Duration) {
         self.record_call(took);
-        if let Some(at) = PluginError::CODES.iter().position(|code| *code == error.code()) {
-            self.faults[at].fetch_add(1, Ordering::Relaxed);
+        if let Some(index) = PluginError::CODES.iter().position(|code| *code == error.code()) {
+            self.faults[index].fetch_add(1, Ordering::Relaxed);
         }
     }
 
     pub(crate) fn record_verdict(&self, outcome: Outcome) {
-        if let Some(at) = OUTCOMES.iter().position(|entry| *entry == outcome) {
-            self.verdicts[at].fetch_add(1, Ordering::Relaxed);
+        if let Some(index) = OUTCOMES.iter().position(|entry| *entry == outcome) {
+            self.verdicts[index].fetch_add(1, Ordering::Relaxed);
         }
     }
 

@@ -45,7 +45,7 @@ pub(crate) struct HostShared {
     /// Hosts besides their targets that the operator allows health checks to reach, by plugin name.
     pub(crate) host_grants: HostGrants,
     /// The operator's resource caps, by plugin name.
-    pub(crate) bounds: BTreeMap<String, PluginLimitCaps>,
+    pub(crate) limit_caps: BTreeMap<String, PluginLimitCaps>,
     /// DNS server for resolving granted hosts. `None` uses the servers in `/etc/resolv.conf`.
     pub(crate) name_server: Option<SocketAddr>,
 }
@@ -80,7 +80,7 @@ pub(crate) struct LoadedPlugin<W: PluginWorld> {
     capped: CappedLimits,
     pub(crate) descriptor: Arc<Descriptor>,
     pub(crate) inspection: crate::ComponentInfo,
-    pub(crate) core: Arc<HostShared>,
+    pub(crate) shared: Arc<HostShared>,
     pub(crate) meter: PluginMeter,
     pub(crate) permits: Semaphore,
     /// Hosts that it may reach besides its targets.
@@ -112,14 +112,14 @@ pub(crate) struct GuestInstance<W: PluginWorld> {
 impl<W: PluginWorld> LoadedPlugin<W> {
     /// Creates a plugin with a placeholder descriptor.
     pub(crate) fn new(
-        core: Arc<HostShared>,
+        shared: Arc<HostShared>,
         mut manifest: PluginManifest,
         inspection: crate::ComponentInfo,
         pre: W::Pre,
     ) -> Self {
         let requested = manifest.limits.clone();
-        let bounds = core.bounds.get(&manifest.plugin.name).copied().unwrap_or_default();
-        let capped = apply_caps(bounds, &mut manifest);
+        let caps = shared.limit_caps.get(&manifest.plugin.name).copied().unwrap_or_default();
+        let capped = apply_caps(caps, &mut manifest);
         let permits = Semaphore::new(manifest.limits.in_flight as usize);
         let placeholder = Descriptor {
             name: manifest.plugin.name.clone(),
@@ -127,7 +127,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
             summary: String::new(),
             settings: Vec::new(),
         };
-        let granted = core.host_grants.for_plugin(&manifest.plugin.name);
+        let granted = shared.host_grants.for_plugin(&manifest.plugin.name);
         // The older world passes the target as an argument, so the host cannot tell whether the check reads
         // it.
         let is_prober = |export: &String| export.starts_with("muster:plugin/prober@");
@@ -140,7 +140,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
             capped,
             descriptor: Arc::new(placeholder),
             inspection,
-            core,
+            shared,
             meter: PluginMeter::default(),
             permits,
             egress: Arc::new(egress),
@@ -190,44 +190,46 @@ impl<W: PluginWorld> LoadedPlugin<W> {
             &self.manifest,
             EgressContext {
                 policy: Arc::clone(&self.egress),
-                name_server: self.core.name_server,
+                name_server: self.shared.name_server,
                 capped: self.capped,
             },
             call.tape.as_ref(),
         );
-        let mut store = Store::new(&self.core.engine, state);
+        let mut store = Store::new(&self.shared.engine, state);
         store.limiter(|state| &mut state.memory);
         store.set_hostcall_fuel(MAX_HOSTCALL_BYTES);
         store.epoch_deadline_callback(|mut store| tick(&mut store.data_mut().call));
         store.set_epoch_deadline(1);
         store.data_mut().begin_call(call);
         let exports = W::instantiate(&self.pre, &mut store).await?;
-        Ok(Box::new(GuestInstance { store, exports, calls: 0, idle_since: self.core.started, tenant }))
+        Ok(Box::new(GuestInstance { store, exports, calls: 0, idle_since: self.shared.started, tenant }))
     }
 
     /// Takes the most recently used idle instance, if any.
     pub(crate) fn take_idle(&self, tenant: Option<&str>) -> Option<Box<GuestInstance<W>>> {
         let mut idle = self.idle();
-        let at = idle.iter().rposition(|guest| guest.tenant.as_deref() == tenant)?;
-        self.core.idle.release(1);
+        let index = idle.iter().rposition(|guest| guest.tenant.as_deref() == tenant)?;
+        self.shared.idle.release(1);
         // Preserve the order: the most recently used instance is warm.
-        Some(idle.remove(at))
+        Some(idle.remove(index))
     }
 
     /// Pools an instance after a successful call, or discards it if it must not be reused.
     pub(crate) fn release_instance(&self, mut guest: Box<GuestInstance<W>>, now: Instant) {
-        let bounds = &self.manifest.instances;
+        let policy = &self.manifest.instances;
         guest.calls += 1;
         guest.idle_since = now;
         // WASI sockets could still be connected to the previous target.
-        let single = bounds.mode == InstanceMode::Fresh || self.manifest.grants.wasi_sockets;
+        let is_single_use = policy.mode == InstanceMode::Fresh || self.manifest.grants.wasi_sockets;
         let state = guest.store.data();
-        let spent = guest.calls >= bounds.calls || state.memory.is_over_half_full() || state.call.open > 0;
-        if single || spent || self.retired.load(Ordering::Acquire) {
+        let is_exhausted = guest.calls >= policy.calls
+            || state.memory.is_over_half_full()
+            || state.call.open_connections > 0;
+        if is_single_use || is_exhausted || self.retired.load(Ordering::Acquire) {
             return;
         }
         let mut idle = self.idle();
-        let has_slot = idle.len() < bounds.idle && self.core.idle.try_acquire();
+        let has_slot = idle.len() < policy.idle && self.shared.idle.try_acquire();
         if has_slot {
             idle.push(guest);
         }
@@ -263,13 +265,13 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     pub(crate) fn sweep(&self, now: Instant) {
         self.pool.sweep(now);
         let mut idle = self.idle();
-        let old: Vec<_> = idle
+        let expired: Vec<_> = idle
             .extract_if(.., |guest| now.saturating_duration_since(guest.idle_since) >= IDLE_TIMEOUT)
             .collect();
         drop(idle);
-        self.core.idle.release(old.len());
+        self.shared.idle.release(expired.len());
         // Drop outside the lock: tearing down an instance is slow.
-        drop(old);
+        drop(expired);
     }
 
     /// Retires this version: in-flight calls finish, and nothing more is pooled. Returns the pooled
@@ -277,9 +279,9 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     #[must_use]
     pub(crate) fn retire(&self) -> impl Sized + use<W> {
         self.retired.store(true, Ordering::Release);
-        let old = std::mem::take(&mut *self.idle());
-        self.core.idle.release(old.len());
-        (old, self.clear_caches())
+        let instances = std::mem::take(&mut *self.idle());
+        self.shared.idle.release(instances.len());
+        (instances, self.clear_caches())
     }
 
     /// Marks this version as active again.
@@ -305,11 +307,11 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         if self.is_disabled() {
             return Err(PluginError::Disabled { plugin: self.name.to_string() });
         }
-        let admitted = self.breakers().admit(millis_since(self.core.started, now), caller);
+        let admitted = self.breakers().admit(millis_since(self.shared.started, now), caller);
         admitted
             .map(|()| AdmittedCall {
                 breakers: &self.breakers,
-                epoch: self.core.started,
+                epoch: self.shared.started,
                 name: &self.name,
                 caller,
             })
@@ -327,7 +329,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     /// has no recent faults.
     pub(crate) fn quarantined(&self) -> Option<Duration> {
         self.breakers()
-            .quarantined(millis_since(self.core.started, Instant::now()))
+            .quarantined(millis_since(self.shared.started, Instant::now()))
             .map(|remaining| Duration::from_millis(remaining.0))
     }
 

@@ -4,17 +4,17 @@
 //! default pool. Kernels with 39-bit addresses and `RLIMIT_AS` allow less. A compact slot reserves only the
 //! guest's maximum memory and uses explicit bounds checks.
 
-use crate::policy::manifest::MAX_MEMORY;
+use crate::policy::manifest::MAX_MEMORY_BYTES;
 use rustix::process::{Resource, getrlimit};
 
 /// Minimum number of pool slots.
 pub(super) const MIN_POOL: u32 = 16;
 /// Guard region of a compact slot, in bytes.
-pub(super) const COMPACT_GUARD: u64 = 64 << 10;
+pub(super) const COMPACT_GUARD_BYTES: u64 = 64 << 10;
 /// Address space of a normal slot's linear memory and guard region. Source: wasmtime's defaults.
-const NORMAL_RESERVATION: u64 = (4 << 30) + (32 << 20);
+const NORMAL_RESERVATION_BYTES: u64 = (4 << 30) + (32 << 20);
 /// Stack and tables of a slot, in bytes, rounded up. They are writable from the start, so `RLIMIT_DATA` counts them.
-const WRITABLE_PER_SLOT: u64 = 3 << 20;
+const WRITABLE_BYTES_PER_SLOT: u64 = 3 << 20;
 
 /// The limits of this process, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,10 +40,11 @@ impl PoolSize {
     /// Returns whether the pool takes at most half of `RLIMIT_AS` and a quarter of `RLIMIT_DATA`. The node
     /// needs the rest.
     fn fits(self, limits: ProcessLimits) -> bool {
-        let memory = if self.is_compact { MAX_MEMORY + COMPACT_GUARD } else { NORMAL_RESERVATION };
+        let memory =
+            if self.is_compact { MAX_MEMORY_BYTES + COMPACT_GUARD_BYTES } else { NORMAL_RESERVATION_BYTES };
         let slots = u64::from(self.slots);
-        limits.address_space.is_none_or(|limit| slots * (memory + WRITABLE_PER_SLOT) <= limit / 2)
-            && limits.data.is_none_or(|limit| slots * WRITABLE_PER_SLOT <= limit / 4)
+        limits.address_space.is_none_or(|limit| slots * (memory + WRITABLE_BYTES_PER_SLOT) <= limit / 2)
+            && limits.data.is_none_or(|limit| slots * WRITABLE_BYTES_PER_SLOT <= limit / 4)
     }
 
     pub(super) fn log_if_reduced(self, wanted: u32) {
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slots_become_compact_before_they_become_fewer() {
+    fn compact_slots_are_preferred_over_a_smaller_pool() {
         let first = |address_space: Option<u64>, data: Option<u64>| {
             let [address_space, data] = [address_space, data].map(|gib| gib.map(|gib| gib << 30));
             let size = candidates(1024, ProcessLimits { address_space, data }).next().unwrap();

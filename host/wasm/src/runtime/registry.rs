@@ -21,7 +21,7 @@ use tokio::{
 
 /// Host state kept alive by every handle.
 pub(crate) struct HostInner {
-    pub(crate) core: Arc<HostShared>,
+    pub(crate) shared: Arc<HostShared>,
     pub(crate) cache: Option<CodeCache>,
     /// Permits for concurrent loads.
     pub(crate) loading: Semaphore,
@@ -137,9 +137,9 @@ pub(crate) fn for_each_plugin<W: PluginWorld>(
     registry: &PluginRegistry<W>,
     mut visit: impl FnMut(&Arc<LoadedPlugin<W>>),
 ) {
-    let slots: Vec<_> =
+    let plugins: Vec<_> =
         registry.read().unwrap_or_else(PoisonError::into_inner).values().map(|slot| slot.current()).collect();
-    slots.iter().for_each(&mut visit);
+    plugins.iter().for_each(&mut visit);
 }
 
 /// Activates `plugin`. Returns the previous version, if different.

@@ -46,7 +46,7 @@ async fn call_validate<W: PluginWorld>(
         Ok(problems) => Ok(descriptor::problems(problems)),
         Err(CallFailure::Plugin(error)) => Err(error),
         // There is no I/O to wait for.
-        Err(CallFailure::OutsideTooSlow | CallFailure::EndpointTooSlow) => {
+        Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut) => {
             Err(PluginError::Deadline { plugin: plugin.name.to_string(), after: report.took })
         }
     }

@@ -92,8 +92,9 @@ pub(crate) struct ProbeConnectionPool {
 impl ProbeConnectionPool {
     /// Creates an empty pool.
     pub(crate) fn new() -> Self {
-        let files = getrlimit(Resource::Nofile).current.map_or(u64::MAX, |files| files / FD_LIMIT_DIVISOR);
-        let capacity = usize::try_from(files).map_or(MAX_POOLED, |files| files.min(MAX_POOLED));
+        let fd_budget =
+            getrlimit(Resource::Nofile).current.map_or(u64::MAX, |fd_budget| fd_budget / FD_LIMIT_DIVISOR);
+        let capacity = usize::try_from(fd_budget).map_or(MAX_POOLED, |fd_budget| fd_budget.min(MAX_POOLED));
         Self {
             entries: Mutex::default(),
             last_sweep: Mutex::new(Instant::now()),
@@ -109,9 +110,9 @@ impl ProbeConnectionPool {
         }
         let mut all = self.entries();
         let bucket = all.get_mut(&call.address)?;
-        let at =
+        let index =
             bucket.iter().position(|entry| entry.target == call.target && entry.settings == call.settings)?;
-        let entry = bucket.swap_remove(at);
+        let entry = bucket.swap_remove(index);
         drop(all);
         self.count.fetch_sub(1, Ordering::Relaxed);
         (!entry.is_expired(Instant::now())).then_some(entry.connection)
@@ -119,8 +120,8 @@ impl ProbeConnectionPool {
 
     /// Pools a connection for the next identical probe, unless it is too old.
     pub(crate) fn put(&self, call: &CheckCall, pooled: PooledConnection) {
-        let at = Instant::now();
-        if pooled.exceeds_max_age(at) || self.count.load(Ordering::Relaxed) >= self.capacity {
+        let now = Instant::now();
+        if pooled.exceeds_max_age(now) || self.count.load(Ordering::Relaxed) >= self.capacity {
             return;
         }
         let (target, settings) = (Arc::clone(&call.target), Arc::clone(&call.settings));
@@ -129,9 +130,9 @@ impl ProbeConnectionPool {
             target,
             settings,
             connection: pooled,
-            pooled_at: at,
+            pooled_at: now,
         });
-        self.sweep(at);
+        self.sweep(now);
     }
 
     /// Closes expired connections if a sweep is due. Probes trigger this themselves, because the host's
@@ -238,10 +239,10 @@ mod tests {
     #[tokio::test]
     async fn pool_size_is_limited() {
         let pool = ProbeConnectionPool { capacity: 1, ..ProbeConnectionPool::new() };
-        let (one, first, _theirs) = pair().await;
-        let (other, second, server) = pair().await;
-        pool.put(&one, first);
-        pool.put(&other, second);
+        let (first_call, first, _theirs) = pair().await;
+        let (second_call, second, server) = pair().await;
+        pool.put(&first_call, first);
+        pool.put(&second_call, second);
         assert_eq!(read_all(server).await, "bye");
         drop(pool.clear());
         assert_eq!(pool.count.load(Ordering::Relaxed), 0);

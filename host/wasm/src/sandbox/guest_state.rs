@@ -96,7 +96,7 @@ impl GuestState {
             self.deny_host(missing, None, address);
         }
         let call = &mut self.call;
-        (call.settings, call.unsealed, call.check_input) = (None, None, None);
+        (call.settings, call.secrets, call.check_input) = (None, None, None);
         (call.connections, call.traffic, call.log_lines, call.ticks) = (0, 0, 0, 0);
         call.tape = None;
         let mut trace = call.trace.take();
@@ -191,7 +191,7 @@ pub(crate) struct CallState {
     /// Remaining connection budget.
     pub(crate) connections: u32,
     /// Number of open connections.
-    pub(crate) open: u32,
+    pub(crate) open_connections: u32,
     /// Remaining traffic budget, in bytes.
     pub(crate) traffic: u64,
     pub(crate) log_lines: u8,
@@ -212,7 +212,7 @@ pub(crate) struct CallState {
     /// Settings including secrets, for TLS.
     pub(crate) settings: Option<Arc<Settings>>,
     /// Secrets hidden from the guest.
-    pub(crate) unsealed: Option<Box<CallSecrets>>,
+    pub(crate) secrets: Option<Box<CallSecrets>>,
     /// Input of a health check.
     pub(crate) check_input: Option<CheckInput>,
     /// Initial connection and traffic budgets.
@@ -237,7 +237,7 @@ impl CallState {
             scope,
             deadline,
             connections: manifest.limits.connections,
-            open: 0,
+            open_connections: 0,
             traffic: manifest.limits.traffic,
             log_lines: MAX_LOG_LINES,
             ticks: u32::try_from(manifest.cpu().as_millis()).unwrap_or(u32::MAX),
@@ -248,7 +248,7 @@ impl CallState {
             tape,
             denial: None,
             settings: None,
-            unsealed: None,
+            secrets: None,
             check_input: None,
             limits: (manifest.limits.connections, manifest.limits.traffic),
             replay: ProbeReplay::Disabled,
@@ -262,7 +262,7 @@ impl CallState {
             scope: CallScope::Nothing,
             deadline: Instant::now(),
             connections: 0,
-            open: 0,
+            open_connections: 0,
             traffic: 0,
             log_lines: 0,
             ticks: 0,
@@ -273,7 +273,7 @@ impl CallState {
             tape: None,
             denial: None,
             settings: None,
-            unsealed: None,
+            secrets: None,
             check_input: None,
             limits: (0, 0),
             replay: ProbeReplay::Disabled,
@@ -342,8 +342,8 @@ impl CallState {
     /// Records that a lookup requested a resource that the caller withholds, using the caller's hint if there
     /// is one.
     pub(crate) fn deny_withheld(&mut self) {
-        let CallScope::Lookup(folder, ..) = &self.scope else { return };
-        if let Some(hint) = &folder.denial_hint {
+        let CallScope::Lookup(files, ..) = &self.scope else { return };
+        if let Some(hint) = &files.denial_hint {
             self.denial.get_or_insert(AccessDenial::from_caller(hint.clone()));
         }
     }

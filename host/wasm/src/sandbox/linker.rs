@@ -22,7 +22,7 @@ const INERT_INTERFACES: [&str; 5] =
     ["wasi:cli/", "wasi:io/", "wasi:clocks/", "wasi:random/", "wasi:filesystem/"];
 
 /// Checks that `import` (such as `muster:plugin/dial@0.1.0`) is granted. The error says how to grant it.
-pub(crate) fn check(manifest: &PluginManifest, import: &str) -> Result<(), String> {
+pub(crate) fn check_import(manifest: &PluginManifest, import: &str) -> Result<(), String> {
     use PluginKind::{HealthCheck, MemberLookup, PushFilter};
     let interface = import.split('@').next().unwrap_or(import);
     let grants = &manifest.grants;
@@ -148,19 +148,22 @@ mod tests {
 
     #[test]
     fn ungranted_import_reports_the_manifest_line_to_add() {
-        let mut check_only = manifest(PluginKind::HealthCheck);
-        check_only.grants.dial = false;
-        let hint = check(&check_only, "muster:plugin/dial@0.1.0").unwrap_err();
+        let mut without_dial = manifest(PluginKind::HealthCheck);
+        without_dial.grants.dial = false;
+        let hint = check_import(&without_dial, "muster:plugin/dial@0.1.0").unwrap_err();
         assert!(hint.ends_with("dial = true"), "{hint}");
-        let hint = check(&check_only, "wasi:sockets/tcp@0.2.6").unwrap_err();
+        let hint = check_import(&without_dial, "wasi:sockets/tcp@0.2.6").unwrap_err();
         assert!(hint.contains("wasi-sockets = true") && hint.ends_with("UDP cannot be granted"), "{hint}");
-        let hint = check(&manifest(PluginKind::MemberLookup), "muster:plugin/files@0.1.0").unwrap_err();
+        let hint =
+            check_import(&manifest(PluginKind::MemberLookup), "muster:plugin/files@0.1.0").unwrap_err();
         assert!(hint.contains("files = ["), "{hint}");
-        let hint = check(&manifest(PluginKind::MemberLookup), "muster:plugin/names@0.1.1").unwrap_err();
+        let hint =
+            check_import(&manifest(PluginKind::MemberLookup), "muster:plugin/names@0.1.1").unwrap_err();
         assert!(hint.contains("names = ["), "{hint}");
-        assert!(check(&check_only, "muster:plugin/names@0.1.1").is_err());
-        let hint = check(&manifest(PluginKind::PushFilter), "wasi:http/outgoing-handler@0.2.0").unwrap_err();
+        assert!(check_import(&without_dial, "muster:plugin/names@0.1.1").is_err());
+        let hint =
+            check_import(&manifest(PluginKind::PushFilter), "wasi:http/outgoing-handler@0.2.0").unwrap_err();
         assert_eq!(hint, "it cannot be granted to a push-filter");
-        assert!(check(&manifest(PluginKind::PushFilter), "muster:plugin/dial@0.1.0").is_err());
+        assert!(check_import(&manifest(PluginKind::PushFilter), "muster:plugin/dial@0.1.0").is_err());
     }
 }

@@ -156,15 +156,8 @@ impl ProbeReplay {
         replies: VecDeque<PrefixReply>,
         connection: Option<TargetConnection>,
     ) -> Self {
-        let said = target_response(&entry.prefix.calls, &replies);
-        Self::Executed(ExecutedPrefix {
-            entry,
-            consumed: 0,
-            replies,
-            connection,
-            response: said,
-            goodbye: None,
-        })
+        let response = target_response(&entry.prefix.calls, &replies);
+        Self::Executed(ExecutedPrefix { entry, consumed: 0, replies, connection, response, goodbye: None })
     }
 
     /// Returns the reply to the guest's next call if the host has already executed it.
@@ -339,8 +332,8 @@ fn target_response(calls: &[PrefixCall], replies: &VecDeque<PrefixReply>) -> Opt
     Some(target_response)
 }
 
-pub(crate) fn is_same_request(one: &Request, other: &Request) -> bool {
-    let Request { method, path, headers, body, timeout_ms } = one;
+pub(crate) fn is_same_request(request: &Request, other: &Request) -> bool {
+    let Request { method, path, headers, body, timeout_ms } = request;
     (method, path, headers, body, timeout_ms)
         == (&other.method, &other.path, &other.headers, &other.body, &other.timeout_ms)
 }

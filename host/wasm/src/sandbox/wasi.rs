@@ -45,10 +45,10 @@ pub(crate) fn wasi(
         nondeterminism.install(&mut builder);
     }
     let sockets = manifest.grants.wasi_sockets.then(|| SocketPolicy::new(Arc::clone(egress)));
-    if let Some(target) = &sockets {
-        let target = target.clone();
-        builder.allow_tcp(true).socket_addr_check(move |address, reason| {
-            let allowed = target.allows(address, reason);
+    if let Some(policy) = &sockets {
+        let policy = policy.clone();
+        builder.allow_tcp(true).socket_addr_check(move |address, usage| {
+            let allowed = policy.allows(address, usage);
             Box::pin(async move { allowed })
         });
     }
@@ -109,13 +109,13 @@ impl SocketPolicy {
     }
 
     /// Wasmtime checks the implicit bind first (pitfall 2). The wildcard address with port 0 is harmless.
-    fn allows(&self, address: SocketAddr, reason: SocketAddrUse) -> bool {
-        match reason {
+    fn allows(&self, address: SocketAddr, usage: SocketAddrUse) -> bool {
+        match usage {
             SocketAddrUse::TcpBind => address.ip().is_unspecified() && address.port() == 0,
             // Deny connections to this node: the source port of a guest's socket is unknown here, so the node
             // could not distinguish the guest from a local caller.
             SocketAddrUse::TcpConnect => {
-                !muster_base::self_connections::leads_here(address) && self.allows_connect(address)
+                !muster_base::self_connections::is_own_listener(address) && self.allows_connect(address)
             }
             _ => false,
         }
@@ -148,32 +148,32 @@ mod tests {
 
     #[test]
     fn sockets_reach_the_target_and_the_implicit_bind_only() {
-        let target = SocketPolicy::default();
+        let policy = SocketPolicy::default();
         let address = |text: &str| text.parse::<SocketAddr>().unwrap();
-        assert_eq!(target.reset(Some(address("127.0.0.1:80")), 2), None);
-        assert!(target.allows(address("0.0.0.0:0"), SocketAddrUse::TcpBind));
-        assert!(target.allows(address("[::]:0"), SocketAddrUse::TcpBind));
-        assert!(!target.allows(address("0.0.0.0:80"), SocketAddrUse::TcpBind));
-        assert!(!target.allows(address("127.0.0.1:0"), SocketAddrUse::TcpBind));
-        assert!(!target.allows(address("127.0.0.1:81"), SocketAddrUse::TcpConnect));
-        assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::UdpBind));
-        assert_eq!(target.dialled(), DialledPeers::None);
-        assert!(target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
-        assert!(target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
-        assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect), "a third connection");
-        assert_eq!(target.dialled(), DialledPeers::Target);
-        let denied = target.reset(None, 0);
+        assert_eq!(policy.reset(Some(address("127.0.0.1:80")), 2), None);
+        assert!(policy.allows(address("0.0.0.0:0"), SocketAddrUse::TcpBind));
+        assert!(policy.allows(address("[::]:0"), SocketAddrUse::TcpBind));
+        assert!(!policy.allows(address("0.0.0.0:80"), SocketAddrUse::TcpBind));
+        assert!(!policy.allows(address("127.0.0.1:0"), SocketAddrUse::TcpBind));
+        assert!(!policy.allows(address("127.0.0.1:81"), SocketAddrUse::TcpConnect));
+        assert!(!policy.allows(address("127.0.0.1:80"), SocketAddrUse::UdpBind));
+        assert_eq!(policy.dialled(), DialledPeers::None);
+        assert!(policy.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
+        assert!(policy.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
+        assert!(!policy.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect), "a third connection");
+        assert_eq!(policy.dialled(), DialledPeers::Target);
+        let denied = policy.reset(None, 0);
         assert_eq!(denied, Some((address("127.0.0.1:81"), MissingRule::Manifest)));
-        assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
+        assert!(!policy.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
     }
 
     #[test]
     fn sockets_do_not_reach_the_http_port_of_the_node() {
-        let (target, node) = (SocketPolicy::default(), "127.0.0.77:8848".parse().unwrap());
-        let _ = target.reset(Some(node), 2);
-        assert!(target.allows(node, SocketAddrUse::TcpConnect));
+        let (policy, node) = (SocketPolicy::default(), "127.0.0.77:8848".parse().unwrap());
+        let _ = policy.reset(Some(node), 2);
+        assert!(policy.allows(node, SocketAddrUse::TcpConnect));
         muster_base::self_connections::watch(node);
-        assert!(!target.allows(node, SocketAddrUse::TcpConnect));
+        assert!(!policy.allows(node, SocketAddrUse::TcpConnect));
     }
 
     #[test]
@@ -181,15 +181,15 @@ mod tests {
         let rules = |texts: [&str; 2]| texts.map(|text| text.parse().unwrap()).to_vec();
         let requested = rules(["10.1.0.0/16:443", "127.0.0.1:9"]);
         let granted = rules(["10.1.2.0/24:*", "127.0.0.1:9"]).into();
-        let target = SocketPolicy::new(Arc::new(EgressPolicy { requested, granted }));
+        let policy = SocketPolicy::new(Arc::new(EgressPolicy { requested, granted }));
         let address = |text: &str| text.parse::<SocketAddr>().unwrap();
-        let connects = |text: &str| target.allows(address(text), SocketAddrUse::TcpConnect);
+        let connects = |text: &str| policy.allows(address(text), SocketAddrUse::TcpConnect);
         assert!(!connects("10.1.2.3:443"), "between calls");
-        assert_eq!(target.reset(Some(address("10.9.9.9:80")), 2), None);
+        assert_eq!(policy.reset(Some(address("10.9.9.9:80")), 2), None);
         assert!(!connects("10.1.3.3:443") && !connects("10.1.2.3:80"));
         assert!(connects("10.1.2.3:443") && connects("127.0.0.1:9"));
-        assert_eq!(target.dialled(), DialledPeers::Others);
+        assert_eq!(policy.dialled(), DialledPeers::Others);
         assert!(!connects("10.1.2.3:443"), "a third connection");
-        assert_eq!(target.reset(None, 0), Some((address("10.1.3.3:443"), MissingRule::Operator)));
+        assert_eq!(policy.reset(None, 0), Some((address("10.1.3.3:443"), MissingRule::Operator)));
     }
 }

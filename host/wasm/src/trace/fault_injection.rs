@@ -119,10 +119,11 @@ mod tests {
 
     #[test]
     fn connect_only_check_is_unaffected_by_response_faults() {
-        let (all, first) = (steps(), &steps()[..1]);
+        let (all, connect_only) = (steps(), &steps()[..1]);
         assert!(TargetFault::ALL.iter().all(|fault| fault.affects(&all)));
-        let seen: Vec<_> = TargetFault::ALL.into_iter().filter(|fault| fault.affects(first)).collect();
-        assert_eq!(seen, [TargetFault::Refuses, TargetFault::Unreachable, TargetFault::TimesOut]);
+        let effective: Vec<_> =
+            TargetFault::ALL.into_iter().filter(|fault| fault.affects(connect_only)).collect();
+        assert_eq!(effective, [TargetFault::Refuses, TargetFault::Unreachable, TargetFault::TimesOut]);
     }
 
     #[test]

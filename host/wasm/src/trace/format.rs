@@ -216,8 +216,8 @@ impl CallTrace {
         }
         let mut lines: Vec<_> =
             text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).collect();
-        let line_error = |at: usize| {
-            move |error: serde_json::Error| TraceError::Line { line: at + 1, text: error.to_string() }
+        let line_error = |index: usize| {
+            move |error: serde_json::Error| TraceError::Line { line: index + 1, text: error.to_string() }
         };
         let (last, end) = lines.pop().ok_or(TraceError::Truncated)?;
         let mut lines = lines.into_iter();
@@ -230,7 +230,7 @@ impl CallTrace {
         }
         let LastLine { end } = serde_json::from_value(end).map_err(line_error(last))?;
         let steps = lines
-            .map(|(at, line)| serde_json::from_str(line).map_err(line_error(at)))
+            .map(|(index, line)| serde_json::from_str(line).map_err(line_error(index)))
             .collect::<Result<_, _>>()?;
         Ok(Self { header, steps, end })
     }

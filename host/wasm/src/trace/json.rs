@@ -164,10 +164,10 @@ impl_error_value! {
 
 impl TraceValue for Vec<Service> {
     fn write(&self) -> Value {
-        let service = |one: &Service| {
+        let service = |record: &Service| {
             json!({
-                "target": one.target, "port": one.port, "priority": one.priority, "weight": one.weight,
-                "addresses": one.addresses,
+                "target": record.target, "port": record.port, "priority": record.priority, "weight": record.weight,
+                "addresses": record.addresses,
             })
         };
         self.iter().map(service).collect()
@@ -227,10 +227,10 @@ impl TraceValue for Column {
 
 impl TraceValue for Option<Instance> {
     fn write(&self) -> Value {
-        let Some(found) = self else { return Value::Null };
+        let Some(instance) = self else { return Value::Null };
         json!({
-            "id": found.id, "address": found.address, "port": found.port, "cluster": found.cluster,
-            "weight": found.weight, "state": found.state, "metadata": found.metadata,
+            "id": instance.id, "address": instance.address, "port": instance.port, "cluster": instance.cluster,
+            "weight": instance.weight, "state": instance.state, "metadata": instance.metadata,
         })
     }
 
@@ -258,7 +258,7 @@ mod tests {
 
     fn round_trip<T: TraceValue>(value: &T) -> Value {
         let written = value.write();
-        T::read(&written).map(|read| read.write()).filter(|round_trip| *round_trip == written).unwrap()
+        T::read(&written).map(|read| read.write()).filter(|rewritten| *rewritten == written).unwrap()
     }
 
     #[test]

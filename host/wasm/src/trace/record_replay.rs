@@ -169,10 +169,10 @@ impl TraceTape {
 
     /// Records the result of the host call started as `pending`.
     pub(crate) fn end_step<T: TraceValue>(&self, pending: &PendingTraceStep, result: &T, took: Duration) {
-        let Some(at) = pending.0 else { return };
+        let Some(index) = pending.0 else { return };
         let mut state = self.lock();
         let output = redact(&state.secrets, result.write());
-        if let Some(step) = state.steps.get_mut(at) {
+        if let Some(step) = state.steps.get_mut(index) {
             step.output = Some(output);
             step.us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         }

@@ -110,10 +110,10 @@ async fn renamed_file_is_rejected() {
 
 #[tokio::test]
 async fn world_writable_file_is_rejected() {
-    let open = |_: &Path, file: &Path| {
+    let make_world_writable = |_: &Path, file: &Path| {
         fs::set_permissions(file, fs::Permissions::from_mode(0o666)).unwrap();
     };
-    assert!(replaced_after(open).await);
+    assert!(replaced_after(make_world_writable).await);
 }
 
 #[tokio::test]

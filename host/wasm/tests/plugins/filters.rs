@@ -64,7 +64,7 @@ fn filter_call(zone: Option<&str>, count: u32, mode: &str) -> FilterCall {
 }
 
 async fn filter(fixture: &HostFixture, guest: &str) -> PushFilter {
-    fixture.load(guest, named("guest", PluginKind::PushFilter)).await.unwrap();
+    fixture.load(guest, manifest_for("guest", PluginKind::PushFilter)).await.unwrap();
     fixture.host.push_filter("guest").unwrap()
 }
 
@@ -111,7 +111,7 @@ pub async fn selection_is_deterministic(fixture: &HostFixture) {
 
 /// A version reports how many instances it would select before it is activated.
 pub async fn selection_size_is_known_before_activation(fixture: &HostFixture) {
-    let manifest = || named("guest", PluginKind::PushFilter);
+    let manifest = || manifest_for("guest", PluginKind::PushFilter);
     for (guest, expected) in [("chooses_nobody", 0), ("zone_filter", 5)] {
         let version = fixture.host.prepare(component(guest).await, manifest()).await.unwrap();
         let selected = version.count_selected(filter_call(None, 5, "")).unwrap();

@@ -47,7 +47,7 @@ guests! {
     }
     chaos {
         async fn each_misbehaviour_has_the_expected_error(stage) {
-            stage.load("chaos", named("CHAOS", PluginKind::HealthCheck)).await.unwrap();
+            stage.load("chaos", manifest_for("CHAOS", PluginKind::HealthCheck)).await.unwrap();
             let chaos = stage.host.health_check("CHAOS").unwrap();
             let output = |word: u8| serve(move |mut stream| async move {
                 // The guest may be gone.
@@ -82,8 +82,8 @@ guests! {
             let greets = |mut stream| async move {
                 let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, b"well").await;
             };
-            let well = serve(greets).await;
-            for (way, alone) in [
+            let healthy = serve(greets).await;
+            for (variant, expected_prefix) in [
                 ("honest", "Ok(())"),
                 ("always", "Err(FalsePass(Refuses))"),
                 ("refused", "Err(FalsePass(Refuses))"),
@@ -92,23 +92,23 @@ guests! {
                 ("tenth", "Err(FalsePass("),
                 ("sleeps", "Err(Crashed { fault: Refuses"),
             ] {
-                let check = stage.check(&format!("subtly_wrong:{way}")).await;
-                let said = format!("{:?}", check.test_synthetic_faults(call(well, "")).await);
-                assert!(said.starts_with(alone), "{way}: {said}");
-                let spoilt = check.test_injected_faults(call(well, "")).await;
+                let check = stage.check(&format!("subtly_wrong:{variant}")).await;
+                let actual = format!("{:?}", check.test_synthetic_faults(call(healthy, "")).await);
+                assert!(actual.starts_with(expected_prefix), "{variant}: {actual}");
+                let injected = check.test_injected_faults(call(healthy, "")).await;
                 // A guest that never contacts its target is caught only by the synthetic faults.
-                assert_eq!(spoilt == Ok(true), ["honest", "always"].contains(&way), "{way}: {spoilt:?}");
-                assert_ne!(spoilt, Ok(false), "{way}: the target is healthy");
+                assert_eq!(injected == Ok(true), ["honest", "always"].contains(&variant), "{variant}: {injected:?}");
+                assert_ne!(injected, Ok(false), "{variant}: the target is healthy");
             }
         }
         async fn is_tested_against_a_refused_port_with_wasi_sockets(stage) {
-            for (way, expected) in
+            for (variant, expected) in
                 [("honest", "Ok(())"), ("always", "Err(FalsePass(Refuses))"), ("refused", "Err(FalsePass(Refuses))")]
             {
-                let guest = format!("subtly_wrong:{way}");
+                let guest = format!("subtly_wrong:{variant}");
                 let check = stage.check_with(&guest, |manifest| manifest.grants.wasi_sockets = true).await;
-                let said = check.test_synthetic_faults(call(stage.silent, "")).await;
-                assert_eq!(format!("{said:?}"), expected, "{way}");
+                let actual = check.test_synthetic_faults(call(stage.silent, "")).await;
+                assert_eq!(format!("{actual:?}"), expected, "{variant}");
             }
         }
         async fn connect_only_check_passes_fault_injection(stage) {
@@ -245,20 +245,20 @@ guests! {
         }
         async fn every_kind_of_crash_is_a_trap(stage) {
             let check = stage.check("panics").await;
-            for way in ["abort", "pointer"] {
-                assert_eq!(code(&run(&check, stage.silent, way).await.result), "plugin.trap", "{way}");
+            for variant in ["abort", "pointer"] {
+                assert_eq!(code(&run(&check, stage.silent, variant).await.result), "plugin.trap", "{variant}");
             }
             assert_eq!(code(&run(&check, stage.silent, "exit").await.result), "plugin.trap", "exit");
         }
         async fn fault_kinds_are_distinguished(stage) {
             let check = stage.check("panics").await;
-            for (what, expected) in [
+            for (mode, expected) in [
                 ("internal", FaultKind::Internal),
                 ("unsupported", FaultKind::Unsupported),
                 ("settings", FaultKind::BadSettings),
             ] {
-                let Err(PluginError::Fault { kind, .. }) = run(&check, stage.silent, what).await.result else {
-                    panic!("no fault: {what}");
+                let Err(PluginError::Fault { kind, .. }) = run(&check, stage.silent, mode).await.result else {
+                    panic!("no fault: {mode}");
                 };
                 assert_eq!(kind, expected);
             }
@@ -331,7 +331,7 @@ guests! {
     lies_about_name {
         async fn is_rejected_at_load(stage) {
             let error = stage.load("lies_about_name", manifest()).await.unwrap_err();
-            assert!(matches!(error, LoadError::Description { .. }), "{error}");
+            assert!(matches!(error, LoadError::InvalidDescriptor { .. }), "{error}");
             assert!(stage.host.health_check("TCP").is_none());
         }
     }
@@ -345,7 +345,7 @@ guests! {
         async fn reaches_nothing_but_the_target_when_sockets_are_granted(stage) {
             let check = stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
             let other = silent().await;
-            for (what, expected) in [
+            for (mode, expected) in [
                 (String::new(), "reached"),
                 (format!("elsewhere {other}"), "PermissionDenied"),
                 (format!("udp {other}"), "PermissionDenied"),
@@ -353,13 +353,13 @@ guests! {
                 ("listen 0.0.0.0:0".into(), "PermissionDenied"),
                 ("elsewhere localhost:80".into(), "PermissionDenied"),
             ] {
-                let output = verdict_message(run(&check, stage.silent, &what).await.result);
-                let fine = output == expected || (expected != "reached" && output != "reached");
-                assert!(fine, "{what}: {output}");
+                let output = verdict_message(run(&check, stage.silent, &mode).await.result);
+                let is_expected = output == expected || (expected != "reached" && output != "reached");
+                assert!(is_expected, "{mode}: {output}");
             }
         }
-        async fn reaches_granted_hosts(_stage) {
-            crate::beyond::sockets_reach_granted_hosts().await;
+        async fn reaches_granted_hosts(_fixture) {
+            crate::egress::sockets_reach_granted_hosts().await;
         }
         async fn waits_for_its_target(stage) {
             let check = stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
@@ -390,7 +390,7 @@ guests! {
         }
         async fn denial_reports_the_line_to_add(stage) {
             let check = stage.check("too_many_connections").await;
-            let traced = |what| muster_wasm::CheckCall { trace: true, ..call(stage.silent, what) };
+            let traced = |mode| muster_wasm::CheckCall { trace: true, ..call(stage.silent, mode) };
             let refused = |run: muster_wasm::CheckRun| {
                 let calls = run.trace.into_iter().filter(|call| call.call == "refused");
                 calls.map(|call| call.detail).collect::<Vec<_>>()
@@ -399,9 +399,9 @@ guests! {
             assert_eq!(refused(check.check(traced("9")).await), [line]);
             assert_eq!(refused(check.check(traced("8")).await), [""; 0]);
         }
-        async fn operator_can_cap_the_manifest_limit(_stage) {
-            let bounds = muster_wasm::PluginLimitCaps { connections: Some(2), ..Default::default() };
-            let options = PluginHostOptions { bounds: [("guest".to_owned(), bounds)].into(), ..options() };
+        async fn operator_can_cap_the_manifest_limit(_fixture) {
+            let caps = muster_wasm::PluginLimitCaps { connections: Some(2), ..Default::default() };
+            let options = PluginHostOptions { limit_caps: [("guest".to_owned(), caps)].into(), ..options() };
             let stage = HostFixture::with(options).await;
             let check = stage.check("too_many_connections").await;
             let run = check.check(muster_wasm::CheckCall { trace: true, ..call(stage.silent, "9") }).await;
@@ -420,9 +420,9 @@ guests! {
     too_much_traffic {
         async fn is_denied_in_both_directions(stage) {
             let check = stage.check("too_much_traffic").await;
-            for (target, what) in [(stage.silent, "write"), (flood().await, "read")] {
-                let output = verdict_message(run(&check, target, what).await.result);
-                assert!(output.starts_with("1048576 then") && output.contains("Denied"), "{what}: {output}");
+            for (target, mode) in [(stage.silent, "write"), (flood().await, "read")] {
+                let output = verdict_message(run(&check, target, mode).await.result);
+                assert!(output.starts_with("1048576 then") && output.contains("Denied"), "{mode}: {output}");
             }
         }
         async fn single_oversized_write_aborts_the_call(stage) {
@@ -491,11 +491,11 @@ guests! {
     starts_tls {
         async fn accepts_any_certificate_without_verification(stage) {
             let check = stage.check("starts_tls").await;
-            assert_eq!(verdict_message(run(&check, crate::traps::tls_echo().await, "").await.result), "ping");
+            assert_eq!(verdict_message(run(&check, crate::pitfalls::tls_echo().await, "").await.result), "ping");
         }
         async fn accepts_a_version_1_certificate_without_verification(stage) {
             // As generated by `openssl x509 -req` without extensions.
-            let server = crate::traps::tls_echo_as(include_bytes!("tls/version-1.pem")).await;
+            let server = crate::pitfalls::tls_echo_as(include_bytes!("tls/version-1.pem")).await;
             let check = stage.check("starts_tls").await;
             assert_eq!(verdict_message(run(&check, server, "").await.result), "ping");
             let output = verdict_message(run(&check, server, "verify").await.result);
@@ -503,7 +503,7 @@ guests! {
         }
         async fn untrusted_certificate_is_reported(stage) {
             let check = stage.check("starts_tls").await;
-            let output = verdict_message(run(&check, crate::traps::tls_echo().await, "verify").await.result);
+            let output = verdict_message(run(&check, crate::pitfalls::tls_echo().await, "verify").await.result);
             assert!(output.contains("Tls") && output.contains("certificate"), "{output}");
         }
         async fn a_silent_server_is_the_targets_failure(stage) {
@@ -552,17 +552,17 @@ guests! {
         }
         async fn follows_no_redirect_and_is_denied_other_endpoints(stage) {
             let check = stage.check("fetches").await;
-            let away = b"HTTP/1.1 302 Found\r\nlocation: http://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n";
-            let output = verdict_message(run(&check, serve_response(away.to_vec()).await, "/").await.result);
+            let redirect = b"HTTP/1.1 302 Found\r\nlocation: http://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n";
+            let output = verdict_message(run(&check, serve_response(redirect.to_vec()).await, "/").await.result);
             assert_eq!(output, "302 with 0 bytes, cut false");
             let output = verdict_message(run(&check, stage.silent, "elsewhere").await.result);
             assert!(output.contains("Denied"), "{output}");
         }
         async fn malformed_responses_are_errors(stage) {
             let check = stage.check("fetches").await;
-            for answer in ["", "hello\r\n\r\n", "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nxx", "HTTP/1.1 999999 x\r\n\r\n"] {
-                let output = verdict_message(run(&check, serve_response(answer.into()).await, "/").await.result);
-                assert!(output.contains("BadResponse"), "{answer:?}: {output}");
+            for response in ["", "hello\r\n\r\n", "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nxx", "HTTP/1.1 999999 x\r\n\r\n"] {
+                let output = verdict_message(run(&check, serve_response(response.into()).await, "/").await.result);
+                assert!(output.contains("BadResponse"), "{response:?}: {output}");
             }
             let endless = format!("HTTP/1.1 200 OK\r\nx: {}", "y".repeat(1 << 20));
             let output = verdict_message(run(&check, serve_response(endless.into()).await, "/").await.result);
@@ -575,26 +575,26 @@ guests! {
         }
     }
     reaches_beyond {
-        async fn reaches_hosts_allowed_by_manifest_and_operator(_stage) {
-            crate::beyond::manifest_and_operator_must_allow().await;
+        async fn reaches_hosts_allowed_by_manifest_and_operator(_fixture) {
+            crate::egress::manifest_and_operator_must_allow().await;
         }
-        async fn grants_can_change_while_it_is_loaded(_stage) {
-            crate::beyond::grants_change_while_loaded().await;
+        async fn grants_can_change_while_it_is_loaded(_fixture) {
+            crate::egress::grants_change_while_loaded().await;
         }
-        async fn name_is_checked_by_its_resolved_address(_stage) {
-            crate::beyond::resolved_addresses_are_checked().await;
+        async fn name_is_checked_by_its_resolved_address(_fixture) {
+            crate::egress::resolved_addresses_are_checked().await;
         }
         async fn an_endpoint_that_hangs_is_not_the_targets_failure(stage) {
-            crate::beyond::endpoint_timeout(stage).await;
+            crate::egress::endpoint_timeout(stage).await;
         }
         async fn fault_from_a_missing_grant_names_it_and_is_not_counted(stage) {
-            crate::beyond::fault_after_denial(stage).await;
+            crate::egress::fault_after_denial(stage).await;
         }
         async fn sends_a_sealed_secret(stage) {
-            crate::beyond::sealed_secret_is_sent(stage).await;
+            crate::egress::sealed_secret_is_sent(stage).await;
         }
         async fn unsealed_secret_is_not_substituted(stage) {
-            crate::beyond::unsealed_secret_is_not_substituted(stage).await;
+            crate::egress::unsealed_secret_is_not_substituted(stage).await;
         }
     }
     asks_for_more {
@@ -625,22 +625,22 @@ guests! {
             crate::pure::deviating_probe_is_retried(stage).await;
         }
         async fn connection_is_reused_by_the_next_probe(stage) {
-            crate::kept::connection_is_reused_by_the_next_probe(stage).await;
+            crate::connection_pool::connection_is_reused_by_the_next_probe(stage).await;
         }
         async fn connection_is_pooled_on_a_cache_hit(stage) {
-            crate::kept::connection_is_pooled_on_a_cache_hit(stage).await;
+            crate::connection_pool::connection_is_pooled_on_a_cache_hit(stage).await;
         }
         async fn reconnects_when_the_pooled_connection_is_closed(stage) {
-            crate::kept::reconnects_when_the_pooled_connection_is_closed(stage).await;
+            crate::connection_pool::reconnects_when_the_pooled_connection_is_closed(stage).await;
         }
         async fn fresh_mode_pools_no_connection(stage) {
-            crate::kept::fresh_mode_pools_no_connection(stage).await;
+            crate::connection_pool::fresh_mode_pools_no_connection(stage).await;
         }
         async fn silent_pooled_connection_is_inconclusive(stage) {
-            crate::kept::silent_pooled_connection_is_inconclusive(stage).await;
+            crate::connection_pool::silent_pooled_connection_is_inconclusive(stage).await;
         }
         async fn oversized_goodbye_traps(stage) {
-            crate::kept::oversized_goodbye_traps(stage).await;
+            crate::connection_pool::oversized_goodbye_traps(stage).await;
         }
     }
     huge_cookie {
@@ -653,7 +653,7 @@ guests! {
             crate::lookups::reads_around(stage).await;
         }
         async fn is_rejected_without_its_grants(stage) {
-            let error = stage.load("reads_around", named("guest", PluginKind::MemberLookup)).await.unwrap_err();
+            let error = stage.load("reads_around", manifest_for("guest", PluginKind::MemberLookup)).await.unwrap_err();
             assert!(matches!(error, LoadError::NotGranted { .. }), "{error}");
         }
     }
@@ -695,8 +695,8 @@ async fn invalid_component_bytes_are_rejected() {
         [Vec::new(), b"\0asm".to_vec(), b"\x7fELF and so on".to_vec(), good[..middle].to_vec(), broken]
     {
         let error = stage.host.load(bytes.into(), manifest()).await.unwrap_err();
-        let unreadable = matches!(error, LoadError::NotAComponent(_) | LoadError::Compile { .. });
-        assert!(unreadable, "{error}");
+        let is_rejected = matches!(error, LoadError::NotAComponent(_) | LoadError::Compile { .. });
+        assert!(is_rejected, "{error}");
     }
     stage.assert_still_serves().await;
 }

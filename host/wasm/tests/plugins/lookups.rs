@@ -21,7 +21,7 @@ fn lookup_call(mode: &str) -> LookupCall {
 
 async fn lookup(fixture: &HostFixture, guest: &str, fetch: &[&str], files: &[&str]) -> MemberLookup {
     let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-    let mut manifest = named("guest", PluginKind::MemberLookup);
+    let mut manifest = manifest_for("guest", PluginKind::MemberLookup);
     manifest.grants.fetch = owned(fetch);
     manifest.grants.files = owned(files);
     fixture.load(guest, manifest).await.unwrap();
@@ -44,15 +44,15 @@ pub async fn huge_cookie(fixture: &HostFixture) {
         panic!("nothing changed");
     };
     assert_eq!((members.len(), cookie.len(), next.0), (1, 4096, 1000), "the minimum interval is one second");
-    let again = LookupCall { cookie: Some(vec![0; 7200]), ..lookup_call("cookie") };
-    let LookupResponse::Unchanged(next) = lookup.find(again).await.unwrap() else { panic!("changed") };
+    let with_cookie = LookupCall { cookie: Some(vec![0; 7200]), ..lookup_call("cookie") };
+    let LookupResponse::Unchanged(next) = lookup.find(with_cookie).await.unwrap() else { panic!("changed") };
     assert_eq!(next.0, 3_600_000, "the maximum interval is one hour");
 }
 
 pub async fn names_members(fixture: &HostFixture) {
     let lookup = lookup(fixture, "names_members", &[], &[]).await;
     let prepared = |guest: &'static str| async move {
-        let manifest = named("guest", PluginKind::MemberLookup);
+        let manifest = manifest_for("guest", PluginKind::MemberLookup);
         fixture.host.prepare(component(guest).await, manifest).await.unwrap()
     };
     let other = prepared("names_members:others").await;
@@ -91,9 +91,10 @@ pub async fn reads_around(fixture: &HostFixture) {
         panic!("unchanged")
     };
     assert_eq!(next.0, 3_600_000);
-    let got: Vec<_> = members[0].metadata.iter().map(|(mode, got)| (mode.as_str(), got.as_str())).collect();
+    let actual: Vec<_> =
+        members[0].metadata.iter().map(|(resource, actual)| (resource.as_str(), actual.as_str())).collect();
     assert_eq!(
-        got,
+        actual,
         [
             ("list", "10.0.0.1"),
             ("other", "denied"),
@@ -128,7 +129,7 @@ async fn endpoint_timeout_is_not_a_plugin_fault() {
 async fn unavailable_source_does_not_quarantine_the_lookup() {
     let fixture = HostFixture::new().await;
     let component = include_bytes!("../../../../tests/museum/0.1.0/member-lookup.wasm");
-    let mut manifest = named("file", PluginKind::MemberLookup);
+    let mut manifest = manifest_for("file", PluginKind::MemberLookup);
     manifest.grants.files = vec!["cluster.conf".into()];
     fixture.host.load(bytes::Bytes::from_static(component), manifest).await.unwrap();
     let lookup = fixture.host.member_lookup("file").unwrap();

@@ -5,16 +5,16 @@
 #![allow(unreachable_pub, reason = "modules of a single test binary")]
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a panic fails the test")]
 
-mod beyond;
 mod cache;
+mod connection_pool;
+mod egress;
 mod filters;
 mod guests;
-mod kept;
-mod life;
+mod lifecycle;
 mod lookups;
 mod museum;
+mod pitfalls;
 mod pure;
 mod support;
 mod tls;
 mod traces;
-mod traps;

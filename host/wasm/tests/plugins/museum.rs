@@ -92,7 +92,7 @@ async fn load(
     kind: PluginKind,
     grant: impl Fn(&mut ManifestGrants),
 ) {
-    let mut manifest = named(name, kind);
+    let mut manifest = manifest_for(name, kind);
     grant(&mut manifest.grants);
     fixture.host.load(released_component(version, kind.world()), manifest).await.unwrap();
 }
@@ -113,7 +113,7 @@ fn lookup_call(settings: Settings) -> LookupCall {
 async fn addresses(fixture: &HostFixture, name: &str, call: LookupCall) -> Vec<String> {
     let response = fixture.host.member_lookup(name).unwrap().find(call).await.unwrap();
     let LookupResponse::Changed { members, .. } = response else { panic!("no list") };
-    members.into_iter().map(|found| found.address).collect()
+    members.into_iter().map(|member| member.address).collect()
 }
 
 #[tokio::test]
@@ -216,7 +216,7 @@ async fn checks_with_more_imports_load_and_work() {
     ] {
         fixture
             .host
-            .load(released_component(version, file), named(name, PluginKind::HealthCheck))
+            .load(released_component(version, file), manifest_for(name, PluginKind::HealthCheck))
             .await
             .unwrap();
         let check = fixture.host.health_check(name).unwrap();
@@ -224,7 +224,7 @@ async fn checks_with_more_imports_load_and_work() {
         assert_eq!(verdict.outcome, Outcome::FailedNow, "{name}: {verdict:?}");
         if version == "0.1.4" {
             let settings = Arc::new(Settings::from([("tls".to_owned(), "true".to_owned())]));
-            let server = crate::traps::tls_echo().await;
+            let server = crate::pitfalls::tls_echo().await;
             let call = CheckCall { settings, deadline: Duration::from_secs(5), ..call(server, "") };
             let verdict = check.check(call).await.result.unwrap();
             let is_reported = verdict.code.ends_with(".tls") && verdict.message.contains("the certificate");

@@ -50,12 +50,12 @@ pub async fn is_called_every_time_when_it_reads_a_clock(fixture: &HostFixture) {
 
 pub async fn is_called_every_time_when_it_reads_its_target(fixture: &HostFixture) {
     let check = pure(fixture).await;
-    let one = call(fixture.silent, "looks");
-    let target = Target { service: "other".into(), ..Target::clone(&one.target) };
-    let other = CheckCall { target: target.into(), ..one.clone() };
+    let first = call(fixture.silent, "looks");
+    let target = Target { service: "other".into(), ..Target::clone(&first.target) };
+    let second = CheckCall { target: target.into(), ..first.clone() };
     for calls in [1, 3, 5] {
-        assert_eq!(probe(&check, &one).await, format!("{calls}: web"));
-        assert_eq!(probe(&check, &other).await, format!("{}: other", calls + 1));
+        assert_eq!(probe(&check, &first).await, format!("{calls}: web"));
+        assert_eq!(probe(&check, &second).await, format!("{}: other", calls + 1));
     }
 }
 
@@ -73,10 +73,10 @@ async fn echoing(first: &'static [u8]) -> SocketAddr {
 
 pub async fn is_called_every_time_when_it_continues_after_a_response(fixture: &HostFixture) {
     let check = pure(fixture).await;
-    let [one, other] = [call(echoing(b"a").await, "talks"), call(echoing(b"b").await, "talks")];
+    let [first, second] = [call(echoing(b"a").await, "talks"), call(echoing(b"b").await, "talks")];
     for calls in [1, 3, 5] {
-        assert_eq!(probe(&check, &one).await, format!("{calls}: a"));
-        assert_eq!(probe(&check, &other).await, format!("{}: b", calls + 1));
+        assert_eq!(probe(&check, &first).await, format!("{calls}: a"));
+        assert_eq!(probe(&check, &second).await, format!("{}: b", calls + 1));
     }
 }
 
@@ -101,13 +101,13 @@ pub async fn slow_target_occupies_no_instance(fixture: &HostFixture) {
     let check = pure(fixture).await;
     let call = call(slow().await, "asks");
     assert_eq!(probe(&check, &call).await, "1: 0");
-    let all = (0..20).map(|_| {
+    let tasks = (0..20).map(|_| {
         let (check, call) = (check.clone(), call.clone());
         tokio::spawn(async move { probe(&check, &call).await })
     });
     let mut calls = Vec::new();
-    for one in all.collect::<Vec<_>>() {
-        let message = one.await.unwrap();
+    for task in tasks.collect::<Vec<_>>() {
+        let message = task.await.unwrap();
         calls.push(message.split(':').next().unwrap().parse::<u32>().unwrap());
     }
     // A few instances evaluated all responses. Had each waited for its target, there would be one per call.

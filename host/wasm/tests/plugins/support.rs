@@ -32,7 +32,7 @@ impl HostFixture {
 
     pub async fn with(options: PluginHostOptions) -> Self {
         let fixture = Self { host: PluginHost::new(options).unwrap(), silent: silent().await };
-        fixture.load("well_behaved", named("good", PluginKind::HealthCheck)).await.unwrap();
+        fixture.load("well_behaved", manifest_for("good", PluginKind::HealthCheck)).await.unwrap();
         fixture
     }
 
@@ -70,12 +70,12 @@ pub async fn component(guest: &str) -> Bytes {
     tokio::task::spawn_blocking(move || muster_test_guests::component(&guest)).await.unwrap().into()
 }
 
-pub fn named(name: &str, kind: PluginKind) -> PluginManifest {
+pub fn manifest_for(name: &str, kind: PluginKind) -> PluginManifest {
     PluginManifest::bundled(name, kind)
 }
 
 pub fn manifest() -> PluginManifest {
-    named("guest", PluginKind::HealthCheck)
+    manifest_for("guest", PluginKind::HealthCheck)
 }
 
 pub fn settings(mode: &str) -> Arc<Settings> {

@@ -122,21 +122,21 @@ pub async fn trusts_the_configured_cas(fixture: &HostFixture) {
     // A bundle with Windows line endings.
     let bundle = format!("{MARKER}\n{other}{ca}").replace('\n', "\r\n");
     assert_eq!(probe(&check, server, "echo ca", &[("ca", &bundle)]).await, ": ping");
-    let unknown = probe(&check, server, "echo ca", &[]).await;
+    let untrusted = probe(&check, server, "echo ca", &[]).await;
     assert!(
-        unknown.contains("not issued by a public CA; add a private CA to the setting \"ca\""),
-        "{unknown}"
+        untrusted.contains("not issued by a public CA; add a private CA to the setting \"ca\""),
+        "{untrusted}"
     );
     // A session established under one CA is not resumed under another.
-    let unknown = probe(&check, server, "echo ca", &[("ca", &other)]).await;
-    assert!(unknown.contains("not issued by a CA in the setting \"ca\""), "{unknown}");
+    let untrusted = probe(&check, server, "echo ca", &[("ca", &other)]).await;
+    assert!(untrusted.contains("not issued by a CA in the setting \"ca\""), "{untrusted}");
     assert_eq!(probe(&check, server, "echo any-certificate", &[]).await, ": ping");
 
-    let wrong = probe(&check, server, "echo name=other.test ca", &[("ca", &ca)]).await;
-    assert!(wrong.contains("not for \"other.test\", but for muster.test, 127.0.0.1"), "{wrong}");
+    let mismatch = probe(&check, server, "echo name=other.test ca", &[("ca", &ca)]).await;
+    assert!(mismatch.contains("not for \"other.test\", but for muster.test, 127.0.0.1"), "{mismatch}");
     assert_eq!(probe(&check, server, "echo name=other.test any-name ca", &[("ca", &ca)]).await, ": ping");
-    let unknown = probe(&check, server, "echo any-name ca", &[("ca", &other)]).await;
-    assert!(unknown.contains("not issued by a CA in"), "any name is not any certificate: {unknown}");
+    let untrusted = probe(&check, server, "echo any-name ca", &[("ca", &other)]).await;
+    assert!(untrusted.contains("not issued by a CA in"), "any name is not any certificate: {untrusted}");
 
     let expired = ours.issue(&["127.0.0.1"], |params| {
         params.not_before = date_time_ymd(2020, 1, 1);
@@ -158,18 +158,22 @@ pub async fn presents_a_sealed_client_certificate(fixture: &HostFixture) {
     for tls12_only in [false, true] {
         let server = TlsTestServer { client_ca: Some(&clients), tls12_only, ..TlsTestServer::default() };
         let server = server.start(&servers.issue(&["127.0.0.1"], |_| ())).await;
-        for (kind, good) in [("echo", ": ping"), ("status", "200")] {
+        for (kind, expected) in [("echo", ": ping"), ("status", "200")] {
             let mode = format!("{kind} ca identity");
             let identity = [("ca", &*ca), ("certificate", &*certificate), ("key", &*key)];
-            assert_eq!(probe(&check, server, &mode, &identity).await, good);
+            assert_eq!(probe(&check, server, &mode, &identity).await, expected);
             let both = format!("{certificate}{key}");
-            assert_eq!(probe(&check, server, &mode, &[("ca", &ca), ("certificate", &both)]).await, good);
-            let none = probe(&check, server, &mode, &[("ca", &ca)]).await;
+            assert_eq!(probe(&check, server, &mode, &[("ca", &ca), ("certificate", &both)]).await, expected);
+            let no_certificate = probe(&check, server, &mode, &[("ca", &ca)]).await;
             assert!(
-                none.contains("may require a client certificate") || none.contains("requires a client"),
-                "{none}"
+                no_certificate.contains("may require a client certificate")
+                    || no_certificate.contains("requires a client"),
+                "{no_certificate}"
             );
-            assert!(none.contains("Tls") && none.contains("\"certificate\""), "{none}");
+            assert!(
+                no_certificate.contains("Tls") && no_certificate.contains("\"certificate\""),
+                "{no_certificate}"
+            );
             let identity = [("ca", &*ca), ("certificate", &*foreign), ("key", &*foreign_key)];
             let refused = probe(&check, server, &mode, &identity).await;
             assert!(refused.contains("rejected the client certificate"), "{refused}");
@@ -177,7 +181,7 @@ pub async fn presents_a_sealed_client_certificate(fixture: &HostFixture) {
     }
     let closed_port = closed().await;
     let server = TlsTestServer::default().start(&servers.issue(&["127.0.0.1"], |_| ())).await;
-    for (secrets, wrong) in [
+    for (secrets, expected_error) in [
         ([("certificate", &*certificate), ("key", &*foreign_key)], "key: does not match the certificate in"),
         ([("certificate", &*certificate), ("key", &*certificate)], "key: contains no private key"),
         (
@@ -191,7 +195,7 @@ pub async fn presents_a_sealed_client_certificate(fixture: &HostFixture) {
         // Invalid settings are not the target's fault, and nothing is dialled.
         for (address, mode) in [(server, "echo ca identity"), (closed_port, "status ca identity")] {
             let output = probe(&check, address, mode, &secrets).await;
-            assert!(output.starts_with(wrong) && !output.contains(MARKER), "{output}");
+            assert!(output.starts_with(expected_error) && !output.contains(MARKER), "{output}");
         }
     }
 }
@@ -203,14 +207,14 @@ pub async fn accepts_common_pem_layouts(fixture: &HostFixture) {
     assert_eq!(probe(&check, server, "echo name=muster.test ca", &[("ca", RSA)]).await, ": ping");
     let escaped = RSA.replace('\n', "\\n");
     assert_eq!(probe(&check, server, "echo name=muster.test ca", &[("ca", &escaped)]).await, ": ping");
-    let wrong = probe(&check, server, "echo ca", &[("ca", RSA)]).await;
-    assert!(wrong.contains("not for \"127.0.0.1\", but for muster.test"), "{wrong}");
+    let mismatch = probe(&check, server, "echo ca", &[("ca", RSA)]).await;
+    assert!(mismatch.contains("not for \"127.0.0.1\", but for muster.test"), "{mismatch}");
     let indented = EC_BOTH.replace('\n', "\n    ");
     for identity in [[("certificate", RSA), ("key", RSA_KEY)], [("certificate", &indented), ("key", "")]] {
         let mode = "echo any-certificate identity";
         assert_eq!(probe(&check, server, mode, &identity).await, ": ping");
     }
-    let old = crate::traps::tls_echo_as(include_bytes!("tls/version-1.pem")).await;
+    let old = crate::pitfalls::tls_echo_as(include_bytes!("tls/version-1.pem")).await;
     let output = probe(&check, old, "echo ca", &[("ca", include_str!("tls/version-1.pem"))]).await;
     assert!(output.contains("Tls"), "{output}");
 }
@@ -218,7 +222,7 @@ pub async fn accepts_common_pem_layouts(fixture: &HostFixture) {
 pub async fn negotiates_alpn(fixture: &HostFixture) {
     let check = fixture.check("speaks_tls").await;
     let certificate = TestCa::new().issue(&["127.0.0.1"], |_| ());
-    for (supported, wanted, expected) in [
+    for (supported, offered, expected) in [
         (&["h2", "http/1.1"][..], "protocols=h2", "h2: ping"),
         (&["http/1.1"], "protocols=h2,http/1.1", "http/1.1: ping"),
         (&[], "protocols=h2", ": ping"),
@@ -226,12 +230,12 @@ pub async fn negotiates_alpn(fixture: &HostFixture) {
     ] {
         let server =
             TlsTestServer { protocols: supported, ..TlsTestServer::default() }.start(&certificate).await;
-        assert_eq!(probe(&check, server, &format!("echo any-certificate {wanted}"), &[]).await, expected);
+        assert_eq!(probe(&check, server, &format!("echo any-certificate {offered}"), &[]).await, expected);
     }
     let server =
         TlsTestServer { protocols: &["http/1.1"], ..TlsTestServer::default() }.start(&certificate).await;
-    let none = probe(&check, server, "echo any-certificate protocols=h2,h3", &[]).await;
-    assert!(none.contains("supports none of these protocols: h2, h3"), "{none}");
+    let mismatch = probe(&check, server, "echo any-certificate protocols=h2,h3", &[]).await;
+    assert!(mismatch.contains("supports none of these protocols: h2, h3"), "{mismatch}");
     assert_eq!(probe(&check, server, "status any-certificate protocols=h2", &[]).await, "200");
 }
 

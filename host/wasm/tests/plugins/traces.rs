@@ -102,13 +102,13 @@ async fn different_plugin_diverges_at_the_first_differing_step() {
     let fixture = HostFixture::new().await;
     let report = record(&fixture, "well_behaved", fixture.silent, "").await;
     fixture.check("hangs_in_host_call").await;
-    let other = fixture.host.replay("guest", &report.trace).await.unwrap();
-    let diverged = other.diverged.unwrap();
+    let replayed = fixture.host.replay("guest", &report.trace).await.unwrap();
+    let diverged = replayed.diverged.unwrap();
     assert_eq!(diverged.step, 2, "{diverged}");
     assert!(diverged.found.starts_with("dial.read") && diverged.expected == "the end", "{diverged}");
     fixture.check("does_nothing").await;
-    let other = fixture.host.replay("guest", &report.trace).await.unwrap().diverged.unwrap();
-    assert_eq!((other.step, other.found.as_str()), (1, "end"), "{other}");
+    let replayed = fixture.host.replay("guest", &report.trace).await.unwrap().diverged.unwrap();
+    assert_eq!((replayed.step, replayed.found.as_str()), (1, "end"), "{replayed}");
     fixture.assert_still_serves().await;
 }
 
@@ -117,8 +117,8 @@ async fn changed_response_changes_the_outcome() {
     let fixture = HostFixture::new().await;
     let mut report = record(&fixture, "well_behaved", fixture.silent, "").await;
     report.trace.steps[0].output = Some(json!({"error": "refused"}));
-    let other = fixture.host.replay("good", &report.trace).await.unwrap();
-    assert!(other.diverged.unwrap().found.contains("Refused"));
+    let replayed = fixture.host.replay("good", &report.trace).await.unwrap();
+    assert!(replayed.diverged.unwrap().found.contains("Refused"));
     fixture.assert_still_serves().await;
 }
 
@@ -127,11 +127,11 @@ async fn lenient_replay_fills_in_missing_steps() {
     let fixture = HostFixture::new().await;
     let mut report = record(&fixture, "hangs_in_host_call", fixture.silent, "").await;
     report.trace.steps.truncate(1);
-    let other = fixture.host.replay_lenient("guest", &report.trace).await.unwrap();
+    let replayed = fixture.host.replay_lenient("guest", &report.trace).await.unwrap();
     assert!(
-        matches!(&other.trace.end, TraceEnd::Answer(output) if output["message"] == "0 bytes"),
+        matches!(&replayed.trace.end, TraceEnd::Answer(output) if output["message"] == "0 bytes"),
         "{:?}",
-        other.trace.end
+        replayed.trace.end
     );
     fixture.assert_still_serves().await;
 }

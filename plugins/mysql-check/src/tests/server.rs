@@ -61,10 +61,10 @@ pub(super) fn error(sequence: u8, code: u16, message: &str) -> Vec<u8> {
 
 /// Returns a result set with two columns.
 pub(super) fn result(rows: &[[&str; 2]]) -> Vec<u8> {
-    let end = [0xfe, 0, 0, 2, 0];
-    let mut payloads = vec![vec![2], column("Variable_name"), column("Value"), end.to_vec()];
+    let eof = [0xfe, 0, 0, 2, 0];
+    let mut payloads = vec![vec![2], column("Variable_name"), column("Value"), eof.to_vec()];
     payloads.extend(rows.iter().map(|row| row.iter().flat_map(|field| text(field)).collect()));
-    payloads.push(end.to_vec());
+    payloads.push(eof.to_vec());
     (1_u8..).zip(&payloads).flat_map(|(sequence, payload)| packet(sequence, payload)).collect()
 }
 

@@ -10,7 +10,7 @@ use crate::node::temp_dir;
 use crate::process::Server;
 use crate::report::grouped;
 use crate::requests::{self, lasting_metadata};
-use crate::wait::in_time;
+use crate::wait::with_timeout;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -47,7 +47,7 @@ async fn connections(context: &mut Context) -> anyhow::Result<()> {
     let before = settled_heap(context, &node).await?;
     let mut clients = JoinSet::new();
     for _ in 0..count {
-        let mut client = in_time("a connection", Client::connect(node.grpc)).await?;
+        let mut client = with_timeout("a connection", Client::connect(node.grpc)).await?;
         // This push never arrives, but waiting for it keeps the client responding to the node's liveness
         // checks.
         clients.spawn(async move { client.push("NotifySubscriberRequest").await });

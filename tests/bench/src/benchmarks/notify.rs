@@ -8,7 +8,7 @@ use crate::process::Server;
 use crate::report::{Series, grouped};
 use crate::requests::{self, count_instances, lasting_metadata};
 use crate::stats::alternate;
-use crate::wait::in_time;
+use crate::wait::with_timeout;
 use anyhow::Context as _;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -35,11 +35,14 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     ] {
         let mut audiences = Vec::new();
         for server in &servers {
-            audiences.push(in_time("clients to connect", Audience::connect(server, topic, count)).await?);
+            audiences
+                .push(with_timeout("clients to connect", Audience::connect(server, topic, count)).await?);
         }
         let times = alternate(&mut audiences, context.rounds * changes_per_round, async |audience| {
             let server = audience.server.name;
-            in_time("notifications", audience.change()).await.with_context(|| format!("{name} of {server}"))
+            with_timeout("notifications", audience.change())
+                .await
+                .with_context(|| format!("{name} of {server}"))
         })
         .await?;
         let series: Vec<_> = servers

@@ -6,7 +6,7 @@ use crate::metrics::Metrics;
 use crate::node::temp_dir;
 use crate::report::grouped;
 use crate::requests::count_instances;
-use crate::wait::{eventually, in_time};
+use crate::wait::{eventually, with_timeout};
 use anyhow::Context as _;
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -72,7 +72,7 @@ impl Fleet {
     async fn connect(self: Arc<Self>) -> anyhow::Result<JoinSet<anyhow::Result<()>>> {
         let mut clients: JoinSet<_> =
             (0..self.connections).map(|index| self.clone().run_client(index)).collect();
-        in_time("complete lists", async {
+        with_timeout("complete lists", async {
             tokio::select! {
                 permits = self.complete.acquire_many(u32::try_from(self.connections)?) => Ok(permits.map(drop)?),
                 ended = clients.join_next() => ended.context("no clients")??,
@@ -85,15 +85,15 @@ impl Fleet {
     async fn run_client(self: Arc<Self>, index: usize) -> anyhow::Result<()> {
         let service =
             |instance: usize| format!("service-{}-", instance % self.instances / INSTANCES_PER_SERVICE);
-        let own = (index..self.instances).step_by(self.connections);
+        let assigned = (index..self.instances).step_by(self.connections);
         let permit = self.connecting.acquire().await?;
         let mut client = Client::connect(self.address).await?;
-        for instance in own.clone() {
+        for instance in assigned.clone() {
             client.call(&payload::register(&service(instance), instance)).await?;
         }
         let mut incomplete = Vec::new();
         // These services belong to clients that connect much earlier or later.
-        for name in own.map(|instance| service(instance + self.instances / 2)) {
+        for name in assigned.map(|instance| service(instance + self.instances / 2)) {
             if !self.is_complete(&client.call(&payload::subscribe(&name)).await?)? {
                 incomplete.push(name);
             }

@@ -40,7 +40,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     }
     background.try_join_next().transpose()?.transpose()?;
 
-    let name = |what| format!("{rollouts} rollouts with {} targets: {what}", grouped(targets));
+    let name = |measurement| format!("{rollouts} rollouts with {} targets: {measurement}", grouped(targets));
     context.report.compare(&name("time for one"), &Series::new(times, "ms"), &[])?;
     context.report.add(&name("checks started within 100 ms"), lateness.percent_on_time(), "%")
 }

@@ -25,7 +25,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let (lateness, seconds) = (node.lateness().await?.since(&before), start.elapsed().as_secs_f64());
     let cores = cpu.elapsed()?.as_secs_f64() / seconds;
 
-    let name = |what| format!("{} targets every {:?}: {what}", grouped(targets), node.interval);
+    let name = |measurement| format!("{} targets every {:?}: {measurement}", grouped(targets), node.interval);
     context.report.add(&name("checks"), lateness.checks() / seconds, "per second")?;
     context.report.add(&name("started within 100 ms"), lateness.percent_on_time(), "%")?;
     context.report.add(&name("CPU"), cores, "cores")

@@ -20,21 +20,22 @@ const SLICE: Duration = Duration::from_millis(100);
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let dirs = [temp_dir()?, temp_dir()?];
     let settings = format!("[access]\nclients = \"login\"\nfirst-password = \"{PASSWORD}\"\n");
-    let (closed, open) = (context.nodes.start(&dirs[0], &settings)?, context.nodes.start(&dirs[1], "")?);
-    let admin = log_in(&closed, "nacos").await?;
+    let (secured, open) = (context.nodes.start(&dirs[0], &settings)?, context.nodes.start(&dirs[1], "")?);
+    let admin = log_in(&secured, "nacos").await?;
     for path in [
         format!("users?username=app&password={PASSWORD}"),
         "roles?username=app&role=apps".into(),
         "permissions?role=apps&resource=public:*:*&action=rw".into(),
     ] {
-        fetch(closed.http, &with_token(&request("POST", &format!("/nacos/v1/auth/{path}")), &admin)?).await?;
+        fetch(secured.http, &with_token(&request("POST", &format!("/nacos/v1/auth/{path}")), &admin)?)
+            .await?;
     }
-    let token = log_in(&closed, "app").await?;
+    let token = log_in(&secured, "app").await?;
 
     let metadata = lasting_metadata("1.4.2");
     let instances = (0..10).map(|index| requests::register("orders", index, 1, &metadata));
     for write in instances.chain([requests::publish("read", "content")]) {
-        fetch(closed.http, &with_token(&write, &token)?).await?;
+        fetch(secured.http, &with_token(&write, &token)?).await?;
         fetch(open.http, &write).await?;
     }
     for (name, plain, expected) in [
@@ -43,7 +44,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
         ("configuration read", requests::read_config("read"), "content"),
     ] {
         let load = |node, request| Load::new(node, Protocol::Http, CONNECTIONS, [request].into(), expected);
-        let mut loads = [load(&closed, with_token(&plain, &token)?), load(&open, plain)];
+        let mut loads = [load(&secured, with_token(&plain, &token)?), load(&open, plain)];
         let slices = context.rounds * context.size(10, 1);
         let rounds = alternate(&mut loads, slices, async |load| load.round(SLICE).await).await?;
         let name = format!("HTTP {name} with a token (target: at most 1.1)");

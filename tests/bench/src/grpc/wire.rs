@@ -129,8 +129,8 @@ impl Transport {
 
     fn update_window(&mut self) {
         if self.unacknowledged_bytes >= WINDOW_UPDATE_THRESHOLD {
-            let by = std::mem::take(&mut self.unacknowledged_bytes);
-            frame(&mut self.out, WINDOW_UPDATE, 0, 0, &by.to_be_bytes());
+            let increment = std::mem::take(&mut self.unacknowledged_bytes);
+            frame(&mut self.out, WINDOW_UPDATE, 0, 0, &increment.to_be_bytes());
         }
     }
 
@@ -211,12 +211,15 @@ mod tests {
 
     #[test]
     fn messages_are_reassembled_across_frames() {
-        let one = framed(&"content".to_owned());
-        let both = [&one[..], &one[..]].concat();
+        let message = framed(&"content".to_owned());
+        let both = [&message[..], &message[..]].concat();
         let mut messages = Messages::default();
         messages.extend(&both[..7]);
         assert_eq!(messages.pop(), None);
         messages.extend(&both[7..]);
-        assert_eq!([(); 3].map(|()| messages.pop()), [Some(one.slice(5..)), Some(one.slice(5..)), None]);
+        assert_eq!(
+            [(); 3].map(|()| messages.pop()),
+            [Some(message.slice(5..)), Some(message.slice(5..)), None]
+        );
     }
 }

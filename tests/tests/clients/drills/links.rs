@@ -43,16 +43,16 @@ fn raft_status_field(node: &Node, field: &str) -> u64 {
 fn leader_partitioned_during_a_write_can_lead_again() {
     drill("cut the leader off and let it lead again", start_cluster("100"), &[], |cluster, load| {
         let old = wait_for_leader(cluster, 3);
-        let (cut_off, other) = (cluster.node(old), cluster.node((old + 1) % 3));
+        let (isolated, other) = (cluster.node(old), cluster.node((old + 1) % 3));
         load.record_event();
         cluster.isolate(old);
         eventually(SHORT_TIMEOUT, || {
             let (written, applied) =
-                (raft_status_field(cut_off, "lastLog"), raft_status_field(cut_off, "lastApplied"));
+                (raft_status_field(isolated, "lastLog"), raft_status_field(isolated, "lastApplied"));
             ensure(written > applied, || format!("it wrote {written}, {applied} are committed"))
         });
         load.wait_for_progress();
-        let (service, last) = (name("large"), raft_status_field(cut_off, "lastLog"));
+        let (service, last) = (name("large"), raft_status_field(isolated, "lastLog"));
         let mut number = 0;
         eventually(ELECTION_TIMEOUT, || {
             number += 1;
@@ -125,7 +125,7 @@ fn node_with_wrong_secret_is_rejected() {
         let outsider = Node::with(config);
         never(Duration::from_secs(3), || ensure(!is_ready(&outsider), || "it is ready".to_owned()));
         let list = format!("/nacos/v1/ns/instance/list?serviceName={}", name("db"));
-        outsider.get(list).has(503, "the durable data of this node are not up to date");
+        outsider.get(list).has(503, "the durable data of this node is not up to date");
         load.write_many(cluster, 50);
         wait_for_leader(cluster, 3);
     });

@@ -95,9 +95,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl DrillLoad {
     pub(super) fn new(ports: &[u16], stable: Vec<StableService>) -> Self {
-        let at = |port: &u16| Http { addr: SocketAddr::from((Ipv4Addr::LOCALHOST, *port)) };
+        let client_for = |port: &u16| Http { addr: SocketAddr::from((Ipv4Addr::LOCALHOST, *port)) };
         Self {
-            nodes: ports.iter().map(at).collect(),
+            nodes: ports.iter().map(client_for).collect(),
             clock: Stopwatch::start(),
             stopped: AtomicBool::new(false),
             stable,

@@ -42,33 +42,33 @@ pub(super) async fn check(
             default_labels,
         ),
     ] {
-        let trial = run_filter(list, labels).await?;
-        leaks |= trial.leaks_secret;
-        report.add(name, rule, check_returned(&trial));
+        let result = run_filter(list, labels).await?;
+        leaks |= result.leaks_secret;
+        report.add(name, rule, check_returned(&result));
     }
-    let trial = run_filter(CandidateList::generate(100, true), default_labels).await?;
+    let result = run_filter(CandidateList::generate(100, true), default_labels).await?;
     report.add(
         "replays",
         "replaying a trace gives the same selection",
-        health::check_replay(loaded, &trial).await?,
+        health::check_replay(loaded, &result).await?,
     );
     let second = run_filter(CandidateList::generate(100, true), default_labels).await?;
-    let same = second.trace.end == trial.trace.end;
-    let found = if same {
+    let same = second.trace.end == result.trace.end;
+    let outcome = if same {
         Ok(())
     } else {
         Err("two calls with the same list and subscriber returned different results".into())
     };
-    report.add("repeats", "results can be cached for equivalent subscribers", found);
+    report.add("repeats", "results can be cached for equivalent subscribers", outcome);
     if loaded.descriptor.secrets().next().is_some() {
-        let found = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
-        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", found);
+        let outcome = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
+        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", outcome);
     }
     Ok(())
 }
 
-fn check_returned(trial: &TestCallReport) -> CheckOutcome {
-    match &trial.trace.end {
+fn check_returned(result: &TestCallReport) -> CheckOutcome {
+    match &result.trace.end {
         TraceEnd::Answer(_) => Ok(()),
         TraceEnd::TimedOut => Err("the call timed out".into()),
         TraceEnd::Error { code, message } => Err(format!("{code}: {message}")),

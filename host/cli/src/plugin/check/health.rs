@@ -37,9 +37,9 @@ pub(super) async fn check(
         HealthCheckHarness { loaded, settings: Arc::new(plugin_settings.clone()), leaks: Vec::new() };
     harness.remove_rejected_secrets().await?;
     let closed = targets::closed().await.map_err(failed)?;
-    let dead = harness.call("a closed port", closed, false).await?;
+    let closed_result = harness.call("a closed port", closed, false).await?;
     let rule = "reports failed for a closed port, not passed or a fault";
-    report.add("closed-port", rule, check_failed(&dead));
+    report.add("closed-port", rule, check_failed(&closed_result));
     for (name, rule, behavior) in [
         ("honours-deadline", "meets the deadline when the target never responds", TargetBehavior::Silent),
         ("slow-target", "meets the deadline when the target responds slowly", TargetBehavior::Trickles),
@@ -48,11 +48,11 @@ pub(super) async fn check(
         ("echo", "returns a verdict when the target echoes the request", TargetBehavior::Echoes),
     ] {
         let target = targets::open(behavior).await.map_err(failed)?;
-        let trial = harness.call(name, target, false).await?;
-        report.add(name, rule, verdict(&trial).map(drop).and_then(|()| check_deadline(&trial)));
+        let result = harness.call(name, target, false).await?;
+        report.add(name, rule, verdict(&result).map(drop).and_then(|()| check_deadline(&result)));
     }
     let rule = "replaying a trace gives the same verdict, byte for byte";
-    report.add("replays", rule, check_replay(loaded, &dead).await?);
+    report.add("replays", rule, check_replay(loaded, &closed_result).await?);
     let rule = "instance memory does not grow across calls";
     report.add("bounded-memory", rule, harness.check_memory().await?);
     let rule = "reports a denied connection as inconclusive or a fault, not as a target failure";
@@ -60,43 +60,42 @@ pub(super) async fn check(
     if loaded.descriptor.settings.iter().any(|spec| spec.kind == SettingKind::Secret) {
         let rule = "does not leak secrets in verdicts, errors or the log";
         let leaks = &harness.leaks;
-        let found = if leaks.is_empty() {
+        let outcome = if leaks.is_empty() {
             Ok(())
         } else {
             Err(format!("{SECRET_MARKER:?} was leaked: {}", leaks.join(", ")))
         };
-        report.add("keeps-secrets", rule, found);
+        report.add("keeps-secrets", rule, outcome);
     }
     Ok(())
 }
 
 impl HealthCheckHarness<'_> {
-    fn build_call(&self, reach: SocketAddr) -> CheckCall {
-        let target = synthetic_target(&reach.ip().to_string(), reach.port());
-        CheckCall {
-            target,
-            address: reach,
-            settings: Arc::clone(&self.settings),
-            deadline: DEADLINE,
-            trace: false,
-        }
+    fn build_call(&self, address: SocketAddr) -> CheckCall {
+        let target = synthetic_target(&address.ip().to_string(), address.port());
+        CheckCall { target, address, settings: Arc::clone(&self.settings), deadline: DEADLINE, trace: false }
     }
 
-    async fn call(&mut self, what: &str, reach: SocketAddr, reuse: bool) -> Result<TestCallReport, Failure> {
-        let call = LiveCall::Check(self.build_call(reach));
-        let trial = self.loaded.host.record(self.loaded.name(), call, reuse).await.map_err(failed)?;
-        if trial.leaks_secret {
-            self.leaks.push(what.to_owned());
+    async fn call(
+        &mut self,
+        label: &str,
+        address: SocketAddr,
+        reuse: bool,
+    ) -> Result<TestCallReport, Failure> {
+        let call = LiveCall::Check(self.build_call(address));
+        let result = self.loaded.host.record(self.loaded.name(), call, reuse).await.map_err(failed)?;
+        if result.leaks_secret {
+            self.leaks.push(label.to_owned());
         }
-        Ok(trial)
+        Ok(result)
     }
 
     /// Removes generated secrets that the plugin rejects, such as one that must be a certificate.
     async fn remove_rejected_secrets(&mut self) -> Result<(), Failure> {
         let target = targets::open(TargetBehavior::Closes).await.map_err(failed)?;
         loop {
-            let trial = self.call("generated secrets", target, false).await?;
-            let TraceEnd::Error { code, message } = &trial.trace.end else { return Ok(()) };
+            let result = self.call("generated secrets", target, false).await?;
+            let TraceEnd::Error { code, message } = &result.trace.end else { return Ok(()) };
             let is_rejected = |(key, value): &(&String, &String)| {
                 *value == SECRET_MARKER && message.contains(&format!("setting '{key}'"))
             };
@@ -108,27 +107,27 @@ impl HealthCheckHarness<'_> {
 
     async fn check_memory(&mut self) -> Result<CheckOutcome, Failure> {
         let target = targets::open(TargetBehavior::Noise).await.map_err(failed)?;
-        let (mut early, mut late) = (0, 0);
+        let (mut baseline, mut peak) = (0, 0);
         for nth in 1..=MEMORY_TEST_CALLS {
-            let trial = self.call("many calls", target, true).await?;
-            if let Err(error) = verdict(&trial) {
+            let result = self.call("many calls", target, true).await?;
+            if let Err(error) = verdict(&result) {
                 return Ok(Err(format!("call {nth}: {error}")));
             }
-            let used = trial.cost.memory;
+            let used = result.cost.memory;
             // Track the peak: the host replaces an instance that has grown too much.
             if nth <= WARMUP_CALLS {
-                early = used.max(early);
+                baseline = used.max(baseline);
             }
-            late = used.max(late);
+            peak = used.max(peak);
         }
-        let grown = late.saturating_sub(early);
-        Ok(if grown <= MAX_MEMORY_GROWTH {
+        let growth = peak.saturating_sub(baseline);
+        Ok(if growth <= MAX_MEMORY_GROWTH {
             Ok(())
         } else {
             Err(format!(
                 "memory grew from {} KiB in the first {WARMUP_CALLS} calls to {} KiB after {MEMORY_TEST_CALLS}",
-                early >> 10,
-                late >> 10
+                baseline >> 10,
+                peak >> 10
             ))
         })
     }
@@ -139,14 +138,14 @@ impl HealthCheckHarness<'_> {
         component.manifest.limits.connections = 0;
         load_one(&self.loaded.host, component).await?;
         let target = targets::open(TargetBehavior::Echoes).await.map_err(failed)?;
-        let trial = self.call("own errors", target, false).await?;
+        let result = self.call("own errors", target, false).await?;
         load_one(&self.loaded.host, self.loaded.component.clone()).await?;
-        let was_denied = trial
+        let was_denied = result
             .trace
             .steps
             .iter()
             .any(|step| step.output.as_ref().is_some_and(|out| out["error"] == "denied"));
-        Ok(match &trial.trace.end {
+        Ok(match &result.trace.end {
             TraceEnd::Answer(output) if output["outcome"] == "inconclusive" => Ok(()),
             TraceEnd::Error { code, .. } if code.starts_with("plugin.fault.") => Ok(()),
             // The plugin did not try to connect.
@@ -160,36 +159,36 @@ impl HealthCheckHarness<'_> {
     }
 }
 
-fn check_failed(trial: &TestCallReport) -> CheckOutcome {
-    match verdict(trial)? {
+fn check_failed(result: &TestCallReport) -> CheckOutcome {
+    match verdict(result)? {
         "failed" | "failed-now" | "timed-out" => Ok(()),
         other => Err(format!("reported {other}")),
     }
 }
 
 /// Returns the outcome, or an error if the plugin faulted.
-fn verdict(trial: &TestCallReport) -> Result<&str, String> {
-    match &trial.trace.end {
+fn verdict(result: &TestCallReport) -> Result<&str, String> {
+    match &result.trace.end {
         TraceEnd::Answer(output) => Ok(output["outcome"].as_str().unwrap_or("nothing")),
         TraceEnd::TimedOut => Ok("timed-out"),
         TraceEnd::Error { code, message } => Err(format!("{code}: {message}")),
     }
 }
 
-fn check_deadline(trial: &TestCallReport) -> CheckOutcome {
+fn check_deadline(result: &TestCallReport) -> CheckOutcome {
     let max = DEADLINE + DEADLINE_TOLERANCE;
-    if trial.took <= max {
+    if result.took <= max {
         Ok(())
     } else {
-        Err(format!("took {:?} with a deadline of {DEADLINE:?}", trial.took))
+        Err(format!("took {:?} with a deadline of {DEADLINE:?}", result.took))
     }
 }
 
 /// Checks that replaying a trace does not diverge.
 pub(super) async fn check_replay(
     loaded: &LoadedPlugin,
-    trial: &TestCallReport,
+    result: &TestCallReport,
 ) -> Result<CheckOutcome, Failure> {
-    let replay = loaded.host.replay(loaded.name(), &trial.trace).await.map_err(failed)?;
+    let replay = loaded.host.replay(loaded.name(), &result.trace).await.map_err(failed)?;
     Ok(replay.diverged.map_or(Ok(()), |divergence| Err(divergence.to_string())))
 }

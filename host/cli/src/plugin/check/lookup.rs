@@ -21,21 +21,21 @@ pub(super) async fn check(
     let mut leaks = false;
     let mut run_lookup = async |endpoint: Option<SocketAddr>, cookie: Option<Vec<u8>>| {
         let call = build_call(loaded, plugin_settings, endpoint, cookie);
-        let trial = loaded.host.record(loaded.name(), LiveCall::Find(call), false).await.map_err(failed)?;
-        leaks |= trial.leaks_secret;
-        Ok::<_, Failure>(trial)
+        let result = loaded.host.record(loaded.name(), LiveCall::Find(call), false).await.map_err(failed)?;
+        leaks |= result.leaks_secret;
+        Ok::<_, Failure>(result)
     };
     let without_sources = run_lookup(None, None).await?;
     report.add(
         "without-sources",
         "reports a fault, not an empty list, when no source is readable",
-        no_empty_list(&without_sources),
+        check_no_empty_list(&without_sources),
     );
     let closed = targets::closed().await.map_err(failed)?;
     report.add(
         "dead-endpoint",
         "returns no empty list when the endpoint is down",
-        no_empty_list(&run_lookup(Some(closed), None).await?),
+        check_no_empty_list(&run_lookup(Some(closed), None).await?),
     );
     for (name, rule, behavior) in [
         ("honours-deadline", "meets the deadline when the endpoint never responds", TargetBehavior::Silent),
@@ -43,7 +43,7 @@ pub(super) async fn check(
         ("hangs-up", "returns no empty list when the endpoint closes immediately", TargetBehavior::Closes),
     ] {
         let target = targets::open(behavior).await.map_err(failed)?;
-        report.add(name, rule, no_empty_list(&run_lookup(Some(target), None).await?));
+        report.add(name, rule, check_no_empty_list(&run_lookup(Some(target), None).await?));
     }
     let noise = run_lookup(None, Some(targets::noise(4096))).await?;
     report.add("strange-cookie", "tolerates a cookie from another version", check_no_crash(&noise));
@@ -53,8 +53,8 @@ pub(super) async fn check(
         health::check_replay(loaded, &without_sources).await?,
     );
     if loaded.descriptor.secrets().next().is_some() {
-        let found = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
-        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", found);
+        let outcome = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
+        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", outcome);
     }
     Ok(())
 }
@@ -85,9 +85,9 @@ fn build_call(
     }
 }
 
-fn no_empty_list(trial: &TestCallReport) -> CheckOutcome {
-    check_no_crash(trial)?;
-    match &trial.trace.end {
+fn check_no_empty_list(result: &TestCallReport) -> CheckOutcome {
+    check_no_crash(result)?;
+    match &result.trace.end {
         TraceEnd::Answer(output) if output["changed"]["members"].as_array().is_some_and(Vec::is_empty) => {
             Err("returned an empty list".into())
         }
@@ -96,8 +96,8 @@ fn no_empty_list(trial: &TestCallReport) -> CheckOutcome {
 }
 
 /// Fails if the plugin crashed. A fault that it reports itself is acceptable.
-fn check_no_crash(trial: &TestCallReport) -> CheckOutcome {
-    match &trial.trace.end {
+fn check_no_crash(result: &TestCallReport) -> CheckOutcome {
+    match &result.trace.end {
         TraceEnd::Error { code, message } if !code.starts_with("plugin.fault.") => {
             Err(format!("{code}: {message}"))
         }

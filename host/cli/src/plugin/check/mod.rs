@@ -60,8 +60,8 @@ impl ConformanceReport {
     }
 
     fn as_json(&self, plugin: &str) -> Value {
-        let one = |(name, rule, outcome): &(&str, &str, CheckOutcome)| json!({"check": name, "rule": rule, "ok": outcome.is_ok(), "why": outcome.as_ref().err()});
-        let checks: Vec<Value> = self.0.iter().map(one).collect();
+        let to_json = |(name, rule, outcome): &(&str, &str, CheckOutcome)| json!({"check": name, "rule": rule, "ok": outcome.is_ok(), "why": outcome.as_ref().err()});
+        let checks: Vec<Value> = self.0.iter().map(to_json).collect();
         json!({"plugin": plugin, "ok": self.failed() == 0, "checks": checks})
     }
 }
@@ -93,10 +93,10 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
         print_line(&pretty(&report.as_json(&name)));
     } else {
         print_line(&report.as_text());
-        let (failed, all) = (report.failed(), report.0.len());
-        let end =
-            if failed == 0 { "conforms".to_owned() } else { format!("{failed} of {all} checks failed") };
-        print_line(&format!("{name}: {end}"));
+        let (failed, total) = (report.failed(), report.0.len());
+        let summary =
+            if failed == 0 { "conforms".to_owned() } else { format!("{failed} of {total} checks failed") };
+        print_line(&format!("{name}: {summary}"));
     }
     Ok(if report.failed() == 0 { exit::OK } else { exit::FAILED })
 }

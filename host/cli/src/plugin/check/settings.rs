@@ -11,15 +11,15 @@ pub(super) async fn check(loaded: &LoadedPlugin, plugin_settings: &Settings, rep
     report.add("describes-settings", "every setting has a summary", check_summaries(&loaded.descriptor));
     report.add("accepts-settings", "accepts valid settings", check_accepted(loaded, plugin_settings).await);
     let unknown = [("no-such-setting".to_owned(), "x".to_owned())];
-    let found = check_rejected(loaded, plugin_settings, unknown).await;
-    report.add("refuses-unknown", "rejects unknown settings", found);
-    let mut found = Ok(());
+    let outcome = check_rejected(loaded, plugin_settings, unknown).await;
+    report.add("refuses-unknown", "rejects unknown settings", outcome);
+    let mut outcome = Ok(());
     for bad in loaded.descriptor.settings.iter().filter_map(bad) {
-        found = found.and(check_rejected(loaded, plugin_settings, [bad]).await);
+        outcome = outcome.and(check_rejected(loaded, plugin_settings, [bad]).await);
     }
-    report.add("refuses-bad", "rejects values of the wrong kind", found);
-    let found = check_unusual_values(loaded, plugin_settings).await;
-    report.add("survives-strange", "validation handles empty, long and unusual strings", found);
+    report.add("refuses-bad", "rejects values of the wrong kind", outcome);
+    let outcome = check_unusual_values(loaded, plugin_settings).await;
+    report.add("survives-strange", "validation handles empty, long and unusual strings", outcome);
 }
 
 fn check_summaries(descriptor: &Descriptor) -> CheckOutcome {
@@ -63,7 +63,7 @@ fn bad(spec: &SettingSpec) -> Option<(String, String)> {
         SettingKind::Text | SettingKind::Secret => return None,
         SettingKind::Integer(..) => "one".to_owned(),
         SettingKind::Boolean => "maybe".to_owned(),
-        SettingKind::Choice(words) => words.concat() + "-not",
+        SettingKind::Choice(choices) => choices.concat() + "-not",
     };
     Some((spec.key.clone(), value))
 }

@@ -13,7 +13,7 @@ pub(super) struct Mark {
 
 pub(super) struct Scanner<'a> {
     text: &'a str,
-    pub(super) at: Mark,
+    pub(super) mark: Mark,
 }
 
 pub(super) fn is_break(c: char) -> bool {
@@ -26,11 +26,11 @@ pub(super) fn is_blank(c: char) -> bool {
 
 impl<'a> Scanner<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Self { text, at: Mark { offset: 0, line: 1, column: 1 } }
+        Self { text, mark: Mark { offset: 0, line: 1, column: 1 } }
     }
 
     fn rest(&self) -> &'a str {
-        &self.text[self.at.offset..]
+        &self.text[self.mark.offset..]
     }
 
     pub(super) fn peek(&self) -> Option<char> {
@@ -39,11 +39,11 @@ impl<'a> Scanner<'a> {
 
     pub(super) fn advance(&mut self) -> Option<char> {
         let c = self.peek()?;
-        self.at.offset += c.len_utf8();
+        self.mark.offset += c.len_utf8();
         if is_break(c) {
-            (self.at.line, self.at.column) = (self.at.line + 1, 1);
+            (self.mark.line, self.mark.column) = (self.mark.line + 1, 1);
         } else if c != '\u{feff}' {
-            self.at.column += 1;
+            self.mark.column += 1;
         }
         Some(c)
     }
@@ -53,11 +53,11 @@ impl<'a> Scanner<'a> {
     }
 
     pub(super) fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> &'a str {
-        let start = self.at.offset;
+        let start = self.mark.offset;
         while self.peek().is_some_and(&predicate) {
             self.advance();
         }
-        &self.text[start..self.at.offset]
+        &self.text[start..self.mark.offset]
     }
 
     /// Returns whether `indicator` is next, followed by white space or the end.
@@ -67,7 +67,7 @@ impl<'a> Scanner<'a> {
 
     /// Returns whether the document marker `---` or `...` is next.
     pub(super) fn is_at_marker(&self, marker: &str) -> bool {
-        self.at.column == 1 && self.is_at(marker)
+        self.mark.column == 1 && self.is_at(marker)
     }
 
     fn is_at_any_marker(&self) -> bool {
@@ -75,7 +75,7 @@ impl<'a> Scanner<'a> {
     }
 
     pub(super) fn is_at_directive(&self) -> bool {
-        self.at.column == 1 && self.peek() == Some('%')
+        self.mark.column == 1 && self.peek() == Some('%')
     }
 
     pub(super) fn is_at_document_end(&self) -> bool {
@@ -88,7 +88,7 @@ impl<'a> Scanner<'a> {
             self.take_while(|c| c == ' ' || is_break(c));
             match self.peek() {
                 Some('#') => drop(self.take_while(|c| !is_break(c))),
-                Some('\t') => return fail(self.at.offset, "Spring does not accept a tab here; use spaces"),
+                Some('\t') => return fail(self.mark.offset, "Spring does not accept a tab here; use spaces"),
                 _ => return Ok(()),
             }
         }
@@ -97,19 +97,19 @@ impl<'a> Scanner<'a> {
     /// Scans a scalar without quotes, which continues on lines that are indented more than `indent`. Returns it without
     /// the white space that it has skipped after it.
     pub(super) fn plain_scalar(&mut self, indent: usize, is_in_flow: bool) -> &'a str {
-        let (start, mut end) = (self.at.offset, self.at.offset);
+        let (start, mut end) = (self.mark.offset, self.mark.offset);
         loop {
-            let word = self.at.offset;
+            let word = self.mark.offset;
             while !self.ends_word(is_in_flow) {
                 self.advance();
             }
-            if self.at.offset == word {
+            if self.mark.offset == word {
                 break;
             }
-            end = self.at.offset;
+            end = self.mark.offset;
             self.take_while(|c| c == ' ' || c == '\t');
             self.take_while(|c| c == ' ' || is_break(c));
-            let is_outdented = !is_in_flow && self.at.column <= indent;
+            let is_outdented = !is_in_flow && self.mark.column <= indent;
             if is_outdented || self.peek() == Some('#') || self.is_at_any_marker() {
                 break;
             }
@@ -130,15 +130,15 @@ impl<'a> Scanner<'a> {
 
     /// Scans a scalar in single or double quotes, and returns it with them. Its lines need no indentation.
     pub(super) fn quoted_scalar(&mut self) -> ParseResult<&'a str> {
-        let start = self.at.offset;
+        let start = self.mark.offset;
         let quote = self.advance();
         while !self.is_at_any_marker() {
-            let offset = self.at.offset;
+            let offset = self.mark.offset;
             match self.advance() {
                 None => break,
                 Some('\\') if quote == Some('"') => self.escape(offset)?,
                 Some('\'') if quote == Some('\'') && self.eat('\'') => {}
-                c if c == quote => return Ok(&self.text[start..self.at.offset]),
+                c if c == quote => return Ok(&self.text[start..self.mark.offset]),
                 Some(_) => {}
             }
         }
@@ -169,9 +169,9 @@ impl<'a> Scanner<'a> {
             None => self.detect_indentation().max(min_column),
         };
         loop {
-            while self.at.column < column && self.eat(' ') {}
+            while self.mark.column < column && self.eat(' ') {}
             match self.peek() {
-                Some(c) if self.at.column == column || is_break(c) => self.skip_line(),
+                Some(c) if self.mark.column == column || is_break(c) => self.skip_line(),
                 _ => return Ok(()),
             }
         }
@@ -179,7 +179,7 @@ impl<'a> Scanner<'a> {
 
     /// Returns the indentation indicator, if there is one.
     fn block_scalar_header(&mut self) -> ParseResult<Option<usize>> {
-        let start = self.at.offset;
+        let start = self.mark.offset;
         self.advance();
         let indicators = self.take_while(|c| c != ' ' && !is_break(c));
         let digit =
@@ -202,7 +202,7 @@ impl<'a> Scanner<'a> {
         let mut column = 1;
         while self.peek().is_some_and(|c| c == ' ' || is_break(c)) {
             self.advance();
-            column = column.max(self.at.column);
+            column = column.max(self.mark.column);
         }
         column
     }

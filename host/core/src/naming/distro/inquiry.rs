@@ -26,9 +26,9 @@ impl Naming {
 
     pub(super) fn send_inquiries(&mut self) {
         let Some(distro) = &mut self.distro else { return };
-        let asker = distro.id;
+        let originator = distro.id;
         for silent in std::mem::take(&mut distro.inquiries).chunks(MAX_KEYS) {
-            self.broadcast_inquiry(&LivenessInquiry { asker, silent: silent.to_vec() });
+            self.broadcast_inquiry(&LivenessInquiry { originator, silent: silent.to_vec() });
         }
     }
 
@@ -36,10 +36,14 @@ impl Naming {
     fn broadcast_inquiry(&mut self, inquiry: &LivenessInquiry) {
         let Some(distro) = &self.distro else { return };
         let peers: Vec<NodeId> = distro.view.others.keys().copied().collect();
-        for peer in peers.into_iter().filter(|peer| *peer != inquiry.asker) {
+        for peer in peers.into_iter().filter(|peer| *peer != inquiry.originator) {
             self.send(
                 peer,
-                DistroMessage::Renew { heard: Vec::new(), inquiry: Some(inquiry.clone()), relay_to: None },
+                DistroMessage::Renew {
+                    heartbeats: Vec::new(),
+                    inquiry: Some(inquiry.clone()),
+                    relay_to: None,
+                },
             );
         }
     }
@@ -47,14 +51,16 @@ impl Naming {
     /// Reports the clients for which this node has a newer heartbeat than the originator, and relays the
     /// inquiry if it came directly.
     pub(super) fn handle_inquiry(&mut self, now: Millis, from: NodeId, inquiry: &LivenessInquiry) {
-        let is_direct = from == inquiry.asker;
+        let is_direct = from == inquiry.originator;
         let newer = |(key, silent): &(PublicationKey, Millis)| {
-            self.own_silence(now, key).filter(|own| own < silent).map(|own| (key.clone(), own))
+            self.local_silence(now, key)
+                .filter(|local_silence| local_silence < silent)
+                .map(|local_silence| (key.clone(), local_silence))
         };
-        let heard: Vec<_> = inquiry.silent.iter().filter_map(newer).collect();
-        if !heard.is_empty() {
-            let relay_to = (!is_direct).then_some(inquiry.asker);
-            self.send(from, DistroMessage::Renew { heard, inquiry: None, relay_to });
+        let heartbeats: Vec<_> = inquiry.silent.iter().filter_map(newer).collect();
+        if !heartbeats.is_empty() {
+            let relay_to = (!is_direct).then_some(inquiry.originator);
+            self.send(from, DistroMessage::Renew { heartbeats, inquiry: None, relay_to });
         }
         if is_direct {
             self.broadcast_inquiry(inquiry);
@@ -65,7 +71,7 @@ impl Naming {
     ///
     /// Relayed heartbeats do not count. Each hop makes one look newer, so members could keep a dead client
     /// alive between them.
-    fn own_silence(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
+    fn local_silence(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
         let beat = self.registry.services.get(&key.service)?.publications.get(&key.client)?.beat;
         match key.client {
             ClientId::Connection(_) => self.is_alive_locally(now, key).then_some(Millis(0)),

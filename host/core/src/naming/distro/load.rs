@@ -55,7 +55,7 @@ impl Naming {
     fn load_from_next(&mut self, now: Millis, tried: BTreeSet<NodeId>) {
         let Some(distro) = &mut self.distro else { return };
         let others = || distro.view.others.iter().filter(|(id, _)| !tried.contains(id));
-        let next = others().find(|(_, serves)| **serves).or_else(|| others().next());
+        let next = others().find(|(_, is_serving)| **is_serving).or_else(|| others().next());
         let Some(from) = next.map(|(id, _)| *id) else {
             distro.load = InitialLoad::Done;
             distro.restart_grace_until = Some(now + self.options.reconnect_grace);

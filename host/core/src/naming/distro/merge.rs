@@ -1,7 +1,7 @@
 //! Merges records received from other members.
 
 use super::WriteOrigin;
-use crate::cluster::{Gone, NodeId, PublicationKey, PublicationRecord, PublicationState, Version};
+use crate::cluster::{NodeId, PublicationKey, PublicationRecord, PublicationState, RemovalReason, Version};
 use crate::ids::ClientId;
 use crate::instance::Instance;
 use crate::naming::Naming;
@@ -36,13 +36,13 @@ impl Naming {
         }
         distro.counters.merged += 1;
         match state {
-            PublicationState::Gone(reason) => self.merge_removal(now, &key, version, reason),
+            PublicationState::Removed(reason) => self.merge_removal(now, &key, version, reason),
             PublicationState::Live(instances) => self.merge_live(now, &key, version, instances),
         }
     }
 
-    fn merge_removal(&mut self, now: Millis, key: &PublicationKey, version: Version, reason: Gone) {
-        let must_object = reason == Gone::Expired && self.is_alive_locally(now, key);
+    fn merge_removal(&mut self, now: Millis, key: &PublicationKey, version: Version, reason: RemovalReason) {
+        let must_object = reason == RemovalReason::Expired && self.is_alive_locally(now, key);
         self.put_version(now, key, version, Some(reason));
         if must_object {
             return self.override_expiry(now, key);
@@ -97,7 +97,13 @@ impl Naming {
             && !self.is_local(&key.client)
     }
 
-    fn put_version(&mut self, now: Millis, key: &PublicationKey, version: Version, removed: Option<Gone>) {
+    fn put_version(
+        &mut self,
+        now: Millis,
+        key: &PublicationKey,
+        version: Version,
+        removed: Option<RemovalReason>,
+    ) {
         if let Some(distro) = &mut self.distro {
             distro.ledger.put(now, key, version, removed);
         }
@@ -116,7 +122,7 @@ impl Naming {
         self.arm_idle(now, client);
         let is_alive_locally = self.is_alive_locally(now, key);
         let known = self.registry.publication(client, service);
-        let same = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
+        let is_unchanged = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
         let target = known.as_ref().and_then(|known| known.target);
         let beat = match &known {
             Some(known) if is_alive_locally || !alive => known.beat,
@@ -131,14 +137,14 @@ impl Naming {
             precedence: version.stamp,
             usage: None,
         };
-        let pulse = self.registry.publish(now, client, service, true, publication);
-        if !same {
+        let heartbeat_state = self.registry.publish(now, client, service, true, publication);
+        if !is_unchanged {
             self.sync_target(now, client, service);
         }
-        if !same || self.registry.set_precedence(client, service, version.stamp) {
+        if !is_unchanged || self.registry.set_precedence(client, service, version.stamp) {
             self.mark_changed(now, service);
         }
-        self.expect_beat_with(now, client, service, pulse);
+        self.expect_beat_with(now, client, service, heartbeat_state);
     }
 
     /// Overrides another member's expiry of a client that is alive here.

@@ -16,7 +16,8 @@ use crate::cluster::message::{MAX_INSTANCES, MAX_KEYS, MAX_RECORDS};
 use crate::cluster::outbox::Outbox;
 use crate::cluster::version::HybridClock;
 use crate::cluster::{
-    DistroMessage, Gone, MemberView, NodeId, PublicationKey, PublicationRecord, PublicationState, Version,
+    DistroMessage, MemberView, NodeId, PublicationKey, PublicationRecord, PublicationState, RemovalReason,
+    Version,
 };
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
@@ -92,10 +93,10 @@ pub(super) enum WriteOrigin {
 }
 
 impl WriteOrigin {
-    fn removal_reason(self) -> Gone {
+    fn removal_reason(self) -> RemovalReason {
         match self {
-            Self::Client => Gone::Withdrawn,
-            Self::Node => Gone::Expired,
+            Self::Client => RemovalReason::Withdrawn,
+            Self::Node => RemovalReason::Expired,
         }
     }
 }
@@ -151,7 +152,7 @@ impl Distro {
 
     fn next_deadline(&self) -> Option<Millis> {
         let outboxes = self.outboxes.values().filter_map(Outbox::next_deadline);
-        let own = [
+        let timers = [
             self.renew_at,
             self.verify_at,
             self.sweep_at,
@@ -159,7 +160,7 @@ impl Distro {
             self.load.deadline(),
             self.ledger.next_purge(),
         ];
-        outboxes.chain(own.into_iter().flatten()).min()
+        outboxes.chain(timers.into_iter().flatten()).min()
     }
 }
 
@@ -171,9 +172,9 @@ impl Naming {
 
     /// Sets the wall-clock time of `now`. Versions use it because each member's `now` excludes the time for
     /// which it was stalled.
-    pub fn set_wall_time(&mut self, now: Millis, date: Millis) {
+    pub fn set_wall_time(&mut self, now: Millis, wall_time: Millis) {
         if let Some(distro) = &mut self.distro {
-            distro.clock_offset = date.0.wrapping_sub(now.0).cast_signed();
+            distro.clock_offset = wall_time.0.wrapping_sub(now.0).cast_signed();
         }
     }
 
@@ -210,10 +211,10 @@ impl Naming {
             }
             DistroMessage::Want { keys } => self.handle_want(from, keys),
             DistroMessage::Renew { inquiry: Some(inquiry), .. } => self.handle_inquiry(now, from, &inquiry),
-            DistroMessage::Renew { heard, relay_to: Some(asker), .. } => {
-                self.send(asker, DistroMessage::renew(heard))
+            DistroMessage::Renew { heartbeats, relay_to: Some(originator), .. } => {
+                self.send(originator, DistroMessage::renew(heartbeats))
             }
-            DistroMessage::Renew { heard, .. } => self.apply_renewals(now, heard),
+            DistroMessage::Renew { heartbeats, .. } => self.apply_renewals(now, heartbeats),
             DistroMessage::Load { after } => self.send_page(now, from, after),
             DistroMessage::Page { after, records, next, complete } => {
                 self.receive_page(now, from, &after, records, next, complete);
@@ -309,8 +310,8 @@ impl Naming {
     fn flush_renewals(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         distro.renew_at = None;
-        let heard = std::mem::take(&mut distro.pending_renewals);
-        let entries = heard.into_iter().map(|(key, at)| (key, now.since(at))).collect();
+        let heartbeats = std::mem::take(&mut distro.pending_renewals);
+        let entries = heartbeats.into_iter().map(|(key, at)| (key, now.since(at))).collect();
         self.send_renewals(entries);
     }
 
@@ -361,7 +362,7 @@ fn record(
 ) -> Option<PublicationRecord> {
     let entry = ledger.get(key)?;
     let state = match entry.removed {
-        Some(reason) => PublicationState::Gone(reason),
+        Some(reason) => PublicationState::Removed(reason),
         None => {
             let service = registry.services.get(&key.service)?;
             PublicationState::Live(service.publications.get(&key.client)?.instances.to_vec())

@@ -56,8 +56,8 @@ impl Naming {
 
     /// Returns whether this node probes the instances of `client`.
     pub(in crate::naming) fn is_checking_member(&self, client: &ClientId) -> bool {
-        let own = self.distro.as_ref().map(|distro| distro.id);
-        self.checking_member(client).is_none_or(|member| Some(member) == own)
+        let self_id = self.distro.as_ref().map(|distro| distro.id);
+        self.checking_member(client).is_none_or(|member| Some(member) == self_id)
     }
 
     /// Updates the membership. Newly owned clients get a full timeout, since their heartbeats went elsewhere.
@@ -81,19 +81,19 @@ impl Naming {
 
     fn reassign_clients(&mut self, now: Millis, previous: &BTreeSet<NodeId>, ring: &BTreeSet<NodeId>) {
         let Some(self_id) = self.distro.as_ref().map(|distro| distro.id) else { return };
-        let (mut taken, mut released) = (Vec::new(), Vec::new());
+        let (mut acquired, mut released) = (Vec::new(), Vec::new());
         for (id, client) in &self.registry.clients {
             let ClientId::Address { address, ephemeral: true } = id else { continue };
             let was_owner = owner::owner(previous, address) == Some(self_id);
             let is_owner = owner::owner(ring, address) == Some(self_id);
             let keys = client.services.iter().map(|service| PublicationKey::new(id, service));
             match (was_owner, is_owner) {
-                (false, true) => taken.extend(keys),
+                (false, true) => acquired.extend(keys),
                 (true, false) => released.extend(keys),
                 _ => {}
             }
         }
-        taken.iter().for_each(|key| self.take_over(now, key));
+        acquired.iter().for_each(|key| self.take_over(now, key));
         let entries = released.iter().filter_map(|key| self.hand_over(now, key)).collect();
         self.send_renewals(entries);
     }
@@ -101,9 +101,9 @@ impl Naming {
     fn take_over(&mut self, now: Millis, key: &PublicationKey) {
         let Some(publication) = self.registry.publication(&key.client, &key.service) else { return };
         let Some(instance) = publication.instances.first().cloned() else { return };
-        let (last, heard) = (publication.beat.at(), publication.beat.source());
+        let (last, source) = (publication.beat.at(), publication.beat.source());
         let (unhealthy, _) = self.silence_limits(&key.service, &instance);
-        if heard != ContactSource::Direct || now.since(last) > unhealthy {
+        if source != ContactSource::Direct || now.since(last) > unhealthy {
             if let Some(publication) = self.registry.publication(&key.client, &key.service) {
                 publication.beat = LastContact::new(now, ContactSource::Assumed);
             }
@@ -119,8 +119,8 @@ impl Naming {
     }
 
     /// Applies heartbeats forwarded by other members.
-    pub(super) fn apply_renewals(&mut self, now: Millis, heard: Vec<(PublicationKey, Millis)>) {
-        for (key, age) in heard {
+    pub(super) fn apply_renewals(&mut self, now: Millis, heartbeats: Vec<(PublicationKey, Millis)>) {
+        for (key, age) in heartbeats {
             if matches!(key.client, ClientId::Connection(_)) {
                 self.confirm_connection(now, &key);
                 continue;

@@ -98,9 +98,9 @@ impl Naming {
 
     /// Returns the copies in `service` that duplicate what live clients of this node publish.
     fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<PublicationKey> {
-        let Some(known) = self.registry.services.get(service) else { return Vec::new() };
+        let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
         let (mut live, mut copies) = (HashMap::<InstanceSortKey<'_>, HashSet<&str>>::new(), Vec::new());
-        for (client, publication) in known.contested_publications() {
+        for (client, publication) in entry.contested_publications() {
             let key = PublicationKey::new(client, service);
             if self.is_copy(client) {
                 copies.push((key, &publication.instances));
@@ -108,14 +108,16 @@ impl Naming {
                 publication
                     .instances
                     .iter()
-                    .for_each(|one| live.entry(one.sort_key()).or_default().extend(host(client)));
+                    .for_each(|instance| live.entry(instance.sort_key()).or_default().extend(host(client)));
             }
         }
         copies.retain(|(key, instances)| {
             let is_same_host =
                 |hosts: &HashSet<&str>| host(&key.client).is_some_and(|host| hosts.contains(host));
-            let is_taken = |one: &Instance| live.contains_key(&one.sort_key());
-            is_superseded(instances, is_taken, |one| live.get(&one.sort_key()).is_some_and(is_same_host))
+            let is_taken = |instance: &Instance| live.contains_key(&instance.sort_key());
+            is_superseded(instances, is_taken, |instance| {
+                live.get(&instance.sort_key()).is_some_and(is_same_host)
+            })
         });
         copies.into_iter().map(|(key, _)| key).collect()
     }
@@ -129,14 +131,14 @@ impl Naming {
         service: &ServiceKey,
         addresses: &HashSet<(&str, u16)>,
     ) {
-        let (Some(distro), Some(known)) = (&self.distro, self.registry.services.get(service)) else { return };
-        if !addresses.iter().any(|(ip, port)| known.may_list(ip, *port)) {
+        let (Some(distro), Some(entry)) = (&self.distro, self.registry.services.get(service)) else { return };
+        if !addresses.iter().any(|(ip, port)| entry.may_list(ip, *port)) {
             return;
         }
-        let is_taken = |one: &Instance| addresses.contains(&(&*one.ip, one.port));
-        let copies = known.publications.iter().filter(|(other, publication)| {
-            is_superseded(&publication.instances, is_taken, |one| {
-                is_taken(one) && host(other) == host(client)
+        let is_taken = |instance: &Instance| addresses.contains(&(&*instance.ip, instance.port));
+        let copies = entry.publications.iter().filter(|(other, publication)| {
+            is_superseded(&publication.instances, is_taken, |instance| {
+                is_taken(instance) && host(other) == host(client)
             }) && self.is_copy(other)
         });
         let is_orphan =
@@ -222,8 +224,8 @@ fn is_superseded(
     is_taken: impl Fn(&Instance) -> bool,
     is_taken_by_same_host: impl Fn(&Instance) -> bool,
 ) -> bool {
-    let is_whole = !instances.is_empty() && instances.iter().all(|one| is_taken(one));
-    is_whole || instances.iter().any(|one| is_taken_by_same_host(one))
+    let is_all_taken = !instances.is_empty() && instances.iter().all(|instance| is_taken(instance));
+    is_all_taken || instances.iter().any(|instance| is_taken_by_same_host(instance))
 }
 
 /// Returns the host that a connection comes from, or `None` for an HTTP client.

@@ -17,7 +17,7 @@ impl TestNode {
         self.step(|naming, now| naming.prepare_persistent(now, &web(), instance))
     }
 
-    fn set(&mut self, kind: &str) -> Result<(), TargetDenied> {
+    fn set_checker(&mut self, kind: &str) -> Result<(), TargetDenied> {
         let settings = checked_by(kind);
         self.naming.admit_checker(&web(), "DEFAULT", &settings)?;
         let cluster = "DEFAULT".to_owned();
@@ -29,8 +29,8 @@ impl TestNode {
 #[test]
 fn only_instances_that_would_be_probed_are_rejected() {
     let mut node = node_with_denied_network();
-    let refused = node.prepare(persistent(80)).unwrap_err();
-    assert!(matches!(refused, RegisterError::TargetDenied(TargetDenied { excluded: true, .. })), "{refused}");
+    let error = node.prepare(persistent(80)).unwrap_err();
+    assert!(matches!(error, RegisterError::TargetDenied(TargetDenied { excluded: true, .. })), "{error}");
     assert!(node.prepare(Instance { ip: "192.168.0.1".into(), ..persistent(80) }).is_ok());
     assert!(
         node.prepare(Instance { ip: "db.example".into(), ..persistent(80) }).is_ok(),
@@ -44,9 +44,9 @@ fn only_instances_that_would_be_probed_are_rejected() {
 fn denied_address_is_accepted_until_checks_are_enabled() {
     let mut node = node_with_denied_network();
     node.propose(Command::CreateService { service: web(), metadata: ServiceMetadata::default() });
-    node.set("NONE").unwrap();
+    node.set_checker("NONE").unwrap();
     node.register_persistent(persistent(80));
-    assert!(node.set("TCP").unwrap_err().excluded);
+    assert!(node.set_checker("TCP").unwrap_err().excluded);
     assert!(
         node.naming.admit_checker(&web(), "OTHER", &checked_by("TCP")).is_ok(),
         "it is in another cluster"
@@ -58,5 +58,5 @@ fn existing_denied_instance_is_listed_and_does_not_block_settings() {
     let mut node = node_with_denied_network();
     node.propose(Command::RegisterInstance { service: web(), instance: persistent(80) });
     assert_eq!(node.listed(), [(80, true)]);
-    assert!(node.set("HTTP").is_ok());
+    assert!(node.set_checker("HTTP").is_ok());
 }

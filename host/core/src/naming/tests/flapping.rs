@@ -6,12 +6,12 @@ use crate::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
 /// Returns a node that damps only `service`, with a half-life of a minute.
 fn damped(service: &str) -> TestNode {
     let scope = ServiceScope { service: Some(service.to_owned()), ..ServiceScope::default() };
-    let layer = CheckOverrides {
+    let overrides = CheckOverrides {
         flap_half_life: Some(Millis::from_secs(60)),
         rise: Some(1),
         ..CheckOverrides::default()
     };
-    let rules = CheckRules::new(vec![CheckRule { scope, overrides: layer }]);
+    let rules = CheckRules::new(vec![CheckRule { scope, overrides }]);
     TestNode::new(NamingOptions { rules, ..NamingOptions::default() })
 }
 
@@ -30,7 +30,7 @@ fn flap(node: &mut TestNode, times: usize) -> Vec<bool> {
 }
 
 #[test]
-fn an_instance_that_flaps_is_held_until_it_is_steady() {
+fn flapping_instance_is_suppressed_until_it_is_stable() {
     let mut node = damped("web");
     node.register_persistent(persistent(80));
     assert_eq!(flap(&mut node, 3), [true, true, false]);

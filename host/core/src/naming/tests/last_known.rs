@@ -142,8 +142,8 @@ fn overlays_apply_to_last_known_instances_and_do_not_expire() {
 #[test]
 fn service_with_last_known_instances_cannot_be_deleted() {
     let mut node = node_with_last_known(vec![at(80)]);
-    let refused = node.step(|naming, _| naming.delete_service(&web()));
-    assert!(matches!(refused, Err(DeleteServiceError::NotEmpty(_))), "{refused:?}");
+    let result = node.step(|naming, _| naming.delete_service(&web()));
+    assert!(matches!(result, Err(DeleteServiceError::NotEmpty(_))), "{result:?}");
     node.propose(Command::CreateService {
         service: web(),
         metadata: ServiceMetadata { ephemeral: true, ..ServiceMetadata::default() },

@@ -7,11 +7,11 @@ fn register(node: &mut TestNode, client: &ClientId, version: &str) {
 }
 
 fn listed(node: &TestNode) -> Vec<&str> {
-    node.published[&web()].instances.iter().filter_map(|one| one.metadata.get("v")).collect()
+    node.published[&web()].instances.iter().filter_map(|instance| instance.metadata.get("v")).collect()
 }
 
 #[test]
-fn the_newest_registration_is_listed_and_pushed_whatever_the_clients() {
+fn newest_registration_is_listed_and_pushed_for_any_client_types() {
     let connection = |id: &str| ClientId::Connection(id.into());
     let clients = [ClientId::address(IP, 80, true), connection("1_x_1"), connection("2_x_2")];
     for (first, second) in [(0, 1), (1, 0), (1, 2), (2, 1)].map(|(a, b)| (&clients[a], &clients[b])) {

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const HOME: Option<&str> = Some("127.0.0.8");
+const CLIENT_ADDRESS: Option<&str> = Some("127.0.0.8");
 
 fn limited(quotas: Quotas) -> TestNode {
     TestNode::new(NamingOptions { quotas, ..NamingOptions::default() })
@@ -40,7 +40,7 @@ fn subscribe(node: &mut TestNode, client: &ClientId, number: u16, clusters: &str
         agent: ArcStr::new(),
         app: ArcStr::new(),
     };
-    node.step(|naming, now| naming.subscribe_from(now, HOME, subscription)).map_err(setting)
+    node.step(|naming, now| naming.subscribe_from(now, CLIENT_ADDRESS, subscription)).map_err(setting)
 }
 
 fn setting(error: impl ToString) -> String {
@@ -52,19 +52,22 @@ fn instances_count_against_their_connection_and_address_until_they_are_removed()
     let mut node =
         limited(Quotas { instances_per_connection: 3, instances_per_address: 4, ..Quotas::default() });
     let (first, second, http) = (connection("1"), connection("2"), ClientId::address(IP, 0, true));
-    register(&mut node, HOME, &first, 1, 2).unwrap();
-    assert_eq!(register(&mut node, HOME, &first, 2, 2).unwrap_err(), "max-instances-per-connection");
+    register(&mut node, CLIENT_ADDRESS, &first, 1, 2).unwrap();
+    assert_eq!(
+        register(&mut node, CLIENT_ADDRESS, &first, 2, 2).unwrap_err(),
+        "max-instances-per-connection"
+    );
     assert!(!node.published.contains_key(&service(2)));
-    register(&mut node, HOME, &first, 1, 3).unwrap();
-    register(&mut node, HOME, &http, 3, 1).unwrap();
-    assert_eq!(register(&mut node, HOME, &second, 2, 1).unwrap_err(), "max-instances-per-address");
+    register(&mut node, CLIENT_ADDRESS, &first, 1, 3).unwrap();
+    register(&mut node, CLIENT_ADDRESS, &http, 3, 1).unwrap();
+    assert_eq!(register(&mut node, CLIENT_ADDRESS, &second, 2, 1).unwrap_err(), "max-instances-per-address");
     register(&mut node, Some("127.0.0.9"), &connection("3"), 2, 3).unwrap();
 
-    register(&mut node, HOME, &first, 1, 3).expect("a renewal adds nothing");
-    register(&mut node, HOME, &first, 1, 2).unwrap();
-    register(&mut node, HOME, &second, 2, 1).unwrap();
+    register(&mut node, CLIENT_ADDRESS, &first, 1, 3).expect("a renewal adds nothing");
+    register(&mut node, CLIENT_ADDRESS, &first, 1, 2).unwrap();
+    register(&mut node, CLIENT_ADDRESS, &second, 2, 1).unwrap();
     node.step(|naming, now| naming.disconnect(now, &first));
-    register(&mut node, HOME, &second, 2, 3).unwrap();
+    register(&mut node, CLIENT_ADDRESS, &second, 2, 3).unwrap();
 }
 
 #[test]
@@ -72,7 +75,7 @@ fn a_full_heartbeat_counts_as_a_registration() {
     let mut node = limited(Quotas { instances_per_address: 1, ..Quotas::default() });
     let mut beat = |port| {
         let beat = Heartbeat { ip: IP.into(), port, instance: Some(Instance::new(IP, port)) };
-        node.step(|naming, now| naming.beat_from(now, HOME, &service(1), beat)).is_ok()
+        node.step(|naming, now| naming.beat_from(now, CLIENT_ADDRESS, &service(1), beat)).is_ok()
     };
     assert_eq!([beat(1), beat(2), beat(1)], [true, false, true]);
 }
@@ -94,7 +97,7 @@ fn subscriptions_count_against_their_connection_and_address() {
 }
 
 #[test]
-fn committed_rows_are_counted_but_never_refused() {
+fn committed_rows_are_counted_but_never_rejected() {
     let quotas =
         Quotas { services_per_namespace: 2, persistent_instances_per_namespace: 1, ..Quotas::default() };
     let mut node = limited(quotas);
@@ -111,14 +114,17 @@ fn committed_rows_are_counted_but_never_refused() {
     assert_eq!(setting(prepare(service(1), 2).unwrap_err()), "max-persistent-instances-per-namespace");
     assert_eq!(setting(prepare(service(4), 1).unwrap_err()), "max-services-per-namespace");
     prepare(ServiceKey::new("other", "", "s"), 1).unwrap();
-    assert_eq!(register(&mut node, HOME, &connection("1"), 4, 1).unwrap_err(), "max-services-per-namespace");
+    assert_eq!(
+        register(&mut node, CLIENT_ADDRESS, &connection("1"), 4, 1).unwrap_err(),
+        "max-services-per-namespace"
+    );
 }
 
 #[test]
-fn usage_is_forgotten_with_the_clients_and_services() {
+fn usage_is_removed_with_its_clients_and_services() {
     let (mut node, client) = (limited(Quotas::default()), connection("1"));
-    register(&mut node, HOME, &client, 1, 2).unwrap();
-    register(&mut node, HOME, &ClientId::address(IP, 0, true), 2, 1).unwrap();
+    register(&mut node, CLIENT_ADDRESS, &client, 1, 2).unwrap();
+    register(&mut node, CLIENT_ADDRESS, &ClientId::address(IP, 0, true), 2, 1).unwrap();
     subscribe(&mut node, &client, 1, "").unwrap();
     node.step(|naming, now| naming.disconnect(now, &client));
     for second in 1..300 {

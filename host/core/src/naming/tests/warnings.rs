@@ -22,7 +22,7 @@ fn warning_after(node: &mut TestNode, outcome: Outcome) -> (Option<String>, usiz
 }
 
 #[test]
-fn a_warning_is_counted_until_three_checks_come_without_one() {
+fn warning_is_cleared_after_three_verdicts_without_one() {
     let mut node = node(&[]);
     assert_eq!(warning_after(&mut node, Outcome::Passed), (None, 0));
     assert_eq!(warning_after(&mut node, Outcome::Warning), (None, 1));

@@ -8,10 +8,9 @@ fn key(name: &str) -> ConfigKey {
     ConfigKey::new("", "G", name)
 }
 
-fn edit(name: &str, act: ConfigOp, keep: u64) -> Command {
-    let keep = HistoryRetention { since: Millis(0), max_bytes: keep };
-    ConfigEdit { key: key(name), op: act, at: Millis(1), user: None, ip: "".into(), retention: keep }
-        .command()
+fn edit(name: &str, op: ConfigOp, retention: u64) -> Command {
+    let retention = HistoryRetention { since: Millis(0), max_bytes: retention };
+    ConfigEdit { key: key(name), op, at: Millis(1), user: None, ip: "".into(), retention }.command()
 }
 
 fn content(id: u64) -> String {
@@ -30,13 +29,13 @@ fn upload(rows: &mut MemoryRows, id: u64, missing: usize) {
     }
 }
 
-fn commit(upload: u64, gray: Option<GrayRule>, only_if: Option<&str>) -> ConfigOp {
+fn commit(upload: u64, gray: Option<GrayRule>, expected_md5: Option<&str>) -> ConfigOp {
     ConfigOp::CommitUpload {
         upload,
         md5: Md5([1; 16]),
         metadata: Box::default(),
         gray,
-        expected_md5: only_if.map(Into::into),
+        expected_md5: expected_md5.map(Into::into),
     }
 }
 
@@ -77,7 +76,7 @@ fn check(rows: &MemoryRows) {
 }
 
 #[test]
-fn chunks_fit_their_pages_whatever_is_escaped() {
+fn chunks_fit_their_pages_after_json_escaping() {
     for unit in ["x", "\"\\\n", "\u{1}", "\u{1F600}y"] {
         let content = unit.repeat(CHUNK_PAGE * 2);
         let chunks = split(&content);
@@ -145,7 +144,7 @@ fn chunks_live_exactly_as_long_as_something_refers_to_them() {
         for id in 0..60 {
             let name = if random(2) == 0 { "a" } else { "b" };
             let gray = (random(3) == 0).then(|| GrayRule::Tag("t".into()));
-            let act = match random(8) {
+            let op = match random(8) {
                 0 => ConfigOp::Purge { gray: gray.map(|rule| rule.name()) },
                 1 | 2 => ConfigOp::Remove { gray: gray.map(|rule| rule.name()) },
                 3 => small(),
@@ -154,7 +153,7 @@ fn chunks_live_exactly_as_long_as_something_refers_to_them() {
                     commit(id, gray, None)
                 }
             };
-            rows.run(&edit(name, act, random(10) * MAX_INLINE as u64));
+            rows.run(&edit(name, op, random(10) * MAX_INLINE as u64));
             check(&rows);
         }
     }

@@ -52,8 +52,8 @@ impl World {
         let id = self.http[client].id.clone();
         let (ip, port) = id.ip_and_port();
         let instance = Instance::new(ip, port.parse().unwrap());
-        let done = self.step(node, |naming, now| naming.register(now, &id, &service(index), instance));
-        done.unwrap().unwrap();
+        let result = self.step(node, |naming, now| naming.register(now, &id, &service(index), instance));
+        result.unwrap().unwrap();
         self.http[client].services.insert(index);
         self.http[client].since = self.now;
     }
@@ -79,29 +79,30 @@ impl World {
     fn assert_expiry_is_allowed(&self, client: usize) {
         let since = self.http[client].since;
         let crashed = self.crashes.iter().any(|at| (since..since + 200).contains(at));
-        let young = self.now < since + 200;
-        let rough = self.is_network_faulty() || self.plan.blackouts;
-        assert_invariant(Invariant::HeartbeatsPreventExpiry, rough || crashed || young, || {
+        let is_recent = self.now < since + 200;
+        let has_faults = self.is_network_faulty() || self.plan.blackouts;
+        assert_invariant(Invariant::HeartbeatsPreventExpiry, has_faults || crashed || is_recent, || {
             format!("client {client} at {}", self.now)
         });
     }
 
     /// Reconnects and registers again if disconnected; otherwise changes a registration.
     pub(super) fn connection(&mut self, client: usize) {
-        let lost = self.connected[client].node == usize::MAX;
+        let lost = self.grpc[client].node == usize::MAX;
         let wait = if lost { 500 } else { 2_000 + self.up_to(9_000) };
         if lost {
             let side = self.up_to(1) as usize;
             let Some(node) = self.any_node(side).or_else(|| self.any_node(1 - side)) else {
                 return self.schedule(wait, Event::Connection(client));
             };
-            let known = &mut self.connected[client];
-            known.incarnation += 1;
-            known.node = node;
-            known.id =
-                ClientId::Connection(format!("{}_10.0.1.{client}_{}", known.incarnation, known.port).into());
-            known.services.insert(0);
-            let id = known.id.clone();
+            let grpc_client = &mut self.grpc[client];
+            grpc_client.incarnation += 1;
+            grpc_client.node = node;
+            grpc_client.id = ClientId::Connection(
+                format!("{}_10.0.1.{client}_{}", grpc_client.incarnation, grpc_client.port).into(),
+            );
+            grpc_client.services.insert(0);
+            let id = grpc_client.id.clone();
             let subscription = Subscription {
                 client: id.clone(),
                 login: None,
@@ -116,7 +117,7 @@ impl World {
                 naming.connect(now, &id);
                 naming.subscribe(now, subscription);
             });
-            for index in self.connected[client].services.clone() {
+            for index in self.grpc[client].services.clone() {
                 if self.plan.failovers && index > 0 && self.up_to(1) == 0 {
                     self.deregister_connected(client, index);
                 } else {
@@ -125,10 +126,10 @@ impl World {
             }
         } else if self.is_fault_period() {
             let index = 1 + self.up_to(2) as usize;
-            if self.connected[client].services.contains(&index) {
+            if self.grpc[client].services.contains(&index) {
                 self.deregister_connected(client, index);
             } else {
-                self.connected[client].services.insert(index);
+                self.grpc[client].services.insert(index);
                 self.register_connected(client, index);
             }
         }
@@ -138,24 +139,27 @@ impl World {
     }
 
     fn deregister_connected(&mut self, client: usize, index: usize) {
-        let is_named = !self.has_bug(InjectedBug::IgnoresTheDeregisteredAddress);
-        let known = &mut self.connected[client];
-        known.services.remove(&index);
-        known.written.insert(index, self.now);
-        let (id, node, address) =
-            (known.id.clone(), known.node, is_named.then_some(("10.0.1.1", known.port)));
+        let sends_address = !self.has_bug(InjectedBug::IgnoresTheDeregisteredAddress);
+        let grpc_client = &mut self.grpc[client];
+        grpc_client.services.remove(&index);
+        grpc_client.written.insert(index, self.now);
+        let (id, node, address) = (
+            grpc_client.id.clone(),
+            grpc_client.node,
+            sends_address.then_some(("10.0.1.1", grpc_client.port)),
+        );
         self.step(node, |naming, now| naming.deregister_at(now, &id, &service(index), address));
     }
 
     fn register_connected(&mut self, client: usize, index: usize) {
-        self.connected[client].written.insert(index, self.now);
-        let GrpcClient { id, node, port, incarnation: life, .. } = &self.connected[client];
+        self.grpc[client].written.insert(index, self.now);
+        let GrpcClient { id, node, port, incarnation, .. } = &self.grpc[client];
         if (self.has_bug(InjectedBug::DropsAWrite) && client == 1)
-            || (self.has_bug(InjectedBug::DropsAnUpdate) && *life > 1)
+            || (self.has_bug(InjectedBug::DropsAnUpdate) && *incarnation > 1)
         {
             return;
         }
-        let instance = Instance { weight: *life as f64, ..Instance::new("10.0.1.1", *port) };
+        let instance = Instance { weight: *incarnation as f64, ..Instance::new("10.0.1.1", *port) };
         let (id, node) = (id.clone(), *node);
         self.step(node, |naming, now| naming.register(now, &id, &service(index), instance)).unwrap().unwrap();
     }

@@ -18,14 +18,14 @@ pub(crate) enum Invariant {
     NoAcknowledgedWriteLost,
     Convergence,
     OneOwner,
-    RevisionsRise,
+    RevisionsIncrease,
     NoEmptyPush,
     ResponsibilityComplete,
     HeartbeatsPreventExpiry,
     HealthMatchesTarget,
     PluginFaultsKeepHealth,
     OneFailingProberIsOverruled,
-    WorkEnds,
+    Termination,
     BeatingInstanceStaysHealthy,
     NewestRegistrationIsListed,
     DeregistrationTakesEffect,
@@ -37,14 +37,14 @@ impl Invariant {
             Self::NoAcknowledgedWriteLost => "README: an acknowledged write is never lost; N334, N345",
             Self::Convergence => "README: all nodes are equal after a partition; N329, N330, N336, N344",
             Self::OneOwner => "N300, N323",
-            Self::RevisionsRise => "naming::ServiceSnapshot::revision",
+            Self::RevisionsIncrease => "naming::ServiceSnapshot::revision",
             Self::NoEmptyPush => "README: a restart never pushes an empty list",
             Self::ResponsibilityComplete => "N300: there is always one that is responsible",
             Self::HeartbeatsPreventExpiry => "N096, N327: a beat may go to any node",
             Self::HealthMatchesTarget => "N284, N285, N301",
             Self::PluginFaultsKeepHealth => "README: a broken plugin never makes an instance unhealthy",
             Self::OneFailingProberIsOverruled => "health.second-opinions",
-            Self::WorkEnds => "README: nothing grows without bound",
+            Self::Termination => "README: nothing grows without bound",
             Self::BeatingInstanceStaysHealthy => "operations/clustering.md: one broken link",
             Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {
                 "applications/service-discovery.md: failover"
@@ -61,8 +61,8 @@ pub(super) fn assert_invariant(invariant: Invariant, holds: bool, detail: impl F
 
 impl World {
     fn listed(&self, node: usize) -> BTreeMap<String, Vec<(String, bool)>> {
-        let known = self.nodes[node].as_ref().expect("all nodes run at the end");
-        let lists = known.published.iter().map(|(key, snapshot)| {
+        let sim_node = self.nodes[node].as_ref().expect("all nodes run at the end");
+        let lists = sim_node.published.iter().map(|(key, snapshot)| {
             let hosts = snapshot.instances.iter().map(|i| (i.address(), i.healthy)).collect();
             (key.to_string(), hosts)
         });
@@ -77,9 +77,9 @@ impl World {
         }
         let first = self.listed(0);
         for node in 1..self.plan.nodes {
-            let same = self.listed(node);
-            assert_invariant(Invariant::Convergence, same == first, || {
-                format!("at {} node 0 lists {first:?}, node {node} {same:?}", self.now)
+            let other_list = self.listed(node);
+            assert_invariant(Invariant::Convergence, other_list == first, || {
+                format!("at {} node 0 lists {first:?}, node {node} {other_list:?}", self.now)
             });
         }
         let live = |node: usize| self.nodes[node].as_ref()?.naming.distro_counters().map(|found| found.live);
@@ -97,7 +97,7 @@ impl World {
             (format!("{ip}:{port}"), &client.services)
         });
         let connected =
-            self.connected.iter().map(|client| (format!("10.0.1.1:{}", client.port), &client.services));
+            self.grpc.iter().map(|client| (format!("10.0.1.1:{}", client.port), &client.services));
         for (address, services) in http.chain(connected) {
             for index in services {
                 expected.entry(service(*index).to_string()).or_default().insert(address.clone());
@@ -138,8 +138,8 @@ impl World {
         let Some(target) = self.targets.get(address) else { return };
         let others = target.checked.iter().enumerate();
         for (other, (_, theirs)) in others.filter(|(other, _)| *other != node) {
-            let now = self.ring(other);
-            let both = *theirs == ring && now.as_ref() == Some(&ring);
+            let current_ring = self.ring(other);
+            let both = *theirs == ring && current_ring.as_ref() == Some(&ring);
             assert_invariant(Invariant::OneOwner, !both || self.nodes[other].is_none(), || {
                 let owner = owner::owner(&ring, address);
                 format!("at {} {address} of {owner:?} is checked by {node} and {other}", self.now)
@@ -177,7 +177,7 @@ impl World {
             let listed = list.find(ip, port.parse().unwrap(), "DEFAULT").filter(|_| beats);
             assert_invariant(
                 Invariant::BeatingInstanceStaysHealthy,
-                listed.is_none_or(|one| one.healthy),
+                listed.is_none_or(|instance| instance.healthy),
                 || format!("node {node} lists {} of {} as unhealthy at {}", client.id, list.key, self.now),
             );
         }
@@ -193,12 +193,12 @@ impl World {
         for (index, node) in serving.filter(|(_, node)| node.ready) {
             // After a restart in a cluster that is younger than the restart hold, a node also lists what it had before.
             let has_last_known = node.naming.counters().last_known > 0;
-            for client in self.connected.iter().filter(|client| client.node != usize::MAX) {
+            for client in self.grpc.iter().filter(|client| client.node != usize::MAX) {
                 for (number, at) in &client.written {
                     let list = node.published.get(&service(*number));
                     let weight = list
                         .and_then(|list| list.find("10.0.1.1", client.port, "DEFAULT"))
-                        .map(|one| one.weight as u64);
+                        .map(|instance| instance.weight as u64);
                     let detail = || {
                         format!(
                             "node {index} lists weight {weight:?} for {} in s{number} at {}, written at {at}",

@@ -71,9 +71,9 @@ pub(crate) enum InjectedBug {
     /// A nonexistent member owns a share of the clients.
     CountsUnknownMember,
     /// Health transitions are not stored.
-    DropsFlips,
+    DropsHealthTransitions,
     /// A plugin fault counts as a failed check.
-    CountsBrokenChecks,
+    CountsPluginFaults,
     /// Second opinions are inconclusive.
     IgnoresOpinions,
     /// Timers are always due.
@@ -112,7 +112,7 @@ enum Event {
     Restart(usize),
     Load(usize),
     Store(u16),
-    Follow {
+    Replicate {
         node: usize,
         from: usize,
     },
@@ -177,7 +177,7 @@ pub(crate) struct World {
     events: BTreeMap<u64, Event>,
     next_event: u64,
     http: Vec<HttpClient>,
-    connected: Vec<GrpcClient>,
+    grpc: Vec<GrpcClient>,
     calls: u64,
     /// Number of addresses given to clients.
     deployments: u16,
@@ -215,7 +215,7 @@ impl World {
             events: BTreeMap::new(),
             next_event: 0,
             http: Vec::new(),
-            connected: Vec::new(),
+            grpc: Vec::new(),
             calls: 0,
             deployments: 0,
             crashes: Vec::new(),
@@ -244,7 +244,7 @@ impl World {
                 services: BTreeSet::new(),
                 written: BTreeMap::new(),
             };
-            world.connected.push(client);
+            world.grpc.push(client);
             let at = 6_000 + world.up_to(1_000);
             world.schedule(at, Event::Connection(usize::from(index)));
         }
@@ -287,8 +287,8 @@ impl World {
 
     fn run_to(&mut self, end: u64) {
         for step in 0.. {
-            assert_invariant(Invariant::WorkEnds, step < 1_000_000, || {
-                format!("at {}: {}", self.now, self.report_work())
+            assert_invariant(Invariant::Termination, step < 1_000_000, || {
+                format!("at {}: {}", self.now, self.describe_pending_work())
             });
             let next = self.queue.peek().map(|Reverse((at, _))| *at);
             let due = (0..self.nodes.len()).filter_map(|node| Some((self.deadline(node)?, node))).min();
@@ -309,7 +309,7 @@ impl World {
         self.now = end;
     }
 
-    fn report_work(&self) -> String {
+    fn describe_pending_work(&self) -> String {
         let nodes = self.nodes.iter().flatten();
         let lines = nodes.map(|node| {
             format!(
@@ -337,7 +337,7 @@ impl World {
             Event::Restart(node) => self.start(node),
             Event::Load(node) => drop(self.step(node, |naming, now| naming.load(now))),
             Event::Store(port) => self.store(port),
-            Event::Follow { node, from } => self.follow(node, from),
+            Event::Replicate { node, from } => self.replicate(node, from),
             Event::Probed { node, incarnation, id, outcome } if self.incarnation(node) == incarnation => {
                 self.probed(node, id, outcome);
             }

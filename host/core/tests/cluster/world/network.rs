@@ -15,8 +15,8 @@ impl World {
         if self.is_fault_period() && self.up_to(99) < self.plan.loss {
             return;
         }
-        let twice = self.is_fault_period() && self.plan.loss > 0 && self.up_to(99) < 10;
-        if twice && let Packet::Message(message) = &packet {
+        let is_duplicated = self.is_fault_period() && self.plan.loss > 0 && self.up_to(99) < 10;
+        if is_duplicated && let Packet::Message(message) = &packet {
             let delay = self.delay();
             self.schedule(delay, Event::Packet { from, to, packet: Packet::Message(message.clone()) });
         }
@@ -32,9 +32,9 @@ impl World {
     pub(super) fn report(&mut self, node: usize, to: usize) {
         self.calls += 1;
         let call = self.calls;
-        let Some(known) = &mut self.nodes[node] else { return };
-        known.calls.insert(call);
-        let starting = !known.ready;
+        let Some(sim_node) = &mut self.nodes[node] else { return };
+        sim_node.calls.insert(call);
+        let starting = !sim_node.ready;
         let refused = self.nodes[to].is_none() && !self.is_cut(node, to);
         let (delay, reason) = if refused { (1, "Connection refused") } else { (REPORT_DEADLINE, "deadline") };
         self.schedule(delay, Event::Deadline { node, to, call, reason });
@@ -46,20 +46,20 @@ impl World {
             return;
         }
         let id = NodeId(from as u64 + 1);
-        let Some(known) = &mut self.nodes[to] else { return };
+        let Some(sim_node) = &mut self.nodes[to] else { return };
         match packet {
             Packet::Message(message) => {
                 self.step(to, |naming, now| naming.receive(now, id, message));
             }
             Packet::Report { starting, call } => {
-                let response = Packet::Response { starting: !known.ready, call };
-                known.members.record_success(&address(from), id, starting);
+                let response = Packet::Response { starting: !sim_node.ready, call };
+                sim_node.members.record_success(&address(from), id, starting);
                 self.update_view(to);
                 self.transmit(to, from, response);
             }
             Packet::Response { starting, call } => {
-                if known.calls.remove(&call) {
-                    known.members.record_success(&address(from), id, starting);
+                if sim_node.calls.remove(&call) {
+                    sim_node.members.record_success(&address(from), id, starting);
                     self.update_view(to);
                 }
             }
@@ -113,19 +113,22 @@ impl World {
 
     fn is_suppressed(&self, from: usize, packet: &Packet) -> bool {
         let Packet::Message(message) = packet else { return false };
-        let keeps = self.has_bug(InjectedBug::StopsReplicating) && from == 0 && !self.is_fault_period();
+        let withholds_data =
+            self.has_bug(InjectedBug::StopsReplicating) && from == 0 && !self.is_fault_period();
         match message {
-            DistroMessage::Sync { .. } | DistroMessage::Versions { .. } | DistroMessage::Page { .. } => keeps,
+            DistroMessage::Sync { .. } | DistroMessage::Versions { .. } | DistroMessage::Page { .. } => {
+                withholds_data
+            }
             DistroMessage::Renew { inquiry: Some(_), .. } => self.has_bug(InjectedBug::DropsInquiries),
             _ => false,
         }
     }
 
     pub(super) fn report_timed_out(&mut self, node: usize, to: usize, call: u64, reason: &'static str) {
-        if let Some(known) = &mut self.nodes[node]
-            && known.calls.remove(&call)
+        if let Some(sim_node) = &mut self.nodes[node]
+            && sim_node.calls.remove(&call)
         {
-            known.members.record_failure(&address(to), reason);
+            sim_node.members.record_failure(&address(to), reason);
             self.update_view(node);
         }
     }

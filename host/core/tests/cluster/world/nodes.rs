@@ -74,14 +74,13 @@ impl World {
         });
         self.last_known[node] = lists.filter(|(_, list): &(_, Vec<Instance>)| !list.is_empty()).collect();
         self.crashes.push(self.now);
-        let back = 500 + self.up_to(max_downtime);
-        self.schedule(back, Event::Restart(node));
-        let lost: Vec<usize> =
-            (0..self.connected.len()).filter(|at| self.connected[*at].node == node).collect();
+        let downtime = 500 + self.up_to(max_downtime);
+        self.schedule(downtime, Event::Restart(node));
+        let lost: Vec<usize> = (0..self.grpc.len()).filter(|at| self.grpc[*at].node == node).collect();
         for client in lost {
-            self.connected[client].node = usize::MAX;
-            let again = 500 + self.up_to(3_000);
-            self.schedule(again, Event::Connection(client));
+            self.grpc[client].node = usize::MAX;
+            let reconnect_delay = 500 + self.up_to(3_000);
+            self.schedule(reconnect_delay, Event::Connection(client));
         }
         // The others get "connection refused" at once.
         for other in (0..self.plan.nodes).filter(|other| *other != node) {
@@ -91,9 +90,9 @@ impl World {
 
     pub(super) fn step<T>(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis) -> T) -> Option<T> {
         let now = self.time(node);
-        let known = self.nodes[node].as_mut()?;
-        let result = work(&mut known.naming, now);
-        let effects = known.naming.take_effects(now);
+        let sim_node = self.nodes[node].as_mut()?;
+        let result = work(&mut sim_node.naming, now);
+        let effects = sim_node.naming.take_effects(now);
         for effect in effects {
             self.execute(node, effect);
         }
@@ -104,32 +103,32 @@ impl World {
         self.execute_check_effect(node, &effect);
         let calm = !self.plan.partitions && self.plan.loss == 0;
         let (now, twice) = (self.now, self.has_bug(InjectedBug::PublishesTwice));
-        let Some(known) = &mut self.nodes[node] else { return };
+        let Some(sim_node) = &mut self.nodes[node] else { return };
         match effect {
             Effect::Publish(snapshot) => {
-                if let Some(previous) = known.published.get(&snapshot.key) {
-                    let rises = previous.revision < snapshot.revision && !twice;
-                    assert_invariant(Invariant::RevisionsRise, rises, || {
+                if let Some(previous) = sim_node.published.get(&snapshot.key) {
+                    let increases = previous.revision < snapshot.revision && !twice;
+                    assert_invariant(Invariant::RevisionsIncrease, increases, || {
                         format!("{} {} came after {}", snapshot.key, snapshot.revision, previous.revision)
                     });
                 }
                 let gap = snapshot.key == self.stable && snapshot.instances.is_empty();
-                assert_invariant(Invariant::NoEmptyPush, !(gap && calm && known.ready), || {
+                assert_invariant(Invariant::NoEmptyPush, !(gap && calm && sim_node.ready), || {
                     format!("shown at {now}")
                 });
-                known.published.insert(snapshot.key.clone(), snapshot.clone());
+                sim_node.published.insert(snapshot.key.clone(), snapshot.clone());
                 self.assert_steady_targets_healthy(&snapshot.instances);
                 self.assert_beating_instances_healthy(node, &snapshot);
             }
-            Effect::Unpublish(key) => drop(known.published.remove(&key)),
+            Effect::Unpublish(key) => drop(sim_node.published.remove(&key)),
             Effect::Send { to: UNKNOWN_MEMBER, .. } => {}
             Effect::Send { to, message } => {
                 self.transmit(node, to.0 as usize - 1, Packet::Message(*message));
             }
             Effect::Loaded => {
-                known.ready = true;
-                let skew = known.skew;
-                known.members.start_reports(Millis(EPOCH + now + skew));
+                sim_node.ready = true;
+                let skew = sim_node.skew;
+                sim_node.members.start_reports(Millis(EPOCH + now + skew));
                 for to in (0..self.plan.nodes).filter(|to| *to != node) {
                     self.report(node, to);
                 }
@@ -148,8 +147,8 @@ impl World {
     }
 
     pub(super) fn update_view(&mut self, node: usize) {
-        let Some(known) = &self.nodes[node] else { return };
-        let mut view = known.members.view();
+        let Some(sim_node) = &self.nodes[node] else { return };
+        let mut view = sim_node.members.view();
         if self.has_bug(InjectedBug::IgnoresMembers) && node == 0 {
             view = MemberView::default();
         }
@@ -164,15 +163,16 @@ impl World {
         if self.has_bug(InjectedBug::BusyLoops) {
             return Some(self.now);
         }
-        let known = self.nodes[node].as_ref()?;
-        let due = known.naming.next_deadline().into_iter().chain(known.members.next_deadline()).min()?;
-        Some(due.0.saturating_sub(EPOCH + known.skew))
+        let sim_node = self.nodes[node].as_ref()?;
+        let due =
+            sim_node.naming.next_deadline().into_iter().chain(sim_node.members.next_deadline()).min()?;
+        Some(due.0.saturating_sub(EPOCH + sim_node.skew))
     }
 
     pub(super) fn tick(&mut self, node: usize) {
         let now = self.time(node);
-        let Some(known) = &mut self.nodes[node] else { return };
-        let due = known.members.tick(now);
+        let Some(sim_node) = &mut self.nodes[node] else { return };
+        let due = sim_node.members.tick(now);
         for to in (0..self.plan.nodes).filter(|to| due.contains(&address(*to))) {
             self.report(node, to);
         }

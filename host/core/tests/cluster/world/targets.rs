@@ -50,16 +50,16 @@ impl World {
 
     /// Registers a persistent instance through any node, retrying until it is acknowledged.
     pub(super) fn store(&mut self, port: u16) {
-        let again = 500 + self.up_to(1_000);
+        let retry_delay = 500 + self.up_to(1_000);
         let side = self.up_to(1) as usize;
         let Some(node) = self.any_node(side).or_else(|| self.any_node(1 - side)) else {
-            return self.schedule(again, Event::Store(port));
+            return self.schedule(retry_delay, Event::Store(port));
         };
         let instance = Instance { ephemeral: false, ..Instance::new("10.2.0.1", port) };
         if self.propose(node, &Command::RegisterInstance { service: db(), instance }) {
             self.durable.acknowledged.insert(at_port(port));
         } else {
-            self.schedule(again, Event::Store(port));
+            self.schedule(retry_delay, Event::Store(port));
         }
     }
 
@@ -74,13 +74,13 @@ impl World {
         self.durable.log.push(changes);
         for other in reached {
             let delay = 1 + self.up_to(30);
-            self.schedule(delay, Event::Follow { node: other, from: node });
+            self.schedule(delay, Event::Replicate { node: other, from: node });
         }
         !(self.is_fault_period() && self.up_to(9) == 0)
     }
 
     /// Applies new entries, if their source is reachable.
-    pub(super) fn follow(&mut self, node: usize, from: usize) {
+    pub(super) fn replicate(&mut self, node: usize, from: usize) {
         if self.nodes[node].is_some() && !self.is_cut(node, from) {
             self.apply_to(node, self.durable.log.len());
         }
@@ -107,7 +107,7 @@ impl World {
         if let Some(from) = (0..self.plan.nodes).find(has_quorum) {
             for node in 0..self.plan.nodes {
                 let delay = 50 + self.up_to(500);
-                self.schedule(delay, Event::Follow { node, from });
+                self.schedule(delay, Event::Replicate { node, from });
             }
         }
     }
@@ -138,10 +138,10 @@ impl World {
 
     /// Returns a node's verdict on a target, with the injected faults.
     fn probe_outcome(&mut self, node: usize, address: &str) -> Outcome {
-        let broken = address == at_port(0) && self.up_to(2) > 0;
-        if broken {
-            let counts = self.has_bug(InjectedBug::CountsBrokenChecks);
-            return if counts { Outcome::Failed } else { Outcome::Inconclusive };
+        let has_plugin_fault = address == at_port(0) && self.up_to(2) > 0;
+        if has_plugin_fault {
+            let counts_as_failure = self.has_bug(InjectedBug::CountsPluginFaults);
+            return if counts_as_failure { Outcome::Failed } else { Outcome::Inconclusive };
         }
         let up = self.targets.get(address).is_some_and(|target| target.up);
         let blind = self.plan.blind && self.is_fault_period() && node == 0;
@@ -190,8 +190,8 @@ impl World {
 
     /// Returns a node's membership view, or `None` while it is down.
     pub(super) fn ring(&self, node: usize) -> Option<BTreeSet<NodeId>> {
-        let known = self.nodes[node].as_ref()?;
-        Some(known.members.view().ring(NodeId(node as u64 + 1)))
+        let sim_node = self.nodes[node].as_ref()?;
+        Some(sim_node.members.view().ring(NodeId(node as u64 + 1)))
     }
 
     pub(super) fn incarnation(&self, node: usize) -> u64 {
@@ -200,7 +200,7 @@ impl World {
 
     /// Executes a proposal of the naming state.
     pub(super) fn proposed(&mut self, node: usize, command: &Command) {
-        if !self.has_bug(InjectedBug::DropsFlips) {
+        if !self.has_bug(InjectedBug::DropsHealthTransitions) {
             self.propose(node, command);
         }
     }

@@ -13,9 +13,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Authentication state of one connection.
-pub(in crate::grpc) struct Session {
+pub(in crate::grpc) struct ConnectionSession {
     address: IpAddr,
-    guard: OnceLock<Arc<dyn Authenticator>>,
+    authenticator: OnceLock<Arc<dyn Authenticator>>,
     login: ArcSwapOption<Login>,
     /// Why the client would be refused if logins were required.
     lockout: ArcSwapOption<Lockout>,
@@ -23,17 +23,17 @@ pub(in crate::grpc) struct Session {
     reconnecting: AtomicBool,
 }
 
-impl std::fmt::Debug for Session {
+impl std::fmt::Debug for ConnectionSession {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Session").finish_non_exhaustive()
+        f.debug_struct("ConnectionSession").finish_non_exhaustive()
     }
 }
 
-impl Session {
+impl ConnectionSession {
     pub(super) fn new(address: IpAddr) -> Self {
         Self {
             address,
-            guard: OnceLock::new(),
+            authenticator: OnceLock::new(),
             login: ArcSwapOption::empty(),
             lockout: ArcSwapOption::empty(),
             missed_push: AtomicBool::new(false),
@@ -42,8 +42,8 @@ impl Session {
     }
 
     /// Sets the authenticator of the connection's requests.
-    pub(in crate::grpc) fn attach(&self, guard: &Arc<dyn Authenticator>) {
-        self.guard.get_or_init(|| guard.clone());
+    pub(in crate::grpc) fn attach(&self, authenticator: &Arc<dyn Authenticator>) {
+        self.authenticator.get_or_init(|| authenticator.clone());
     }
 
     /// Records the login of the latest request.
@@ -53,25 +53,28 @@ impl Session {
         }
     }
 
-    fn ended(&self) -> Option<LoginEnded> {
-        let guard = self.guard.get().filter(|guard| !guard.anonymous_access(false).clients)?;
-        guard.resume(self.login.load().as_ref()?, self.address).err()
+    fn login_ended(&self) -> Option<LoginEnded> {
+        let authenticator = self
+            .authenticator
+            .get()
+            .filter(|authenticator| !authenticator.anonymous_access(false).clients)?;
+        authenticator.resume(self.login.load().as_ref()?, self.address).err()
     }
 
     /// Returns whether a push must be withheld because the login has ended, and remembers that it was.
-    pub(super) fn withholds(&self) -> bool {
-        let has_ended = self.ended().is_some();
+    pub(super) fn should_withhold(&self) -> bool {
+        let has_ended = self.login_ended().is_some();
         if has_ended {
             self.missed_push.store(true, Ordering::Relaxed);
         }
         has_ended
     }
 
-    pub(super) fn may_receive(&self, place: &ResourceRef<'_>) -> bool {
-        let Some(guard) = self.guard.get() else { return true };
-        let is_allowed = guard.may_receive(self.login.load().as_deref(), self.address, place);
+    pub(super) fn may_receive(&self, resource: &ResourceRef<'_>) -> bool {
+        let Some(authenticator) = self.authenticator.get() else { return true };
+        let is_allowed = authenticator.may_receive(self.login.load().as_deref(), self.address, resource);
         if !is_allowed {
-            self.withholds();
+            self.should_withhold();
         }
         is_allowed
     }
@@ -79,11 +82,11 @@ impl Session {
     /// Returns true, once, when the client missed a push and can catch up by reconnecting.
     pub(in crate::grpc) fn start_reconnect(&self) -> bool {
         self.missed_push.load(Ordering::Relaxed)
-            && self.ended() != Some(LoginEnded::Revoked)
+            && self.login_ended() != Some(LoginEnded::Revoked)
             && !self.reconnecting.swap(true, Ordering::Relaxed)
     }
 
-    /// Returns whether [`Session::start_reconnect`] returned true.
+    /// Returns whether [`ConnectionSession::start_reconnect`] returned true.
     pub(in crate::grpc) fn is_reconnecting(&self) -> bool {
         self.reconnecting.load(Ordering::Relaxed)
     }
@@ -93,17 +96,17 @@ impl Session {
         let current = self.lockout.load();
         // Valid credentials do not make up for a missing permission. The authenticator drops that entry once
         // it is granted.
-        let stays = lockout.is_none() && matches!(current.as_deref(), Some(Lockout::Forbidden(_)));
-        let changes = !stays && current.as_deref() != lockout.as_ref();
-        if changes {
+        let is_retained = lockout.is_none() && matches!(current.as_deref(), Some(Lockout::Forbidden(_)));
+        let is_changed = !is_retained && current.as_deref() != lockout.as_ref();
+        if is_changed {
             self.lockout.store(lockout.map(Arc::new));
         }
-        changes
+        is_changed
     }
 
     pub(super) fn report_lockout(&self, agent: &str) {
-        if let (Some(guard), Some(lockout)) = (self.guard.get(), &*self.lockout.load()) {
-            guard.report_lockout(self.address, agent, lockout);
+        if let (Some(authenticator), Some(lockout)) = (self.authenticator.get(), &*self.lockout.load()) {
+            authenticator.report_lockout(self.address, agent, lockout);
         }
     }
 }

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 /// Identifies one start of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Life(pub(super) u64);
+pub struct Incarnation(pub(super) u64);
 
-impl Life {
+impl Incarnation {
     pub(super) fn generate() -> Self {
         // Below 2^53, to stay exact in JSON.
         Self(rand::random_range(1..1 << 53))
@@ -22,10 +22,10 @@ pub struct IdentityClaim {
     pub node: u64,
     /// Current incarnation.
     #[serde(rename = "life")]
-    pub incarnation: Life,
+    pub incarnation: Incarnation,
     /// Previous incarnations, oldest first.
     #[serde(rename = "former")]
-    pub previous: Vec<Life>,
+    pub previous: Vec<Incarnation>,
     /// The group that it belongs to.
     pub group: Option<RaftGroupId>,
     /// Index of its last log entry.
@@ -42,7 +42,8 @@ pub enum IdentityRejection {
          nodes with the same node.id). Find the other node with `muster status`, stop the one that runs on the copy, and \
          restart this one if it is the original. Do not delete either directory"
     )]
-    Taken,
+    #[serde(rename = "taken")]
+    DuplicateId,
     /// The data directory is older than peers have seen it.
     #[error(
         "this data directory is older than what the other members have seen of it (a copy, or a disk that was set \
@@ -76,10 +77,10 @@ pub enum IdentityError {
     Refused(IdentityRejection),
     /// The peer has this member's id. One is a copy; the other members know which.
     #[error("the peer has this member's id")]
-    Itself,
+    OwnId,
     /// Undecided; retry later.
     #[error("cannot tell yet whether an earlier connection of this member is still alive")]
-    Unsettled,
+    Undecided,
     /// The result could not be persisted.
     #[error("{0}")]
     Storage(String),

@@ -29,8 +29,8 @@ struct RetiredRecord {
 
 /// Returns `Some` if `node` was removed, with the member that now has its address.
 pub(super) fn retired(txn: &ReadTransaction, node: NodeId) -> Result<Option<Option<NodeId>>, TxnError> {
-    let all: BTreeMap<NodeId, RetiredRecord> = get_meta(txn, meta::RETIRED)?.unwrap_or_default();
-    let Some(retired) = all.get(&node) else { return Ok(None) };
+    let records: BTreeMap<NodeId, RetiredRecord> = get_meta(txn, meta::RETIRED)?.unwrap_or_default();
+    let Some(retired) = records.get(&node) else { return Ok(None) };
     let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
     let members = applied.membership.membership().members();
     Ok(Some(members.into_iter().find(|member| member.address == retired.address).map(|member| member.id)))
@@ -43,19 +43,19 @@ pub(crate) fn retire(
     after: &MembershipRecord,
     index: u64,
 ) -> Result<(), TxnError> {
-    let stays = |id: &NodeId| after.addresses().contains_key(id);
-    let known: Option<BTreeMap<NodeId, RetiredRecord>> = get_meta(txn, meta::RETIRED)?;
-    let back = known.iter().flat_map(BTreeMap::keys).any(stays);
-    if before.addresses().keys().all(stays) && !back {
+    let is_member = |id: &NodeId| after.addresses().contains_key(id);
+    let stored: Option<BTreeMap<NodeId, RetiredRecord>> = get_meta(txn, meta::RETIRED)?;
+    let has_rejoined = stored.iter().flat_map(BTreeMap::keys).any(is_member);
+    if before.addresses().keys().all(is_member) && !has_rejoined {
         return Ok(());
     }
-    let mut all = known.unwrap_or_default();
-    let gone = before.addresses().iter().filter(|(id, _)| !stays(id));
-    all.extend(gone.map(|(id, address)| (*id, RetiredRecord { address: address.clone(), index })));
-    all.retain(|id, _| !stays(id));
-    while all.len() > MAX_RETIRED_MEMBERS {
-        let oldest = all.iter().min_by_key(|(_, record)| record.index).map(|(id, _)| *id);
-        oldest.and_then(|id| all.remove(&id));
+    let mut records = stored.unwrap_or_default();
+    let removed = before.addresses().iter().filter(|(id, _)| !is_member(id));
+    records.extend(removed.map(|(id, address)| (*id, RetiredRecord { address: address.clone(), index })));
+    records.retain(|id, _| !is_member(id));
+    while records.len() > MAX_RETIRED_MEMBERS {
+        let oldest = records.iter().min_by_key(|(_, record)| record.index).map(|(id, _)| *id);
+        oldest.and_then(|id| records.remove(&id));
     }
-    put_meta(txn, meta::RETIRED, &all)
+    put_meta(txn, meta::RETIRED, &records)
 }

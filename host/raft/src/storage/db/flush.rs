@@ -53,14 +53,14 @@ impl Db {
         &self,
         guard: &ApplyGuard<'_>,
         new: Option<AppliedRows>,
-        also: impl FnOnce(&WriteTransaction) -> Result<(), TxnError>,
+        extra_work: impl FnOnce(&WriteTransaction) -> Result<(), TxnError>,
     ) -> Result<(), DbError> {
         let dirty = self.write_back.dirty();
         self.write_file(Durability::None, |txn| {
             put(txn, [&dirty.rows].into_iter().chain(new.as_ref().map(|new| &new.rows)))?;
             let applied = new.as_ref().map(|new| &new.applied).or(dirty.applied.as_ref());
             applied.map_or(Ok(()), |applied| put_meta(txn, meta::APPLIED, applied))?;
-            also(txn)
+            extra_work(txn)
         })?;
         drop(dirty);
         self.write_back.clear(guard);
@@ -87,13 +87,14 @@ impl Db {
 
 /// Writes layers, later ones winning, in one pass: a second pass would revisit evicted pages.
 fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a RowLayer>) -> Result<(), TxnError> {
-    let mut all: Vec<_> = layers.flatten().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
-    all.sort_by_key(|(key, _)| *key);
+    let mut sorted: Vec<_> =
+        layers.flatten().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
+    sorted.sort_by_key(|(key, _)| *key);
     let mut file = txn.open_table(ROWS)?;
     let kind = |(key, value): &DirtyRow<'_>| value.and(sequential_tag(key));
-    for run in all.chunk_by(|one, next| kind(one).is_some() && kind(one) == kind(next)) {
-        let done = append(&mut file, run)?;
-        run[done..].iter().try_for_each(|(key, value)| rows::put(&mut file, key, *value))?;
+    for run in sorted.chunk_by(|row, next| kind(row).is_some() && kind(row) == kind(next)) {
+        let inserted_rows = append(&mut file, run)?;
+        run[inserted_rows..].iter().try_for_each(|(key, value)| rows::put(&mut file, key, *value))?;
     }
     Ok(())
 }
@@ -104,16 +105,16 @@ type DirtyRow<'a> = (&'a [u8], Option<&'a [u8]>);
 /// empty.
 fn append(file: &mut FileRows<'_>, run: &[DirtyRow<'_>]) -> Result<usize, TxnError> {
     let [(first, _), _, ..] = run else { return Ok(0) };
-    let (mut gap, mut done) = (file.lower_bound_mut(Bound::Included(first))?, 0);
-    while let Some((key, Some(value))) = run.get(done) {
+    let (mut gap, mut inserted_rows) = (file.lower_bound_mut(Bound::Included(first))?, 0);
+    while let Some((key, Some(value))) = run.get(inserted_rows) {
         match gap.insert_before(key, checksum::attach(key, value).as_slice()) {
             Err(CursorError::UnorderedKey) => break,
             inserted => inserted.map_err(redb::Error::from)?,
         }
-        done += 1;
+        inserted_rows += 1;
     }
     gap.close()?;
-    Ok(done)
+    Ok(inserted_rows)
 }
 
 #[cfg(test)]
@@ -157,24 +158,24 @@ mod tests {
         let kinds = [RowKey::HistoryContent, RowKey::HistoryLocator, |number: u64| {
             RowKey::Namespace(number.to_string())
         }];
-        let (mut random, mut wanted) = (StdRng::seed_from_u64(1), RowLayer::new());
+        let (mut random, mut expected) = (StdRng::seed_from_u64(1), RowLayer::new());
         for round in 0..60 {
             let mut layers = [RowLayer::new(), RowLayer::new()];
             for run in 0..6 {
                 let first = random.random_range(0..200) + round * 20;
-                let (kind, stays) = (kinds[random.random_range(0..3)], random.random_bool(0.8));
+                let (kind, is_insert) = (kinds[random.random_range(0..3)], random.random_bool(0.8));
                 for number in first..first + random.random_range(1..50) {
-                    let value = stays.then(|| vec![random.random(); 1 << random.random_range(0..14)]);
+                    let value = is_insert.then(|| vec![random.random(); 1 << random.random_range(0..14)]);
                     layers[run % 2].insert(row_key(&kind(number)), value);
                 }
             }
             db.write_file(Durability::None, |txn| put(txn, layers.iter())).unwrap();
-            wanted.extend(layers.into_iter().flatten());
-            assert!(wanted.iter().all(|(key, value)| db.row(key).unwrap() == *value), "round {round}");
+            expected.extend(layers.into_iter().flatten());
+            assert!(expected.iter().all(|(key, value)| db.row(key).unwrap() == *value), "round {round}");
         }
         // A snapshot's header contains this count.
         let count = db.read(|txn| Ok(txn.open_table(ROWS)?.len()?)).unwrap();
-        assert_eq!(count, wanted.values().flatten().count() as u64);
+        assert_eq!(count, expected.values().flatten().count() as u64);
         db.close().unwrap();
         Db::open(db.path(), Some(1)).unwrap();
     }

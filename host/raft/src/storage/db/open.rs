@@ -24,17 +24,17 @@ impl Db {
     ///
     /// Returns the id of its owner, which must be `node` if that is given.
     pub(crate) fn open(path: &Path, node: Option<u64>) -> Result<(Self, u64), OpenError> {
-        let failed = |source| OpenError::Io { path: path.to_owned(), source };
+        let io_error = |source| OpenError::Io { path: path.to_owned(), source };
         if file_size(path) == 0 {
-            corruption_marker::remove_marker(path).map_err(failed)?;
-        } else if let Some(reason) = corruption_marker::recorded(path).map_err(failed)? {
+            corruption_marker::remove_marker(path).map_err(io_error)?;
+        } else if let Some(reason) = corruption_marker::recorded(path).map_err(io_error)? {
             return Err(OpenError::Corrupt { path: path.to_owned(), reason });
         }
-        truncate_unfinished(path).map_err(failed)?;
+        truncate_unfinished(path).map_err(io_error)?;
         let corruption = CorruptionFlag::persistent(path);
         let database = open_database(path, &corruption)?;
         // Sync even an existing file: its creator may have been killed before doing so.
-        sync_parent(path).map_err(failed)?;
+        sync_parent(path).map_err(io_error)?;
         let db = Self {
             file: Mutex::new(FileId::from_path(path).ok()),
             write_back: WriteBackCache::new(DiskSpace::measure(path).map_or(0, DiskSpace::reserve)),
@@ -126,26 +126,26 @@ impl Db {
 
     /// Initializes a new file or upgrades its format, and returns its owner. Rejects newer formats and other
     /// nodes' files.
-    fn check_format(&self, wanted: Option<u64>) -> Result<u64, OpenError> {
-        let new = wanted.unwrap_or_else(|| rand::random_range(1..MAX_GENERATED_NODE_ID));
+    fn check_format(&self, expected: Option<u64>) -> Result<u64, OpenError> {
+        let new_id = expected.unwrap_or_else(|| rand::random_range(1..MAX_GENERATED_NODE_ID));
         let (format, node): (u32, u64) = self.write(Durability::Immediate, |txn| {
             txn.open_table(tables::LOG)?;
             txn.open_table(tables::ROWS)?;
             txn.open_table(tables::SNAPSHOT)?;
             txn.open_table(tables::QUARANTINE)?;
             if let Some(format) = get_meta(txn, meta::FORMAT)? {
-                return Ok((format, get_meta(txn, meta::NODE)?.unwrap_or(new)));
+                return Ok((format, get_meta(txn, meta::NODE)?.unwrap_or(new_id)));
             }
             put_meta(txn, meta::FORMAT, &FORMAT)?;
-            put_meta(txn, meta::NODE, &new)?;
-            Ok((FORMAT, new))
+            put_meta(txn, meta::NODE, &new_id)?;
+            Ok((FORMAT, new_id))
         })?;
         let path = self.path.clone();
         if format > FORMAT {
             return Err(OpenError::Newer { path, found: format, supported: FORMAT });
         }
-        if let Some(wanted) = wanted.filter(|wanted| *wanted != node) {
-            return Err(OpenError::OtherNode { path, found: node, wanted });
+        if let Some(expected) = expected.filter(|expected| *expected != node) {
+            return Err(OpenError::OtherNode { path, found: node, expected });
         }
         if format < FORMAT {
             self.write(Durability::Immediate, |txn| {
@@ -159,9 +159,9 @@ impl Db {
 
 /// Opens the file and verifies the checksums of all its pages.
 fn open_database(path: &Path, corruption: &CorruptionFlag) -> Result<Database, OpenError> {
-    let rejected = |error| OpenError::from_redb(path, error);
+    let open_error = |error| OpenError::from_redb(path, error);
     let flag = corruption.clone();
-    let file = DataFile::open(path, Box::new(move |reason| flag.raise(reason))).map_err(rejected)?;
+    let file = DataFile::open(path, Box::new(move |reason| flag.raise(reason))).map_err(open_error)?;
     let bytes = file_size(path);
     let is_large = bytes > LOG_PROGRESS_ABOVE;
     let mut builder = Database::builder();
@@ -176,7 +176,7 @@ fn open_database(path: &Path, corruption: &CorruptionFlag) -> Result<Database, O
             }
         },
     );
-    let database = catch_corruption(path, || builder.create_with_backend(file).map_err(rejected))?;
+    let database = catch_corruption(path, || builder.create_with_backend(file).map_err(open_error))?;
     if is_large {
         tracing::info!(bytes, "verified the data file");
     }

@@ -69,7 +69,7 @@ impl StorageBackend for DataFile {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let written = self.file.write(offset, data);
         match written {
-            Ok(()) => self.checksums.written(offset, data),
+            Ok(()) => self.checksums.record_write(offset, data),
             // The pages' content is now unknown, but not corrupt: redb fails from here on and is reopened.
             Err(_) => self.checksums.truncate(0),
         }

@@ -9,10 +9,10 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 /// Length of redb's magic number at the start of the file.
-const MAGIC: usize = 9;
+const MAGIC_BYTES: usize = 9;
 
 /// Bytes of redb's header.
-const HEADER: usize = 320;
+const HEADER_BYTES: usize = 320;
 
 /// Upper bound for the size of a new redb file.
 const MAX_NEW_FILE_BYTES: u64 = 16 << 20;
@@ -40,16 +40,16 @@ pub(crate) fn truncate_unfinished(path: &Path) -> io::Result<()> {
 }
 
 fn has_no_magic(file: &File, len: u64) -> io::Result<bool> {
-    let mut magic = [0; MAGIC];
-    let available = usize::try_from(len).unwrap_or(MAGIC).min(MAGIC);
+    let mut magic = [0; MAGIC_BYTES];
+    let available = usize::try_from(len).unwrap_or(MAGIC_BYTES).min(MAGIC_BYTES);
     file.read_exact_at(&mut magic[..available], 0)?;
-    Ok(magic == [0; MAGIC])
+    Ok(magic == [0; MAGIC_BYTES])
 }
 
 /// Returns whether the first `len` bytes are zero, apart from the header.
 fn is_blank(file: &File, len: u64) -> io::Result<bool> {
     let mut bytes = vec![0; 1 << 16];
-    let mut at = HEADER as u64;
+    let mut at = HEADER_BYTES as u64;
     while at < len {
         let available = usize::try_from(len - at).unwrap_or(bytes.len()).min(bytes.len());
         file.read_exact_at(&mut bytes[..available], at)?;
@@ -76,13 +76,16 @@ mod tests {
     #[derive(Debug)]
     struct CrashingFile {
         file: FileBackend,
-        left: AtomicU32,
+        remaining_writes: AtomicU32,
     }
 
     impl CrashingFile {
-        fn change(&self) -> io::Result<()> {
-            let left = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
-            left.map(drop).map_err(|_| io::Error::other("killed"))
+        fn count_write(&self) -> io::Result<()> {
+            let remaining_writes =
+                self.remaining_writes.try_update(Ordering::Relaxed, Ordering::Relaxed, |remaining_writes| {
+                    remaining_writes.checked_sub(1)
+                });
+            remaining_writes.map(drop).map_err(|_| io::Error::other("killed"))
         }
     }
 
@@ -94,14 +97,14 @@ mod tests {
             self.file.read(offset, out)
         }
         fn set_len(&self, len: u64) -> io::Result<()> {
-            self.change()?;
+            self.count_write()?;
             self.file.set_len(len)
         }
         fn sync_data(&self) -> io::Result<()> {
             self.file.sync_data()
         }
         fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-            self.change()?;
+            self.count_write()?;
             self.file.write(offset, data)
         }
         fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
@@ -112,7 +115,8 @@ mod tests {
     /// Creates a database, crashing after `changes` writes. Returns whether it completed.
     fn create_until_crash(path: &Path, changes: u32) -> bool {
         let file = File::options().read(true).write(true).create_new(true).open(path).unwrap();
-        let file = CrashingFile { file: FileBackend::new(file).unwrap(), left: AtomicU32::new(changes) };
+        let file =
+            CrashingFile { file: FileBackend::new(file).unwrap(), remaining_writes: AtomicU32::new(changes) };
         Database::builder().create_with_backend(file).is_ok()
     }
 
@@ -122,10 +126,10 @@ mod tests {
         let mut rejected = 0;
         for changes in 0.. {
             let path = directory.path().join(format!("{changes}.redb"));
-            let is_whole = create_until_crash(&path, changes);
+            let is_complete = create_until_crash(&path, changes);
             rejected += u32::from(Database::open(&path).is_err());
             Db::open(&path, Some(1)).unwrap();
-            if is_whole {
+            if is_complete {
                 break;
             }
         }
@@ -138,7 +142,7 @@ mod tests {
         let path = directory.path().join("muster.redb");
         assert!(create_until_crash(&path, u32::MAX));
         let mut bytes = fs::read(&path).unwrap();
-        bytes[..super::MAGIC].fill(0);
+        bytes[..super::MAGIC_BYTES].fill(0);
         *bytes.last_mut().unwrap() = 1;
         fs::write(&path, &bytes).unwrap();
         assert!(Db::open(&path, Some(1)).is_err());

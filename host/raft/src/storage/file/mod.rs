@@ -38,10 +38,10 @@ fn page_spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usiz
     std::iter::from_fn(move || {
         let at = offset + done as u64;
         // Less than a page, so it fits.
-        let within = usize::try_from(at % PAGE as u64).unwrap_or(0);
-        let length = (PAGE - within).min(len - done);
-        let piece = (at / PAGE as u64, within, done, length);
+        let page_offset = usize::try_from(at % PAGE as u64).unwrap_or(0);
+        let length = (PAGE - page_offset).min(len - done);
+        let span = (at / PAGE as u64, page_offset, done, length);
         done += length;
-        (length > 0).then_some(piece)
+        (length > 0).then_some(span)
     })
 }

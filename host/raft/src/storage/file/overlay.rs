@@ -32,14 +32,14 @@ struct State {
 impl OverlayFile {
     /// Returns `None` if the file is empty.
     pub(crate) fn open(path: &Path) -> Result<Option<Self>, OpenError> {
-        let failed = |source| OpenError::Io { path: path.to_owned(), source };
-        let file = File::open(path).map_err(failed)?;
+        let io_error = |source| OpenError::Io { path: path.to_owned(), source };
+        let file = File::open(path).map_err(io_error)?;
         match file.try_lock_shared() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(OpenError::InUse { path: path.to_owned() }),
-            Err(TryLockError::Error(source)) => return Err(failed(source)),
+            Err(TryLockError::Error(source)) => return Err(io_error(source)),
         }
-        let len = file.metadata().map_err(failed)?.len();
+        let len = file.metadata().map_err(io_error)?.len();
         let state = Mutex::new(State { len, base_len: len, changed: BTreeMap::new() });
         Ok((len > 0).then_some(Self { file, state }))
     }
@@ -69,9 +69,9 @@ impl StorageBackend for OverlayFile {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         self.read_base(state.base_len, offset, out)?;
-        for (page, within, at, length) in page_spans(offset, out.len()) {
+        for (page, page_offset, at, length) in page_spans(offset, out.len()) {
             if let Some(changed) = state.changed.get(&page) {
-                out[at..at + length].copy_from_slice(&changed[within..within + length]);
+                out[at..at + length].copy_from_slice(&changed[page_offset..page_offset + length]);
             }
         }
         Ok(())
@@ -82,8 +82,8 @@ impl StorageBackend for OverlayFile {
         state.base_len = state.base_len.min(len);
         state.changed.split_off(&len.div_ceil(PAGE as u64));
         if let Some(last) = state.changed.get_mut(&(len / PAGE as u64)) {
-            let kept = usize::try_from(len % PAGE as u64).unwrap_or(0);
-            last[kept..].fill(0);
+            let retained = usize::try_from(len % PAGE as u64).unwrap_or(0);
+            last[retained..].fill(0);
         }
         state.len = len;
         Ok(())
@@ -95,7 +95,7 @@ impl StorageBackend for OverlayFile {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut state = self.state();
-        for (page, within, at, length) in page_spans(offset, data.len()) {
+        for (page, page_offset, at, length) in page_spans(offset, data.len()) {
             if !state.changed.contains_key(&page) {
                 if state.changed.len() >= MAX_CHANGED_PAGES {
                     return Err(io::Error::new(
@@ -108,7 +108,7 @@ impl StorageBackend for OverlayFile {
                 state.changed.insert(page, bytes);
             }
             if let Some(changed) = state.changed.get_mut(&page) {
-                changed[within..within + length].copy_from_slice(&data[at..at + length]);
+                changed[page_offset..page_offset + length].copy_from_slice(&data[at..at + length]);
             }
         }
         state.len = state.len.max(offset + data.len() as u64);

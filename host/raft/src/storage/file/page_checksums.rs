@@ -25,7 +25,7 @@ struct Pages {
 
 impl PageChecksums {
     /// Records that `data` was written at `offset`.
-    pub(super) fn written(&self, offset: u64, data: &[u8]) {
+    pub(super) fn record_write(&self, offset: u64, data: &[u8]) {
         for (page, sum) in checksums(offset, data) {
             *self.pages().slot(page) = sum;
         }
@@ -88,14 +88,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_must_stay_as_it_was_written_or_first_read() {
+    fn page_changed_since_its_write_or_first_read_is_detected() {
         let (sums, page) = (PageChecksums::default(), PAGE as u64);
         let mut data = vec![7; 2 * PAGE];
-        sums.written(page, &data);
+        sums.record_write(page, &data);
         assert_eq!((sums.verify(page, &data), sums.verify(8 * page, &data)), (Ok(()), Ok(())));
         data[PAGE + 1] ^= 1;
         assert_eq!((sums.verify(page, &data), sums.verify(8 * page, &data)), (Err(2 * page), Err(9 * page)));
-        sums.written(page, &data);
+        sums.record_write(page, &data);
         sums.truncate(9 * page);
         assert_eq!((sums.verify(page, &data), sums.verify(8 * page, &data)), (Ok(()), Ok(())));
     }

@@ -16,7 +16,7 @@ pub(super) struct OwnedPattern {
 
 /// Whether a new pattern is admitted.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(super) enum PatternAdmission {
     Accept,
     /// Accept it in place of this pattern.
     Replace(ArcStr),
@@ -40,24 +40,26 @@ pub(super) fn admit(
     patterns: &BTreeMap<ArcStr, OwnedPattern>,
     new: &OwnedPattern,
     quotas: &Quotas,
-) -> Admission {
-    let own =
+) -> PatternAdmission {
+    let same_owner =
         patterns.values().filter(|other| other.user == new.user && other.namespace() == new.namespace());
-    if own.count() >= quotas.fuzzy_patterns {
-        return Admission::Refuse;
+    if same_owner.count() >= quotas.fuzzy_patterns {
+        return PatternAdmission::Refuse;
     }
     if patterns.len() < quotas.fuzzy_patterns_per_node {
-        return Admission::Accept;
+        return PatternAdmission::Accept;
     }
     let mut by_tenant = BTreeMap::<_, Vec<&ArcStr>>::new();
     for (text, pattern) in patterns {
         by_tenant.entry(pattern.tenant()).or_default().push(text);
     }
     // With a lead of only one, the two tenants would evict each other forever.
-    let wanted = by_tenant.get(&new.tenant()).map_or(0, Vec::len) + 1;
-    let heaviest =
-        by_tenant.values().max_by_key(|strings| strings.len()).filter(|strings| strings.len() > wanted);
-    heaviest
-        .and_then(|strings| strings.last())
-        .map_or(Admission::Refuse, |text| Admission::Replace((*text).clone()))
+    let new_count = by_tenant.get(&new.tenant()).map_or(0, Vec::len) + 1;
+    let largest = by_tenant
+        .values()
+        .max_by_key(|tenant_patterns| tenant_patterns.len())
+        .filter(|tenant_patterns| tenant_patterns.len() > new_count);
+    largest
+        .and_then(|tenant_patterns| tenant_patterns.last())
+        .map_or(PatternAdmission::Refuse, |text| PatternAdmission::Replace((*text).clone()))
 }

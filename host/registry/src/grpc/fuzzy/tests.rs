@@ -28,35 +28,35 @@ fn due(watches: &mut FuzzyWatches, now: u64, exists: bool) -> Vec<OutgoingMessag
 }
 
 fn types(due: &[OutgoingMessage]) -> Vec<(String, usize, usize, usize)> {
-    let each = due.iter().map(|(_, message)| match &**message {
+    let summaries = due.iter().map(|(_, message)| match &**message {
         WatchMessage::Sync { sync_type, contexts, total_batch, current_batch, .. } => {
             ((*sync_type).to_owned(), contexts.len(), *total_batch, *current_batch)
         }
         WatchMessage::Change { changed_type, .. } => ((*changed_type).to_owned(), 0, 0, 0),
     });
-    each.collect()
+    summaries.collect()
 }
 
 #[test]
-fn n278_patterns_match_ends_and_the_namespace_exactly() {
+fn n278_wildcards_match_at_either_end_and_the_namespace_matches_exactly() {
     let matches =
         |pattern: &str, name: &str| pattern_matches(&FuzzyPattern::parse(pattern).unwrap(), &key(name));
-    for (pattern, yes, no) in [
+    for (pattern, matching, other) in [
         ("public>>*>>*", "orders", ""),
         ("public>>DEFAULT_GROUP>>ord*", "orders", "xord"),
         ("public>>DEFAULT_GROUP>>*ers", "orders", "ersx"),
         ("public>>DEFAULT_GROUP>>*rde*", "orders", "stock"),
         ("public>>DEFAULT_GROUP>>orders", "orders", "orders2"),
     ] {
-        assert!(matches(pattern, yes), "{pattern}");
-        assert!(no.is_empty() || !matches(pattern, no), "{pattern}");
+        assert!(matches(pattern, matching), "{pattern}");
+        assert!(other.is_empty() || !matches(pattern, other), "{pattern}");
     }
     assert!(!matches("pub*>>*>>*", "orders") && !matches("public>>G>>*", "orders"));
     assert!(FuzzyPattern::parse("public>>a").is_none() && FuzzyPattern::parse("a>>b>>c>>d").is_none());
 }
 
 #[test]
-fn n270_n271_n272_matches_come_in_tens_and_the_finish_after_the_last_acknowledgement() {
+fn n270_n271_n272_matches_are_sent_in_batches_of_ten_and_finish_follows_the_last_ack() {
     let mut watches = FuzzyWatches::default();
     let services: Vec<ServiceKey> = (0..23).map(|n| key(&format!("s{n}"))).collect();
     assert_eq!(watch(&mut watches, "public>>*>>*", &[], true, &services), Some(WatchStatus::Active));
@@ -81,7 +81,7 @@ fn n273_n274_n275_only_the_difference_is_sent() {
     watch(&mut watches, "public>>*>>a*", &[known], false, &[]);
     let sent = due(&mut watches, 9_000, false);
     let WatchMessage::Sync { contexts, sync_type, .. } = &*sent[0].1 else { unreachable!() };
-    assert_eq!((*sync_type, &contexts[0]), (DIFF, &context(known, DELETE)));
+    assert_eq!((*sync_type, &contexts[0]), (DIFF, &sync_entry(known, DELETE)));
     // Repeated for clients that ignore deletions in a sync.
     let WatchMessage::Change { service_key, changed_type, .. } = &*sent[1].1 else { unreachable!() };
     assert_eq!((&**service_key, *changed_type, sent.len()), (known, DELETE, 2));
@@ -115,7 +115,7 @@ fn n280_a_21st_pattern_is_refused_until_one_is_dropped() {
 }
 
 #[test]
-fn patterns_are_limited_per_user_and_namespace_and_a_full_node_takes_from_the_heaviest_user() {
+fn patterns_are_limited_per_tenant_and_a_full_node_evicts_from_the_largest() {
     let quotas = Quotas { fuzzy_patterns: 2, fuzzy_patterns_per_node: 4, ..Quotas::default() };
     let mut watches = FuzzyWatches::default();
     let mut watch = |user: &str, pattern| {
@@ -132,7 +132,7 @@ fn patterns_are_limited_per_user_and_namespace_and_a_full_node_takes_from_the_he
 }
 
 #[test]
-fn n281_a_full_pattern_is_watched_with_500_and_deletes_nothing() {
+fn n281_pattern_at_the_match_limit_syncs_500_services_and_no_deletions() {
     let mut watches = FuzzyWatches::default();
     let services: Vec<ServiceKey> = (0..600).map(|n| key(&format!("s{n}"))).collect();
     let gone = "public@@DEFAULT_GROUP@@gone";
@@ -186,7 +186,7 @@ fn outdated_entries_are_dropped_from_a_sync() {
     let notified = watches.due(Millis(1_000), |key| key.ends_with('b'));
     assert_eq!(types(&notified), [(FINISH.to_owned(), 0, 1, 1)]);
     watch(&mut watches, "public>>*>>*", &[], false, &[]);
-    let (who, message) = watches.changed(&key("a"), true).remove(0);
-    watches.failed(Millis(2_000), &who, message);
+    let (connection, message) = watches.changed(&key("a"), true).remove(0);
+    watches.failed(Millis(2_000), &connection, message);
     assert!(due(&mut watches, 9_000, false).is_empty(), "a no longer exists");
 }

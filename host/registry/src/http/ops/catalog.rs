@@ -1,7 +1,7 @@
 //! Catalog views of services and instances.
 
 use super::service::{self, ServiceDetail};
-use crate::catalog::{MAX_INLINE_ITEMS, NamePattern, Search, ServicePage};
+use crate::catalog::{MAX_INLINE_ITEMS, NamePattern, ServicePage, ServiceSearch};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::{codes, forms, long_reply};
@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Encoding this many names, or counting this many instances, costs about as much as encoding one instance.
-const CHEAP_PER_ITEM: usize = 10;
+const CHEAP_ITEMS_PER_INSTANCE: usize = 10;
 
 /// One entry of the service list.
 #[derive(Serialize)]
@@ -67,7 +67,7 @@ pub(crate) async fn services(
     skip_empty: bool,
     with_hosts: bool,
 ) -> Result<(usize, ServiceList), ApiError> {
-    let search = Search {
+    let search = ServiceSearch {
         namespace: Some(forms::namespace(call).to_owned()),
         group: None,
         group_pattern: NamePattern::new(call.params.get("groupNameParam"))?,
@@ -76,21 +76,24 @@ pub(crate) async fn services(
     };
     let ServicePage { total, keys } = find(call, search, page).await?;
     let (published, plugins) = (call.app.naming.published().clone(), call.app.plugins.clone());
-    Ok((total, ServiceList { keys, with_hosts, published, plugins, who: call.principal.clone() }))
+    Ok((total, ServiceList { keys, with_hosts, published, plugins, principal: call.principal.clone() }))
 }
 
 /// Returns the number of services in the requested group, and a page of their bare names.
 ///
 /// # Errors
 /// The node is too busy to search.
-pub(crate) async fn names_of_group(call: &Call<'_>, page: PageRequest) -> Result<(usize, Names), ApiError> {
-    let search = Search {
+pub(crate) async fn names_in_group(
+    call: &Call<'_>,
+    page: PageRequest,
+) -> Result<(usize, ServiceNames), ApiError> {
+    let search = ServiceSearch {
         namespace: Some(forms::namespace(call).to_owned()),
         group: Some(call.params.or("groupName", DEFAULT_GROUP).to_owned()),
-        ..Search::default()
+        ..ServiceSearch::default()
     };
     let ServicePage { total, keys } = find(call, search, page).await?;
-    Ok((total, Names(keys)))
+    Ok((total, ServiceNames(keys)))
 }
 
 /// Runs a search for the sender of the request.
@@ -99,23 +102,23 @@ pub(crate) async fn names_of_group(call: &Call<'_>, page: PageRequest) -> Result
 /// As [`services`].
 pub(crate) async fn find(
     call: &Call<'_>,
-    search: Search,
+    search: ServiceSearch,
     page: PageRequest,
 ) -> Result<ServicePage, ApiError> {
     Ok(call.app.lists.catalog().find(&long_reply::caller(call), search, page).await?)
 }
 
 /// Services as a JSON array of their bare names.
-pub(crate) struct Names(Vec<ServiceKey>);
+pub(crate) struct ServiceNames(Vec<ServiceKey>);
 
-impl Names {
+impl ServiceNames {
     /// Returns the cost of encoding it, for [`long_reply::json`].
-    pub(crate) fn items(&self) -> usize {
-        self.0.len() / CHEAP_PER_ITEM
+    pub(crate) fn encoding_cost(&self) -> usize {
+        self.0.len() / CHEAP_ITEMS_PER_INSTANCE
     }
 }
 
-impl Serialize for Names {
+impl Serialize for ServiceNames {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0.iter().map(ServiceKey::name))
     }
@@ -128,14 +131,15 @@ pub(crate) struct ServiceList {
     with_hosts: bool,
     published: Arc<PublishedServices>,
     plugins: PluginHost,
-    who: Principal,
+    principal: Principal,
 }
 
 impl ServiceList {
     /// Returns the cost of encoding it, for [`long_reply::json`].
-    pub(crate) fn items(&self) -> usize {
-        let instances: usize = self.snapshots().take(MAX_INLINE_ITEMS).map(|one| one.instances.len()).sum();
-        self.keys.len() + if self.with_hosts { instances } else { instances / CHEAP_PER_ITEM }
+    pub(crate) fn encoding_cost(&self) -> usize {
+        let instances: usize =
+            self.snapshots().take(MAX_INLINE_ITEMS).map(|snapshot| snapshot.instances.len()).sum();
+        self.keys.len() + if self.with_hosts { instances } else { instances / CHEAP_ITEMS_PER_INSTANCE }
     }
 
     /// Returns the snapshots, skipping services that were removed since the search.
@@ -149,7 +153,7 @@ impl Serialize for ServiceList {
         let mut array = serializer.serialize_seq(None)?;
         for snapshot in self.snapshots() {
             if self.with_hosts {
-                let detail = service::detail_for(&self.who, &self.plugins, snapshot);
+                let detail = service::detail_for(&self.principal, &self.plugins, snapshot);
                 let mut instances: Vec<_> = detail.snapshot.instances.iter().cloned().collect();
                 instances.sort_by(|a, b| a.cluster.cmp(&b.cluster));
                 array.serialize_element(&ServiceWithHosts::new(&detail, &instances))?;

@@ -87,9 +87,9 @@ fn restore_redacted(checker: &mut CheckerSettings, stored: Option<&CheckerSettin
     let stored = stored.filter(|stored| stored.kind == checker.kind);
     for (key, value) in &mut checker.settings {
         if value == REDACTED
-            && let Some(kept) = stored.and_then(|stored| stored.settings.get(key))
+            && let Some(stored_value) = stored.and_then(|stored| stored.settings.get(key))
         {
-            value.clone_from(kept);
+            value.clone_from(stored_value);
         }
     }
 }
@@ -104,11 +104,11 @@ pub(crate) fn kinds(app: &NamingApi) -> Vec<String> {
 
 /// Returns every type with its default settings (`health/checkers`).
 pub(crate) fn all(app: &NamingApi) -> Value {
-    let redacted_view = |kind: String| {
+    let entry = |kind: String| {
         let checker = CheckerSettings { kind: kind.clone(), settings: Settings::new() };
         (kind, self::redacted_view(&app.plugins, &checker))
     };
-    Value::Object(kinds(app).into_iter().map(redacted_view).collect())
+    Value::Object(kinds(app).into_iter().map(entry).collect())
 }
 
 /// Renders a checker with its secrets redacted.
@@ -119,8 +119,8 @@ pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> 
 
 /// Redacts the request headers of a rendered checker, which often hold credentials. Used for read-only
 /// callers.
-pub(crate) fn hide_headers(redacted_view: &mut Value) {
-    if let Some(headers) = redacted_view.get_mut(HEADERS).filter(|headers| **headers != "") {
+pub(crate) fn redact_headers(view: &mut Value) {
+    if let Some(headers) = view.get_mut(HEADERS).filter(|headers| **headers != "") {
         *headers = REDACTED.into();
     }
 }
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checker_without_a_type_is_refused_instead_of_switched_off() {
+    fn checker_without_a_type_is_rejected_instead_of_disabled() {
         let long = format!(r#"{{"type":"HTTP","headers":"{}"}}"#, "a:b|".repeat(MAX_CHECKER_BYTES / 4));
         for bad in ["{}", r#"{"type":""}"#, r#"{"type":1}"#, "[]", "TCP", &long] {
             assert!(read(bad).unwrap_err().text().starts_with("healthChecker must be"), "{bad}");
@@ -196,9 +196,9 @@ mod tests {
     #[test]
     fn passwords_are_hidden_and_survive_being_written_back() {
         let stored = checker(r#"{"type":"MYSQL","user":"u","pwd":"sesame","cmd":"select 1"}"#);
-        let redacted_view = render(&stored, None);
-        assert_eq!((&redacted_view["pwd"], &redacted_view["user"]), (&json!(REDACTED), &json!("u")));
-        let mut written = checker(&redacted_view.to_string());
+        let view = render(&stored, None);
+        assert_eq!((&view["pwd"], &view["user"]), (&json!(REDACTED), &json!("u")));
+        let mut written = checker(&view.to_string());
         restore_redacted(&mut written, Some(&stored));
         assert_eq!(written, stored);
         let mut other = checker(r#"{"type":"X","pwd":"******"}"#);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_of_plugins_come_back_as_they_are_typed() {
+    fn plugin_settings_are_rendered_with_their_types() {
         let spec = |key: &str, kind| SettingSpec {
             key: key.into(),
             kind,
@@ -226,9 +226,8 @@ mod tests {
                 spec("t", SettingKind::Text),
             ],
         };
-        let redacted_view =
-            render(&checker(r#"{"type":"X","n":5,"b":true,"token":"s","t":"7"}"#), Some(&descriptor));
-        assert_eq!(redacted_view, json!({"type": "X", "n": 5, "b": true, "token": REDACTED, "t": "7"}));
+        let view = render(&checker(r#"{"type":"X","n":5,"b":true,"token":"s","t":"7"}"#), Some(&descriptor));
+        assert_eq!(view, json!({"type": "X", "n": 5, "b": true, "token": REDACTED, "t": "7"}));
         let without_plugin = render(&checker(r#"{"type":"X","n":5,"token":"s"}"#), None);
         assert_eq!(
             without_plugin,

@@ -25,9 +25,13 @@ pub(crate) const CONNECTION: RequestKind = RequestKind { name: "connection", sup
 /// # Errors
 /// The node is overloaded or shutting down.
 pub(crate) async fn ids(call: &Call<'_>) -> Result<Vec<String>, ApiError> {
-    let who = call.principal.clone();
+    let principal = call.principal.clone();
     let visible = move |naming: &mut Naming, _| {
-        if may_read_all(&who) { naming.clients() } else { naming.clients_of(|key| may_read(&who, key)) }
+        if may_read_all(&principal) {
+            naming.clients()
+        } else {
+            naming.clients_of(|key| may_read(&principal, key))
+        }
     };
     let clients = call.app.naming.step(visible).await?;
     let is_short = clients.len() <= MAX_INLINE_ITEMS;
@@ -41,12 +45,12 @@ pub(crate) async fn ids(call: &Call<'_>) -> Result<Vec<String>, ApiError> {
     Ok(call.app.lists.catalog().offload(&long_reply::caller(call), sorted).await?)
 }
 
-fn may_read(who: &Principal, service: &ServiceKey) -> bool {
-    who.allows(Action::Read, &service.into())
+fn may_read(principal: &Principal, service: &ServiceKey) -> bool {
+    principal.allows(Action::Read, &service.into())
 }
 
-fn may_read_all(who: &Principal) -> bool {
-    who.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, "*"))
+fn may_read_all(principal: &Principal) -> bool {
+    principal.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, "*"))
 }
 
 /// Applies `read` to the client named by `clientId`.
@@ -58,9 +62,10 @@ async fn read_client<T: Send + 'static>(
     read: fn(&Naming, &ClientId) -> Option<T>,
 ) -> Result<(ClientId, T), ApiError> {
     let Ok(id) = call.params.required("clientId")?.parse::<ClientId>();
-    let (who, key) = (call.principal.clone(), id.clone());
+    let (principal, key) = (call.principal.clone(), id.clone());
     let found = call.app.naming.step(move |naming, _| {
-        let is_visible = may_read_all(&who) || naming.is_client_of(&key, |service| may_read(&who, service));
+        let is_visible =
+            may_read_all(&principal) || naming.is_client_of(&key, |service| may_read(&principal, service));
         is_visible.then(|| read(naming, &key)).flatten()
     });
     let found = found.await?.ok_or_else(|| unknown(&id))?;
@@ -107,7 +112,7 @@ fn local_connection(app: &NamingApi, id: &str) -> Option<ConnectionDetails> {
 /// Returns a client's instances, or 404.
 pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, ApiError> {
     let (_, mut found) = read_client(call, Naming::published_by).await?;
-    found.retain(|one| call.may_read(&one.service));
+    found.retain(|entry| call.may_read(&entry.service));
     found.sort_by(|a, b| (&a.service, &a.instance.ip).cmp(&(&b.service, &b.instance.ip)));
     Ok(found)
 }
@@ -115,7 +120,7 @@ pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, Api
 /// Returns a client's subscriptions, or 404.
 pub(crate) async fn subscribed(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
     let (_, mut found) = read_client(call, Naming::subscribed_by).await?;
-    found.retain(|one| call.may_read(&one.service));
+    found.retain(|entry| call.may_read(&entry.service));
     Ok(found)
 }
 
@@ -125,7 +130,7 @@ pub(crate) async fn publishers(call: &Call<'_>) -> Result<Vec<PublisherView>, Ap
     let filter = AddressFilter::read(call)?;
     let key: ServiceKey = service;
     let found = call.app.naming.step(move |naming, _| naming.publishers(&key)).await?;
-    Ok(found.into_iter().filter(|view| filter.fits(&view.instance.ip, view.instance.port)).collect())
+    Ok(found.into_iter().filter(|view| filter.matches(&view.instance.ip, view.instance.port)).collect())
 }
 
 /// Returns a service's subscribers on this node, filtered by `ip` and `port` if given.
@@ -133,7 +138,7 @@ pub(crate) async fn subscribers(call: &Call<'_>) -> Result<Vec<Arc<Subscription>
     let filter = AddressFilter::read(call)?;
     let query = SubscriberQuery { service: forms::service(call)?, ip: None };
     let found = subscribers::local(call.app, &query).await?;
-    Ok(found.into_iter().filter(|one| filter.fits(&one.ip, one.port)).collect())
+    Ok(found.into_iter().filter(|entry| filter.matches(&entry.ip, entry.port)).collect())
 }
 
 /// An optional address and port to filter by.
@@ -147,7 +152,7 @@ impl<'a> AddressFilter<'a> {
         Ok(Self { ip: call.params.get("ip"), port: call.params.number("port")? })
     }
 
-    fn fits(&self, ip: &str, port: u16) -> bool {
+    fn matches(&self, ip: &str, port: u16) -> bool {
         self.ip.is_none_or(|expected| expected == ip) && self.port.is_none_or(|expected| expected == port)
     }
 }

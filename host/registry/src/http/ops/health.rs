@@ -28,10 +28,10 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
 
 /// Returns `healthy`, or its 1.x synonym `valid`.
 fn healthy(call: &Call<'_>) -> Result<bool, ApiError> {
-    let spelling = call.bool_syntax();
-    let given = match call.params.flag("healthy", spelling)? {
+    let syntax = call.bool_syntax();
+    let value = match call.params.flag("healthy", syntax)? {
         Some(healthy) => Some(healthy),
-        None => call.params.flag("valid", spelling)?,
+        None => call.params.flag("valid", syntax)?,
     };
-    given.ok_or_else(|| ApiError::missing_kind("healthy", "Boolean", false))
+    value.ok_or_else(|| ApiError::missing_kind("healthy", "Boolean", false))
 }

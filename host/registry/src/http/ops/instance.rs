@@ -208,11 +208,11 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
     }
     let peer = call.peer.ip().to_string();
     let (hosts, protected) =
-        call.app.lists.hosts(&service, clusters, healthy_only, &subscriber_identity(call, ip, &peer)).await;
+        call.app.lists.hosts(&service, clusters, healthy_only, &subscriber_info(call, ip, &peer)).await;
     Ok(ListResponse { service, clusters, cache_millis, hosts, protected, date: call.app.clock.date() })
 }
 
-fn subscriber_identity<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> SubscriberInfo<'a> {
+fn subscriber_info<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> SubscriberInfo<'a> {
     SubscriberInfo { ip: ip.unwrap_or(peer), app: app(call), agent: validate::truncate_label(call.agent()) }
 }
 
@@ -223,7 +223,7 @@ fn app<'a>(call: &'a Call<'_>) -> &'a str {
 /// Returns the encoded instances of some service clusters for this caller, including unhealthy ones.
 pub(crate) async fn hosts(call: &Call<'_>, service: &ServiceKey, clusters: &str) -> Bytes {
     let peer = call.peer.ip().to_string();
-    call.app.lists.hosts(service, clusters, false, &subscriber_identity(call, None, &peer)).await.0
+    call.app.lists.hosts(service, clusters, false, &subscriber_info(call, None, &peer)).await.0
 }
 
 /// Fast path of [`hosts`]. Returns `None` if the query would have to wait.
@@ -320,9 +320,9 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<B
     let service = forms::service(call)?;
     let metadata = forms::metadata(Some(call.params.required("metadata")?))?;
     let published = call.app.published().get(&service);
-    let named = forms::batch_entries(call)?;
+    let entries = forms::batch_entries(call)?;
     let instances =
-        published.map(|published| select_instances(call, &published.snapshot, &named)).unwrap_or_default();
+        published.map(|published| select_instances(call, &published.snapshot, &entries)).unwrap_or_default();
     let edit = match edit {
         BatchEdit::Put => MetadataEdit::Put(metadata),
         BatchEdit::Remove => MetadataEdit::Remove(metadata.iter().map(|(key, _)| key.to_owned()).collect()),
@@ -340,18 +340,19 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<B
 fn select_instances(
     call: &Call<'_>,
     snapshot: &ServiceSnapshot,
-    named: &HashSet<(String, u16, String)>,
+    entries: &HashSet<(String, u16, String)>,
 ) -> Vec<Arc<Instance>> {
     let kind = match call.params.or("consistencyType", "") {
         "ephemeral" => Some(true),
         "persist" => Some(false),
         _ => None,
     };
-    let is_named = |one: &Instance| {
-        named.is_empty() || named.contains(&(one.ip.to_string(), one.port, one.cluster.to_string()))
+    let is_named = |instance: &Instance| {
+        entries.is_empty()
+            || entries.contains(&(instance.ip.to_string(), instance.port, instance.cluster.to_string()))
     };
-    let of_kind = |instance: &Instance| kind.is_none_or(|ephemeral| instance.ephemeral == ephemeral);
-    snapshot.instances.iter().filter(|i| of_kind(i) && is_named(i)).cloned().collect()
+    let matches_kind = |instance: &Instance| kind.is_none_or(|ephemeral| instance.ephemeral == ephemeral);
+    snapshot.instances.iter().filter(|i| matches_kind(i) && is_named(i)).cloned().collect()
 }
 
 fn describe(instance: &Instance) -> String {

@@ -62,13 +62,13 @@ pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
     }
     // SDKs request the status automatically (`getServerStatus`), so only the statistics require a permission.
     call.require(AccessRequirement::Permission(Action::Read, ResourceKind::Node)).await?;
-    let (counters, (own_clients, own_instances)) =
+    let (counters, (responsible_clients, responsible_instances)) =
         call.app.naming.step(|naming, _| (naming.counters(), naming.responsible_counts())).await?;
     let mut fields = counter_fields(&counters);
-    fields.insert("responsibleClientCount".into(), own_clients.into());
+    fields.insert("responsibleClientCount".into(), responsible_clients.into());
     fields.insert("status".into(), status.into());
     if call.version == ApiVersion::V1 {
-        fields.insert("responsibleInstanceCount".into(), own_instances.into());
+        fields.insert("responsibleInstanceCount".into(), responsible_instances.into());
     }
     if call.version != ApiVersion::V3 {
         let load = call.app.machine.load(call.app.clock.now());

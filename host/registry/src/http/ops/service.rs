@@ -79,17 +79,17 @@ pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> Service
 
 /// Returns the details of a service, redacted for `principal`.
 pub(crate) fn detail_for(
-    who: &Principal,
+    principal: &Principal,
     plugins: &PluginHost,
     snapshot: Arc<ServiceSnapshot>,
 ) -> ServiceDetail {
-    let may_write = who.allows(Action::Write, &(&snapshot.key).into());
+    let may_write = principal.allows(Action::Write, &(&snapshot.key).into());
     let stored = snapshot.metadata.clone().unwrap_or_default();
     let clusters = snapshot.clusters().into_keys().map(|name| {
         let settings = stored.clusters.get(name).cloned().unwrap_or_default();
         let mut checker = checker::redacted_view(plugins, &settings.checker);
         if !may_write {
-            checker::hide_headers(&mut checker);
+            checker::redact_headers(&mut checker);
         }
         ClusterDetail { name: name.to_owned(), settings, checker }
     });

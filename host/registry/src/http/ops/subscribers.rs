@@ -15,7 +15,8 @@ use std::sync::Arc;
 /// Requests the subscribers that a member serves.
 pub(crate) const SUBSCRIBERS: RequestKind = RequestKind { name: "subscribers", supported_by_all: false };
 
-const TRUNCATED: &str = "it has too many subscribers for one response; query it directly with aggregation=false";
+const TRUNCATED: &str =
+    "it has too many subscribers for one response; query it directly with aggregation=false";
 
 /// Selects the subscribers of a service, or only those at `ip`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -67,9 +68,9 @@ pub(crate) async fn find(
     query: &SubscriberQuery,
 ) -> Result<Aggregated<Vec<Subscriber>>, ApiError> {
     let peers = &call.app.peers;
-    let own = local(call.app, query).await?.into_iter();
+    let local_subscriptions = local(call.app, query).await?.into_iter();
     let mut found: Vec<_> =
-        own.map(|subscription| Subscriber { member: peers.own_id(), subscription }).collect();
+        local_subscriptions.map(|subscription| Subscriber { member: peers.own_id(), subscription }).collect();
     if !forms::aggregation(call)? {
         return Ok(Aggregated::complete(found));
     }

@@ -10,14 +10,14 @@ use crate::http::router::{ANY, GET, HttpResult, RouteHandler, Table};
 use crate::http::views::ClusterView;
 use crate::http::{forms, long_reply};
 use crate::wire::Hosts;
-use muster_protocols::later;
+use muster_protocols::async_handler;
 use serde::Serialize;
 use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.read(ADMIN, GET, "/v1/ns/catalog/service", RouteHandler::Immediate(detail));
     table.read(ADMIN, ANY, "/v1/ns/catalog/instances", RouteHandler::Immediate(instances));
-    table.read(ADMIN, ANY, "/v1/ns/catalog/services", later!(services));
+    table.read(ADMIN, ANY, "/v1/ns/catalog/services", async_handler!(services));
 }
 
 fn detail(call: &Call<'_>) -> HttpResult {
@@ -59,7 +59,7 @@ async fn services(call: &Call<'_>) -> HttpResult {
     let flag = |name| call.params.get(name).is_some_and(is_true);
     let (page, with_hosts) = (forms::page(call, 1, 20)?, flag("withInstances"));
     let (count, service_list) = ops::services(call, page, flag("hasIpCount"), with_hosts).await?;
-    let items = service_list.items();
+    let items = service_list.encoding_cost();
     if with_hosts {
         return long_reply::json(call, items, service_list).await;
     }

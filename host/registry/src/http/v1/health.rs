@@ -5,13 +5,13 @@ use crate::http::call::Call;
 use crate::http::ops::{checker, health as ops};
 use crate::http::reply;
 use crate::http::router::{ANY, GET, HttpResult, PUT, RouteHandler, Table};
-use muster_protocols::later;
+use muster_protocols::async_handler;
 use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.read(ADMIN, ANY, "/v1/ns/health/server", RouteHandler::Immediate(server));
-    table.write(ADMIN, PUT, "/v1/ns/health", later!(set));
-    table.write(ADMIN, PUT, "/v1/ns/health/instance", later!(set));
+    table.write(ADMIN, PUT, "/v1/ns/health", async_handler!(set));
+    table.write(ADMIN, PUT, "/v1/ns/health/instance", async_handler!(set));
     table.read(
         ADMIN,
         GET,

@@ -10,22 +10,22 @@ use crate::http::router::{ANY, DELETE, GET, HttpResult, PATCH, POST, PUT, RouteH
 use crate::http::views::InstanceDetail;
 use crate::wire;
 use muster_core::naming::HeartbeatReply;
-use muster_protocols::{later, soon};
+use muster_protocols::{async_handler, fast_path_handler};
 
 const LIST: ListParams = ListParams { clusters: "clusters", port: "udpPort", ip: "clientIP" };
 
 pub(super) fn routes(table: &mut Table<'_>) {
     let path = "/v1/ns/instance";
-    table.write(CLIENT, POST, path, soon!(try_register, register));
-    table.write(CLIENT, DELETE, path, later!(deregister));
-    table.write(CLIENT, PUT, path, later!(update));
-    table.write(CLIENT, PATCH, path, later!(patch));
+    table.write(CLIENT, POST, path, fast_path_handler!(try_register, register));
+    table.write(CLIENT, DELETE, path, async_handler!(deregister));
+    table.write(CLIENT, PUT, path, async_handler!(update));
+    table.write(CLIENT, PATCH, path, async_handler!(patch));
     table.read(CLIENT, GET, path, RouteHandler::Immediate(detail));
-    table.read(CLIENT, GET, "/v1/ns/instance/list", soon!(try_list, list));
-    table.write(CLIENT, PUT, "/v1/ns/instance/beat", soon!(try_beat, beat));
+    table.read(CLIENT, GET, "/v1/ns/instance/list", fast_path_handler!(try_list, list));
+    table.write(CLIENT, PUT, "/v1/ns/instance/beat", fast_path_handler!(try_beat, beat));
     let batch = "/v1/ns/instance/metadata/batch";
-    table.write(ADMIN, PUT, batch, later!(batch_metadata, BatchEdit::Put));
-    table.write(ADMIN, DELETE, batch, later!(batch_metadata, BatchEdit::Remove));
+    table.write(ADMIN, PUT, batch, async_handler!(batch_metadata, BatchEdit::Put));
+    table.write(ADMIN, DELETE, batch, async_handler!(batch_metadata, BatchEdit::Remove));
     table.read(ADMIN, ANY, "/v1/ns/instance/statuses", RouteHandler::Immediate(statuses));
 }
 

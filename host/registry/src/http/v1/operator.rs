@@ -7,7 +7,7 @@ use crate::http::reply;
 use crate::http::router::{GET, HttpResult, PUT, RouteHandler, Table};
 use muster_base::member::MemberState;
 use muster_core::access::ResourceKind;
-use muster_protocols::later;
+use muster_protocols::async_handler;
 use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
@@ -20,10 +20,10 @@ pub(super) fn routes(table: &mut Table<'_>) {
             path("switches"),
             RouteHandler::Immediate(|call| reply::json(&*ops::switches(call))),
         );
-        table.write(ADMIN, PUT, path("switches"), later!(set_switch));
-        table.public(CLIENT, GET, path("metrics"), later!(metrics));
-        table.read(ADMIN, GET, path("distro/client"), later!(responsible));
-        table.read(ADMIN, GET, path("distro/server"), later!(responsible));
+        table.write(ADMIN, PUT, path("switches"), async_handler!(set_switch));
+        table.public(CLIENT, GET, path("metrics"), async_handler!(metrics));
+        table.read(ADMIN, GET, path("distro/client"), async_handler!(responsible));
+        table.read(ADMIN, GET, path("distro/server"), async_handler!(responsible));
         table.read(ADMIN, GET, path("servers"), RouteHandler::Immediate(servers));
         table.read(ADMIN, GET, path("push/state"), RouteHandler::Immediate(push_state));
         table.read(ADMIN, GET, path("server/status"), RouteHandler::Immediate(|_| Ok(reply::ok())));

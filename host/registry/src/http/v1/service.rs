@@ -1,7 +1,7 @@
 //! `/v1/ns/service` and `/v1/ns/cluster`.
 
 use super::ADMIN;
-use crate::catalog::{NamePattern, Search};
+use crate::catalog::{NamePattern, ServiceSearch};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::{catalog, service as ops, subscribers};
@@ -12,8 +12,8 @@ use crate::http::{forms, long_reply};
 use muster_cluster::Aggregated;
 use muster_core::ServiceKey;
 use muster_core::instance::Metadata;
+use muster_protocols::async_handler;
 use muster_protocols::http::PageRequest;
-use muster_protocols::later;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
@@ -21,20 +21,20 @@ use std::collections::BTreeMap;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     let path = "/v1/ns/service";
-    table.write(ADMIN, POST, path, later!(create));
-    table.write(ADMIN, DELETE, path, later!(delete));
-    table.write(ADMIN, PUT, path, later!(update));
+    table.write(ADMIN, POST, path, async_handler!(create));
+    table.write(ADMIN, DELETE, path, async_handler!(delete));
+    table.write(ADMIN, PUT, path, async_handler!(update));
     table.read(ADMIN, GET, path, RouteHandler::Immediate(detail));
-    table.read(ADMIN, GET, "/v1/ns/service/list", later!(list));
-    table.read(ADMIN, GET, "/v1/ns/service/names", later!(names));
-    table.read(ADMIN, GET, "/v1/ns/service/subscribers", later!(subscribers));
+    table.read(ADMIN, GET, "/v1/ns/service/list", async_handler!(list));
+    table.read(ADMIN, GET, "/v1/ns/service/names", async_handler!(names));
+    table.read(ADMIN, GET, "/v1/ns/service/subscribers", async_handler!(subscribers));
     table.read(
         ADMIN,
         GET,
         "/v1/ns/service/selector/types",
         RouteHandler::Immediate(|_| reply::rest(&["none", "label"])),
     );
-    table.write(ADMIN, PUT, "/v1/ns/cluster", later!(update_cluster));
+    table.write(ADMIN, PUT, "/v1/ns/cluster", async_handler!(update_cluster));
 }
 
 async fn create(call: &Call<'_>) -> HttpResult {
@@ -90,12 +90,12 @@ fn detail(call: &Call<'_>) -> HttpResult {
 #[derive(Serialize)]
 struct NameList {
     count: usize,
-    doms: catalog::Names,
+    doms: catalog::ServiceNames,
 }
 
 async fn list(call: &Call<'_>) -> HttpResult {
-    let (count, doms) = catalog::names_of_group(call, forms::required_page(call)?).await?;
-    long_reply::json(call, doms.items(), NameList { count, doms }).await
+    let (count, doms) = catalog::names_in_group(call, forms::required_page(call)?).await?;
+    long_reply::json(call, doms.encoding_cost(), NameList { count, doms }).await
 }
 
 /// Names by namespace, under both keys that versions of Nacos have used.
@@ -117,10 +117,10 @@ impl Serialize for AllNames {
 }
 
 async fn names(call: &Call<'_>) -> HttpResult {
-    let search = Search {
+    let search = ServiceSearch {
         namespace: call.params.get("namespaceId").map(str::to_owned),
         name_pattern: NamePattern::new(call.params.get("expr"))?,
-        ..Search::default()
+        ..ServiceSearch::default()
     };
     let found = catalog::find(call, search, PageRequest { number: 1, size: usize::MAX }).await?;
     long_reply::json(call, found.total, AllNames(found.keys)).await
@@ -136,7 +136,7 @@ async fn subscribers(call: &Call<'_>) -> Result<reply::HttpResponse, ApiError> {
     let page = forms::page(call, 1, 1000)?;
     let Aggregated { value: found, missing } = subscribers::list(call).await?;
     let views: Vec<_> =
-        page.slice(&found).iter().map(|one| SubscriberView::from(&*one.subscription)).collect();
+        page.slice(&found).iter().map(|subscriber| SubscriberView::from(&*subscriber.subscription)).collect();
     reply::json(&Aggregated { value: SubscriberPage { subscribers: &views, count: found.len() }, missing })
 }
 

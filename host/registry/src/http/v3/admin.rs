@@ -14,7 +14,7 @@ use muster_cluster::Aggregated;
 use muster_core::access::ResourceKind;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
-use muster_protocols::later;
+use muster_protocols::async_handler;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
     service_routes(table);
     client_routes(table);
     let path = |end: &str| format!("/v3/admin/ns/{end}");
-    table.write(V3, PUT, path("health/instance"), later!(v2::set_health));
+    table.write(V3, PUT, path("health/instance"), async_handler!(v2::set_health));
     table.read(
         V3,
         GET,
@@ -37,51 +37,51 @@ pub(super) fn routes(table: &mut Table<'_>) {
         path("ops/switches"),
         RouteHandler::Immediate(|call| reply::data(&operator::switches_v3(call)?)),
     );
-    node.write(V3, PUT, path("ops/switches"), later!(v2::set_switch));
-    node.public(V3, GET, path("ops/metrics"), later!(v2::metrics));
+    node.write(V3, PUT, path("ops/switches"), async_handler!(v2::set_switch));
+    node.public(V3, GET, path("ops/metrics"), async_handler!(v2::metrics));
 }
 
 fn instance_routes(table: &mut Table<'_>) {
     let path = |end: &str| format!("/v3/admin/ns/instance{end}");
-    table.write(V3, POST, path(""), later!(v2::register));
-    table.write(V3, DELETE, path(""), later!(v2::deregister));
-    table.write(V3, PUT, path(""), later!(v2::update));
+    table.write(V3, POST, path(""), async_handler!(v2::register));
+    table.write(V3, DELETE, path(""), async_handler!(v2::deregister));
+    table.write(V3, PUT, path(""), async_handler!(v2::update));
     table.read(V3, GET, path(""), RouteHandler::Immediate(detail));
-    table.write(V3, PUT, path("/partial"), later!(patch));
+    table.write(V3, PUT, path("/partial"), async_handler!(patch));
     table.read(V3, GET, path("/list"), RouteHandler::Immediate(list));
     let batch = path("/metadata/batch");
-    table.write(V3, PUT, batch.as_str(), later!(v2::batch_metadata, BatchEdit::Put));
-    table.write(V3, DELETE, batch, later!(v2::batch_metadata, BatchEdit::Remove));
+    table.write(V3, PUT, batch.as_str(), async_handler!(v2::batch_metadata, BatchEdit::Put));
+    table.write(V3, DELETE, batch, async_handler!(v2::batch_metadata, BatchEdit::Remove));
 }
 
 fn service_routes(table: &mut Table<'_>) {
     let path = |end: &str| format!("/v3/admin/ns/service{end}");
-    table.write(V3, POST, path(""), later!(v2::create_service));
-    table.write(V3, PUT, path(""), later!(v2::update_service));
-    table.write(V3, DELETE, path(""), later!(v2::delete_service));
+    table.write(V3, POST, path(""), async_handler!(v2::create_service));
+    table.write(V3, PUT, path(""), async_handler!(v2::update_service));
+    table.write(V3, DELETE, path(""), async_handler!(v2::delete_service));
     table.read(V3, GET, path(""), RouteHandler::Immediate(v2::service_detail));
-    table.read(V3, GET, path("/list"), later!(service_list));
-    table.read(V3, GET, path("/subscribers"), later!(subscribers));
+    table.read(V3, GET, path("/list"), async_handler!(service_list));
+    table.read(V3, GET, path("/subscribers"), async_handler!(subscribers));
     table.read(
         V3,
         GET,
         path("/selector/types"),
         RouteHandler::Immediate(|_| reply::data(&["none", "label"])),
     );
-    table.write(V3, PUT, "/v3/admin/ns/cluster", later!(update_cluster));
+    table.write(V3, PUT, "/v3/admin/ns/cluster", async_handler!(update_cluster));
 }
 
 fn client_routes(table: &mut Table<'_>) {
     let path = |end: &str| format!("/v3/admin/ns/client{end}");
-    table.read(V3, GET, path("/list"), later!(v2::client_list));
-    table.read(V3, GET, path(""), later!(client_detail));
-    table.read(V3, GET, path("/publish/list"), later!(client_published));
-    table.read(V3, GET, path("/subscribe/list"), later!(client_subscribed));
+    table.read(V3, GET, path("/list"), async_handler!(v2::client_list));
+    table.read(V3, GET, path(""), async_handler!(client_detail));
+    table.read(V3, GET, path("/publish/list"), async_handler!(client_published));
+    table.read(V3, GET, path("/subscribe/list"), async_handler!(client_subscribed));
     let publishers = path("/service/publisher/list");
-    table.read(V3, GET, publishers, later!(service_publishers));
+    table.read(V3, GET, publishers, async_handler!(service_publishers));
     let subscribers = path("/service/subscriber/list");
-    table.read(V3, GET, subscribers, later!(service_subscribers));
-    table.read(V3, GET, path("/distro"), later!(responsible));
+    table.read(V3, GET, subscribers, async_handler!(service_subscribers));
+    table.read(V3, GET, path("/distro"), async_handler!(responsible));
 }
 
 fn detail(call: &Call<'_>) -> HttpResult {
@@ -110,11 +110,11 @@ fn list(call: &Call<'_>) -> HttpResult {
 }
 
 async fn service_list(call: &Call<'_>) -> HttpResult {
-    let flag = |name| call.params.flag(name, call.bool_syntax()).map(|given| given.unwrap_or(false));
+    let flag = |name| call.params.flag(name, call.bool_syntax()).map(|value| value.unwrap_or(false));
     let page = forms::page(call, 1, 100)?;
     let (total_count, page_items) =
         catalog::services(call, page, flag("ignoreEmptyService")?, flag("withInstances")?).await?;
-    let items = page_items.items();
+    let items = page_items.encoding_cost();
     let view = PageView {
         total_count,
         page_number: page.number,
@@ -134,7 +134,7 @@ async fn subscribers(call: &Call<'_>) -> HttpResult {
         page_items: page
             .slice(&found)
             .iter()
-            .map(|one| SubscriberViewV3::from(&*one.subscription))
+            .map(|entry| SubscriberViewV3::from(&*entry.subscription))
             .collect::<Vec<_>>(),
     };
     reply::data(&Aggregated { value, missing })
@@ -146,7 +146,7 @@ async fn update_cluster(call: &Call<'_>) -> HttpResult {
 }
 
 async fn client_detail(call: &Call<'_>) -> HttpResult {
-    let (id, seen) = client::last_seen(call).await?;
+    let (id, last_seen) = client::last_seen(call).await?;
     let (ip, port) = id.ip_and_port();
     let (kind, transport) = match &id {
         ClientId::Address { .. } => ("ipPort", None),
@@ -157,7 +157,7 @@ async fn client_detail(call: &Call<'_>) -> HttpResult {
         json!({
             "clientId": id.to_string(),
             "ephemeral": id.is_ephemeral(),
-            "lastUpdatedTime": seen,
+            "lastUpdatedTime": last_seen,
             "clientType": kind,
             "connectType": transport,
             "appName": connection.as_ref().map(|details| &details.app),
@@ -168,43 +168,43 @@ async fn client_detail(call: &Call<'_>) -> HttpResult {
     }))
 }
 
-fn publisher(one: &PublisherView) -> Value {
+fn publisher(entry: &PublisherView) -> Value {
     json!({
-        "clientId": one.client.to_string(),
-        "ip": one.instance.ip,
-        "port": one.instance.port,
-        "clusterName": one.instance.cluster,
+        "clientId": entry.client.to_string(),
+        "ip": entry.instance.ip,
+        "port": entry.instance.port,
+        "clusterName": entry.instance.cluster,
     })
 }
 
-fn subscriber(one: &Subscription) -> Value {
+fn subscriber(subscription: &Subscription) -> Value {
     json!({
-        "clientId": one.client.to_string(),
-        "appName": one.app,
-        "agent": one.agent,
-        "address": address_of(one),
+        "clientId": subscription.client.to_string(),
+        "appName": subscription.app,
+        "agent": subscription.agent,
+        "address": address_of(subscription),
     })
 }
 
 async fn client_published(call: &Call<'_>) -> HttpResult {
-    let view = |one: &PublisherView| {
+    let view = |entry: &PublisherView| {
         json!({
-            "namespaceId": one.service.namespace(),
-            "groupName": one.service.group(),
-            "serviceName": one.service.name(),
-            "publisherInfo": publisher(one),
+            "namespaceId": entry.service.namespace(),
+            "groupName": entry.service.group(),
+            "serviceName": entry.service.name(),
+            "publisherInfo": publisher(entry),
         })
     };
     list_response(client::published(call).await?, view)
 }
 
 async fn client_subscribed(call: &Call<'_>) -> HttpResult {
-    let view = |one: &Arc<Subscription>| {
+    let view = |subscription: &Arc<Subscription>| {
         json!({
-            "namespaceId": one.service.namespace(),
-            "groupName": one.service.group(),
-            "serviceName": one.service.name(),
-            "subscriberInfo": subscriber(one),
+            "namespaceId": subscription.service.namespace(),
+            "groupName": subscription.service.group(),
+            "serviceName": subscription.service.name(),
+            "subscriberInfo": subscriber(subscription),
         })
     };
     list_response(client::subscribed(call).await?, view)
@@ -215,7 +215,7 @@ async fn service_publishers(call: &Call<'_>) -> HttpResult {
 }
 
 async fn service_subscribers(call: &Call<'_>) -> HttpResult {
-    list_response(client::subscribers(call).await?, |one| subscriber(one))
+    list_response(client::subscribers(call).await?, |subscription| subscriber(subscription))
 }
 
 async fn responsible(call: &Call<'_>) -> HttpResult {

@@ -10,14 +10,14 @@ use crate::http::router::{DELETE, GET, HttpResult, POST, Table};
 use crate::http::v2;
 use bytes::Bytes;
 use http::StatusCode;
-use muster_protocols::{later, soon};
+use muster_protocols::{async_handler, fast_path_handler};
 use serde_json::Value;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     let path = "/v3/client/ns/instance";
-    table.write(V3, POST, path, later!(register_or_beat));
-    table.write(V3, DELETE, path, later!(v2::deregister));
-    table.read(V3, GET, "/v3/client/ns/instance/list", soon!(try_list, list));
+    table.write(V3, POST, path, async_handler!(register_or_beat));
+    table.write(V3, DELETE, path, async_handler!(v2::deregister));
+    table.read(V3, GET, "/v3/client/ns/instance/list", fast_path_handler!(try_list, list));
 }
 
 async fn register_or_beat(call: &Call<'_>) -> HttpResult {

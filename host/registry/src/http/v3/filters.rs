@@ -13,16 +13,16 @@ use muster_core::health::ServiceScope;
 use muster_core::persist::Command;
 use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::{FilterBinding, PluginOp};
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
-use muster_protocols::later;
 use muster_settings::{self as settings, FILTER_TIMEOUT};
 use serde_json::{Map, Value, json};
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     let path = |end: &str| format!("/v3/admin/muster/plugins/{end}");
     table.read(V3, GET, path("filters"), RouteHandler::Immediate(filters));
-    table.write(V3, POST, path("bind"), later!(bind));
-    table.write(V3, POST, path("unbind"), later!(unbind));
+    table.write(V3, POST, path("bind"), async_handler!(bind));
+    table.write(V3, POST, path("unbind"), async_handler!(unbind));
 }
 
 /// Lists the effective bindings, most specific first. The first that matches a service applies.
@@ -88,7 +88,7 @@ async fn unbind(call: &HttpCall<'_, PluginApi>) -> HttpResult {
 /// Commits a change, and responds once it is effective on this node.
 async fn commit(call: &HttpCall<'_, PluginApi>, name: &str, action: PluginOp) -> HttpResult {
     tracing::info!(plugin = name, ?action, "changing a push filter binding");
-    let command = Command::Plugin { kind: PluginKind::PushFilter, name: name.to_owned(), act: action };
+    let command = Command::Plugin { kind: PluginKind::PushFilter, name: name.to_owned(), op: action };
     call.app.naming.propose_raw::<()>(command).await.map_err(RolloutError::from)?;
     // An empty step waits until the executor has applied the change. Failure means that the node is shutting
     // down.
@@ -98,11 +98,11 @@ async fn commit(call: &HttpCall<'_, PluginApi>, name: &str, action: PluginOp) ->
 }
 
 fn scope(call: &HttpCall<'_, PluginApi>) -> ServiceScope {
-    let named = |key: &str| call.params.get(key).filter(|name| !name.is_empty()).map(str::to_owned);
+    let param = |key: &str| call.params.get(key).filter(|name| !name.is_empty()).map(str::to_owned);
     ServiceScope {
-        namespace: named("namespace"),
-        group: named("group"),
-        service: named("service"),
+        namespace: param("namespace"),
+        group: param("group"),
+        service: param("service"),
         cluster: None,
     }
 }
@@ -111,12 +111,12 @@ fn scope(call: &HttpCall<'_, PluginApi>) -> ServiceScope {
 fn parse_settings(text: &str) -> Result<Settings, ApiError> {
     let fields: Map<String, Value> = serde_json::from_str(text)
         .map_err(|error| ApiError::illegal(format!("settings: must be a JSON object: {error}")))?;
-    let flat = |(key, value)| match value {
+    let flatten = |(key, value)| match value {
         Value::Null => None,
         Value::String(text) => Some((key, text)),
         other => Some((key, other.to_string())),
     };
-    Ok(fields.into_iter().filter_map(flat).collect())
+    Ok(fields.into_iter().filter_map(flatten).collect())
 }
 
 impl From<BindError> for ApiError {

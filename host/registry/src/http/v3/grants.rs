@@ -11,8 +11,8 @@ use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::persist::Command;
 use muster_core::plugin::{PluginKind, SettingKind};
 use muster_core::rollout::{ClusterGrants, PluginOp};
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
-use muster_protocols::later;
 use muster_wasm::{ManifestLimits, PluginLimitCaps, effective_hosts};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -22,18 +22,18 @@ const CHECK: PluginKind = PluginKind::HealthCheck;
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     let path = |end: &str| format!("/v3/admin/muster/plugins/{end}");
     table.read(V3, GET, path("grants"), RouteHandler::Immediate(grants));
-    table.write(V3, POST, path("grant"), later!(grant));
-    table.write(V3, POST, path("revoke"), later!(revoke));
+    table.write(V3, POST, path("grant"), async_handler!(grant));
+    table.write(V3, POST, path("revoke"), async_handler!(revoke));
 }
 
 /// Lists every health check and every name with a grant, or only `name`.
 fn grants(call: &HttpCall<'_, PluginApi>) -> HttpResult {
     let mut names = call.app.grants.names();
     names.extend(call.app.plugins.names(CHECK));
-    if let Some(requested_grant) = call.params.get("name") {
-        require_known(call, requested_grant)?;
-        names.retain(|name| name == requested_grant);
-        names.insert(requested_grant.to_owned());
+    if let Some(requested_name) = call.params.get("name") {
+        require_known(call, requested_name)?;
+        names.retain(|name| name == requested_name);
+        names.insert(requested_name.to_owned());
     }
     names.retain(|name| call.may_read(ResourceRef::global(ResourceKind::Plugins, name)));
     reply::data(&names.iter().map(|name| grant_view(call, name)).collect::<Vec<_>>())
@@ -49,7 +49,7 @@ fn grant_view(call: &HttpCall<'_, PluginApi>, name: &str) -> Value {
     let settings = descriptor.iter().flat_map(|descriptor| &descriptor.settings);
     let secret_settings: Vec<&str> =
         settings.filter(|spec| spec.kind == SettingKind::Secret).map(|spec| spec.key.as_str()).collect();
-    let (by_file, by_cluster, effective) =
+    let (local, cluster_wide, effective) =
         (grants.local(name), grants.cluster_wide(name), grants.effective(name));
     let secrets = if secret_settings.is_empty() { BTreeSet::new() } else { effective.secrets };
     json!({
@@ -61,21 +61,21 @@ fn grant_view(call: &HttpCall<'_, PluginApi>, name: &str) -> Value {
             "sealedSecrets": manifest.as_ref().map(|manifest| &manifest.grants.sealed_secrets),
             "limits": manifest.as_ref().map(|manifest| limits(requested_limits(&manifest.limits))),
         },
-        "byFile": { "hosts": by_file.hosts, "secrets": by_file.secrets, "limits": limits(by_file.bounds) },
+        "byFile": { "hosts": local.hosts, "secrets": local.secrets, "limits": limits(local.bounds) },
         "byCluster": {
-            "hosts": by_cluster.hosts, "secrets": by_cluster.secrets, "taken": grants.cluster_grants_enabled(),
+            "hosts": cluster_wide.hosts, "secrets": cluster_wide.secrets, "taken": grants.cluster_grants_enabled(),
         },
         "inForce": { "hosts": effective_hosts(&requested, &effective.hosts), "secrets": secrets },
     })
 }
 
 /// Null means unset; for CPU time, the default of the plugin kind.
-fn limits(bounds: PluginLimitCaps) -> Value {
+fn limits(caps: PluginLimitCaps) -> Value {
     json!({
-        "memoryBytes": bounds.memory,
-        "cpuMillis": bounds.cpu.map(|time| time.as_secs_f64() * 1000.0),
-        "connections": bounds.connections,
-        "trafficBytes": bounds.traffic,
+        "memoryBytes": caps.memory,
+        "cpuMillis": caps.cpu.map(|time| time.as_secs_f64() * 1000.0),
+        "connections": caps.connections,
+        "trafficBytes": caps.traffic,
     })
 }
 
@@ -118,7 +118,7 @@ async fn revoke(call: &HttpCall<'_, PluginApi>) -> HttpResult {
 /// Commits a change, and responds once it is effective on this node.
 async fn commit(call: &HttpCall<'_, PluginApi>, name: &str, action: PluginOp) -> HttpResult {
     tracing::info!(plugin = name, ?action, "changing a plugin's grants");
-    let command = Command::Plugin { kind: CHECK, name: name.to_owned(), act: action };
+    let command = Command::Plugin { kind: CHECK, name: name.to_owned(), op: action };
     call.app.naming.propose_raw::<()>(command).await.map_err(RolloutError::from)?;
     // An empty step waits until the executor has applied the change. Failure means that the node is shutting
     // down.

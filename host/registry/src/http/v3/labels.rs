@@ -10,8 +10,8 @@ use ipnet::IpNet;
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::persist::outcome::LabelsOutcome;
 use muster_core::persist::{Command, MAX_LABELLED_NETWORKS};
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
-use muster_protocols::later;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -24,8 +24,8 @@ const MAX_LABEL_CHARS: usize = 256;
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     let path = |end: &str| format!("/v3/admin/muster/plugins/{end}");
     table.read(V3, GET, path("labels"), RouteHandler::Immediate(show));
-    table.write(V3, POST, path("label"), later!(label));
-    table.write(V3, POST, path("unlabel"), later!(unlabel));
+    table.write(V3, POST, path("label"), async_handler!(label));
+    table.write(V3, POST, path("unlabel"), async_handler!(unlabel));
 }
 
 /// Lists the effective labels, most specific network first. The first that contains an address applies.
@@ -75,9 +75,9 @@ async fn commit(call: &HttpCall<'_, PluginApi>, labels: Option<BTreeMap<String, 
     tracing::info!(network, ?labels, "changing subscriber labels");
     let command = Command::SetLabels { network: network.clone(), labels };
     match call.app.naming.propose_raw(command).await.map_err(RolloutError::from)? {
-        LabelsOutcome::TooMany => {
-            Err(ApiError::illegal(format!("the limit of {MAX_LABELLED_NETWORKS} labelled networks is reached")))
-        }
+        LabelsOutcome::TooMany => Err(ApiError::illegal(format!(
+            "the limit of {MAX_LABELLED_NETWORKS} labelled networks is reached"
+        ))),
         LabelsOutcome::Missing => Err(ApiError::illegal(format!(
             "{network} has no cluster-wide labels; see `muster plugin labels`"
         ))),

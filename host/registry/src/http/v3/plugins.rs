@@ -11,8 +11,8 @@ use crate::rollout::{
 use bytes::Bytes;
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::plugin::{PluginKind, SettingKind, SettingSpec};
+use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
-use muster_protocols::later;
 use muster_trust as trust;
 use muster_wasm::{PluginInfo, PluginState};
 use serde_json::{Value, json};
@@ -24,11 +24,11 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     let path = |end: &str| format!("/v3/admin/muster/plugins{end}");
     table.read(V3, GET, path(""), RouteHandler::Immediate(plugins));
-    table.read(V3, GET, path("/versions"), later!(versions));
-    table.write(V3, POST, path("/install"), later!(install));
-    table.write(V3, POST, path("/rollout"), later!(promote));
-    table.write(V3, POST, path("/rollback"), later!(submit, RolloutRequest::RollBack));
-    table.write(V3, POST, path("/quarantine"), later!(quarantine));
+    table.read(V3, GET, path("/versions"), async_handler!(versions));
+    table.write(V3, POST, path("/install"), async_handler!(install));
+    table.write(V3, POST, path("/rollout"), async_handler!(promote));
+    table.write(V3, POST, path("/rollback"), async_handler!(submit, RolloutRequest::RollBack));
+    table.write(V3, POST, path("/quarantine"), async_handler!(quarantine));
 }
 
 /// Lists every plugin with its descriptor, call statistics and versions.
@@ -86,13 +86,13 @@ async fn cluster_versions(
         })
     });
     let others = futures_util::future::join_all(requests).await;
-    let this = json!({
+    let local_entry = json!({
         "member": call.app.members.address(),
         "state": members.first().map(|member| member.state),
         "plugins": local,
         "error": null,
     });
-    std::iter::once(this).chain(others).collect()
+    std::iter::once(local_entry).chain(others).collect()
 }
 
 fn plugin(info: &PluginInfo) -> Value {
@@ -118,7 +118,7 @@ fn setting(spec: &SettingSpec) -> Value {
         SettingKind::Text => json!("text"),
         SettingKind::Integer(low, high) => json!({ "integer": { "from": low, "to": high } }),
         SettingKind::Boolean => json!("boolean"),
-        SettingKind::Choice(words) => json!({ "choice": words }),
+        SettingKind::Choice(choices) => json!({ "choice": choices }),
         SettingKind::Secret => json!("secret"),
     };
     json!({
@@ -146,23 +146,23 @@ async fn install(call: &HttpCall<'_, PluginApi>) -> HttpResult {
     let package =
         PluginPackage::new("API".into(), files).map_err(|error| ApiError::illegal(error.to_string()))?;
     let approved = call.params.get("approve").map(str::to_owned);
-    let plugin_id = package.component.identity();
-    call.authorize(ResourceRef::global(ResourceKind::Plugins, &plugin_id.1))?;
+    let identity = package.component.identity();
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
     let digests = package.digests();
     call.app
         .rollouts
-        .submit(plugin_id, RolloutRequest::Install { package: Box::new(package), approved })
+        .submit(identity, RolloutRequest::Install { package: Box::new(package), approved })
         .await?;
     reply::data(&json!({ "sha256": digests.component, "manifestSha256": digests.manifest }))
 }
 
 async fn promote(call: &HttpCall<'_, PluginApi>) -> HttpResult {
-    let to_the_end = match call.params.or("to", "next") {
+    let to_active = match call.params.or("to", "next") {
         "next" => false,
         "active" => true,
         other => return Err(ApiError::illegal(format!("to: must be next or active, is {other:?}"))),
     };
-    submit(call, RolloutRequest::Promote { to_the_end }).await
+    submit(call, RolloutRequest::Promote { to_active }).await
 }
 
 async fn quarantine(call: &HttpCall<'_, PluginApi>) -> HttpResult {
@@ -171,24 +171,25 @@ async fn quarantine(call: &HttpCall<'_, PluginApi>) -> HttpResult {
 }
 
 async fn submit(call: &HttpCall<'_, PluginApi>, request: RolloutRequest) -> HttpResult {
-    let whom = plugin_id(call)?;
-    call.authorize(ResourceRef::global(ResourceKind::Plugins, &whom.1))?;
-    call.app.rollouts.submit(whom, request).await?;
+    let identity = plugin_id(call)?;
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
+    call.app.rollouts.submit(identity, request).await?;
     Ok(reply::data_ok())
 }
 
 /// Resolves the `name` and optional `kind` parameters to one plugin.
 fn plugin_id(call: &HttpCall<'_, PluginApi>) -> Result<(PluginKind, String), ApiError> {
     let name = call.params.required("name")?.to_owned();
-    let kind = call.params.get("kind").map(|name_of_kind| {
+    let kind = call.params.get("kind").map(|kind_name| {
         let unknown = || ApiError::illegal("kind: must be health-check, member-lookup or push-filter");
-        PluginKind::from_world(name_of_kind).ok_or_else(unknown)
+        PluginKind::from_world(kind_name).ok_or_else(unknown)
     });
     let kind = kind.transpose()?;
     let loaded = call.app.plugins.list().into_iter().map(|info| (info.kind, info.name));
     let views = call.app.rollouts.views();
     let candidates = views.iter().map(|view| (view.kind, view.name.clone()));
-    let matches = |one: &(PluginKind, String)| one.1 == name && kind.is_none_or(|kind| kind == one.0);
+    let matches =
+        |identity: &(PluginKind, String)| identity.1 == name && kind.is_none_or(|kind| kind == identity.0);
     let mut found: Vec<_> = loaded.chain(candidates).filter(matches).collect();
     found.sort_unstable();
     found.dedup();

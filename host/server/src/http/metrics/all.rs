@@ -29,7 +29,7 @@ metrics! { CURRENT:
     CLIENTS = Gauge "muster_clients" [] "Clients that published or subscribed: connections, and addresses over HTTP";
     HELD_EMPTY_PUSHES = Counter "muster_held_empty_pushes_total" [] "Pushes of empty lists held back during the restart hold";
     HELD_SERVICES = Gauge "muster_held_services" [] "Services whose empty list is currently held back";
-    REMEMBERED = Gauge "muster_remembered_instances" [] "Last-known instances from before a restart that have not registered again";
+    LAST_KNOWN = Gauge "muster_remembered_instances" [] "Last-known instances from before a restart that have not registered again";
 
     // Configurations.
     CONFIGS = Gauge "muster_configurations" [] "Configurations with a regular version or a beta release";
@@ -74,8 +74,8 @@ metrics! { CURRENT:
     PEER_DROPPED = Counter "muster_peer_dropped_total" [] "Messages to other members that were dropped";
     LOOKUP = Gauge "muster_lookup" ["type"] "Always 1; the label names the member lookup";
     LOOKUP_HEALTHY = Gauge "muster_lookup_healthy" [] "0 after twelve consecutive failed lookups, until one succeeds";
-    LOOKUP_KEPT = Gauge "muster_lookup_from_kept_list" [] "1 while the member list is the cached one from before the restart";
-    LOOKUP_IN_A_ROW = Gauge "muster_lookup_failures_in_a_row" [] "Consecutive failed lookups";
+    LOOKUP_CACHED = Gauge "muster_lookup_from_kept_list" [] "1 while the member list is the cached one from before the restart";
+    LOOKUP_CONSECUTIVE_FAILURES = Gauge "muster_lookup_failures_in_a_row" [] "Consecutive failed lookups";
     LOOKUP_FAILURES = Counter "muster_lookup_failures_total" [] "Failed lookups";
     LOOKUP_SWITCHES = Counter "muster_lookup_switches_total" [] "Changes of the member lookup at run time";
 
@@ -87,13 +87,13 @@ metrics! { CURRENT:
     DISTRO_MERGED = Counter "muster_distro_merged_total" [] "Newer records received from other members";
     DISTRO_DIFFERENCES = Counter "muster_distro_differences_total" [] "Digest comparisons with another member that found a difference";
     DISTRO_OBJECTIONS = Counter "muster_distro_objections_total" [] "Expiries by other members that this node overrode because the client is alive";
-    DISTRO_DISBELIEVED = Counter "muster_distro_disbelieved_total" [] "Records rejected for a timestamp too far in the future";
+    DISTRO_IGNORED = Counter "muster_distro_disbelieved_total" [] "Records rejected for a timestamp too far in the future";
 
     // Requests.
     HTTP_REQUESTS = Counter "muster_http_requests_total" ["method", "route", "code"] "HTTP requests by route and status class";
-    HTTP_TOOK = Histogram "muster_http_request_duration_seconds" ["method", "route"] "Time from the headers of an HTTP request to its response";
+    HTTP_DURATION = Histogram "muster_http_request_duration_seconds" ["method", "route"] "Time from the headers of an HTTP request to its response";
     GRPC_REQUESTS = Counter "muster_grpc_requests_total" ["type", "outcome"] "Unary gRPC requests; the outcome refused is a client error, failed a server error";
-    GRPC_TOOK = Histogram "muster_grpc_request_duration_seconds" ["type"] "Time from a complete gRPC request to its response";
+    GRPC_DURATION = Histogram "muster_grpc_request_duration_seconds" ["type"] "Time from a complete gRPC request to its response";
     GRPC_CONNECTIONS = Gauge "muster_grpc_connections" [] "Connections of gRPC clients";
     GRPC_HELD = Gauge "muster_grpc_held_bytes" [] "Size of the gRPC requests in progress";
     GRPC_REFUSED = Counter "muster_grpc_connections_refused_total" [] "Connections that were closed because of a limit";

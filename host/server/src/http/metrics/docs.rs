@@ -25,7 +25,7 @@ fn table() -> String {
 
 /// Returns the metric names that occur in `text`.
 fn names(text: &str) -> BTreeSet<&str> {
-    let words = text.split(|one: char| !one.is_ascii_alphanumeric() && one != '_');
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     words.filter(|word| word.starts_with("muster_") || word.starts_with("process_")).collect()
 }
 
@@ -39,7 +39,10 @@ fn metrics_reference_is_up_to_date() {
         Some(&*table),
         "host/docs/reference/metrics.md should have this table between its markers:\n{table}"
     );
-    assert!(FORMER.iter().all(|metric| page.contains(metric.name)), "the page must also list the former names");
+    assert!(
+        FORMER.iter().all(|metric| page.contains(metric.name)),
+        "the page must also list the former names"
+    );
 }
 
 #[test]
@@ -49,13 +52,10 @@ fn example_alerts_use_existing_metrics() {
     assert!(used.len() > 5, "{used:?}");
     for name in used {
         let defines = |metric: &&&Metric| match metric.kind {
-            MetricKind::Histogram => name.strip_prefix(metric.name).is_some_and(|end| end == "_bucket"),
+            MetricKind::Histogram => name.strip_prefix(metric.name).is_some_and(|suffix| suffix == "_bucket"),
             MetricKind::Counter | MetricKind::Gauge => name == metric.name,
         };
-        assert!(
-            CURRENT.iter().any(|metric| defines(&metric)),
-            "{name} is not a current metric name"
-        );
+        assert!(CURRENT.iter().any(|metric| defines(&metric)), "{name} is not a current metric name");
     }
 }
 

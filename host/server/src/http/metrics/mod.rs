@@ -17,17 +17,17 @@ use muster_cluster::{LinkCounters, MemberLinks, MemberRoster};
 use muster_config::ConfigService;
 use muster_core::naming::{DistroCounters, NamingCounters};
 use muster_core::rollout::RolloutStage;
+use muster_protocols::async_handler;
 use muster_protocols::grpc::{self, GrpcCounters};
 use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::router::{
     ApiVersion, GET, HttpResult, HttpRoutes, RouteCatalog, RouteFamily, STATUS_CLASSES,
 };
 use muster_protocols::http::{HttpCall, reply};
-use muster_protocols::later;
 use muster_raft::{RaftRole, Store};
 use muster_registry::lookup::{LookupHandle, LookupProgress};
 use muster_registry::naming::NamingHandle;
-use muster_registry::rollout::{CandidateView, RolloutView, Rollouts};
+use muster_registry::rollout::{CandidateView, RolloutHandle, RolloutView};
 use muster_registry::udp::{PushCounters, UdpPush};
 use muster_wasm::{PluginHost, PluginInfo, PluginState};
 use std::collections::BTreeMap;
@@ -56,83 +56,83 @@ pub(crate) struct MetricsApi {
     pub(crate) pushes: UdpPush,
     pub(crate) grpc: Arc<grpc::GrpcServer>,
     pub(crate) plugins: PluginHost,
-    pub(crate) rollouts: Rollouts,
+    pub(crate) rollouts: RolloutHandle,
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, MetricsApi>) {
     for path in [PATH, "/actuator/prometheus"] {
-        table.read(PLAIN, GET, path, later!(metrics));
+        table.read(PLAIN, GET, path, async_handler!(metrics));
     }
 }
 
 /// `former=false` omits the deprecated metric names.
 async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
-    let mut text = Scrape::new(call.params.flag("former", call.bool_syntax())?.unwrap_or(true));
+    let mut scrape = Scrape::new(call.params.flag("former", call.bool_syntax())?.unwrap_or(true));
     let app = call.app;
-    let counters_of_naming = app.naming.step(|naming, _| (naming.counters(), naming.distro_counters()));
+    let naming_counters = app.naming.step(|naming, _| (naming.counters(), naming.distro_counters()));
     let process = tokio::task::spawn_blocking(machine::process);
-    let (counters_of_naming, process, durable) =
-        tokio::join!(timeout(NAMING_TIMEOUT, counters_of_naming), process, app.overview.durable());
-    let counters_of_naming = counters_of_naming.ok().and_then(Result::ok);
-    write_node(&mut text, &app.status, &durable);
-    text.add_single(&all::NUMBERS_KNOWN, u8::from(counters_of_naming.is_some()));
-    if let Some((counters, distro)) = &counters_of_naming {
-        write_registry(&mut text, counters);
+    let (naming_counters, process, durable) =
+        tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), process, app.overview.durable());
+    let naming_counters = naming_counters.ok().and_then(Result::ok);
+    write_node(&mut scrape, &app.status, &durable);
+    scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
+    if let Some((counters, distro)) = &naming_counters {
+        write_registry(&mut scrape, counters);
         if let Some(distro) = distro {
-            write_distro(&mut text, distro);
+            write_distro(&mut scrape, distro);
         }
     }
-    write_histogram(&mut text, (&all::LATENESS, &all::LATENESS_MS), app.naming.check_lateness());
-    text.add_single(&all::CONFIGS, app.configs.index().len());
-    text.add_single(&all::CONFIGS_LISTENED, app.configs.index().listened_count());
-    write_raft(&mut text, &durable);
-    text.add_single(&all::RAFT_FSYNCS, muster_raft::fsyncs());
-    text.add_single(&all::RAFT_QUARANTINED, app.store.quarantined());
-    text.add_single(&all::RAFT_CORRUPT, u8::from(app.store.corruption().is_some()));
-    text.add_single(&all::MEMBERS, app.members.len());
-    write_lookup(&mut text, app.lookup.progress());
+    write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), app.naming.check_lateness());
+    scrape.add_single(&all::CONFIGS, app.configs.index().len());
+    scrape.add_single(&all::CONFIGS_LISTENED, app.configs.index().listened_count());
+    write_raft(&mut scrape, &durable);
+    scrape.add_single(&all::RAFT_FSYNCS, muster_raft::fsyncs());
+    scrape.add_single(&all::RAFT_QUARANTINED, app.store.quarantined());
+    scrape.add_single(&all::RAFT_CORRUPT, u8::from(app.store.corruption().is_some()));
+    scrape.add_single(&all::MEMBERS, app.members.len());
+    write_lookup(&mut scrape, app.lookup.progress());
     if let Some(links) = &app.links {
-        write_links(&mut text, &links.counters());
+        write_links(&mut scrape, &links.counters());
     }
-    write_http(&mut text, call.router);
-    write_udp(&mut text, &app.pushes.counters());
-    write_grpc(&mut text, &app.grpc.counters());
+    write_http(&mut scrape, call.router);
+    write_udp(&mut scrape, &app.pushes.counters());
+    write_grpc(&mut scrape, &app.grpc.counters());
     write_histogram(
-        &mut text,
+        &mut scrape,
         (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS),
         app.grpc.push_metrics().latency(),
     );
-    write_grpc_requests(&mut text, &app.grpc);
-    write_plugins(&mut text, &PluginSeries::collect(app.plugins.list(), &app.rollouts.views()));
-    write_rollouts(&mut text, &app.rollouts);
-    write_process(&mut text, &process.unwrap_or_default());
-    Ok(reply::text(StatusCode::OK, text.finish().map_err(|error| ApiError::internal(&error))?))
+    write_grpc_requests(&mut scrape, &app.grpc);
+    write_plugins(&mut scrape, &PluginSeries::collect(app.plugins.list(), &app.rollouts.views()));
+    write_rollouts(&mut scrape, &app.rollouts);
+    write_process(&mut scrape, &process.unwrap_or_default());
+    Ok(reply::text(StatusCode::OK, scrape.finish().map_err(|error| ApiError::internal(&error))?))
 }
 
-fn write_node(text: &mut Scrape, status: &NodeStatus, durable: &RaftOverview) {
-    text.add_single(&all::UP, u8::from(status.computed() == ServerStatus::Up));
-    text.add_single(&all::READY, u8::from(status.readiness_error().is_none()));
-    text.add_single(&all::DATA_CURRENT, u8::from(status.data_current.failure().is_none()));
-    text.add_single(&all::WRITES_POSSIBLE, u8::from(durable.writable));
-    text.metric(&all::BUILD_INFO).add(&[env!("CARGO_PKG_VERSION"), std::env::consts::ARCH], 1);
-    text.add_single(&all::LOG_HELD, log_dedup::suppressed());
+fn write_node(scrape: &mut Scrape, status: &NodeStatus, durable: &RaftOverview) {
+    scrape.add_single(&all::UP, u8::from(status.computed() == ServerStatus::Up));
+    scrape.add_single(&all::READY, u8::from(status.readiness_error().is_none()));
+    scrape.add_single(&all::DATA_CURRENT, u8::from(status.data_current.failure().is_none()));
+    scrape.add_single(&all::WRITES_POSSIBLE, u8::from(durable.writable));
+    scrape.metric(&all::BUILD_INFO).add(&[env!("CARGO_PKG_VERSION"), std::env::consts::ARCH], 1);
+    scrape.add_single(&all::LOG_HELD, log_dedup::suppressed());
 }
 
-fn write_registry(text: &mut Scrape, counters: &NamingCounters) {
-    text.add_single(&all::SERVICES, counters.services);
-    text.add_single(&all::INSTANCES, counters.instances);
-    text.add_single(&all::SUBSCRIPTIONS, counters.subscriptions);
-    text.add_single(&all::CLIENTS, counters.clients);
-    text.add_single(&all::HELD_EMPTY_PUSHES, counters.held_empty_pushes);
-    text.add_single(&all::HELD_SERVICES, counters.held_services);
-    text.add_single(&all::REMEMBERED, counters.last_known);
-    text.add_single(&all::CHECK_TARGETS, counters.targets);
-    text.add_single(&all::CHECKS_RUNNING, counters.checks_running);
-    text.add_single(&all::CHECKS_WAITING, counters.checks_waiting);
-    text.add_single(&all::CHECKS_OVERLAPPED, counters.checks_overlapped);
-    text.add_single(&all::DAMPED, counters.damped);
-    text.add_single(&all::DAMPED_TOTAL, counters.damped_total);
-    let mut warned = text.metric(&all::WARNED);
+fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
+    scrape.add_single(&all::SERVICES, counters.services);
+    scrape.add_single(&all::INSTANCES, counters.instances);
+    scrape.add_single(&all::SUBSCRIPTIONS, counters.subscriptions);
+    scrape.add_single(&all::CLIENTS, counters.clients);
+    scrape.add_single(&all::HELD_EMPTY_PUSHES, counters.held_empty_pushes);
+    scrape.add_single(&all::HELD_SERVICES, counters.held_services);
+    scrape.add_single(&all::LAST_KNOWN, counters.last_known);
+    scrape.add_single(&all::CHECK_TARGETS, counters.targets);
+    scrape.add_single(&all::CHECKS_RUNNING, counters.checks_running);
+    scrape.add_single(&all::CHECKS_WAITING, counters.checks_waiting);
+    scrape.add_single(&all::CHECKS_OVERLAPPED, counters.checks_overlapped);
+    scrape.add_single(&all::DAMPED, counters.damped);
+    scrape.add_single(&all::DAMPED_TOTAL, counters.damped_total);
+    let mut warned = scrape.metric(&all::WARNED);
     for (service, count) in &counters.warned {
         warned.add(&[service.namespace(), service.group(), service.name()], count);
     }
@@ -140,122 +140,123 @@ fn write_registry(text: &mut Scrape, counters: &NamingCounters) {
 
 /// Adds a histogram in seconds, and in milliseconds under its former name.
 fn write_histogram(
-    text: &mut Scrape,
+    scrape: &mut Scrape,
     (seconds, millis): (&'static Metric, &'static Metric),
     histogram: &DurationHistogram,
 ) {
-    text.metric(seconds).histogram(&[], histogram, SECOND);
-    text.former(millis).histogram(&[], histogram, Duration::from_millis(1));
+    scrape.metric(seconds).histogram(&[], histogram, SECOND);
+    scrape.former(millis).histogram(&[], histogram, Duration::from_millis(1));
 }
 
-fn write_distro(text: &mut Scrape, distro: &DistroCounters) {
-    text.add_single(&all::DISTRO_PUBLICATIONS, distro.live);
-    text.add_single(&all::DISTRO_TOMBSTONES, distro.tombstones);
-    text.add_single(&all::DISTRO_UNACKNOWLEDGED, distro.unacknowledged);
-    text.add_single(&all::DISTRO_REPEATED, distro.retried_syncs);
-    text.add_single(&all::DISTRO_MERGED, distro.merged);
-    text.add_single(&all::DISTRO_DIFFERENCES, distro.differences);
-    text.add_single(&all::DISTRO_OBJECTIONS, distro.objections);
-    text.add_single(&all::DISTRO_DISBELIEVED, distro.future_records);
+fn write_distro(scrape: &mut Scrape, distro: &DistroCounters) {
+    scrape.add_single(&all::DISTRO_PUBLICATIONS, distro.live);
+    scrape.add_single(&all::DISTRO_TOMBSTONES, distro.tombstones);
+    scrape.add_single(&all::DISTRO_UNACKNOWLEDGED, distro.unacknowledged);
+    scrape.add_single(&all::DISTRO_REPEATED, distro.retried_syncs);
+    scrape.add_single(&all::DISTRO_MERGED, distro.merged);
+    scrape.add_single(&all::DISTRO_DIFFERENCES, distro.differences);
+    scrape.add_single(&all::DISTRO_OBJECTIONS, distro.objections);
+    scrape.add_single(&all::DISTRO_IGNORED, distro.future_records);
 }
 
-fn write_raft(text: &mut Scrape, durable: &RaftOverview) {
+fn write_raft(scrape: &mut Scrape, durable: &RaftOverview) {
     let RaftOverview { raft, progress, elections, disk, .. } = durable;
-    let mut roles = text.metric(&all::RAFT_ROLE);
+    let mut roles = scrape.metric(&all::RAFT_ROLE);
     for role in
         [RaftRole::Leader, RaftRole::Follower, RaftRole::Candidate, RaftRole::Learner, RaftRole::Stopped]
     {
         roles.add(&[role.as_str()], u8::from(role == raft.role));
     }
-    text.add_single(&all::RAFT_TERM, raft.term);
-    text.add_single(&all::RAFT_ELECTIONS, elections);
-    let mut leader = text.metric(&all::RAFT_LEADER);
+    scrape.add_single(&all::RAFT_TERM, raft.term);
+    scrape.add_single(&all::RAFT_ELECTIONS, elections);
+    let mut leader = scrape.metric(&all::RAFT_LEADER);
     if let Some(member) = &raft.leader {
         leader.add(&[&member.id.to_string(), &member.address], 1);
     }
     let voters = raft.members.iter().filter(|member| member.voter).count();
-    text.add_single(&all::RAFT_VOTERS, voters);
-    text.add_single(&all::RAFT_LEARNERS, raft.members.len() - voters);
-    let majority_age = progress.since_quorum_ack_ms.map(|ago| Duration::from_millis(ago).as_secs_f64());
-    text.add_if_known(&all::RAFT_MAJORITY_AGE, majority_age);
-    let mut lag = text.metric(&all::RAFT_LAG);
+    scrape.add_single(&all::RAFT_VOTERS, voters);
+    scrape.add_single(&all::RAFT_LEARNERS, raft.members.len() - voters);
+    let quorum_age = progress.since_quorum_ack_ms.map(|ago| Duration::from_millis(ago).as_secs_f64());
+    scrape.add_if_known(&all::RAFT_MAJORITY_AGE, quorum_age);
+    let mut lag = scrape.metric(&all::RAFT_LAG);
     for member in &raft.members {
         if let Some(entries) = progress.lag.get(&member.id) {
             lag.add(&[&member.id.to_string(), &member.address], entries);
         }
     }
-    text.add_if_known(&all::RAFT_LAST_LOG, raft.last_log);
-    text.add_if_known(&all::RAFT_COMMITTED, progress.committed);
-    text.add_if_known(&all::RAFT_APPLIED, raft.last_applied);
-    text.add_if_known(&all::RAFT_SNAPSHOT, raft.snapshot_index);
+    scrape.add_if_known(&all::RAFT_LAST_LOG, raft.last_log);
+    scrape.add_if_known(&all::RAFT_COMMITTED, progress.committed);
+    scrape.add_if_known(&all::RAFT_APPLIED, raft.last_applied);
+    scrape.add_if_known(&all::RAFT_SNAPSHOT, raft.snapshot_index);
     let DiskUsage { file, log, free, total } = disk;
-    text.add_if_known(&all::RAFT_LOG, *log);
-    text.add_if_known(&all::DATA_FILE, *file);
-    text.add_if_known(&all::DISK_FREE, *free);
-    text.add_if_known(&all::DISK_SIZE, *total);
+    scrape.add_if_known(&all::RAFT_LOG, *log);
+    scrape.add_if_known(&all::DATA_FILE, *file);
+    scrape.add_if_known(&all::DISK_FREE, *free);
+    scrape.add_if_known(&all::DISK_SIZE, *total);
 }
 
-fn write_lookup(text: &mut Scrape, lookup: &LookupProgress) {
-    text.metric(&all::LOOKUP).add(&[lookup.kind().as_str()], 1);
-    text.add_single(&all::LOOKUP_HEALTHY, u8::from(lookup.is_healthy()));
-    text.add_single(&all::LOOKUP_KEPT, u8::from(lookup.is_from_cache()));
-    text.add_single(&all::LOOKUP_IN_A_ROW, lookup.consecutive_failures());
-    text.add_single(&all::LOOKUP_FAILURES, lookup.failures());
-    text.add_single(&all::LOOKUP_SWITCHES, lookup.switches());
+fn write_lookup(scrape: &mut Scrape, lookup: &LookupProgress) {
+    scrape.metric(&all::LOOKUP).add(&[lookup.kind().as_str()], 1);
+    scrape.add_single(&all::LOOKUP_HEALTHY, u8::from(lookup.is_healthy()));
+    scrape.add_single(&all::LOOKUP_CACHED, u8::from(lookup.is_from_cache()));
+    scrape.add_single(&all::LOOKUP_CONSECUTIVE_FAILURES, lookup.consecutive_failures());
+    scrape.add_single(&all::LOOKUP_FAILURES, lookup.failures());
+    scrape.add_single(&all::LOOKUP_SWITCHES, lookup.switches());
 }
 
-fn write_links(text: &mut Scrape, links: &LinkCounters) {
-    text.add_single(&all::PEERS_CONNECTED, links.connected);
-    text.add_single(&all::PEER_SENT, links.sent_bytes);
-    text.add_single(&all::PEER_RECEIVED, links.received_bytes);
-    text.add_single(&all::PEER_DROPPED, links.dropped);
+fn write_links(scrape: &mut Scrape, links: &LinkCounters) {
+    scrape.add_single(&all::PEERS_CONNECTED, links.connected);
+    scrape.add_single(&all::PEER_SENT, links.sent_bytes);
+    scrape.add_single(&all::PEER_RECEIVED, links.received_bytes);
+    scrape.add_single(&all::PEER_DROPPED, links.dropped);
 }
 
-fn write_http(text: &mut Scrape, router: &dyn RouteCatalog) {
-    let mut requests = text.metric(&all::HTTP_REQUESTS);
-    for one in router.answered() {
-        for (class, count) in STATUS_CLASSES.iter().zip(one.snapshot.outcomes).filter(|(_, count)| *count > 0)
+fn write_http(scrape: &mut Scrape, router: &dyn RouteCatalog) {
+    let mut requests = scrape.metric(&all::HTTP_REQUESTS);
+    for stats in router.route_stats() {
+        for (class, count) in
+            STATUS_CLASSES.iter().zip(stats.snapshot.outcomes).filter(|(_, count)| *count > 0)
         {
-            requests.add(&[one.method, one.route, class], count);
+            requests.add(&[stats.method, stats.route, class], count);
         }
     }
-    let mut durations = text.metric(&all::HTTP_TOOK);
-    for one in router.answered() {
-        durations.histogram(&[one.method, one.route], &one.snapshot.durations, SECOND);
+    let mut durations = scrape.metric(&all::HTTP_DURATION);
+    for stats in router.route_stats() {
+        durations.histogram(&[stats.method, stats.route], &stats.snapshot.durations, SECOND);
     }
 }
 
-fn write_grpc_requests(text: &mut Scrape, grpc: &grpc::GrpcServer) {
-    let mut requests = text.metric(&all::GRPC_REQUESTS);
+fn write_grpc_requests(scrape: &mut Scrape, grpc: &grpc::GrpcServer) {
+    let mut requests = scrape.metric(&all::GRPC_REQUESTS);
     for (kind, stats) in grpc.request_stats() {
         for (outcome, count) in grpc::OUTCOMES.iter().zip(stats.outcomes).filter(|(_, count)| *count > 0) {
             requests.add(&[kind, outcome], count);
         }
     }
-    let mut durations = text.metric(&all::GRPC_TOOK);
+    let mut durations = scrape.metric(&all::GRPC_DURATION);
     for (kind, stats) in grpc.request_stats() {
         durations.histogram(&[kind], &stats.durations, SECOND);
     }
 }
 
-fn write_udp(text: &mut Scrape, pushes: &PushCounters) {
-    text.add_single(&all::UDP_PUSHES, pushes.total);
-    text.add_single(&all::UDP_ACKNOWLEDGED, pushes.succeeded);
-    text.add_single(&all::UDP_FAILED, pushes.failed);
-    text.add_single(&all::UDP_REPLACED, pushes.replaced);
-    text.add_single(&all::UDP_RESENT, pushes.resent);
-    text.add_single(&all::UDP_PENDING, pushes.pending);
+fn write_udp(scrape: &mut Scrape, pushes: &PushCounters) {
+    scrape.add_single(&all::UDP_PUSHES, pushes.total);
+    scrape.add_single(&all::UDP_ACKNOWLEDGED, pushes.succeeded);
+    scrape.add_single(&all::UDP_FAILED, pushes.failed);
+    scrape.add_single(&all::UDP_REPLACED, pushes.replaced);
+    scrape.add_single(&all::UDP_RESENT, pushes.resent);
+    scrape.add_single(&all::UDP_PENDING, pushes.pending);
 }
 
-fn write_grpc(text: &mut Scrape, grpc: &GrpcCounters) {
-    text.add_single(&all::GRPC_CONNECTIONS, grpc.connections);
-    text.add_single(&all::GRPC_HELD, grpc.buffered_bytes);
-    text.add_single(&all::GRPC_REFUSED, grpc.refused);
-    text.add_single(&all::GRPC_HANDSHAKES, grpc.handshakes_failed);
-    text.add_single(&all::GRPC_RESETS, grpc.resets);
-    text.add_single(&all::GRPC_ACKNOWLEDGED, grpc.acknowledged);
-    text.add_single(&all::GRPC_FAILED, grpc.failed);
-    text.add_single(&all::GRPC_DROPPED, grpc.dropped);
+fn write_grpc(scrape: &mut Scrape, grpc: &GrpcCounters) {
+    scrape.add_single(&all::GRPC_CONNECTIONS, grpc.connections);
+    scrape.add_single(&all::GRPC_HELD, grpc.buffered_bytes);
+    scrape.add_single(&all::GRPC_REFUSED, grpc.refused);
+    scrape.add_single(&all::GRPC_HANDSHAKES, grpc.handshakes_failed);
+    scrape.add_single(&all::GRPC_RESETS, grpc.resets);
+    scrape.add_single(&all::GRPC_ACKNOWLEDGED, grpc.acknowledged);
+    scrape.add_single(&all::GRPC_FAILED, grpc.failed);
+    scrape.add_single(&all::GRPC_DROPPED, grpc.dropped);
 }
 
 /// A plugin version that is being called: the active one or a candidate.
@@ -278,20 +279,22 @@ impl PluginSeries {
     }
 }
 
-fn write_plugins(text: &mut Scrape, plugins: &[PluginSeries]) {
+fn write_plugins(scrape: &mut Scrape, plugins: &[PluginSeries]) {
     let mut write_integer = |metric: &'static Metric, value: fn(&PluginInfo) -> u64| {
-        let mut samples = text.metric(metric);
-        plugins.iter().for_each(|one| samples.add(&one.labels(), value(&one.info)));
+        let mut samples = scrape.metric(metric);
+        plugins.iter().for_each(|series| samples.add(&series.labels(), value(&series.info)));
     };
     write_integer(&all::PLUGIN_CALLS, |plugin| plugin.counters.calls);
     write_integer(&all::PLUGIN_QUARANTINED, |plugin| u64::from(plugin.state != PluginState::Ready));
     write_integer(&all::PLUGIN_MEMORY, |plugin| plugin.counters.memory);
     let mut write_duration =
         |names: [&'static Metric; 2], value: fn(&PluginInfo) -> u64, unit: fn(u64) -> Duration| {
-            let mut samples = text.metric(names[0]);
-            plugins.iter().for_each(|one| samples.add(&one.labels(), unit(value(&one.info)).as_secs_f64()));
-            let mut samples = text.former(names[1]);
-            plugins.iter().for_each(|one| samples.add(&one.labels(), value(&one.info)));
+            let mut samples = scrape.metric(names[0]);
+            plugins
+                .iter()
+                .for_each(|series| samples.add(&series.labels(), unit(value(&series.info)).as_secs_f64()));
+            let mut samples = scrape.former(names[1]);
+            plugins.iter().for_each(|series| samples.add(&series.labels(), value(&series.info)));
         };
     write_duration(
         [&all::PLUGIN_P50, &all::PLUGIN_P50_US],
@@ -309,11 +312,11 @@ fn write_plugins(text: &mut Scrape, plugins: &[PluginSeries]) {
         Duration::from_millis,
     );
     let mut write_labelled = |metric, counts: fn(&PluginInfo) -> &BTreeMap<&'static str, u64>| {
-        let mut samples = text.metric(metric);
-        for one in plugins {
-            let [kind, name, version, role] = one.labels();
-            for (word, count) in counts(&one.info) {
-                samples.add(&[kind, name, version, role, word], count);
+        let mut samples = scrape.metric(metric);
+        for series in plugins {
+            let [kind, name, version, role] = series.labels();
+            for (label, count) in counts(&series.info) {
+                samples.add(&[kind, name, version, role, label], count);
             }
         }
     };
@@ -321,28 +324,28 @@ fn write_plugins(text: &mut Scrape, plugins: &[PluginSeries]) {
     write_labelled(&all::PLUGIN_VERDICTS, |plugin| &plugin.counters.verdicts);
 }
 
-fn write_rollouts(text: &mut Scrape, rollouts: &Rollouts) {
-    let mut stages = text.metric(&all::PLUGIN_ROLLOUT);
+fn write_rollouts(scrape: &mut Scrape, rollouts: &RolloutHandle) {
+    let mut stages = scrape.metric(&all::PLUGIN_ROLLOUT);
     for view in rollouts.views().iter() {
         if let Some(candidate) = &view.candidate {
             stages.add(&[view.kind.world(), &view.name, candidate.rollout.stage().as_str()], 1);
         }
     }
     let (activated, rolled_back) = rollouts.counts();
-    text.add_single(&all::PLUGIN_ACTIVATED, activated);
-    let mut rollbacks = text.metric(&all::PLUGIN_ROLLED_BACK);
-    for (reason, number) in rolled_back {
-        rollbacks.add(&[reason], number);
+    scrape.add_single(&all::PLUGIN_ACTIVATED, activated);
+    let mut rollbacks = scrape.metric(&all::PLUGIN_ROLLED_BACK);
+    for (reason, count) in rolled_back {
+        rollbacks.add(&[reason], count);
     }
 }
 
-fn write_process(text: &mut Scrape, process: &ProcessStats) {
-    text.add_if_known(&all::PROCESS_MEMORY, process.resident);
-    text.add_if_known(&all::PROCESS_VIRTUAL, process.virtual_memory);
-    text.add_if_known(&all::PROCESS_CPU, process.cpu);
-    text.add_if_known(&all::PROCESS_FDS, process.open_files);
-    text.add_if_known(&all::PROCESS_MAX_FDS, process.max_open_files);
-    text.add_if_known(&all::PROCESS_START, process.start_time);
+fn write_process(scrape: &mut Scrape, process: &ProcessStats) {
+    scrape.add_if_known(&all::PROCESS_MEMORY, process.resident);
+    scrape.add_if_known(&all::PROCESS_VIRTUAL, process.virtual_memory);
+    scrape.add_if_known(&all::PROCESS_CPU, process.cpu);
+    scrape.add_if_known(&all::PROCESS_FDS, process.open_files);
+    scrape.add_if_known(&all::PROCESS_MAX_FDS, process.max_open_files);
+    scrape.add_if_known(&all::PROCESS_START, process.start_time);
 }
 
 #[cfg(test)]
@@ -350,12 +353,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_to_an_acknowledgement_is_a_histogram_under_both_names() {
-        let mut text = Scrape::new(true);
+    fn push_latency_is_a_histogram_under_both_names() {
+        let mut scrape = Scrape::new(true);
         let latency = DurationHistogram::new([10, 600].map(Duration::from_millis));
         [5, 550, 550, 19_895].into_iter().for_each(|millis| latency.observe(Duration::from_millis(millis)));
-        write_histogram(&mut text, (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS), &latency);
-        let text = text.finish().unwrap();
+        write_histogram(&mut scrape, (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS), &latency);
+        let scrape = scrape.finish().unwrap();
         for line in [
             "muster_grpc_push_latency_seconds_bucket{le=\"0.01\"} 1",
             "muster_grpc_push_latency_seconds_sum 21",
@@ -364,7 +367,7 @@ mod tests {
             "muster_grpc_push_latency_ms_sum 21000",
             "muster_grpc_push_latency_ms_count 4",
         ] {
-            assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");
+            assert!(scrape.lines().any(|found| found == line), "{line}\nin\n{scrape}");
         }
     }
 }

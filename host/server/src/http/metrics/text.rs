@@ -54,8 +54,8 @@ pub(super) struct Scrape {
 }
 
 impl Scrape {
-    pub(super) fn new(previous: bool) -> Self {
-        Self { families: Vec::new(), former: previous }
+    pub(super) fn new(include_former: bool) -> Self {
+        Self { families: Vec::new(), former: include_former }
     }
 
     /// Encodes every metric that has a sample.
@@ -65,14 +65,14 @@ impl Scrape {
     }
 
     /// Adds a metric without labels.
-    pub(super) fn add_single(&mut self, metric: &'static Metric, number: impl SampleValue) {
-        self.metric(metric).add(&[], number);
+    pub(super) fn add_single(&mut self, metric: &'static Metric, value: impl SampleValue) {
+        self.metric(metric).add(&[], value);
     }
 
     /// Adds a metric without labels, if its value is known.
-    pub(super) fn add_if_known(&mut self, metric: &'static Metric, number: Option<impl SampleValue>) {
-        if let Some(number) = number {
-            self.add_single(metric, number);
+    pub(super) fn add_if_known(&mut self, metric: &'static Metric, value: Option<impl SampleValue>) {
+        if let Some(value) = value {
+            self.add_single(metric, value);
         }
     }
 
@@ -104,15 +104,15 @@ pub(super) struct Samples<'a> {
 
 impl Samples<'_> {
     /// Adds a sample of a counter or gauge.
-    pub(super) fn add(&mut self, labels: &[&str], number: impl SampleValue) {
+    pub(super) fn add(&mut self, labels: &[&str], value: impl SampleValue) {
         let mut sample = proto::Metric::default();
         if self.metric.kind == MetricKind::Counter {
             let mut counter = proto::Counter::default();
-            counter.set_value(number.to_f64());
+            counter.set_value(value.to_f64());
             sample.set_counter(counter);
         } else {
             let mut gauge = proto::Gauge::default();
-            gauge.set_value(number.to_f64());
+            gauge.set_value(value.to_f64());
             sample.set_gauge(gauge);
         }
         self.push(labels, sample);

@@ -6,10 +6,10 @@ use http::Uri;
 use std::net::SocketAddr;
 
 /// Maximum response body for a health check, in bytes.
-pub(super) const MAX_CHECK_BODY: usize = 64 << 10;
+pub(super) const MAX_CHECK_BODY_BYTES: usize = 64 << 10;
 
 /// Maximum response body for a lookup, in bytes.
-pub(super) const MAX_LOOKUP_BODY: usize = 1 << 20;
+pub(super) const MAX_LOOKUP_BODY_BYTES: usize = 1 << 20;
 
 pub(super) struct FetchDestination {
     pub(super) tls: Option<TlsHandshake>,
@@ -48,18 +48,18 @@ pub(super) fn target_destination(address: SocketAddr, path: &str) -> FetchDestin
         host: FetchPeer::Addresses(vec![address]),
         authority: address.to_string(),
         path: path.to_owned(),
-        max_body: MAX_CHECK_BODY,
+        max_body: MAX_CHECK_BODY_BYTES,
         allows_host_header: true,
     }
 }
 
-pub(super) fn invalid_url(inner: &str) -> FetchError {
-    FetchError::Other(format!("the endpoint's URL {inner}"))
+pub(super) fn invalid_url(reason: &str) -> FetchError {
+    FetchError::Other(format!("the endpoint's URL {reason}"))
 }
 
 /// Parses an endpoint URL. A non-empty `path` replaces the URL's path, never its host. For HTTPS, also
 /// returns the name that the certificate must match.
-pub(super) fn endpoint_of(
+pub(super) fn parse_endpoint(
     url: &str,
     path: &str,
     max_body: usize,

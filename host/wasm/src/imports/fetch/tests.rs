@@ -2,7 +2,7 @@ use super::*;
 use http::header;
 
 fn destination(url: &str, path: &str) -> Result<(String, String, bool), String> {
-    endpoint_of(url, path, MAX_LOOKUP_BODY)
+    parse_endpoint(url, path, MAX_LOOKUP_BODY_BYTES)
         .map(|(destination, name)| (destination.authority, destination.path, name.is_some()))
         .map_err(|error| error.to_string())
 }
@@ -64,7 +64,7 @@ async fn fetch_raw_response(bytes: String) -> FetchResult {
         }
         stream.write_all(bytes.as_bytes()).await.unwrap();
     });
-    plain(vec![address], prepare_get("/", &[]).unwrap(), Some(MAX_CHECK_BODY)).await
+    exchange_plain(vec![address], prepare_get("/", &[]).unwrap(), Some(MAX_CHECK_BODY_BYTES)).await
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Resolves, connects and performs one HTTP/1.1 exchange.
 
-use super::destination::{FetchPeer, MAX_CHECK_BODY};
+use super::destination::{FetchPeer, MAX_CHECK_BODY_BYTES};
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
 use crate::bindings::since_v0_1_4::fetch::{FetchError, Response};
 use crate::net::connection::connect_tcp;
@@ -28,11 +28,11 @@ const MAX_RESPONSE_HEADERS: usize = 500;
 /// Applies the guest's timeout, which may be shorter than the call's deadline.
 pub(super) async fn with_deadline<T>(
     deadline: Option<Instant>,
-    inner: impl Future<Output = T>,
+    future: impl Future<Output = T>,
 ) -> Result<T, FetchError> {
     match deadline {
-        None => Ok(inner.await),
-        Some(deadline) => tokio::time::timeout_at(deadline, inner).await.map_err(|_| FetchError::TimedOut),
+        None => Ok(future.await),
+        Some(deadline) => tokio::time::timeout_at(deadline, future).await.map_err(|_| FetchError::TimedOut),
     }
 }
 
@@ -75,19 +75,19 @@ async fn connect_for(
     Ok(stream)
 }
 
-pub(super) async fn plain(
+pub(super) async fn exchange_plain(
     addresses: Vec<SocketAddr>,
     mut request: OutgoingRequest,
-    max: Option<usize>,
+    max_body: Option<usize>,
 ) -> FetchResult {
-    send_request(connect_for(&addresses, &mut request).await?, request, max, None).await
+    send_request(connect_for(&addresses, &mut request).await?, request, max_body, None).await
 }
 
 pub(super) async fn exchange(
     tls: Option<TlsHandshake>,
     host: FetchPeer,
     mut request: OutgoingRequest,
-    max: Option<usize>,
+    max_body: Option<usize>,
 ) -> FetchResult {
     let addresses = match host {
         FetchPeer::Addresses(addresses) => addresses,
@@ -95,11 +95,11 @@ pub(super) async fn exchange(
     };
     let stream = connect_for(&addresses, &mut request).await?;
     match tls {
-        None => send_request(stream, request, max, None).await,
+        None => send_request(stream, request, max_body, None).await,
         Some(handshake) => {
             let stream =
                 handshake.connect(stream).await.map_err(|reason| FetchError::Tls(one_line(&reason, 256)))?;
-            send_request(stream, request, max, Some(&handshake)).await
+            send_request(stream, request, max_body, Some(&handshake)).await
         }
     }
 }
@@ -114,7 +114,8 @@ async fn send_request<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let bad = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(tls_cause(&error)?))) {
+    let to_fetch_error = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(tls_cause(&error)?)))
+    {
         Some(reason) => FetchError::Tls(one_line(&reason, 256)),
         None => {
             // If the connection closed before the request was sent, the cause is more informative.
@@ -132,10 +133,10 @@ where
         .max_buf_size(MAX_HEADER_BYTES)
         .handshake::<_, Full<bytes::Bytes>>(TokioIo::new(stream))
         .await
-        .map_err(bad)?;
+        .map_err(to_fetch_error)?;
     let mut connection = std::pin::pin!(connection);
     let mut result = std::pin::pin!(async move {
-        let response = sender.send_request(request).await.map_err(bad)?;
+        let response = sender.send_request(request).await.map_err(to_fetch_error)?;
         collect(response, max_body).await
     });
     tokio::select! {
@@ -162,7 +163,7 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
     let headers = if max_body.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
     let (mut body, mut cut) = (Vec::new(), false);
     // Drain an unwanted body too, up to a limit: a server may count an unread body as an error.
-    let mut remaining = max_body.unwrap_or(MAX_CHECK_BODY);
+    let mut remaining = max_body.unwrap_or(MAX_CHECK_BODY_BYTES);
     while let Some(frame) = incoming.frame().await {
         let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
         let Ok(data) = frame.into_data() else { continue };

@@ -64,8 +64,8 @@ impl HealthCheck {
             let (tape, name) = (TraceTape::record([], 0), plugin.name.clone());
             let (recorder, live_call) = (tape.clone(), call.clone());
             let live = async move { call_with_tape(&plugin, live_call, recorder, false).await.result };
-            let ended = self.host.run(&name, live).await;
-            if !matches!(ended, Ok(Ok(Verdict { outcome: Outcome::Passed, .. }))) {
+            let result = self.host.run(&name, live).await;
+            if !matches!(result, Ok(Ok(Verdict { outcome: Outcome::Passed, .. }))) {
                 return Ok(false);
             }
             self.inject_faults(call, Some(tape.finish(false).0)).await.map(|()| true)
@@ -116,7 +116,7 @@ async fn inject_all_faults(
                     steps
                 }
             };
-            let (mut result, read) = probe_with_steps(plugin, &call, steps.clone(), round).await;
+            let (mut result, has_read) = probe_with_steps(plugin, &call, steps.clone(), round).await;
             if crash_reason(&result).is_some() {
                 // Retry in case the machine was busy.
                 (result, _) = probe_with_steps(plugin, &call, steps, round).await;
@@ -126,7 +126,7 @@ async fn inject_all_faults(
             }
             let passes = match result {
                 // A check that never reads cannot detect a bad response.
-                Ok(Verdict { outcome: Outcome::Passed, .. }) => read || !fault.requires_read(),
+                Ok(Verdict { outcome: Outcome::Passed, .. }) => has_read || !fault.requires_read(),
                 // Settings may map a bad response to a warning.
                 Ok(Verdict { outcome: Outcome::Warning, .. }) => !fault.requires_read(),
                 _ => false,

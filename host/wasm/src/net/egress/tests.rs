@@ -65,7 +65,10 @@ fn special_addresses_require_an_exact_rule() {
         assert!(!reaches(wider, special), "{wider} is too wide for {special}");
         let named =
             EgressPolicy { requested: rules(&["x.example:443"]), granted: rules(&["x.example:443"]).into() };
-        assert!(named.allows(Some("x.example"), ip(special), 443).is_err(), "a name that resolves to {special}");
+        assert!(
+            named.allows(Some("x.example"), ip(special), 443).is_err(),
+            "a name that resolves to {special}"
+        );
     }
 }
 
@@ -114,11 +117,11 @@ fn network_around(address: IpAddr, length: u8) -> (IpNet, HostRule) {
 
 proptest! {
     #[test]
-    fn hint_allows_the_denied_address(at in address(), port in 1_u16.., name: bool) {
+    fn hint_allows_the_denied_address(ip_address in address(), port in 1_u16.., name: bool) {
         let name = name.then_some("x.example");
         let mut egress = EgressPolicy::default();
-        while let Err(missing) = egress.allows(name, at, port) {
-            let line = egress.hint_line(missing, name, at, port);
+        while let Err(missing) = egress.allows(name, ip_address, port) {
+            let line = egress.hint_line(missing, name, ip_address, port);
             let list: HostsLine = toml::from_str(&line).unwrap();
             match missing {
                 MissingRule::Manifest => egress.requested = list.hosts,
@@ -129,20 +132,20 @@ proptest! {
     }
 
     #[test]
-    fn rule_wider_than_a_special_range_never_allows_it(at in address(), length in 0_u8..=128) {
-        let (net, rule) = network_around(at, length);
-        let allowed = EgressPolicy { requested: vec![rule.clone()], granted: vec![rule.clone()].into() }.allows(None, at, 1).is_ok();
-        let expected = restricted_network(at.to_canonical()).is_none_or(|special| special.contains(&net));
+    fn rule_wider_than_a_special_range_never_allows_it(ip_address in address(), length in 0_u8..=128) {
+        let (net, rule) = network_around(ip_address, length);
+        let allowed = EgressPolicy { requested: vec![rule.clone()], granted: vec![rule.clone()].into() }.allows(None, ip_address, 1).is_ok();
+        let expected = restricted_network(ip_address.to_canonical()).is_none_or(|special| special.contains(&net));
         prop_assert_eq!(allowed, expected);
         prop_assert_eq!(rule.to_string().parse::<HostRule>().unwrap(), rule);
     }
 
     #[test]
-    fn rule_on_only_one_side_allows_nothing(at in address(), port in 1_u16.., length in 0_u8..=128) {
-        let one = vec![network_around(at, length).1];
-        let denied = EgressPolicy { requested: one.clone(), granted: Vec::new().into() }.allows(None, at, port);
+    fn rule_on_only_one_side_allows_nothing(ip_address in address(), port in 1_u16.., length in 0_u8..=128) {
+        let single_rule = vec![network_around(ip_address, length).1];
+        let denied = EgressPolicy { requested: single_rule.clone(), granted: Vec::new().into() }.allows(None, ip_address, port);
         prop_assert!(denied.is_err());
-        let denied = EgressPolicy { requested: Vec::new(), granted: one.into() }.allows(None, at, port);
+        let denied = EgressPolicy { requested: Vec::new(), granted: single_rule.into() }.allows(None, ip_address, port);
         prop_assert!(denied.is_err());
     }
 

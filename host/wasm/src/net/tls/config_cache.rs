@@ -135,8 +135,8 @@ fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<Cli
                 pem::certificates(&cache_key.certificate).map_err(|reason| problem(certificate, reason))?;
             // The certificate and key may be in the same file.
             let text = if cache_key.key.is_empty() { &cache_key.certificate } else { &cache_key.key };
-            let private = pem::key(text).map_err(|reason| problem(key, reason))?;
-            builder.with_client_auth_cert(chain, private).map_err(|error| match error {
+            let private_key = pem::key(text).map_err(|reason| problem(key, reason))?;
+            builder.with_client_auth_cert(chain, private_key).map_err(|error| match error {
                 Error::InconsistentKeys(_) => {
                     problem(key, format!("does not match the certificate in the setting {certificate:?}"))
                 }

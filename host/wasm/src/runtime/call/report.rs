@@ -9,9 +9,9 @@ use std::time::Duration;
 /// Reason why a call produced no result.
 pub(crate) enum CallFailure {
     /// The deadline expired while the guest waited for I/O.
-    OutsideTooSlow,
+    IoTimedOut,
     /// The deadline expired while the guest waited for an endpoint other than the check's target.
-    EndpointTooSlow,
+    EndpointTimedOut,
     /// The plugin, or a host function that it called, failed.
     Plugin(PluginError),
 }

@@ -59,7 +59,7 @@ pub(crate) struct CallRequest {
     /// Settings including secrets, for TLS. `None` if the call has no network access.
     pub(crate) settings: Option<Arc<Settings>>,
     /// Secrets hidden from the guest, for its HTTP headers.
-    pub(crate) unsealed: Option<Box<CallSecrets>>,
+    pub(crate) secrets: Option<Box<CallSecrets>>,
     pub(crate) trace: bool,
     /// Set if the call is recorded or replayed. Such a call gets its own instance, is not counted and
     /// bypasses quarantine.
@@ -76,15 +76,15 @@ pub(crate) struct CallRequest {
 
 impl CallRequest {
     /// Creates a request with only a scope and a deadline: no settings, secrets, trace or pooled connection.
-    pub(crate) fn new(reach: CallScope, deadline: Duration) -> Self {
+    pub(crate) fn new(scope: CallScope, deadline: Duration) -> Self {
         Self {
             tenant: None,
             caller: PluginCaller::default(),
-            scope: reach,
+            scope,
             deadline,
             cpu: None,
             settings: None,
-            unsealed: None,
+            secrets: None,
             trace: false,
             tape: None,
             reuse: false,

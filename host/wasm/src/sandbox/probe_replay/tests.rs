@@ -5,11 +5,11 @@ use muster_core::plugin::Outcome;
 /// Returns the prefix recorded from these calls, each paired with whether it succeeded.
 fn recorded(calls: Vec<(PrefixCall, bool)>) -> Option<String> {
     let mut replay = ProbeReplay::Recording(PrefixRecorder::default());
-    for (executed, succeeded) in calls {
-        replay.record(|| executed, succeeded);
+    for (call, succeeded) in calls {
+        replay.record(|| call, succeeded);
     }
     match replay.into_update()? {
-        ReplayCacheUpdate::Prefix(entry_with) => Some(format!("{:?}", entry_with.calls)),
+        ReplayCacheUpdate::Prefix(prefix) => Some(format!("{:?}", prefix.calls)),
         ReplayCacheUpdate::Verdict(..) => None,
     }
 }
@@ -95,53 +95,53 @@ fn cached_verdict(mut replay: ProbeReplay) -> Option<Verdict> {
 
 #[test]
 fn replies_are_returned_in_order_to_matching_calls() {
-    let mut followed = executed(&cached_entry(), "a");
-    let connected = followed.next_reply(|call| matches!(call, PrefixCall::Connect(_)));
+    let mut replay = executed(&cached_entry(), "a");
+    let connected = replay.next_reply(|call| matches!(call, PrefixCall::Connect(_)));
     assert!(matches!(connected, Ok(Some(PrefixReply::Connected(Ok(_))))));
-    let read = followed.next_reply(|call| matches!(call, PrefixCall::Read(9)));
+    let read = replay.next_reply(|call| matches!(call, PrefixCall::Read(9)));
     assert!(matches!(read, Ok(Some(PrefixReply::Read(Ok(bytes)))) if bytes == b"a"));
-    assert!(matches!(followed.next_reply(|_| false), Ok(None)), "the prefix is exhausted");
+    assert!(matches!(replay.next_reply(|_| false), Ok(None)), "the prefix is exhausted");
     assert!(executed(&cached_entry(), "a").next_reply(|call| matches!(call, PrefixCall::Fetch(..))).is_err());
 }
 
 #[test]
 fn verdict_is_cached_unless_it_depends_on_other_input() {
-    let (cache, settings, known) = (ProbeReplayCache::new(true), Arc::new(Settings::new()), cached_entry());
+    let (cache, settings, entry) = (ProbeReplayCache::new(true), Arc::new(Settings::new()), cached_entry());
     let verdict = Verdict::from_host(Outcome::Warning, "x", "");
     let evaluate = |replay: ProbeReplay| {
         let recorded = replay.into_update()?;
         cache.update(&settings, false, recorded, &verdict);
         Some(())
     };
-    assert_eq!(cached_verdict(executed(&known, "a")), None);
-    evaluate(executed(&known, "a")).unwrap();
-    assert_eq!(cached_verdict(executed(&known, "a")), Some(verdict.clone()));
-    assert_eq!(cached_verdict(executed(&known, "b")), None, "a different response");
-    let mut uncacheable = executed(&known, "b");
+    assert_eq!(cached_verdict(executed(&entry, "a")), None);
+    evaluate(executed(&entry, "a")).unwrap();
+    assert_eq!(cached_verdict(executed(&entry, "a")), Some(verdict.clone()));
+    assert_eq!(cached_verdict(executed(&entry, "b")), None, "a different response");
+    let mut uncacheable = executed(&entry, "b");
     uncacheable.mark_uncacheable();
     assert_eq!(evaluate(uncacheable), None);
-    let mut continued = executed(&known, "b");
+    let mut continued = executed(&entry, "b");
     for _ in 0..3 {
         continued.next_reply(|_| true).unwrap();
     }
     assert_eq!(evaluate(continued), None);
     for response in 0..MAX_CACHED_VERDICTS {
-        evaluate(executed(&known, &response.to_string())).unwrap();
+        evaluate(executed(&entry, &response.to_string())).unwrap();
     }
-    assert_eq!(cached_verdict(executed(&known, "a")), None, "the oldest was evicted");
+    assert_eq!(cached_verdict(executed(&entry, "a")), None, "the oldest was evicted");
 }
 
 #[test]
 fn cached_verdict_pools_the_connection() {
-    let (cache, settings, known) = (ProbeReplayCache::new(true), Arc::new(Settings::new()), cached_entry());
+    let (cache, settings, entry) = (ProbeReplayCache::new(true), Arc::new(Settings::new()), cached_entry());
     let verdict = Verdict::from_host(Outcome::Passed, "", "");
     for (response, pools) in [("a", true), ("b", false)] {
-        let mut replay = executed(&known, response);
+        let mut replay = executed(&entry, response);
         if pools {
             replay.record_keep(&b"bye".as_slice().into());
         }
         cache.update(&settings, false, replay.into_update().unwrap(), &verdict);
-        assert_eq!(executed(&known, response).cached_verdict().unwrap().1.is_some(), pools);
+        assert_eq!(executed(&entry, response).cached_verdict().unwrap().1.is_some(), pools);
     }
 }
 
@@ -167,12 +167,16 @@ fn prefix_records_use_of_a_pooled_connection() {
 fn failures_long_responses_and_full_http_responses_are_not_cached() {
     let response = || Response { status: 200, headers: Vec::new(), body: b"DOWN".to_vec(), cut: false };
     let fetched = || [PrefixReply::Fetched(Box::new(Ok(response())))].into();
-    let whole = |call: PrefixCall| match call {
+    let with_full_response = |call: PrefixCall| match call {
         PrefixCall::Fetch(request, ..) => PrefixCall::Fetch(request, ResponseDetail::All, None),
         other => other,
     };
     assert_eq!(target_response(&[fetch()], &fetched()).unwrap().status, Some(200));
-    assert_eq!(target_response(&[whole(fetch())], &fetched()), None, "the verdict may depend on the body");
+    assert_eq!(
+        target_response(&[with_full_response(fetch())], &fetched()),
+        None,
+        "the verdict may depend on the body"
+    );
     assert_eq!(
         target_response(
             &[PrefixCall::Connect(None)],

@@ -21,7 +21,7 @@ use muster_cluster::{Aggregated, MemberClient, MissingMember, RequestKind, fits_
 use muster_core::ServiceKey;
 use muster_core::cluster::NodeId;
 use muster_core::naming::HealthExplanation;
-use muster_protocols::later;
+use muster_protocols::async_handler;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ type MemberResponse = Result<Value, String>;
 
 /// Identifies an instance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct InstanceQuery {
+pub(crate) struct ExplainInstanceQuery {
     service: ServiceKey,
     ip: String,
     port: u16,
@@ -45,7 +45,7 @@ pub(crate) struct InstanceQuery {
 
 /// Describes a subscriber and the list that it asks for.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ListQuery {
+pub(crate) struct ExplainListQuery {
     service: ServiceKey,
     ip: String,
     app: String,
@@ -55,8 +55,8 @@ pub(crate) struct ListQuery {
 }
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.read(V3, GET, "/v3/admin/muster/explain", later!(instance));
-    table.read(V3, GET, "/v3/admin/muster/explain/subscriber", later!(subscriber));
+    table.read(V3, GET, "/v3/admin/muster/explain", async_handler!(instance));
+    table.read(V3, GET, "/v3/admin/muster/explain/subscriber", async_handler!(subscriber));
 }
 
 /// Explains an instance's health: check parameters and their origins, recent verdicts, damping and the
@@ -64,7 +64,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
 async fn instance(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
-    let (query, peers) = (InstanceQuery { service, ip: ip.to_owned(), port }, &call.app.peers);
+    let (query, peers) = (ExplainInstanceQuery { service, ip: ip.to_owned(), port }, &call.app.peers);
     let aggregation = forms::aggregation(call)?;
     let (found, local) = explain_instance(call.app, &query).await?;
     let mut view = Aggregated::complete(local);
@@ -92,7 +92,7 @@ async fn instance(call: &Call<'_>) -> HttpResult {
 /// Returns the candidates that did not respond; empty if the connection is gone.
 async fn fetch_from_responsible(
     peers: &MemberClient,
-    query: &InstanceQuery,
+    query: &ExplainInstanceQuery,
     responsible: Option<NodeId>,
 ) -> Result<(NodeId, Value), Vec<MissingMember>> {
     if let Some(member) = responsible {
@@ -101,13 +101,17 @@ async fn fetch_from_responsible(
         return Ok((member, explanation));
     }
     let Aggregated { value: responses, missing } = peers.request_all::<MemberResponse>(INSTANCE, query).await;
-    let mut explanations =
-        responses.into_iter().filter_map(|one| Some((one.id, require_object(one.value).ok()?)));
+    let mut explanations = responses
+        .into_iter()
+        .filter_map(|response| Some((response.id, require_object(response.value).ok()?)));
     explanations.next().ok_or(missing)
 }
 
 /// Handles [`INSTANCE`].
-pub(crate) async fn respond_instance(app: Arc<NamingApi>, query: InstanceQuery) -> Option<MemberResponse> {
+pub(crate) async fn respond_instance(
+    app: Arc<NamingApi>,
+    query: ExplainInstanceQuery,
+) -> Option<MemberResponse> {
     Some(match explain_instance(&app, &query).await {
         Ok((found, _)) if !found.is_responsible => Err("it considers another member responsible".into()),
         result => to_response(result.map(|(_, explanation)| explanation)),
@@ -117,9 +121,9 @@ pub(crate) async fn respond_instance(app: Arc<NamingApi>, query: InstanceQuery) 
 /// Explains an instance from this node's state.
 async fn explain_instance(
     app: &NamingApi,
-    query: &InstanceQuery,
+    query: &ExplainInstanceQuery,
 ) -> Result<(HealthExplanation, Value), ApiError> {
-    let InstanceQuery { service, ip, port } = query.clone();
+    let ExplainInstanceQuery { service, ip, port } = query.clone();
     let found = app.naming.step(move |naming, now| naming.explain(now, &service, &ip, port)).await?;
     let found =
         found.ok_or_else(|| ApiError::not_found(codes::INSTANCE_NOT_FOUND, "no matched ip found!"))?;
@@ -134,21 +138,22 @@ async fn explain_instance(
 async fn subscriber(call: &Call<'_>) -> HttpResult {
     let (service, peers) = (forms::service(call)?, &call.app.peers);
     let ip = call.params.required("ip")?;
-    let at_ip = SubscriberQuery { service: service.clone(), ip: Some(ip.to_owned()) };
-    let Aggregated { value: known, mut missing } = subscribers::find(call, &at_ip).await?;
+    let subscriber_query = SubscriberQuery { service: service.clone(), ip: Some(ip.to_owned()) };
+    let Aggregated { value: known, mut missing } = subscribers::find(call, &subscriber_query).await?;
     let (member, first) = known.first().map(|first| (first.member, &first.subscription)).unzip();
-    let or = |name: &str, known: Option<&str>| call.params.or(name, known.unwrap_or_default()).to_owned();
-    let query = ListQuery {
+    let param_or =
+        |name: &str, known: Option<&str>| call.params.or(name, known.unwrap_or_default()).to_owned();
+    let query = ExplainListQuery {
         service,
         ip: ip.to_owned(),
-        app: or("app", first.map(|s| &*s.app)),
-        agent: or("agent", first.map(|s| &*s.agent)),
-        clusters: or("clusters", first.map(|s| &*s.clusters)),
+        app: param_or("app", first.map(|s| &*s.app)),
+        agent: param_or("agent", first.map(|s| &*s.agent)),
+        clusters: param_or("clusters", first.map(|s| &*s.clusters)),
         healthy_only: call.params.get("healthyOnly").is_some_and(is_true),
     };
     let remote = match member.filter(|member| *member != peers.own_id()) {
         Some(member) => {
-            fetch_from(peers, member, SUBSCRIBER, &query).await.map_err(|one| missing.push(one)).ok()
+            fetch_from(peers, member, SUBSCRIBER, &query).await.map_err(|absent| missing.push(absent)).ok()
         }
         None => None,
     };
@@ -171,12 +176,15 @@ async fn subscriber(call: &Call<'_>) -> HttpResult {
 }
 
 /// Handles [`SUBSCRIBER`].
-pub(crate) async fn respond_subscriber(app: Arc<NamingApi>, query: ListQuery) -> Option<MemberResponse> {
+pub(crate) async fn respond_subscriber(
+    app: Arc<NamingApi>,
+    query: ExplainListQuery,
+) -> Option<MemberResponse> {
     Some(to_response(explain_list(&app, &query).await))
 }
 
 /// Explains a list with this node's instances and filters.
-async fn explain_list(app: &NamingApi, list: &ListQuery) -> Result<Value, ApiError> {
+async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<Value, ApiError> {
     let missing = || {
         ApiError::not_found(
             codes::SERVICE_NOT_EXIST,
@@ -185,18 +193,18 @@ async fn explain_list(app: &NamingApi, list: &ListQuery) -> Result<Value, ApiErr
     };
     let published = app.published().get(&list.service).ok_or_else(missing)?;
     let query = app.lists.query(&list.clusters, list.healthy_only);
-    let who = SubscriberInfo { ip: &list.ip, app: &list.app, agent: &list.agent };
-    let explained = app.lists.explain(&published.snapshot, &query, &who).await;
+    let info = SubscriberInfo { ip: &list.ip, app: &list.app, agent: &list.agent };
+    let explained = app.lists.explain(&published.snapshot, &query, &info).await;
     Ok(views::list_view(&published.snapshot, &query, &explained))
 }
 
 async fn fetch_from(
     peers: &MemberClient,
     member: NodeId,
-    subject: RequestKind,
+    kind: RequestKind,
     query: &impl Serialize,
 ) -> Result<Value, MissingMember> {
-    let response = peers.request_one(member, subject, query).await?;
+    let response = peers.request_one(member, kind, query).await?;
     require_object(response).map_err(|reason| MissingMember::new(&peers.address_of(member), reason))
 }
 

@@ -60,7 +60,7 @@ fn probe(state: &ProbeState, found: &HealthExplanation, clock: &Clock) -> Value 
                 "facts": facts.collect::<Map<String, Value>>(),
             })
         }),
-        "history": state.history.newest_first().map(|one| streak(one, clock)).collect::<Vec<_>>(),
+        "history": state.history.newest_first().map(|entry| streak(entry, clock)).collect::<Vec<_>>(),
         "damping": {
             "held": state.damping.suppressed(),
             "penalty": state.damping.penalty(found.at, &damping),
@@ -87,58 +87,58 @@ pub(super) fn add_list_state(
     instance: &Instance,
 ) {
     let trace = snapshot.trace(query);
-    let here = |other: &Arc<Instance>| {
+    let is_same_instance = |other: &Arc<Instance>| {
         other.ip == instance.ip && other.port == instance.port && other.cluster == instance.cluster
     };
-    let mut each = snapshot.instances.iter().zip(trace.exclusions);
-    let Some((seen, left_out)) = each.find(|(other, _)| here(other)) else { return };
+    let mut entries = snapshot.instances.iter().zip(trace.exclusions);
+    let Some((listed, excluded_by)) = entries.find(|(other, _)| is_same_instance(other)) else { return };
     let protected = trace.threshold.is_some_and(|threshold| threshold.reached);
     view["protection"] = protection(query.protection, trace.threshold);
-    view["effectiveHealthy"] = (seen.healthy || protected).into();
-    view["list"] = json!({ "shown": left_out.is_none(), "leftOutBy": left_out.map(step_name) });
+    view["effectiveHealthy"] = (listed.healthy || protected).into();
+    view["list"] = json!({ "shown": excluded_by.is_none(), "leftOutBy": excluded_by.map(step_name) });
 }
 
 pub(super) fn list_view(
     snapshot: &ServiceSnapshot,
     query: &InstanceQuery<'_>,
-    instance_view: &ListExplanation,
+    explanation: &ListExplanation,
 ) -> Value {
-    let trace = &instance_view.trace;
+    let trace = &explanation.trace;
     let mut remaining = snapshot.instances.len();
     let mut steps = Vec::new();
     for step in [ExclusionStep::ClusterFilter, ExclusionStep::Disabled, ExclusionStep::Unhealthy] {
-        let out = trace.exclusions.iter().filter(|at| **at == Some(step)).count();
-        remaining -= out;
-        steps.push(json!({ "step": step_name(step), "leftOut": out, "left": remaining }));
+        let excluded = trace.exclusions.iter().filter(|exclusion| **exclusion == Some(step)).count();
+        remaining -= excluded;
+        steps.push(json!({ "step": step_name(step), "leftOut": excluded, "left": remaining }));
     }
     let mut protection = protection(query.protection, trace.threshold);
     protection["step"] = "protection".into();
     protection["left"] = remaining.into();
     steps.push(protection);
-    if let Some(explained_filter) = &instance_view.filter {
+    if let Some(explained_filter) = &explanation.filter {
         let mut step = filter(explained_filter);
-        step["leftOut"] = (remaining - instance_view.result.instances.len()).into();
-        step["left"] = instance_view.result.instances.len().into();
+        step["leftOut"] = (remaining - explanation.result.instances.len()).into();
+        step["left"] = explanation.result.instances.len().into();
         steps.push(step);
     }
     json!({
         "known": snapshot.instances.len(),
-        "shown": instance_view.result.instances.len(),
+        "shown": explanation.result.instances.len(),
         "steps": steps,
-        "instances": instances(snapshot, instance_view),
+        "instances": instances(snapshot, explanation),
     })
 }
 
 /// Renders each instance with the step that excluded it.
-fn instances(snapshot: &ServiceSnapshot, instance_view: &ListExplanation) -> Vec<Value> {
-    let which = instance_view.filter.as_ref().and_then(|filter| filter.result.indices.as_deref());
-    let protected = instance_view.result.protected;
+fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<Value> {
+    let indices = explanation.filter.as_ref().and_then(|filter| filter.result.indices.as_deref());
+    let protected = explanation.result.protected;
     let mut position = 0_u32; // Index among the query's results.
-    let one = |(instance, left_out): (&Arc<Instance>, &Option<ExclusionStep>)| {
-        let mut left_out = left_out.map(step_name);
-        if left_out.is_none() {
-            let is_selected = which.is_none_or(|which| which.binary_search(&position).is_ok());
-            left_out = (!is_selected).then_some("filter");
+    let render = |(instance, excluded_by): (&Arc<Instance>, &Option<ExclusionStep>)| {
+        let mut excluded_by = excluded_by.map(step_name);
+        if excluded_by.is_none() {
+            let is_selected = indices.is_none_or(|indices| indices.binary_search(&position).is_ok());
+            excluded_by = (!is_selected).then_some("filter");
             position += 1;
         }
         json!({
@@ -147,12 +147,12 @@ fn instances(snapshot: &ServiceSnapshot, instance_view: &ListExplanation) -> Vec
             "clusterName": instance.cluster,
             "healthy": instance.healthy,
             "enabled": instance.enabled,
-            "shown": left_out.is_none(),
-            "shownHealthy": left_out.is_none().then_some(instance.healthy || protected),
-            "leftOutBy": left_out,
+            "shown": excluded_by.is_none(),
+            "shownHealthy": excluded_by.is_none().then_some(instance.healthy || protected),
+            "leftOutBy": excluded_by,
         })
     };
-    snapshot.instances.iter().zip(&instance_view.trace.exclusions).map(one).collect()
+    snapshot.instances.iter().zip(&explanation.trace.exclusions).map(render).collect()
 }
 
 fn protection(mode: Protection, threshold: Option<ThresholdCheck>) -> Value {
@@ -162,10 +162,10 @@ fn protection(mode: Protection, threshold: Option<ThresholdCheck>) -> Value {
         Protection::Off => "off",
     };
     let mut view = json!({ "mode": mode, "reached": false });
-    if let Some(ThresholdCheck { threshold, healthy, total: of, reached }) = threshold {
+    if let Some(ThresholdCheck { threshold, healthy, total, reached }) = threshold {
         view["threshold"] = threshold.into();
         view["healthy"] = healthy.into();
-        view["of"] = of.into();
+        view["of"] = total.into();
         view["reached"] = reached.into();
     }
     view
@@ -185,13 +185,14 @@ fn filter(filter: &FilterExplanation) -> Value {
         "all": filter.result.indices.is_none(),
     });
     match &filter.result.outcome {
-        FilterOutcome::Answered { inputs: requested } => {
+        FilterOutcome::Selected { inputs } => {
             step["asked"] = json!({
-                "address": requested.address, "app": requested.app, "agent": requested.agent, "labels": requested.labels,
+                "address": inputs.address, "app": inputs.app, "agent": inputs.agent, "labels": inputs.labels,
             });
         }
-        FilterOutcome::Fault { code, policy, used_last_result: remembered } => {
-            step["fault"] = json!({ "code": code, "policy": policy.as_str(), "lastAnswerKnown": remembered });
+        FilterOutcome::Fault { code, policy, used_last_result } => {
+            step["fault"] =
+                json!({ "code": code, "policy": policy.as_str(), "lastAnswerKnown": used_last_result });
         }
     }
     step
@@ -219,7 +220,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn every_number_of_a_profile_is_shown_with_its_source() {
+    fn every_check_parameter_is_shown_with_its_source() {
         let service = ServiceKey::new("", "", "db");
         let (profile, origins) =
             CheckRules::default().explain(&Switches::default(), &service, "DEFAULT", "TCP");
@@ -280,7 +281,7 @@ mod tests {
     fn steps_report_remaining_counts_and_exclusions() {
         let snapshot = snapshot();
         let selected = snapshot.select(&QUERY);
-        let view = QueryResult { instances: vec![selected.instances[2].clone()], ..selected };
+        let result = QueryResult { instances: vec![selected.instances[2].clone()], ..selected };
         let filter = FilterExplanation {
             plugin: "nearest".into(),
             version: "1".into(),
@@ -299,10 +300,9 @@ mod tests {
                 },
             },
         };
-        let instance_view =
-            ListExplanation { trace: snapshot.trace(&QUERY), result: view, filter: Some(filter) };
-        let seen = list_view(&snapshot, &QUERY, &instance_view);
-        let steps: Vec<_> = seen["steps"]
+        let explanation = ListExplanation { trace: snapshot.trace(&QUERY), result, filter: Some(filter) };
+        let json = list_view(&snapshot, &QUERY, &explanation);
+        let steps: Vec<_> = json["steps"]
             .as_array()
             .unwrap()
             .iter()
@@ -312,12 +312,12 @@ mod tests {
             steps,
             [("clusters", 4), ("disabled", 3), ("unhealthy", 3), ("protection", 3), ("filter", 1)]
         );
-        assert_eq!(seen["steps"][3]["reached"], true, "2 of 3 are healthy, 0.7 is the threshold");
-        assert_eq!(seen["steps"][4]["fault"]["policy"], "last");
-        let out: Vec<_> =
-            seen["instances"].as_array().unwrap().iter().map(|i| i["leftOutBy"].as_str()).collect();
-        assert_eq!(out, [Some("filter"), Some("clusters"), Some("filter"), Some("disabled"), None]);
-        assert_eq!((&seen["known"], &seen["shown"]), (&json!(5), &json!(1)));
+        assert_eq!(json["steps"][3]["reached"], true, "2 of 3 are healthy, 0.7 is the threshold");
+        assert_eq!(json["steps"][4]["fault"]["policy"], "last");
+        let excluded: Vec<_> =
+            json["instances"].as_array().unwrap().iter().map(|i| i["leftOutBy"].as_str()).collect();
+        assert_eq!(excluded, [Some("filter"), Some("clusters"), Some("filter"), Some("disabled"), None]);
+        assert_eq!((&json["known"], &json["shown"]), (&json!(5), &json!(1)));
     }
 
     #[test]

@@ -131,12 +131,12 @@ async fn pitfall_6_long_idle_instance_is_not_interrupted_immediately() {
         .check_with("counts_calls", |manifest| manifest.limits.cpu = Some(Duration::from_millis(2)))
         .await;
     // Keeps the epoch advancing while the other instance is idle.
-    let sleeping = fixture.host.health_check("good").unwrap();
+    let ticker = fixture.host.health_check("good").unwrap();
     for n in 1..=5 {
         assert_eq!(verdict_message(run(&check, fixture.silent, "").await.result), format!("{n} from public"));
         let started = Instant::now();
         while started.elapsed() < Duration::from_millis(60) {
-            assert_eq!(verdict_message(run(&sleeping, fixture.silent, "").await.result), "connected");
+            assert_eq!(verdict_message(run(&ticker, fixture.silent, "").await.result), "connected");
         }
     }
 }
@@ -161,11 +161,14 @@ fn pitfall_7_interfaces_have_no_64_bit_integers() {
 #[tokio::test]
 async fn pitfall_8_trap_aborts_only_its_own_call() {
     let manifest = include_str!("../../../../Cargo.toml");
-    assert!(!manifest.contains("component-model-async"), "the async component model must stay disabled; see host/wasm/README.md");
+    assert!(
+        !manifest.contains("component-model-async"),
+        "the async component model must stay disabled; see host/wasm/README.md"
+    );
     let fixture = HostFixture::new().await;
     let check = fixture.check_with("counts_calls", |manifest| manifest.instances.calls = 1).await;
     let panics = {
-        let mut other = named("guest", PluginKind::HealthCheck);
+        let mut other = manifest_for("guest", PluginKind::HealthCheck);
         other.limits.in_flight = 64;
         let host = PluginHost::new(options()).unwrap();
         host.load(component("panics").await, other).await.unwrap();
@@ -248,7 +251,7 @@ async fn pitfall_10_compilation_does_not_block_calls() {
     let loading = files.map(|guest| {
         let host = fixture.host.clone();
         tokio::spawn(async move {
-            let mut manifest = named("guest", PluginKind::MemberLookup);
+            let mut manifest = manifest_for("guest", PluginKind::MemberLookup);
             manifest.grants.fetch = vec!["url".into()];
             manifest.grants.files = vec!["list".into()];
             host.load(component(guest).await, manifest).await.map(|info| info.name)

@@ -118,7 +118,7 @@ pub async fn silent_pooled_connection_is_inconclusive(fixture: &HostFixture) {
 
 pub async fn connection_is_pooled_on_a_cache_hit(fixture: &HostFixture) {
     let check = fixture.check_with("remembers", |manifest| manifest.instances.pure = true).await;
-    let (address, _farewells) = counting_server(6).await;
+    let (address, _closing) = counting_server(6).await;
     let call = call(address, "keeps");
     assert_eq!(probe(&check, &call).await, "1: 0", "the prefix is recorded");
     assert_eq!(probe(&check, &call).await, "2: 0", "the prefix for a pooled connection is recorded");
@@ -135,7 +135,7 @@ pub async fn connection_is_pooled_on_a_cache_hit(fixture: &HostFixture) {
 
 pub async fn reconnects_when_the_pooled_connection_is_closed(fixture: &HostFixture) {
     let check = fixture.check("remembers").await;
-    let (address, _farewells) = counting_server(1).await;
+    let (address, _closing) = counting_server(1).await;
     for calls in 1..4 {
         assert_eq!(probe(&check, &call(address, "keeps")).await, format!("{calls}: {}", calls - 1));
     }
@@ -143,7 +143,7 @@ pub async fn reconnects_when_the_pooled_connection_is_closed(fixture: &HostFixtu
 
 pub async fn oversized_goodbye_traps(fixture: &HostFixture) {
     let check = fixture.check("remembers").await;
-    let (address, _farewells) = counting_server(usize::MAX).await;
+    let (address, _closing) = counting_server(usize::MAX).await;
     let run = run(&check, address, "keeps much").await;
     assert_eq!(code(&run.result), "plugin.trap");
     assert!(run.result.unwrap_err().to_string().contains("a farewell of more than 256 bytes"));

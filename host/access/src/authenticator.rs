@@ -25,9 +25,10 @@ impl AccessControl {
         let inner = &*self.0;
         // A group without a policy is about to be bootstrapped, or was bootstrapped by an earlier release. A
         // member that is still receiving the group's data cannot know yet whether there are administrators.
-        let unknown =
+        let default_policy =
             || inner.store.bootstrapped_group() || inner.store.check_loaded() == Err(NotLoaded::Receiving);
-        let requires_login = inner.accounts.policy().map_or_else(unknown, |policy| policy.login_required);
+        let requires_login =
+            inner.accounts.policy().map_or_else(default_policy, |policy| policy.login_required);
         !inner.accounts.has_administrator() && (inner.options.open_administration || !requires_login)
     }
 
@@ -44,25 +45,25 @@ impl AccessControl {
     fn authenticate_token(&self, token: &str) -> Result<TokenOwner, AccessDenied> {
         let inner = &*self.0;
         // Read before the lookup, so that a concurrent change invalidates the cached result.
-        let changes = inner.accounts.changes();
+        let changes = inner.accounts.change_count();
         let date = inner.clock.date();
-        inner.tokens.authenticate(token, date, changes, || self.look_up(token, date))
+        inner.tokens.authenticate(token, date, changes, || self.look_up_token(token, date))
     }
 
-    fn look_up(&self, token: &str, date: Millis) -> Result<TokenOwner, AccessDenied> {
+    fn look_up_token(&self, token: &str, date: Millis) -> Result<TokenOwner, AccessDenied> {
         let inner = &*self.0;
         if let Some(digest) = files::api_key_digest(token) {
-            let known = inner.accounts.key(&digest).ok_or(AccessDenied::InvalidToken)?;
+            let entry = inner.accounts.key(&digest).ok_or(AccessDenied::InvalidToken)?;
             let login =
-                Login { credential: Credential::Key(digest.as_str().into()), expires: known.key.expires_at };
-            return Ok(TokenOwner { account: known.account.clone(), login: login.into() });
+                Login { credential: Credential::Key(digest.as_str().into()), expires: entry.key.expires_at };
+            return Ok(TokenOwner { account: entry.account.clone(), login: login.into() });
         }
         let key = inner.accounts.token_key().ok_or(AccessDenied::InvalidSignature)?;
         let claims = tokens::verify(&key, token, date.0 / 1_000)?;
-        let known = inner.accounts.user(&claims.sub).filter(|known| known.user.epoch == claims.epoch);
-        let known = known.ok_or(AccessDenied::Expired)?;
+        let entry = inner.accounts.user(&claims.sub).filter(|entry| entry.user.epoch == claims.epoch);
+        let entry = entry.ok_or(AccessDenied::Expired)?;
         let expires = Millis(claims.exp.saturating_mul(1_000));
-        Ok(TokenOwner { account: known.account.clone(), login: known.login(Some(expires)) })
+        Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)) })
     }
 
     pub(crate) fn principal(&self, account: Arc<Account>, login: Option<Arc<Login>>) -> Principal {
@@ -70,8 +71,8 @@ impl AccessControl {
     }
 
     /// Returns the principal of a request that carries the user's password.
-    fn with_password(&self, known: &UserEntry) -> Principal {
-        self.principal(known.account.clone(), Some(known.login(None)))
+    fn password_principal(&self, entry: &UserEntry) -> Principal {
+        self.principal(entry.account.clone(), Some(entry.login(None)))
     }
 }
 
@@ -99,14 +100,16 @@ impl Authenticator for AccessControl {
         }
         if let Some(token) = credentials.token {
             return Some(
-                self.authenticate_token(token)
-                    .map(|holder| self.principal(holder.account, Some(holder.login))),
+                self.authenticate_token(token).map(|owner| self.principal(owner.account, Some(owner.login))),
             );
         }
         let Some((name, password)) = credentials.login else {
             return Some(Err(AccessDenied::Unauthenticated));
         };
-        Some(self.recall(name, password, credentials.from)?.map(|known| self.with_password(&known)))
+        Some(
+            self.cached_result(name, password, credentials.from)?
+                .map(|entry| self.password_principal(&entry)),
+        )
     }
 
     fn authenticate<'a>(
@@ -115,10 +118,10 @@ impl Authenticator for AccessControl {
     ) -> BoxFuture<'a, Result<Principal, AccessDenied>> {
         Box::pin(async move {
             match (self.try_authenticate(&credentials), credentials.login) {
-                (Some(known), _) => known,
-                (None, Some((name, password))) => {
-                    Ok(self.with_password(&*self.user_of(name, password, credentials.from).await?))
-                }
+                (Some(result), _) => result,
+                (None, Some((name, password))) => Ok(self.password_principal(
+                    &*self.authenticate_password(name, password, credentials.from).await?,
+                )),
                 (None, None) => Err(AccessDenied::Unauthenticated),
             }
         })
@@ -134,17 +137,17 @@ impl Authenticator for AccessControl {
         let (inner, date) = (&*self.0, self.0.clock.date());
         let account = match &login.credential {
             Credential::Key(digest) => {
-                let known = inner.accounts.key(digest).filter(|known| !known.is_expired(date));
-                known.ok_or(LoginEnded::Revoked)?.account.clone()
+                let entry = inner.accounts.key(digest).filter(|entry| !entry.is_expired(date));
+                entry.ok_or(LoginEnded::Revoked)?.account.clone()
             }
             Credential::Password { user, epoch } => {
-                let known = inner.accounts.user(user).filter(|known| known.user.epoch == *epoch);
-                let known = known.ok_or(LoginEnded::Revoked)?;
+                let entry = inner.accounts.user(user).filter(|entry| entry.user.epoch == *epoch);
+                let entry = entry.ok_or(LoginEnded::Revoked)?;
                 let has_expired = login.expires.is_some_and(|expires| expires <= date);
                 if has_expired && !inner.renewals.is_renewed(user, *epoch, address, date) {
                     return Err(LoginEnded::Expired);
                 }
-                known.account.clone()
+                entry.account.clone()
             }
         };
         Ok(self.principal(account, None))

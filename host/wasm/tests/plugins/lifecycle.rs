@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 #[tokio::test]
 async fn a_component_can_be_inspected_without_a_host() {
     let bytes = component("well_behaved").await;
-    let found = inspect(&bytes).unwrap();
-    assert_eq!(found.kind, PluginKind::HealthCheck);
-    assert_eq!(found.world, "muster:plugin/health-check@0.1.0");
-    assert!(found.imports.iter().any(|import| import == "muster:plugin/dial@0.1.0"), "{found:?}");
-    assert!(!found.imports.iter().any(|import| import.starts_with("wasi:sockets")), "{found:?}");
-    assert!(found.exports.iter().any(|export| export == "muster:plugin/checker@0.1.0"), "{found:?}");
-    assert_eq!((found.size, found.sha256.len()), (bytes.len(), 64));
+    let info = inspect(&bytes).unwrap();
+    assert_eq!(info.kind, PluginKind::HealthCheck);
+    assert_eq!(info.world, "muster:plugin/health-check@0.1.0");
+    assert!(info.imports.iter().any(|import| import == "muster:plugin/dial@0.1.0"), "{info:?}");
+    assert!(!info.imports.iter().any(|import| import.starts_with("wasi:sockets")), "{info:?}");
+    assert!(info.exports.iter().any(|export| export == "muster:plugin/checker@0.1.0"), "{info:?}");
+    assert_eq!((info.size, info.sha256.len()), (bytes.len(), 64));
 }
 
 #[tokio::test]
@@ -25,7 +25,7 @@ async fn digest_kind_and_version_must_match_the_manifest() {
     let mut invalid = manifest();
     invalid.plugin.sha256 = Some("0".repeat(64));
     assert!(matches!(fixture.load("does_nothing", invalid).await, Err(LoadError::Digest { .. })));
-    let invalid = named("guest", PluginKind::PushFilter);
+    let invalid = manifest_for("guest", PluginKind::PushFilter);
     assert!(matches!(fixture.load("does_nothing", invalid).await, Err(LoadError::Kind { .. })));
     let mut invalid = manifest();
     invalid.plugin.api = Some("0.2".into());
@@ -202,7 +202,7 @@ async fn idle_instances_do_not_block_other_plugins() {
         let good = fixture.host.health_check("good").unwrap();
         assert_eq!(verdict_message(run(&good, fixture.silent, "").await.result), "connected");
         let other = PluginHost::clone(&fixture.host);
-        let mut manifest = named("guest", PluginKind::MemberLookup);
+        let mut manifest = manifest_for("guest", PluginKind::MemberLookup);
         manifest.grants.files = vec!["list".into()];
         manifest.grants.fetch = vec!["url".into()];
         other.load(component("reads_around").await, manifest).await.unwrap();

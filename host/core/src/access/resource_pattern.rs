@@ -6,14 +6,14 @@
 //! the parts of a resource.
 
 use super::ResourceKind;
-use super::place::{CONFIG, NAMING, ResourceRef};
+use super::resource_ref::{CONFIG, NAMING, ResourceRef};
 use crate::config::WildcardPattern;
 use crate::ids::PUBLIC;
 
 /// The resources that a permission applies to.
 #[derive(Clone, Debug)]
-pub(super) struct Resource {
-    things: Vec<ResourceKind>,
+pub(super) struct ResourcePattern {
+    kinds: Vec<ResourceKind>,
     namespace: WildcardPattern,
     group: WildcardPattern,
     name: WildcardPattern,
@@ -35,62 +35,63 @@ fn split_head(head: &str) -> Option<(&str, &str, &str)> {
     }
 }
 
-fn things_of(kind: &str) -> Vec<ResourceKind> {
+fn matching_kinds(kind: &str) -> Vec<ResourceKind> {
     let matches = |word| !kind.is_empty() && WildcardPattern::wildcard(kind).matches(word);
     let kinds = [(NAMING, ResourceKind::Services), (CONFIG, ResourceKind::Configs)];
-    kinds.into_iter().filter(|(word, _)| matches(word)).map(|(_, thing)| thing).collect()
+    kinds.into_iter().filter(|(word, _)| matches(word)).map(|(_, resource_kind)| resource_kind).collect()
 }
 
-impl Resource {
+impl ResourcePattern {
     /// Parses a pattern. Returns `None` if it can match no resource.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (head, name) = text.split_once('/').map_or((text, None), |(head, name)| (head, Some(name)));
-        let own =
-            ResourceKind::ALL.into_iter().find(|thing| !thing.is_namespaced() && thing.as_str() == head);
-        if let Some((thing, name)) = own.zip(name) {
+        let global_kind = ResourceKind::ALL
+            .into_iter()
+            .find(|resource_kind| !resource_kind.is_namespaced() && resource_kind.as_str() == head);
+        if let Some((resource_kind, name)) = global_kind.zip(name) {
             // These are only ever accessed as a whole, so a narrower pattern grants nothing.
             let is_whole = matches!(
-                thing,
+                resource_kind,
                 ResourceKind::Members | ResourceKind::Node | ResourceKind::Backups | ResourceKind::Audit
             );
             let is_usable = !is_whole || WildcardPattern::wildcard(name).matches("*");
-            return Self::new(vec![thing], "*", "*", if is_whole { "*" } else { name })
+            return Self::new(vec![resource_kind], "*", "*", if is_whole { "*" } else { name })
                 .filter(|_| is_usable && !name.is_empty());
         }
         let (namespace, group, kind) = split_head(head)?;
         let (kind, name) = match name {
             Some(name) => (kind, name),
-            None if !things_of(kind).is_empty() => (kind, expand(kind)?.1),
+            None if !matching_kinds(kind).is_empty() => (kind, expand(kind)?.1),
             // `*orders*`: the first `*` stands for the kind and for the start of the name.
             None => kind.find('*').map(|at| (&kind[..=at], &kind[at..]))?,
         };
         // Consoles of Nacos 2.x write the default namespace as blank (A-027).
-        Self::new(things_of(kind), if namespace.is_empty() { PUBLIC } else { namespace }, group, name)
+        Self::new(matching_kinds(kind), if namespace.is_empty() { PUBLIC } else { namespace }, group, name)
     }
 
-    fn new(things: Vec<ResourceKind>, namespace: &str, group: &str, name: &str) -> Option<Self> {
+    fn new(kinds: Vec<ResourceKind>, namespace: &str, group: &str, name: &str) -> Option<Self> {
         // A blank `WildcardPattern` would match everything.
-        let is_usable = !things.is_empty() && !group.is_empty() && !name.is_empty();
+        let is_usable = !kinds.is_empty() && !group.is_empty() && !name.is_empty();
         let [namespace, group, name] = [namespace, group, name].map(WildcardPattern::wildcard);
-        is_usable.then_some(Self { things, namespace, group, name })
+        is_usable.then_some(Self { kinds, namespace, group, name })
     }
 
     /// Returns whether it matches some resources of this kind.
-    pub(super) fn covers(&self, thing: ResourceKind) -> bool {
-        self.things.contains(&thing)
+    pub(super) fn matches_kind(&self, resource_kind: ResourceKind) -> bool {
+        self.kinds.contains(&resource_kind)
     }
 
-    pub(super) fn matches(&self, place: &ResourceRef<'_>) -> bool {
-        self.covers(place.kind)
-            && self.namespace.matches(place.namespace)
-            && self.group.matches(place.group)
-            && self.name.matches(place.name)
+    pub(super) fn matches(&self, accessed: &ResourceRef<'_>) -> bool {
+        self.matches_kind(accessed.kind)
+            && self.namespace.matches(accessed.namespace)
+            && self.group.matches(accessed.group)
+            && self.name.matches(accessed.name)
     }
 
     /// Returns whether it matches the namespace itself, or some services or configurations in it.
-    pub(super) fn reaches(&self, namespace: &str) -> bool {
-        let is_inside = self.things.iter().any(|thing| thing.is_namespaced());
-        (is_inside && self.namespace.matches(namespace))
+    pub(super) fn matches_namespace(&self, namespace: &str) -> bool {
+        let is_namespaced = self.kinds.iter().any(|resource_kind| resource_kind.is_namespaced());
+        (is_namespaced && self.namespace.matches(namespace))
             || self.matches(&ResourceRef::global(ResourceKind::Namespaces, namespace))
     }
 }
@@ -99,9 +100,9 @@ impl Resource {
 mod tests {
     use super::*;
 
-    fn matches(resource: &str, place: &str) -> bool {
-        Resource::parse(resource)
-            .is_some_and(|resource| resource.matches(&ResourceRef::parse(place).unwrap()))
+    fn matches(resource: &str, accessed: &str) -> bool {
+        ResourcePattern::parse(resource)
+            .is_some_and(|resource| resource.matches(&ResourceRef::parse(accessed).unwrap()))
     }
 
     #[test]
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn short_forms_match_what_they_match_as_one_pattern() {
+    fn short_forms_match_like_a_single_wildcard_pattern() {
         let resources = [
             "*",
             "*/*",
@@ -142,11 +143,11 @@ mod tests {
                 if resource.starts_with(':') { format!("public{resource}") } else { resource.to_owned() };
             for head in ["dev:G", "dev:H", "dev2:G1", "public:G"] {
                 for tail in ["config/app", "naming/app", "config/app.yaml", "naming/other"] {
-                    let place = format!("{head}:{tail}");
+                    let accessed = format!("{head}:{tail}");
                     assert_eq!(
-                        matches(resource, &place),
-                        WildcardPattern::wildcard(&whole).matches(&place),
-                        "{resource} {place}"
+                        matches(resource, &accessed),
+                        WildcardPattern::wildcard(&whole).matches(&accessed),
+                        "{resource} {accessed}"
                     );
                 }
             }
@@ -154,9 +155,9 @@ mod tests {
     }
 
     #[test]
-    fn a_narrow_pattern_grants_nothing_that_is_accessed_as_a_whole() {
+    fn narrow_patterns_are_invalid_for_indivisible_resources() {
         for resource in ["backups/daily", "node/a*", "members/1", "audit/", "users/"] {
-            assert!(Resource::parse(resource).is_none(), "{resource}");
+            assert!(ResourcePattern::parse(resource).is_none(), "{resource}");
         }
         assert!(matches("backups/*", "backups") && matches("users/a-*", "users/a-1"));
         assert!(!matches("users/a-*", "users"));

@@ -39,9 +39,9 @@ async fn execute(
             PrefixReply::Connected(connected.map(|opened| *connection = Some(opened)))
         }
         (PrefixCall::Fetch(request, detail, tls_options), _) => {
-            let asked = call.fetch_target(Request::clone(request), *detail, tls_options.as_ref());
+            let fetch = call.fetch_target(Request::clone(request), *detail, tls_options.as_ref());
             // Boxed because this future is larger than all others.
-            PrefixReply::Fetched(Box::new(Box::pin(asked).await))
+            PrefixReply::Fetched(Box::new(Box::pin(fetch).await))
         }
         (PrefixCall::Write(bytes), Some(connection)) => {
             PrefixReply::Written(write(call, connection, bytes).await)

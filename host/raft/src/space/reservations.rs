@@ -14,18 +14,18 @@ pub(crate) struct SpaceReservations {
     /// Bytes reserved by writes in flight.
     reserved: AtomicU64,
     /// Cost and time of the last write that did not fit.
-    refused: Mutex<Option<(u64, Instant)>>,
+    last_rejection: Mutex<Option<(u64, Instant)>>,
 }
 
 /// Reserved disk space, released on drop.
 pub(crate) struct SpaceReservation<'a> {
-    demand: &'a SpaceReservations,
+    reservations: &'a SpaceReservations,
     bytes: u64,
 }
 
 impl Drop for SpaceReservation<'_> {
     fn drop(&mut self) {
-        self.demand.reserved.fetch_sub(self.bytes, Ordering::AcqRel);
+        self.reservations.reserved.fetch_sub(self.bytes, Ordering::AcqRel);
     }
 }
 
@@ -34,16 +34,16 @@ impl SpaceReservations {
     pub(crate) fn reserve(&self, bytes: u64, available: u64) -> Option<SpaceReservation<'_>> {
         let add = |reserved: u64| reserved.checked_add(bytes).filter(|total| *total <= available);
         let reserved = self.reserved.fetch_update(Ordering::AcqRel, Ordering::Acquire, add);
-        reserved.ok().map(|_| SpaceReservation { demand: self, bytes })
+        reserved.ok().map(|_| SpaceReservation { reservations: self, bytes })
     }
 
     pub(crate) fn record_rejection(&self, bytes: u64) {
-        *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = Some((bytes, Instant::now()));
+        *self.last_rejection.lock().unwrap_or_else(PoisonError::into_inner) = Some((bytes, Instant::now()));
     }
 
     /// Returns whether a recently rejected write still would not fit into `spare`.
-    pub(crate) fn is_unmet(&self, spare: u64) -> bool {
-        let rejected = *self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn has_unmet_demand(&self, spare: u64) -> bool {
+        let rejected = *self.last_rejection.lock().unwrap_or_else(PoisonError::into_inner);
         rejected.is_some_and(|(bytes, at)| bytes > spare && at.elapsed() < REJECTION_TTL)
     }
 }
@@ -53,11 +53,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_under_way_cannot_count_on_the_same_space() {
-        let demand = SpaceReservations::default();
-        let first = demand.reserve(60, 100).unwrap();
-        assert!(demand.reserve(60, 100).is_none() && demand.reserve(40, 100).is_some());
+    fn concurrent_writes_cannot_reserve_the_same_space() {
+        let reservations = SpaceReservations::default();
+        let first = reservations.reserve(60, 100).unwrap();
+        assert!(reservations.reserve(60, 100).is_none() && reservations.reserve(40, 100).is_some());
         drop(first);
-        assert!(demand.reserve(100, 100).is_some());
+        assert!(reservations.reserve(100, 100).is_some());
     }
 }

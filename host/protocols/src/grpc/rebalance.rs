@@ -50,9 +50,10 @@ impl ServerRequest for ResetRequest {
         false
     }
 
-    fn encode(&self, id: u64, to: &Connection) -> (Bytes, Bytes) {
-        let (server_ip, server_port) = self.0.as_ref().map(|to| (&*to.ip, &*to.port)).unzip();
-        let body = ResetBody { server_ip, server_port, connection_id: &to.id };
+    fn encode(&self, id: u64, connection: &Connection) -> (Bytes, Bytes) {
+        let (server_ip, server_port) =
+            self.0.as_ref().map(|connection| (&*connection.ip, &*connection.port)).unzip();
+        let body = ResetBody { server_ip, server_port, connection_id: &connection.id };
         (encode_server_request("ConnectResetRequest", "internal", id, &body), Bytes::new())
     }
 
@@ -131,8 +132,8 @@ impl GrpcServer {
 
     fn reset(&self, connection: &Arc<Connection>, redirect: Option<&str>) {
         increment(&self.metrics.resets);
-        let to = redirect.and_then(RedirectTarget::parse);
-        connection.send_request(self.clock.now(), Arc::new(ResetRequest(to)));
+        let target = redirect.and_then(RedirectTarget::parse);
+        connection.send_request(self.clock.now(), Arc::new(ResetRequest(target)));
     }
 }
 

@@ -102,18 +102,18 @@ impl fmt::Debug for RequestHandlers {
 
 impl RequestHandlers {
     /// Registers the handler for `kind`. If it returns `None`, no response is sent.
-    pub fn register<Q, A, F>(&mut self, subject: RequestKind, answer: impl Fn(Q) -> F + Send + Sync + 'static)
+    pub fn register<Q, A, F>(&mut self, kind: RequestKind, handler: impl Fn(Q) -> F + Send + Sync + 'static)
     where
         Q: DeserializeOwned,
         A: Serialize + 'static,
         F: Future<Output = Option<A>> + Send + 'static,
     {
-        let name = subject.name;
-        let answer = move |request: CallBody| -> BoxFuture<'static, Option<CallBody>> {
+        let name = kind.name;
+        let handler = move |request: CallBody| -> BoxFuture<'static, Option<CallBody>> {
             match request.read::<Q>() {
                 Ok(request) => {
-                    let answer = answer(request);
-                    Box::pin(async move { CallBody::new(name, &answer.await?).ok() })
+                    let handler = handler(request);
+                    Box::pin(async move { CallBody::new(name, &handler.await?).ok() })
                 }
                 Err(error) => {
                     tracing::warn!(subject = name, %error, "failed to decode request from member");
@@ -121,7 +121,7 @@ impl RequestHandlers {
                 }
             }
         };
-        self.0.insert(name, Arc::new(answer));
+        self.0.insert(name, Arc::new(handler));
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<RequestHandler> {
@@ -147,11 +147,14 @@ mod tests {
     #[tokio::test]
     async fn registered_handler_responds() {
         let mut handlers = RequestHandlers::default();
-        let subject = RequestKind { name: "double", supported_by_all: false };
-        handlers.register(subject, |number: u32| async move { Some(number * 2) });
+        let kind = RequestKind { name: "double", supported_by_all: false };
+        handlers.register(kind, |number: u32| async move { Some(number * 2) });
         let response = handlers.get("double").unwrap()(CallBody::new("double", &4).unwrap()).await.unwrap();
         assert_eq!((response.name.as_str(), response.read::<u32>().unwrap()), ("double", 8));
-        assert!(handlers.get("double").unwrap()(CallBody::bare("double")).await.is_none(), "the content is not a number");
+        assert!(
+            handlers.get("double").unwrap()(CallBody::bare("double")).await.is_none(),
+            "the content is not a number"
+        );
         assert!(handlers.get("triple").is_none());
     }
 }

@@ -56,16 +56,17 @@ impl<'a> ResourceRef<'a> {
 
     /// Parses a resource in permission syntax.
     pub fn parse(text: &'a str) -> Option<Self> {
-        let parse_kind = |word: &str| ResourceKind::ALL.into_iter().find(|kind| kind.as_str() == word);
+        let parse_kind =
+            |kind_name: &str| ResourceKind::ALL.into_iter().find(|kind| kind.as_str() == kind_name);
         let Some((namespace, rest)) = text.split_once(':') else {
-            let (word, name) = text.split_once('/').unwrap_or((text, "*"));
-            return parse_kind(word)
+            let (kind_name, name) = text.split_once('/').unwrap_or((text, "*"));
+            return parse_kind(kind_name)
                 .filter(|kind| !kind.is_namespaced())
                 .map(|kind| Self::global(kind, name));
         };
         let (resource, name) = rest.split_once('/')?;
-        let (group, word) = resource.rsplit_once(':')?;
-        let kind = match word {
+        let (group, kind_name) = resource.rsplit_once(':')?;
+        let kind = match kind_name {
             NAMING => ResourceKind::Services,
             CONFIG => ResourceKind::Configs,
             _ => return None,

@@ -75,15 +75,15 @@ pub async fn manifest_and_operator_must_allow() {
     let settings =
         |hosts: &str| format!("add to [plugins.grants.guest] in the node's settings: hosts = [{hosts}]");
     let line = |rule: &str| format!("\"{rule}\"");
-    let after = |rule: &str| format!("\"{}\", \"{}\"", rule.min(&exact), rule.max(&exact));
+    let with_existing = |rule: &str| format!("\"{}\", \"{}\"", rule.min(&exact), rule.max(&exact));
     for (requested, granted, expected) in [
         (vec![], vec![exact.as_str()], Err(manifest(&line(&exact)))),
         (vec![exact.as_str()], vec![], Err(settings(&line(&exact)))),
         (vec![exact.as_str()], vec![exact.as_str()], Ok(())),
         (vec![within.as_str()], vec![exact.as_str()], Ok(())),
-        (vec![exact.as_str()], vec![wide.as_str()], Err(settings(&after(&wide)))),
-        (vec![wide.as_str()], vec![wide.as_str()], Err(manifest(&after(&wide)))),
-        (vec![exact.as_str()], vec![other_port.as_str()], Err(settings(&after(&other_port)))),
+        (vec![exact.as_str()], vec![wide.as_str()], Err(settings(&with_existing(&wide)))),
+        (vec![wide.as_str()], vec![wide.as_str()], Err(manifest(&with_existing(&wide)))),
+        (vec![exact.as_str()], vec![other_port.as_str()], Err(settings(&with_existing(&other_port)))),
     ] {
         let fixture = fixture_with_grants(&granted, None).await;
         let check = fixture.check_with("reaches_beyond", request_hosts(&requested)).await;
@@ -193,7 +193,7 @@ pub async fn resolved_addresses_are_checked() {
 pub async fn sockets_reach_granted_hosts() {
     let other = silent().await.to_string();
     let elsewhere = |fixture: &HostFixture| check_call(fixture, &[("what", &format!("elsewhere {other}"))]);
-    let sockets_reach_granted_hosts = |hosts: &[&str]| {
+    let request_sockets = |hosts: &[&str]| {
         let hosts = rules(hosts);
         |manifest: &mut PluginManifest| {
             manifest.grants.wasi_sockets = true;
@@ -201,11 +201,11 @@ pub async fn sockets_reach_granted_hosts() {
         }
     };
     let fixture = fixture_with_grants(&[&other], None).await;
-    let check = fixture.check_with("dials_elsewhere", sockets_reach_granted_hosts(&[])).await;
+    let check = fixture.check_with("dials_elsewhere", request_sockets(&[])).await;
     let run = check.check(elsewhere(&fixture)).await;
     assert_eq!(denial_hint(&run), format!("add to [grants] in the manifest: hosts = [\"{other}\"]"));
     assert_eq!(verdict_message(run.result), "PermissionDenied");
-    let check = fixture.check_with("dials_elsewhere", sockets_reach_granted_hosts(&[&other])).await;
+    let check = fixture.check_with("dials_elsewhere", request_sockets(&[&other])).await;
     assert_eq!(verdict_message(check.check(elsewhere(&fixture)).await.result), "reached");
     fixture.assert_still_serves().await;
 }
@@ -299,7 +299,11 @@ pub async fn sealed_secret_is_sent(fixture: &HostFixture) {
     let (received, server) = recording_server().await;
     let run = check.check(call(server, "header Bearer ${secret.token}")).await;
     assert_eq!(verdict_message(run.result), "200 hello");
-    assert_eq!(received.lock().unwrap().as_str(), format!("Bearer {SECRET}"), "the target receives the secret");
+    assert_eq!(
+        received.lock().unwrap().as_str(),
+        format!("Bearer {SECRET}"),
+        "the target receives the secret"
+    );
     // A target that echoes the secret, at the start of the body or across the truncation point.
     for before in [0, (64 << 10) - 16] {
         let run = check.check(call(echo(before).await, "logs Bearer ${secret.token}")).await;
@@ -317,8 +321,8 @@ pub async fn sealed_secret_is_sent(fixture: &HostFixture) {
     let listing = format!("{:?}", fixture.host.list());
     assert!(!leaks_secret(&listing), "{listing}");
     // An unset secret cannot be sent, which says nothing about the target.
-    let without = check_call(fixture, &[("what", "header ${secret.token}")]);
-    assert!(verdict_message(check.check(without).await.result).contains("Denied"));
+    let unset = check_call(fixture, &[("what", "header ${secret.token}")]);
+    assert!(verdict_message(check.check(unset).await.result).contains("Denied"));
     let run = check.check(call(fixture.silent, "header ${secret.other}")).await;
     assert_eq!(denial_hint(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\", \"other\"]");
 }
@@ -350,10 +354,10 @@ pub async fn unsealed_secret_is_not_substituted(fixture: &HostFixture) {
     let run = check.check(call("header ${secret.token}")).await;
     assert_eq!(denial_hint(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\"]");
     assert!(verdict_message(run.result).contains("Denied"));
-    for wrong in ["url", "absent"] {
+    for key in ["url", "absent"] {
         let mut manifest = manifest();
-        manifest.grants.sealed_secrets = vec![wrong.into()];
+        manifest.grants.sealed_secrets = vec![key.into()];
         let error = fixture.load("reaches_beyond", manifest).await.unwrap_err();
-        assert!(matches!(&error, LoadError::Manifest(text) if text.contains(wrong)), "{error}");
+        assert!(matches!(&error, LoadError::Manifest(text) if text.contains(key)), "{error}");
     }
 }

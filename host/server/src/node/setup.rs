@@ -25,7 +25,7 @@ use muster_registry::lookup::{
 };
 use muster_registry::naming::{self, EffectExecutors, NamingInbox};
 use muster_registry::plugins::{self, PluginsError};
-use muster_registry::rollout::{PluginSelection, PluginStore, Rollouts};
+use muster_registry::rollout::{PluginSelection, PluginStore, RolloutHandle};
 use muster_registry::secrets::SecretStore;
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_settings::{AccessMode, PortTls, Settings};
@@ -78,7 +78,7 @@ fn port_tls(
     tls: &PortTls,
     protocols: &'static [&'static str],
 ) -> Result<Option<TlsTerminator>, StartError> {
-    let files = TlsConfig {
+    let config = TlsConfig {
         section,
         certificate: tls.certificate.clone(),
         key: tls.key.clone(),
@@ -88,7 +88,7 @@ fn port_tls(
         versions: tls.min_version.versions(),
         protocols,
     };
-    Ok(tls.enabled.then(|| TlsTerminator::load(&files)).transpose()?)
+    Ok(tls.enabled.then(|| TlsTerminator::load(&config)).transpose()?)
 }
 
 pub(super) fn access(
@@ -165,7 +165,7 @@ pub(super) async fn bind_udp(settings: &Settings, options: UdpOptions) -> Result
 }
 
 /// Returns the address to advertise for a node that listens on `bind`.
-pub(super) fn own_address(bind: IpAddr) -> IpAddr {
+pub(super) fn advertised_address(bind: IpAddr) -> IpAddr {
     reachable_address(bind, source_address_for)
 }
 
@@ -175,7 +175,7 @@ fn reachable_address(bind: IpAddr, source_address_for: impl Fn(IpAddr) -> io::Re
     let v4 = Ipv4Addr::new(192, 0, 2, 1).into();
     let v6 = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into();
     let found = match bind {
-        given if !given.is_unspecified() => return given,
+        address if !address.is_unspecified() => return address,
         IpAddr::V4(_) => source_address_for(v4),
         IpAddr::V6(_) => source_address_for(v4).or_else(|_| source_address_for(v6)),
     };
@@ -263,23 +263,19 @@ pub(super) async fn start_naming(
 
 /// Runs the first member lookup and spawns the periodic one.
 pub(super) async fn start_lookup(
-    node: &StartContext<'_>,
+    context: &StartContext<'_>,
     plugins: &PluginHost,
     granted: lookup::LookupGrants,
-    rollouts: Rollouts,
+    rollouts: RolloutHandle,
     members: MemberList,
 ) -> Result<LookupHandle, StartError> {
-    let StartContext { settings, stages, data_dir, secrets, host, port, links, .. } = node;
+    let StartContext { settings, stages, data_dir, secrets, host, port, links, .. } = context;
     let (port, clustered) = (*port, links.is_some());
     let source = PluginSource::new(plugins, secrets, settings, granted, host, port).await?;
-    let maker = PluginSourceFactory::new(plugins.clone(), rollouts, settings, (host, port), clustered);
-    let (pace, installed) = (LookupSchedule::from(&settings.lookup), data_dir.file("members.json"));
-    let mut lookup = LookupTask::new(
-        source,
-        maker,
-        LookupOptions { schedule: pace, cache_path: installed, clustered },
-        members.clone(),
-    );
+    let factory = PluginSourceFactory::new(plugins.clone(), rollouts, settings, (host, port), clustered);
+    let (schedule, cache_path) = (LookupSchedule::from(&settings.lookup), data_dir.file("members.json"));
+    let mut lookup =
+        LookupTask::new(source, factory, LookupOptions { schedule, cache_path, clustered }, members.clone());
     let next = lookup.initial_lookup().await.map_err(lookup::LookupError::from)?;
     if !clustered && members.list().load().len() > 1 {
         return Err(StartError::NoClusterSecret { lookup: settings.lookup.kind.clone() });
@@ -291,20 +287,20 @@ pub(super) async fn start_lookup(
 pub(super) fn spawn_clock(tasks: &Tasks, clock: Clock) {
     tasks.spawn("clock", |stop| async move {
         clock.tick(); // Startup time is not a stall.
-        let (mut follows, mut stalled) = (false, clock.paused_time());
+        let (mut is_slewing, mut reported_pause) = (false, clock.paused_time());
         loop {
             tokio::select! {
                 () = tokio::time::sleep(TICK_INTERVAL) => {}
                 () = stop.cancelled() => return Ok(()),
             }
             let offset = clock.tick();
-            let followed = std::mem::replace(&mut follows, offset.unsigned_abs() >= 1_000);
-            if follows && !followed {
-                tracing::warn!(apart_ms = offset, "the system clock jumped; slewing towards it");
+            let was_slewing = std::mem::replace(&mut is_slewing, offset.unsigned_abs() >= 1_000);
+            if is_slewing && !was_slewing {
+                tracing::warn!(offset_ms = offset, "the system clock jumped; slewing towards it");
             }
-            let paused = clock.paused_time().since(stalled);
+            let paused = clock.paused_time().since(reported_pause);
             if paused > Millis(0) {
-                stalled = clock.paused_time();
+                reported_pause = clock.paused_time();
                 tracing::warn!(
                     paused_ms = paused.0,
                     "this node was stalled; the time does not count towards client timeouts"
@@ -352,27 +348,27 @@ mod tests {
 
     #[test]
     fn wildcard_bind_gets_a_concrete_address() {
-        assert!(!own_address(Ipv4Addr::UNSPECIFIED.into()).is_unspecified());
-        let given = IpAddr::from([10, 0, 0, 1]);
-        assert_eq!(own_address(given), given);
+        assert!(!advertised_address(Ipv4Addr::UNSPECIFIED.into()).is_unspecified());
+        let address = IpAddr::from([10, 0, 0, 1]);
+        assert_eq!(advertised_address(address), address);
     }
 
     /// A host without IPv4 must not advertise 127.0.0.1.
     #[test]
     fn advertised_address_uses_an_available_family() {
         let (v4, v6) = (IpAddr::from([198, 51, 100, 7]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 7]));
-        let found = |bind: &str, has: &[IpAddr]| {
+        let advertised = |bind: &str, available: &[IpAddr]| {
             let source_address_for = |destination: IpAddr| {
-                let own = has.iter().find(|own| own.is_ipv4() == destination.is_ipv4());
-                own.copied().ok_or_else(|| io::Error::from(io::ErrorKind::NetworkUnreachable))
+                let local = available.iter().find(|local| local.is_ipv4() == destination.is_ipv4());
+                local.copied().ok_or_else(|| io::Error::from(io::ErrorKind::NetworkUnreachable))
             };
             reachable_address(bind.parse().unwrap(), source_address_for)
         };
-        assert_eq!(found("::", &[v6]), v6);
-        assert_eq!(found("::", &[v4, v6]), v4);
+        assert_eq!(advertised("::", &[v6]), v6);
+        assert_eq!(advertised("::", &[v4, v6]), v4);
         // A node that listens only on IPv4 is not reachable over IPv6.
-        assert_eq!(found("0.0.0.0", &[v6]), IpAddr::from([127, 0, 0, 1]));
-        assert_eq!(found("::", &[]), IpAddr::from([127, 0, 0, 1]));
+        assert_eq!(advertised("0.0.0.0", &[v6]), IpAddr::from([127, 0, 0, 1]));
+        assert_eq!(advertised("::", &[]), IpAddr::from([127, 0, 0, 1]));
     }
 
     #[test]
