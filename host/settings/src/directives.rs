@@ -85,6 +85,10 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_base::logs", &["muster_base::log_dedup"]),
     ("muster_access::known", &["muster_access::accounts"]),
     ("muster_registry::remembered", &["muster_registry::last_known"]),
+    ("muster_protocols::grpc::loader", &["muster_protocols::grpc::rebalance"]),
+    ("muster_server::node::parts", &["muster_server::node::setup"]),
+    ("muster_cluster::subject", &["muster_cluster::request_handlers"]),
+    ("muster_access::guard", &["muster_access::authenticator"]),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.
