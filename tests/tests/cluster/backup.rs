@@ -145,6 +145,14 @@ fn restored_cluster_has_all_writes_acknowledged_before_the_backup() {
 fn export(data: &Path) -> String {
     let output = muster(&["raft", "export", "--data-dir", text(data)]);
     assert_eq!(output.status.code(), Some(0), "{:?}", code_and_output(&output));
+    let dir = TempDir::new().expect("a temporary directory");
+    let file = dir.path().join("export");
+    assert_eq!(
+        muster(&["raft", "export", "--data-dir", text(data), "--out", text(&file)]).status.code(),
+        Some(0)
+    );
+    let permissions = std::fs::metadata(&file).expect("the export exists").permissions();
+    assert_eq!(std::os::unix::fs::PermissionsExt::mode(&permissions) & 0o777, 0o600);
     String::from_utf8(output.stdout).expect("text")
 }
 

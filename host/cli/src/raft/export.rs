@@ -2,9 +2,11 @@
 
 use super::super::{Failure, eprint_line, exit};
 use super::DataDirArgs;
+use muster_base::atomic_file::PRIVATE;
 use muster_raft::offline::{self, ExportError, ExportSummary};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
@@ -23,7 +25,14 @@ pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
         Some(path) => {
             let create_error =
                 |error: io::Error| Failure::new(exit::USAGE, format!("{}: {error}", path.display()));
-            let mut out = BufWriter::new(File::create_new(path).map_err(create_error)?);
+            let mut out = BufWriter::new(
+                File::options()
+                    .write(true)
+                    .create_new(true)
+                    .mode(PRIVATE)
+                    .open(path)
+                    .map_err(create_error)?,
+            );
             let written = offline::export(&locked.file, &mut out);
             written.and_then(|written| {
                 out.flush()?;
