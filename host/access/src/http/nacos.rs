@@ -216,8 +216,10 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
 async fn change_password(call: &Call<'_>) -> HttpResult {
     let name = call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     let (old, new) = (password(call, "oldPassword")?, password(call, "newPassword")?);
-    if call.app.authenticate_password(name, old, client_ip(call)).await.is_err() {
-        return reply::rest_failed(401, "Old password is invalid");
+    match call.app.authenticate_password(name, old, client_ip(call)).await {
+        Ok(_) => {}
+        Err(throttled @ AccessDenied::LoginThrottled(_)) => return Err(throttled.into()),
+        Err(_) => return reply::rest_failed(401, "Old password is invalid"),
     }
     call.app.set_password(name, new).await?;
     data(call, "Update password success")
