@@ -247,12 +247,6 @@ impl Grpc {
         self.shared.send(kind, body);
     }
 
-    /// Sends bytes on the stream.
-    pub fn send_raw_on_stream(&self, bytes: Bytes) {
-        let mut send_stream = self.shared.send_stream.lock().unwrap_or_else(PoisonError::into_inner);
-        let _ = send_stream.as_mut().map(|send_stream| send_stream.send_data(bytes, false));
-    }
-
     /// Opens the stream, sends `setup` and waits until the connection is registered.
     #[track_caller]
     pub fn set_up(self, setup: &str) -> Self {

@@ -6,7 +6,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Offset from the main port down to the Raft port that Nacos reports. Source: Nacos `MemberUtil`.
-const RAFT_OFFSET: u16 = 1_000;
+pub const RAFT_OFFSET: u16 = 1_000;
 /// Offset of the cluster port from the main port. Source: Nacos `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
 pub const PORT_OFFSET: u16 = 1_001;
 

@@ -177,9 +177,9 @@ mod tests {
         );
         assert_eq!((&report["dataCurrent"], &report["writesPossible"]), (&yes, &yes));
         status.set(ServerStatus::Up, None);
-        status.writes_possible.set_failed("nobody leads");
+        status.writes_possible.set_failed("no leader");
         let report = status.to_json();
-        assert_eq!((&report["ready"], &report["writesPossible"]), (&yes, &no("nobody leads")));
+        assert_eq!((&report["ready"], &report["writesPossible"]), (&yes, &no("no leader")));
         status.writes_possible.set_ok();
         status.set(ServerStatus::Down, Some("no data".into()));
         assert_eq!(status.to_json()["ready"], no("no data"));

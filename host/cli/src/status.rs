@@ -224,12 +224,12 @@ fn group_findings(members: &[MemberReport]) -> Vec<StatusFinding> {
     findings
 }
 
-/// Returns advice for a durable write failure. Members of every release report the reason as text.
+/// Returns advice for a durable write failure. Members report the reason as text, which varies by release.
 fn advice_for_writes(reason: &str) -> &'static str {
     if reason.starts_with("no room") {
         "free space on the disk, or delete configurations, which works on a full disk; writes resume \
          automatically"
-    } else if reason.starts_with("nobody leads") {
+    } else if ["no leader", "nobody leads"].iter().any(|prefix| reason.starts_with(prefix)) {
         "start the members that are down; only if the quorum is permanently lost, run `muster raft \
          recover` on one remaining member"
     } else {
@@ -570,7 +570,7 @@ mod tests {
 
     #[test]
     fn lost_quorum_is_reported_once() {
-        let failing = json!({"ok": false, "reason": "nobody leads"});
+        let failing = json!({"ok": false, "reason": "no leader"});
         let survivor = |id| {
             member(id, |member| {
                 member["status"]["writesPossible"] = failing.clone();
@@ -585,7 +585,7 @@ mod tests {
         .unwrap();
         assert_findings(
             &members,
-            &["through 127.0.0.1:8848, 127.0.0.2:8848: nobody leads", "127.0.0.3:8848 is DOWN"],
+            &["through 127.0.0.1:8848, 127.0.0.2:8848: no leader", "127.0.0.3:8848 is DOWN"],
         );
     }
 }

@@ -17,8 +17,6 @@ use tokio::time::sleep;
 
 /// Interval between membership checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Offset from the main port down to the Raft port that Nacos displays. Source: Nacos `MemberUtil`.
-const RAFT_OFFSET: u16 = 1_000;
 /// Nacos's Raft group names, shown in its console. Muster has one log for all of them. Source: Nacos naming
 /// `Constants`.
 const NACOS_GROUPS: [&str; 4] = [
@@ -30,7 +28,7 @@ const NACOS_GROUPS: [&str; 4] = [
 
 /// Returns the displayed Raft address of a node: the main port minus 1000.
 pub fn raft_address(host: &str, port: u16) -> String {
-    let port = port.checked_sub(RAFT_OFFSET).filter(|port| *port > 0).unwrap_or(port);
+    let port = port.checked_sub(muster_base::member::RAFT_OFFSET).filter(|port| *port > 0).unwrap_or(port);
     format!("{host}:{port}")
 }
 

@@ -32,7 +32,7 @@ impl Behaviour for Guest {
         let (how, rest) = what(&settings).split_once(' ').unwrap_or((what(&settings), ""));
         let setting =
             |key: &str| settings.iter().find(|(known, _)| known == key).map_or("", |(_, value)| value);
-        let said = match how {
+        let result = match how {
             "told" => Ok(setting(rest).to_owned()),
             "logs" => {
                 host::log(host::Level::Info, &format!("the token is {}", setting("token")));
@@ -43,9 +43,9 @@ impl Behaviour for Guest {
             "gives-up" => send(Some(rest), "none").map_err(Fault::Internal).map(Ok)?,
             _ => send(None, rest),
         };
-        match said {
-            Ok(said) => passed(said),
-            Err(said) => failed(said),
+        match result {
+            Ok(result) => passed(result),
+            Err(result) => failed(result),
         }
     }
 }

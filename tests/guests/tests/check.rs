@@ -139,16 +139,18 @@ fn fuzzing_finds_crashing_inputs() {
     });
     let plugin = |args: &[&str]| {
         let output = Command::new(binary()).arg("plugin").args(args).output().unwrap();
-        let said = [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
-        (output.status.code(), said.concat())
+        let output_text =
+            [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
+        (output.status.code(), output_text.concat())
     };
     let [component, trace] = [&component, &trace].map(|path| path.to_str().unwrap());
-    let (code, said) = plugin(&["record", component, "--target", &address, "--out", trace]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output_text) = plugin(&["record", component, "--target", &address, "--out", trace]);
+    assert_eq!(code, Some(0), "{output_text}");
     server.join().unwrap();
-    let (code, said) = plugin(&["fuzz", component, trace, "--runs", "12", "--seed", "3", "--json"]);
-    assert_eq!(code, Some(1), "{said}");
-    let report: Value = serde_json::from_str(&said).unwrap_or_else(|error| panic!("{error}: {said}"));
+    let (code, output_text) = plugin(&["fuzz", component, trace, "--runs", "12", "--seed", "3", "--json"]);
+    assert_eq!(code, Some(1), "{output_text}");
+    let report: Value =
+        serde_json::from_str(&output_text).unwrap_or_else(|error| panic!("{error}: {output_text}"));
     let broken = report["broken"].as_array().unwrap();
     assert!(broken.iter().any(|entry| entry["what"] == "target noise"), "{report}");
     assert!(broken.iter().any(|entry| entry["what"].as_str().unwrap().starts_with("run ")), "{report}");

@@ -13,7 +13,7 @@ use wit_bindgen_core::wit_parser::{Resolve, WorldId};
 use wit_bindgen_core::{Files, WorldGenerator};
 use wit_component::{ComponentEncoder, StringEncoding};
 
-const USAGE: &str = "probe-tool c|go WIT WORLD FOLDER
+const USAGE: &str = "probe-tool c|go WIT WORLD DIRECTORY
 probe-tool new MODULE COMPONENT
 probe-tool embed-and-new WIT WORLD MODULE COMPONENT";
 
@@ -21,13 +21,23 @@ fn main() -> anyhow::Result<()> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     let words: Vec<_> = arguments.iter().map(String::as_str).collect();
     match words[..] {
-        ["c", wit, world, folder] => bindings(wit_bindgen_c::Opts::default().build(), wit, world, folder),
-        ["go", wit, world, folder] => bindings(wit_bindgen_go::Opts::default().build(), wit, world, folder),
+        ["c", wit, world, directory] => {
+            bindings(wit_bindgen_c::Opts::default().build(), wit, world, directory)
+        }
+        ["go", wit, world, directory] => {
+            bindings(wit_bindgen_go::Opts::default().build(), wit, world, directory)
+        }
         ["new", module, component] => new(&read(module)?, component),
         ["embed-and-new", wit, world, module, component] => {
             let mut module = read(module)?;
             let (resolve, world) = world_of(wit, world)?;
-            wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false)?;
+            wit_component::embed_component_metadata(
+                &mut module,
+                &resolve,
+                world,
+                StringEncoding::UTF8,
+                false,
+            )?;
             new(&module, component)
         }
         _ => bail!("{USAGE}"),
@@ -49,15 +59,15 @@ fn bindings(
     mut generator: Box<dyn WorldGenerator>,
     wit: &str,
     world: &str,
-    folder: &str,
+    directory: &str,
 ) -> anyhow::Result<()> {
     let (mut resolve, world) = world_of(wit, world)?;
     let mut files = Files::default();
     generator.generate(&mut resolve, world, &mut files)?;
     for (name, bytes) in files.iter() {
-        let path = Path::new(folder).join(name);
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
+        let path = Path::new(directory).join(name);
+        if let Some(directory) = path.parent() {
+            fs::create_dir_all(directory)?;
         }
         fs::write(&path, bytes).with_context(|| path.display().to_string())?;
     }

@@ -41,7 +41,7 @@ pub(crate) struct PluginCallArgs {
     /// Member lookup: directory of the files in its manifest [default: that of the settings file, or the
     /// current one]
     #[arg(long = "directory", alias = "folder", value_name = "DIR")]
-    folder: Option<PathBuf>,
+    directory: Option<PathBuf>,
     /// Push filter: JSON file of instances, such as
     /// `[{"address":"10.0.0.1","port":80,"cluster":"a","metadata":{"zone":"b"}}]`
     #[arg(long, value_name = "FILE")]
@@ -175,7 +175,7 @@ impl PluginCallArgs {
     fn lookup_directory(&self, node_settings: &Settings) -> PathBuf {
         let from_settings =
             || if self.config.is_some() { node_settings.directory.clone() } else { PathBuf::from(".") };
-        self.folder.clone().unwrap_or_else(from_settings)
+        self.directory.clone().unwrap_or_else(from_settings)
     }
 
     async fn settings(

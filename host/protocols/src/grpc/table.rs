@@ -226,7 +226,7 @@ pub struct GrpcRoutes<'t, S> {
 }
 
 impl<S: Send + Sync + 'static> GrpcRoutes<'_, S> {
-    /// Adds a handler that requires read permission. See [`grpc_handler!`](crate::answers).
+    /// Adds a handler that requires read permission. See [`grpc_handler!`](crate::grpc_handler).
     pub fn read<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,

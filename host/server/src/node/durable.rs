@@ -52,7 +52,7 @@ fn unwritable_reason(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option
         (Some(ProposeError::NoLeader), _) if voters == 0 => Some("this node belongs to no group yet".into()),
         (Some(ProposeError::NoLeader), _) => {
             let needed = voters / 2 + 1;
-            Some(format!("nobody leads: {needed} of the {voters} voters have to reach each other"))
+            Some(format!("no leader: a quorum of {needed} of the {voters} voters must reach each other"))
         }
         (refusal, _) => refusal.map(|refusal| refusal.to_string()),
     }

@@ -272,15 +272,15 @@ impl GuestExport<CheckWorld> for CheckExport<'_> {
 macro_rules! verdict {
     ($wit:ident) => {
         impl From<$wit::Verdict> for Verdict {
-            fn from(said: $wit::Verdict) -> Self {
-                let outcome = match said.outcome {
+            fn from(verdict: $wit::Verdict) -> Self {
+                let outcome = match verdict.outcome {
                     $wit::Outcome::Passed => Outcome::Passed,
                     $wit::Outcome::Warning => Outcome::Warning,
                     $wit::Outcome::Failed => Outcome::Failed,
                     $wit::Outcome::FailedNow => Outcome::FailedNow,
                     $wit::Outcome::Inconclusive => Outcome::Inconclusive,
                 };
-                truncate_verdict(outcome, &said.code, &said.message, said.facts)
+                truncate_verdict(outcome, &verdict.code, &verdict.message, verdict.facts)
             }
         }
     };

@@ -71,7 +71,7 @@ fn rolling_disk_replacement() {
 
 #[test]
 fn node_exits_and_rejoins_after_its_data_dir_is_deleted() {
-    drill("delete the folder of a running node", start_cluster(), &[], |cluster, load| {
+    drill("delete the data directory of a running node", start_cluster(), &[], |cluster, load| {
         let first = wait_for_leader(cluster, 3);
         for node in [first, (first + 1) % 3] {
             load.record_event();
@@ -92,7 +92,7 @@ fn node_exits_and_rejoins_after_its_data_dir_is_deleted() {
 /// started.
 #[test]
 fn lagging_node_never_serves_a_stale_list() {
-    drill("start a node that missed much", start_cluster(), &[], |cluster, load| {
+    drill("start a node that is far behind", start_cluster(), &[], |cluster, load| {
         let node = (wait_for_leader(cluster, 3) + 1) % 3;
         for empty in [false, true] {
             load.record_event();
@@ -144,7 +144,7 @@ fn run_clone_drill(title: &str, pick_source: impl FnOnce(usize) -> usize) {
 /// of the quorum.
 #[test]
 fn rolled_back_data_dir_is_rejected() {
-    drill("set a folder back", start_cluster(), &[], |cluster, load| {
+    drill("revert a data directory to an older copy", start_cluster(), &[], |cluster, load| {
         let [old, witness, last] = [0, 1, 2];
         cluster.stop(old);
         let copy = cluster.copy_data(old);

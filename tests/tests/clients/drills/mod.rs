@@ -126,7 +126,7 @@ fn partitioned_node_rejoins() {
     let cluster = Cluster::start(3);
     wait_all_up(&cluster);
     let first = wait_for_leader(&cluster, 3);
-    drill("cut off one of three and heal", cluster, &[(&GO_GRPC, &PYTHON_3)], |cluster, load| {
+    drill("partition one of three and heal", cluster, &[(&GO_GRPC, &PYTHON_3)], |cluster, load| {
         // The leader first.
         for node in [first, (first + 1) % 3] {
             load.record_event();
