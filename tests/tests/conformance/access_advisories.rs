@@ -237,11 +237,15 @@ fn a044_well_known_initial_password_is_rejected() {
 #[test]
 fn failed_logins_are_throttled() {
     let node = start_with_auth(Config::new());
-    assert_eq!(log_in(&node, "nacos", &admin_password()).status, 200);
+    let admin = UserSession::admin(&node);
     // The budget refills over time, so a slow machine gets more guesses.
     let mut statuses = (0..100).map(|guess| log_in(&node, "nacos", &format!("guess-{guess}")).status);
     assert_eq!(statuses.next(), Some(403));
     assert_eq!(statuses.find(|status| *status != 403), Some(429));
+    let change = |guess| {
+        format!("/nacos/v1/auth/users/password?oldPassword=old-{guess}&newPassword={}", admin_password())
+    };
+    assert!((0..100).any(|guess| admin.send("PUT", &change(guess)).status == 429));
     // The correct password is still accepted.
     assert_eq!(log_in(&node, "nacos", &admin_password()).status, 200);
 }
