@@ -143,6 +143,7 @@ fn signature_covers_both_files_in_the_documented_format() {
     assert!(output.contains("trusted, team"), "{output}");
     author.assert_rejected(&["keygen", "team.key"], &["already exists"]);
     author.assert_rejected(&["sign", "TCP", "--key", "team.key"], &["a bundled plugin"]);
+    author.assert_rejected(&["keygen", "review.key", "--name", &"n".repeat(65)], &["at most 64 characters"]);
     // A reviewer adds a second signature; either one is sufficient.
     author.run_ok(&["keygen", "review.key", "--name", "the reviewers"]);
     author.run_ok(&["sign", "plugins/tcp.wasm", "--key", "review.key"]);

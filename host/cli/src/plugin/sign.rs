@@ -73,8 +73,10 @@ pub(super) fn keygen(keygen: &KeygenArgs) -> Result<u8, Failure> {
     let key = SigningKey::create(path).map_err(failed)?;
     let public = TrustKey { key: key.public(), name };
     // Validate the name by parsing the printed form.
-    let public: TrustKey =
-        public.to_string().parse().map_err(|_| usage("--name must have at most 64 characters"))?;
+    let Ok(public) = public.to_string().parse::<TrustKey>() else {
+        std::fs::remove_file(path).map_err(failed)?;
+        return Err(usage("--name must have at most 64 characters, and no control characters"));
+    };
     write_atomic(&public_path, format!("{public}\n").as_bytes())?;
     print_line(&format!(
         "private key  {}  (readable only by its owner; anyone who has it can sign)\n\
