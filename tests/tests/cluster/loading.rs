@@ -25,7 +25,7 @@ fn restart_with_new_disk(cluster: &mut Cluster) {
 
 /// Whether this route or request may be served without durable data.
 fn needs_no_data(method: &str, path: &str, permission: &str) -> bool {
-    let ends_with_any = |ends_with_any: &[&str]| ends_with_any.iter().any(|suffix| path.ends_with(suffix));
+    let ends_with_any = |suffixes: &[&str]| suffixes.iter().any(|suffix| path.ends_with(suffix));
     match (method, permission) {
         ("gRPC", _) => [
             "HealthCheckRequest",
@@ -36,6 +36,7 @@ fn needs_no_data(method: &str, path: &str, permission: &str) -> bool {
         ]
         .contains(&path),
         (_, "read members" | "write members") => true,
+        (_, "open") if path.ends_with("/metrics") => path == "/v1/ns/operator/metrics",
         (_, "open") => !path.contains("/auth/"),
         (_, "read node") => {
             ["/metrics", "/actuator/prometheus"].contains(&path)
@@ -49,7 +50,7 @@ fn needs_no_data(method: &str, path: &str, permission: &str) -> bool {
 }
 
 #[test]
-fn every_route_and_request_that_needs_data_is_refused_until_they_are_loaded() {
+fn requests_that_need_durable_data_are_refused_until_it_is_loaded() {
     let mut cluster = Cluster::start(3);
     publish(cluster.node(0), "app");
     restart_with_new_disk(&mut cluster);
