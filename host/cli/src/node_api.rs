@@ -359,6 +359,8 @@ fn forbidden_message(status: StatusCode, response: Option<&Value>) -> Option<Str
         ": run `muster login`, or set MUSTER_TOKEN"
     } else if message.contains("expired") {
         ": run `muster login` again"
+    } else if message.contains("authorization failed") {
+        " The user lacks a permission; an administrator can find out which with `muster access check`"
     } else {
         ""
     };

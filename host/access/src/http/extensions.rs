@@ -108,7 +108,9 @@ fn check(call: &Call<'_>) -> HttpResult {
         Some(Grant::Anonymous) if principal.anonymous.with_logins_required().allows(action, target.kind) => {
             ("anyone is allowed: there is no administrator yet".into(), None)
         }
-        Some(Grant::Anonymous) => ("no login is required: access.clients is \"open\"".into(), None),
+        Some(Grant::Anonymous) => {
+            (format!("access.clients is \"open\"; {name} will be denied once logins are required"), None)
+        }
         None => (format!("{name} has no matching permission"), None),
     };
     reply::data(&json!({"allowed": grant.is_some(), "why": reason, "by": by}))

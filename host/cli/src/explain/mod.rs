@@ -64,7 +64,10 @@ impl ExplainServiceArgs {
         query.extend_pairs(service_params).extend_pairs(params);
         let target = format!("{path}?{}", query.finish());
         let request = self.server.request(Method::GET, &target, Bytes::new());
-        runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))
+        runtime()?.block_on(request).map_err(|reason| {
+            let Self { service, group, namespace, .. } = self;
+            Failure::new(exit::FAILED, format!("{service} (group {group}, namespace {namespace}): {reason}"))
+        })
     }
 }
 

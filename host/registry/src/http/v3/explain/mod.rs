@@ -125,8 +125,12 @@ async fn explain_instance(
 ) -> Result<(HealthExplanation, Value), ApiError> {
     let ExplainInstanceQuery { service, ip, port } = query.clone();
     let found = app.naming.step(move |naming, now| naming.explain(now, &service, &ip, port)).await?;
-    let found =
-        found.ok_or_else(|| ApiError::not_found(codes::INSTANCE_NOT_FOUND, "no matched ip found!"))?;
+    let found = found.ok_or_else(|| {
+        ApiError::not_found(
+            codes::INSTANCE_NOT_FOUND,
+            format!("the service has no instance {}:{port}", query.ip),
+        )
+    })?;
     let mut view = views::instance_view(&found, &app.clock)?;
     if let Some(published) = app.published().get(&query.service) {
         views::add_list_state(&mut view, &published.snapshot, &app.lists.query("", false), &found.instance);
