@@ -156,7 +156,11 @@ impl ClusterHub {
             Err(_) => Err("handshake timed out".into()),
         };
         if let Err(error) = registered {
-            tracing::warn!(?from, error, "refused connection to the member port");
+            tracing::warn!(
+                from = from.map(tracing::field::display),
+                error,
+                "refused connection to the member port"
+            );
         }
     }
 

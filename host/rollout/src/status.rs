@@ -111,7 +111,9 @@ impl CandidateView {
                 (stats.responses, limits.canary_runs, "answers", limits.canary_time)
             }
             RolloutStage::Ready => return Some(waiting_for_members(name, members)),
-            RolloutStage::Probation => return Some(format!("probation of {} s", limits.probation.0 / 1000)),
+            RolloutStage::Probation => {
+                return Some(format!("the end of probation ({} s)", limits.probation.0 / 1000));
+            }
             _ => return None,
         };
         let waited_for = format!("{count} of {runs} {subject}, at least {} s", time.0 / 1000);

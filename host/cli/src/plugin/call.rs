@@ -275,7 +275,7 @@ fn end_lines(end: &TraceEnd) -> Vec<String> {
         TraceEnd::TimedOut => vec![titled("verdict", "failed"), titled("code", "timed-out")],
         TraceEnd::Error { code, message } => vec![titled("error", code), titled("", message)],
         TraceEnd::Answer(output) => match output["outcome"].as_str() {
-            None => vec![titled("answer", &output.to_string())],
+            None => vec![titled("result", &output.to_string())],
             Some(outcome) => {
                 let mut lines = vec![titled("verdict", outcome)];
                 for key in ["code", "message"] {

@@ -198,7 +198,7 @@ impl OpenedNode {
         }
         let line = ready::line(http, udp, grpc_address);
         ready.write(&line)?;
-        tracing::info!(%http, %udp, grpc = ?grpc_address, after = ?started_at.elapsed(), "ready");
+        tracing::info!(%http, %udp, grpc = grpc_address.map(tracing::field::display), after = ?started_at.elapsed(), "ready");
         let shutdown_timeout = settings.http.shutdown_timeout;
         Ok(Node {
             stages,

@@ -71,7 +71,7 @@ impl std::fmt::Display for ReplayDivergence {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
-            "diverged at step {}: the trace has {}, the plugin did {}",
+            "diverged at step {}: the trace has {}, the plugin produced {}",
             self.step, self.expected, self.found
         )
     }
