@@ -26,7 +26,7 @@ fn callers_see_only_the_clients_of_services_they_may_read() {
         let clients = |caller: &UserSession<'_>| sorted_strings(&caller.data(&format!("{base}/list")));
         assert_eq!(clients(&admin), ["127.0.0.1:1#true", "127.0.0.2:1#true"]);
         assert_eq!(clients(&rita), ["127.0.0.1:1#true"]);
-        assert_eq!(clients(&configs_only), [""; 0]);
+        assert_eq!(configs_only.send("GET", &format!("{base}/list")).status, 403);
         for route in ["", "/publish/list", "/subscribe/list"] {
             let status = |ip| rita.send("GET", &format!("{base}{route}?clientId={ip}:1%23true")).status;
             assert_eq!(["127.0.0.1", "127.0.0.2", "127.0.0.3"].map(status), [200, 404, 404], "{route}");
