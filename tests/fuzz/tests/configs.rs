@@ -6,6 +6,7 @@ use muster_config::http::all_changed;
 use muster_config::syntax::find_error;
 use muster_core::config::{ConfigKey, ConfigType, PublishMetadata};
 use muster_fuzz::mutation::{Mutation, apply};
+use std::io::{Cursor, Write};
 use std::time::Duration;
 
 /// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
@@ -66,7 +67,12 @@ fn mutated_metadata() {
         "G.a~yaml.app=shop\r\n",
     ];
     let with = |which: usize, text: &str| {
-        write_archive(MetadataFormat::Legacy, &[item("G", "a.yaml", "a: 1"), item(".", NAMES[which], text)])
+        let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
+        for (name, content) in [("G/a.yaml", "a: 1"), (NAMES[which], text)] {
+            zip.start_file(name, zip::write::SimpleFileOptions::default()).expect("written to memory");
+            zip.write_all(content.as_bytes()).expect("written to memory");
+        }
+        zip.finish().expect("written to memory").into_inner()
     };
     for (which, literal) in LITERALS.into_iter().enumerate() {
         let found = archive::read(with(which, literal).into()).expect("the seed is valid");
