@@ -216,7 +216,7 @@ fn the_first_administrator_is_warned_of_earlier_keys_and_users() {
     eventually(DEADLINE, || ensure(node.data().join("first-administrator.token").exists(), || node.log()));
     let output = muster(&node, &["access", "first"]);
     assert!(
-        ["administers", "planted-key", "planted-user"].iter().all(|text| output.contains(text)),
+        ["is now the administrator", "planted-key", "planted-user"].iter().all(|text| output.contains(text)),
         "{output}"
     );
 }

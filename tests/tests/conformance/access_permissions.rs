@@ -98,7 +98,7 @@ fn a_permission_on_some_users_does_not_apply_to_others_or_to_roles() {
     }
     // Backups have no names, so this could only grant nothing or everything.
     let narrow = "/nacos/v1/auth/permissions?role=role-of-zed&resource=backups/daily&action=r";
-    admin().send("POST", narrow).has(400, "names nothing");
+    admin().send("POST", narrow).has(400, "invalid resource 'backups/daily'");
 }
 
 #[test]

@@ -99,7 +99,7 @@ fn archives_take_bounded_memory() {
             _ = import(&node, &[("G/a", "x"), (name, &content)]).has(200, error)
         });
     }
-    import(&node, &[("G/a", &"x".repeat(34 * MIB))]).has(200, "import it in parts");
+    import(&node, &[("G/a", &"x".repeat(34 * MIB))]).has(200, "import the archive in parts");
 }
 
 #[test]

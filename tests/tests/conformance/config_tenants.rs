@@ -150,7 +150,7 @@ fn quotas_count_gray_versions_and_concurrent_writes() {
     });
     assert_eq!(accepted, 2);
     assert!(
-        publish(&node, "tenant=a&dataId=more&content=x&tag=t").body.contains("may have 3 configurations")
+        publish(&node, "tenant=a&dataId=more&content=x&tag=t").body.contains("quota of 3 configurations")
     );
     publish(&node, "tenant=a&dataId=gray&content=x").is(200, "true");
 }

@@ -115,7 +115,7 @@ pub(super) const UNREADABLE: &[(&str, &str, usize, &str)] = &[
     ("xml", "<a>\n${URL:h?a=1&b=2}</a>", 2, "&amp;"),
     ("xml", "<!DOCTYPE a [<!ENTITY e 'x'>]>\n<a>b & c</a>", 2, "&amp;"),
     ("xml", "<a>&nbsp;</a>", 1, "not declared"),
-    ("xml", "<a>&#1;</a>", 1, "no character"),
+    ("xml", "<a>&#1;</a>", 1, "referenced character"),
     ("xml", "<a>\u{8}</a>", 1, "control character"),
     ("xml", "\n<?xml version=\"1.0\"?><a/>", 2, "very beginning"),
     ("xml", "<a/>\n<b/>", 2, "root element"),
