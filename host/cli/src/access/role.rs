@@ -37,7 +37,9 @@ pub(crate) enum Command {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RoleBindingArgs {
+    /// Name of the role
     role: String,
+    /// Name of the user
     user: String,
     #[command(flatten)]
     server: NodeClient,
@@ -45,6 +47,7 @@ pub(crate) struct RoleBindingArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PermissionArgs {
+    /// Name of the role
     role: String,
     /// NAMESPACE:GROUP:config/NAME or NAMESPACE:GROUP:naming/NAME, with * as a wildcard, such as 'dev:*:*';
     /// or one of plugins/*, members/*, users/*, namespaces/*, node/*, backups/*, audit/*
