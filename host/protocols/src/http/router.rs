@@ -25,7 +25,7 @@ pub enum RouteHandler<S> {
     Immediate(fn(&HttpCall<'_, S>) -> HttpResult),
     /// Tries the first function, and falls back to the async second one if it returns `None`.
     FastPath(fn(&HttpCall<'_, S>) -> Option<HttpResult>, for<'a> fn(HttpCall<'a, S>) -> HttpFuture<'a>),
-    /// Waits for an event loop, a plugin or the store. See [`async_handler!`](crate::later).
+    /// Waits for an event loop, a plugin or the store. See [`async_handler!`](crate::async_handler).
     Async(for<'a> fn(HttpCall<'a, S>) -> HttpFuture<'a>),
     /// Waits for an event, with its own timeout. The future owns its data, so the request's buffers are
     /// released meanwhile.
