@@ -17,7 +17,7 @@ use http_body::Body as HttpBody;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use prost::{DecodeError, Message};
 use std::pin::Pin;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// Length of the message prefix: a compression flag and a length.
 const PREFIX_LEN: usize = 5;
@@ -172,8 +172,15 @@ pub(super) fn send_headers(respond: &mut SendResponse<Bytes>) -> Result<SendStre
     respond.send_response(response, false)
 }
 
+/// Ends a stream with the status `UNAVAILABLE`.
+///
+/// Every SDK reconnects after that. After `OK`, the Python SDK keeps a connection without a stream, and receives no pushes.
+pub(super) fn send_unavailable(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
+    stream.send_trailers(HeaderMap::from_iter([(STATUS, HeaderValue::from(Code::Unavailable as i32))]))
+}
+
 /// Sends the trailers of a successful response.
-pub(super) fn send_trailers(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
+fn send_trailers(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
     stream.send_trailers(HeaderMap::from_iter([(STATUS, HeaderValue::from_static("0"))]))
 }
 
@@ -197,7 +204,6 @@ mod tests {
     use http_body::Frame;
     use http_body_util::StreamBody;
     use std::convert::Infallible;
-    use tonic::Code;
 
     type FrameResult = Result<Frame<Bytes>, Infallible>;
 

@@ -47,7 +47,9 @@ impl StreamWriter {
                 let Some(next) = connection.next(|| clock.now(), context.waker()) else {
                     return Poll::Pending;
                 };
-                let Some(next) = next else { return Poll::Ready(framing::send_trailers(&mut self.stream)) };
+                let Some(next) = next else {
+                    return Poll::Ready(framing::send_unavailable(&mut self.stream));
+                };
                 self.next = Some(encode_outgoing(connection, next));
                 self.stream.reserve_capacity(1);
             }
