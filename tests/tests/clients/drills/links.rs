@@ -78,7 +78,7 @@ fn leader_partitioned_during_a_write_can_lead_again() {
 
 #[test]
 fn member_on_a_slow_link_catches_up() {
-    drill("catch up over a 10 MB/s link", start_cluster("10000"), &[], |cluster, load| {
+    drill("catch up over a link of 10 MB per second", start_cluster("10000"), &[], |cluster, load| {
         let leader_index = wait_for_leader(cluster, 3);
         let (slow, service) = ((leader_index + 1) % 3, name("large"));
         load.record_event();
@@ -97,7 +97,7 @@ fn member_on_a_slow_link_catches_up() {
 /// share: 1.0 to 2.2 s in debug builds, up to 4 s on slow cores.
 #[test]
 fn large_content_does_not_block_other_writes() {
-    drill("publish 10 MB over 10 MB/s links", start_cluster("10000"), &[], |cluster, load| {
+    drill("publish 10 MB over links of 10 MB per second", start_cluster("10000"), &[], |cluster, load| {
         let leader_index = wait_for_leader(cluster, 3);
         let others = [(leader_index + 1) % 3, (leader_index + 2) % 3];
         others.iter().for_each(|slow| cluster.throttle(*slow, Some(SLOW_LINK_RATE)));
