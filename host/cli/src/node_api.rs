@@ -30,7 +30,7 @@ const DEFAULT_CONTEXT_PATH: &str = "/nacos";
 /// Connection options for a node.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct NodeClient {
-    /// URL of the node: http://HOST:PORT or https://HOST:PORT, plus its http.context-path if that is not
+    /// URL of the node: `http://HOST:PORT` or `https://HOST:PORT`, plus its http.context-path if that is not
     /// /nacos
     #[arg(
         long = "server",
