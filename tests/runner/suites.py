@@ -109,6 +109,12 @@ EXTENDED = [
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", tools=("dubbo",), tests=("dubbo::*",)),
+    Suite(
+        "servers",
+        "bundled plugins against real third-party servers",
+        tools=("postgresql", "redis", "dnsmasq", "nginx"),
+        tests=("servers::*",),
+    ),
     Suite("languages", "plugins in Rust, C, Go, JavaScript and Python", tools=("toolchains",), tests=("probes::*",)),
     Suite(
         "authoring",
@@ -136,7 +142,7 @@ ON_REQUEST = [
 ]
 
 # Tests that mostly wait run many at a time.
-THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4}
+THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}
 DEFAULT_THREADS = 2
 
 # Tests that keep a core busy run after the others of their program, so that they do not delay timers that those observe.

@@ -1,5 +1,5 @@
 //! Support library for the end-to-end tests: real nodes in child processes, literal HTTP and gRPC clients, a
-//! UDP subscriber, health check targets, MariaDB servers, real SDKs, and polling with a deadline.
+//! UDP subscriber, health check targets, database servers, real SDKs, and polling with a deadline.
 //!
 //! It does not use Muster's own types. Requests and responses are literal text, so that the tests cannot
 //! repeat and hide a bug in the server.
@@ -18,8 +18,10 @@ pub mod metrics;
 pub mod node;
 pub mod observe;
 pub mod ports;
+pub mod postgres;
 pub mod process;
 pub mod proxy;
+pub mod redis;
 pub mod secrets;
 pub mod target;
 pub mod tls;

@@ -1,0 +1,3 @@
+//! Bundled plugins against real third-party servers, which each test starts on loopback.
+
+mod replication;
