@@ -1,0 +1,1 @@
+import{i,n,r,t}from"./index-BzXhKOff.js";function e(){return i(n,{title:r.access,children:i(t,{title:r.access})})}export{e as default};

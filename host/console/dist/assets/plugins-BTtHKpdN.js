@@ -1,0 +1,1 @@
+import{i,n,r,t}from"./index-BzXhKOff.js";function e(){return i(n,{title:r.plugins,children:i(t,{title:r.plugins})})}export{e as default};

@@ -1,0 +1,68 @@
+import { Boxes, Cable, FileCode } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { useApi } from '../api/query';
+import { usePermission } from '../api/session';
+import { dotted } from '../lib/format';
+import { useDebounced } from '../lib/hooks';
+import { configHref, configOf, serviceHref, serviceOf } from '../lib/links';
+import { href } from '../lib/router';
+import { matcher } from '../lib/search';
+import { Picker, type PickerItem } from '../ui/Picker';
+import { PAGES } from './pages';
+import { t } from './text';
+
+const PER_KIND = 12;
+
+export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element {
+  const [filter, setFilter] = useState('');
+  const text = useDebounced(filter.trim(), 150);
+  const readsServices = !usePermission('read', 'services');
+  const readsConfigs = !usePermission('read', 'configs');
+  const isAddress = /^[\d[][\d.:a-f[\]]*$/i.test(text) || text.includes('::');
+  const services = useApi('/v3/admin/muster/services', {}, { enabled: readsServices });
+  const atAddress = useApi('/v3/admin/muster/services', { address: text }, { enabled: readsServices && isAddress });
+  const configs = useApi('/v3/admin/muster/configs', { q: text, limit: PER_KIND }, { enabled: readsConfigs && !!text });
+  const clients = useApi('/v3/admin/muster/clients', { search: text }, { enabled: readsServices && isAddress });
+
+  const matches = matcher(filter);
+  const named = filter
+    ? (services.data?.services ?? []).filter((s) => matches(s.serviceName, s.namespaceId, s.groupName))
+    : [];
+  const items: PickerItem[] = [
+    ...PAGES.filter(({ title, path }) => matches(title, path)).map(({ path, title, icon }) => ({
+      href: href(path),
+      label: title,
+      icon,
+    })),
+    ...[...named.slice(0, PER_KIND), ...(atAddress.data?.services ?? []).slice(0, PER_KIND)].map((service) => ({
+      href: serviceHref(serviceOf(service), { q: named.includes(service) ? null : text }),
+      label: service.serviceName,
+      detail: dotted(service.namespaceId, service.groupName),
+      icon: Boxes,
+    })),
+    ...(configs.data?.items ?? []).map((config) => ({
+      href: configHref(configOf(config)),
+      label: config.dataId,
+      detail: dotted(config.namespaceId, config.groupName),
+      icon: FileCode,
+    })),
+    ...(clients.data?.clients ?? []).slice(0, PER_KIND).map((client) => ({
+      href: href('clients', { client: client.clientId }),
+      label: client.ip,
+      detail: dotted(client.app, client.agent),
+      icon: Cable,
+    })),
+  ];
+  const isLoading = text !== filter.trim() || [services, atAddress, configs, clients].some((query) => query.isLoading);
+  return (
+    <Picker
+      label={t.searchAll}
+      filter={filter}
+      onFilter={setFilter}
+      items={items}
+      isLoading={isLoading}
+      onClose={onClose}
+    />
+  );
+}

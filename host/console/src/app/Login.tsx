@@ -1,0 +1,83 @@
+import { Languages } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { useEffect } from 'preact/hooks';
+import { useAction } from '../api/action';
+import { ApiError, call } from '../api/client';
+import { queryClient, SESSION } from '../api/query';
+import { useSession } from '../api/session';
+import { language, setLanguage } from '../lib/i18n';
+import { href, navigate, useRoute } from '../lib/router';
+import { Button } from '../ui/Button';
+import { ErrorNotice } from '../ui/ErrorState';
+import { Field, fieldText } from '../ui/Field';
+import { Brand } from './Brand';
+import { t } from './text';
+
+/** The login form, or the form for the first administrator while there is none. */
+export function Login(): JSX.Element {
+  const { setupRequired, access } = useSession();
+  const { path, params } = useRoute();
+  const action = useAction();
+  const title = setupRequired ? t.setUpTitle : t.signIn;
+  useEffect(() => {
+    document.title = `${title} · Muster`;
+  }, [title]);
+
+  async function signIn(form: FormData): Promise<void> {
+    const login = { username: fieldText(form, 'username'), password: fieldText(form, 'password') };
+    if (setupRequired) {
+      if (login.password !== fieldText(form, 'repeated')) throw new Error(t.passwordsDiffer);
+      await call('post', '/v3/auth/user/admin', { ...login, bootstrapToken: fieldText(form, 'token').trim() });
+    }
+    const session = await call('post', SESSION, login).catch((error: Error) => {
+      throw error instanceof ApiError && error.body.includes('"unauthenticated"') ? new Error(t.wrongLogin) : error;
+    });
+    // Nothing that another user loaded may stay on the screen.
+    queryClient.removeQueries({ predicate: ({ queryKey }) => queryKey[0] !== SESSION });
+    queryClient.setQueryData([SESSION, {}], session);
+    if (path === 'login') navigate(params.next?.startsWith('#/') ? params.next : href(''), { replace: true });
+  }
+  function submit(event: SubmitEvent & { currentTarget: HTMLFormElement }): void {
+    event.preventDefault();
+    const form = new FormData(event.currentTarget);
+    void action.run(() => signIn(form));
+  }
+  const autocomplete = setupRequired ? 'new-password' : 'current-password';
+  return (
+    <main class="gate">
+      <form class="stack" onSubmit={submit}>
+        <div class="row between">
+          <Brand />
+          <Button
+            variant="plain"
+            icon={Languages}
+            label={t.otherLanguage}
+            onClick={() => setLanguage(language === 'en' ? 'zh' : 'en')}
+          />
+        </div>
+        <h1>{title}</h1>
+        {setupRequired && <Field label={t.token} name="token" hint={t.tokenHint()} required />}
+        <Field
+          label={t.username}
+          name="username"
+          value={setupRequired ? 'nacos' : ''}
+          autocomplete="username"
+          required
+        />
+        <Field label={t.password} name="password" type="password" autocomplete={autocomplete} required />
+        {setupRequired && (
+          <Field label={t.repeatPassword} name="repeated" type="password" autocomplete={autocomplete} required />
+        )}
+        <ErrorNotice error={action.error} />
+        <Button submit variant="primary" disabled={action.isPending}>
+          {setupRequired ? t.setUp : t.signIn}
+        </Button>
+        {access.services.read !== 'none' && (
+          <Button variant="plain" href={href('')}>
+            {t.withoutLogin}
+          </Button>
+        )}
+      </form>
+    </main>
+  );
+}

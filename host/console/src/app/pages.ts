@@ -1,0 +1,107 @@
+import {
+  BookOpen,
+  Boxes,
+  Cable,
+  FileCode,
+  History,
+  KeyRound,
+  Layers,
+  LayoutDashboard,
+  type LucideIcon,
+  Puzzle,
+  Server,
+} from 'lucide-preact';
+import type { ComponentType } from 'preact';
+import type { ResourceKind } from '../api/session';
+import { Overview } from '../pages/overview';
+import { pageTitles } from './text';
+
+export interface PageEntry {
+  /** The first segment of its paths. */
+  path: string;
+  title: string;
+  icon: LucideIcon;
+  section: 'main' | 'cluster' | 'help';
+  /** What a user must be able to read to open it. */
+  reads?: ResourceKind;
+  load: () => Promise<{ default: ComponentType }>;
+}
+
+export const PAGES: PageEntry[] = [
+  {
+    path: '',
+    title: pageTitles.overview,
+    icon: LayoutDashboard,
+    section: 'main',
+    load: async () => ({ default: Overview }),
+  },
+  {
+    path: 'services',
+    title: pageTitles.services,
+    icon: Boxes,
+    section: 'main',
+    reads: 'services',
+    load: () => import('../pages/services'),
+  },
+  {
+    path: 'configs',
+    title: pageTitles.configs,
+    icon: FileCode,
+    section: 'main',
+    reads: 'configs',
+    load: () => import('../pages/configs'),
+  },
+  {
+    path: 'clients',
+    title: pageTitles.clients,
+    icon: Cable,
+    section: 'main',
+    reads: 'services',
+    load: () => import('../pages/clients'),
+  },
+  {
+    path: 'activity',
+    title: pageTitles.activity,
+    icon: History,
+    section: 'main',
+    reads: 'audit',
+    load: () => import('../pages/activity'),
+  },
+  {
+    path: 'members',
+    title: pageTitles.members,
+    icon: Server,
+    section: 'cluster',
+    reads: 'members',
+    load: () => import('../pages/members'),
+  },
+  {
+    path: 'plugins',
+    title: pageTitles.plugins,
+    icon: Puzzle,
+    section: 'cluster',
+    reads: 'plugins',
+    load: () => import('../pages/plugins'),
+  },
+  {
+    path: 'namespaces',
+    title: pageTitles.namespaces,
+    icon: Layers,
+    section: 'cluster',
+    reads: 'namespaces',
+    load: () => import('../pages/namespaces'),
+  },
+  {
+    path: 'access',
+    title: pageTitles.access,
+    icon: KeyRound,
+    section: 'cluster',
+    reads: 'users',
+    load: () => import('../pages/access'),
+  },
+  { path: 'api', title: pageTitles.api, icon: BookOpen, section: 'help', load: () => import('../pages/api') },
+];
+
+export function findPage(path: string): PageEntry | undefined {
+  return PAGES.find((page) => page.path === path.split('/')[0]);
+}

@@ -1,0 +1,99 @@
+import { tr } from '../lib/i18n';
+
+export const pageTitles = {
+  overview: tr('Overview', '概览'),
+  services: tr('Services', '服务'),
+  configs: tr('Configurations', '配置'),
+  clients: tr('Clients', '客户端'),
+  activity: tr('Activity', '操作记录'),
+  members: tr('Members', '节点'),
+  plugins: tr('Plugins', '插件'),
+  namespaces: tr('Namespaces', '命名空间'),
+  access: tr('Access', '权限'),
+  api: tr('API reference', 'API 文档'),
+};
+
+export const t = {
+  navigation: tr('Main navigation', '主导航'),
+  shortcuts: tr('Main pages', '常用页面'),
+  location: tr('Location', '当前位置'),
+  content: tr('Content', '内容'),
+  cluster: tr('Cluster', '集群'),
+  search: tr('Search', '搜索'),
+  searchAll: tr('Find a service, configuration, address or page', '查找服务、配置、地址或页面'),
+  findNamespace: tr('Find a namespace', '查找命名空间'),
+  allNamespaces: tr('All namespaces', '全部命名空间'),
+  configsShort: tr('Configs', '配置'),
+  more: tr('More', '更多'),
+  live: tr('Live', '实时'),
+  reconnecting: tr('Reconnecting', '重新连接中'),
+  language: tr('English', '简体中文'),
+  otherLanguage: tr('切换到简体中文', 'Switch to English'),
+  themes: {
+    system: tr('System theme', '跟随系统'),
+    light: tr('Light theme', '浅色'),
+    dark: tr('Dark theme', '深色'),
+  },
+  administrator: tr('Administrator', '管理员'),
+  signIn: tr('Sign in', '登录'),
+  signOut: tr('Sign out', '退出登录'),
+  signOutAs: tr(
+    (user: string) => `Sign out ${user}?`,
+    (user) => `退出 ${user} 的登录？`,
+  ),
+  signInFirst: tr('Sign in to view this page', '登录后才能查看此页面'),
+  setUp: tr('Create administrator', '创建管理员'),
+  setUpTitle: tr('Create the first administrator', '创建第一个管理员'),
+  token: tr('One-time token', '一次性令牌'),
+  tokenHint: tr(
+    () => (
+      <>
+        It is in the file <code>first-administrator.token</code> in this node’s data directory.
+      </>
+    ),
+    () => (
+      <>
+        见本节点数据目录中的文件 <code>first-administrator.token</code>。
+      </>
+    ),
+  ),
+  username: tr('Username', '用户名'),
+  password: tr('Password', '密码'),
+  repeatPassword: tr('Repeat the password', '确认密码'),
+  passwordsDiffer: tr('The passwords differ.', '两次输入的密码不一致。'),
+  wrongLogin: tr('The username or password is wrong.', '用户名或密码错误。'),
+  withoutLogin: tr('Continue without signing in', '不登录，继续访问'),
+  notFound: tr('There is no such page', '页面不存在'),
+  crashed: tr('This page failed', '页面出错'),
+  reload: tr('Reload', '重新加载'),
+  noConnection: tr(
+    (since: string) => (
+      <>
+        <strong>No connection to the node since {since}.</strong> The data below is from that time.
+      </>
+    ),
+    (since) => (
+      <>
+        <strong>自 {since} 起无法连接节点。</strong>以下为当时的数据。
+      </>
+    ),
+  ),
+  noQuorum: tr(
+    (since: string | undefined, up: number, voters: number, needed: number) => (
+      <>
+        <strong>
+          Read-only{since && ` since ${since}`}: {up} of {voters} members are up.
+        </strong>{' '}
+        Clients still get instances and configurations. Publishing needs {needed}.
+      </>
+    ),
+    (since, up, voters, needed) => (
+      <>
+        <strong>
+          {since && `自 ${since} 起`}只读：{voters} 个节点中 {up} 个在线。
+        </strong>
+        客户端仍可获取实例和配置，发布需要 {needed} 个节点。
+      </>
+    ),
+  ),
+};

@@ -1,0 +1,27 @@
+import { href, type Params } from './router';
+
+export interface Named {
+  namespace: string;
+  group: string;
+  name: string;
+}
+
+export function serviceHref({ namespace, group, name }: Named, params: Params = {}): string {
+  return href('services/detail', { ns: namespace, group, name, ...params });
+}
+
+export function configHref({ namespace, group, name }: Named, params: Params = {}): string {
+  return href('configs/detail', { ns: namespace, group, name, ...params });
+}
+
+export function pluginHref(kind: string, name: string, params: Params = {}): string {
+  return href('plugins', { kind, name, ...params });
+}
+
+export function serviceOf(from: { namespaceId: string; groupName: string; serviceName: string }): Named {
+  return { namespace: from.namespaceId, group: from.groupName, name: from.serviceName };
+}
+
+export function configOf(from: { namespaceId: string; groupName: string; dataId: string }): Named {
+  return { namespace: from.namespaceId, group: from.groupName, name: from.dataId };
+}

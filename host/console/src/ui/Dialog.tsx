@@ -1,0 +1,44 @@
+import type { ComponentChildren, JSX } from 'preact';
+import { useAction } from '../api/action';
+import { Button } from './Button';
+import { ErrorNotice } from './ErrorState';
+import { Modal } from './Modal';
+import { common } from './text';
+
+interface Props {
+  title: string;
+  /** The text of the button. It names the consequence, and is never "OK". */
+  confirm: string;
+  danger?: boolean;
+  wide?: boolean;
+  disabled?: boolean;
+  /** Makes the change. The dialog closes unless this throws or returns `'keep-open'`. */
+  onSubmit: (form: FormData) => Promise<unknown>;
+  onClose: () => void;
+  children?: ComponentChildren;
+}
+
+/** Confirms a change, optionally with fields. A failure is shown in place, and the input is kept. */
+export function Dialog({ title, confirm, danger, wide, disabled, onSubmit, onClose, children }: Props): JSX.Element {
+  const action = useAction();
+  function submit(event: SubmitEvent & { currentTarget: HTMLFormElement }): void {
+    event.preventDefault();
+    const form = new FormData(event.currentTarget);
+    void action.run(async () => (await onSubmit(form)) === 'keep-open' || onClose());
+  }
+  return (
+    <Modal label={title} variant={wide ? 'wide' : undefined} onClose={onClose}>
+      <form class="stack" onSubmit={submit}>
+        <h2>{title}</h2>
+        {children}
+        <ErrorNotice error={action.error} />
+        <div class="row end">
+          <Button onClick={onClose}>{common.cancel}</Button>
+          <Button submit variant={danger ? 'danger' : 'primary'} disabled={disabled || action.isPending}>
+            {confirm}
+          </Button>
+        </div>
+      </form>
+    </Modal>
+  );
+}
