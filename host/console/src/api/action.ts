@@ -4,6 +4,8 @@ import { refresh } from './query';
 export interface Action {
   /** Runs a change, refreshes the screen, and returns whether the change succeeded. */
   run(change: () => Promise<unknown>): Promise<boolean>;
+  /** Returns the submit handler of a form, which runs `change` with its data. */
+  submits(change: (form: FormData) => Promise<unknown>): (event: SubmitEvent) => void;
   isPending: boolean;
   error: Error | undefined;
 }
@@ -26,5 +28,12 @@ export function useAction(): Action {
       void refresh();
     }
   }
-  return { run, isPending, error };
+  function submits(change: (form: FormData) => Promise<unknown>): (event: SubmitEvent) => void {
+    return (event) => {
+      event.preventDefault();
+      const form = new FormData(event.currentTarget as HTMLFormElement);
+      void run(() => change(form));
+    };
+  }
+  return { run, submits, isPending, error };
 }

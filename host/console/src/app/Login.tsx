@@ -37,15 +37,10 @@ export function Login(): JSX.Element {
     queryClient.setQueryData([SESSION, {}], session);
     if (path === 'login') navigate(params.next?.startsWith('#/') ? params.next : href(''), { replace: true });
   }
-  function submit(event: SubmitEvent & { currentTarget: HTMLFormElement }): void {
-    event.preventDefault();
-    const form = new FormData(event.currentTarget);
-    void action.run(() => signIn(form));
-  }
   const autocomplete = setupRequired ? 'new-password' : 'current-password';
   return (
     <main class="gate">
-      <form class="stack" onSubmit={submit}>
+      <form class="stack" onSubmit={action.submits(signIn)}>
         <div class="row between">
           <Brand />
           <Button

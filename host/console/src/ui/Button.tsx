@@ -10,6 +10,8 @@ export interface ButtonProps {
   label?: string;
   variant?: 'primary' | 'danger' | 'plain';
   href?: string;
+  /** Saves `href` under this name. */
+  download?: string;
   onClick?: () => void;
   submit?: boolean;
   disabled?: boolean;
@@ -38,7 +40,7 @@ export function Button(props: ButtonProps): JSX.Element {
   }
   if (href && !disabled)
     return (
-      <a {...shared} href={href}>
+      <a {...shared} href={href} download={props.download}>
         {content}
       </a>
     );

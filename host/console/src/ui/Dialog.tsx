@@ -21,11 +21,7 @@ interface Props {
 /** Confirms a change, optionally with fields. A failure is shown in place, and the input is kept. */
 export function Dialog({ title, confirm, danger, wide, disabled, onSubmit, onClose, children }: Props): JSX.Element {
   const action = useAction();
-  function submit(event: SubmitEvent & { currentTarget: HTMLFormElement }): void {
-    event.preventDefault();
-    const form = new FormData(event.currentTarget);
-    void action.run(async () => (await onSubmit(form)) === 'keep-open' || onClose());
-  }
+  const submit = action.submits(async (form) => (await onSubmit(form)) === 'keep-open' || onClose());
   return (
     <Modal label={title} variant={wide ? 'wide' : undefined} onClose={onClose}>
       <form class="stack" onSubmit={submit}>

@@ -23,6 +23,7 @@ export function Notice({ tone, icon: Icon = ICONS[tone], action, children }: Pro
 }
 
 /** Warns that a result lacks the share of some members. */
-export function Unanswered({ members }: { members: string[] | undefined }): JSX.Element | null {
-  return members?.length ? <Notice tone="warning">{common.unanswered(members.join(', '))}</Notice> : null;
+export function Unanswered({ members }: { members: (string | { member: string })[] | undefined }): JSX.Element | null {
+  const names = members?.map((missing) => (typeof missing === 'string' ? missing : missing.member));
+  return names?.length ? <Notice tone="warning">{common.unanswered(names.join(', '))}</Notice> : null;
 }

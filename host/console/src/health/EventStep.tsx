@@ -1,0 +1,24 @@
+import { FileCode, KeyRound, Layers, type LucideIcon, Puzzle, SlidersHorizontal } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { time } from '../lib/format';
+import { Step } from '../ui/Timeline';
+import type { Tone } from '../ui/tone';
+import { eventDetail, eventHref, eventTitle, type NodeEvent } from './events';
+
+function appearance(kind: NodeEvent['kind']): [Tone, LucideIcon?] {
+  if (/\.(unhealthy|down|rolled-back)$/.test(kind)) return ['bad'];
+  if (/\.(healthy|up)$/.test(kind)) return ['good'];
+  if (kind === 'rollout.paused') return ['warning'];
+  if (kind.startsWith('config.')) return ['accent', FileCode];
+  const icons: Record<string, LucideIcon> = { rollout: Puzzle, plugin: Puzzle, access: KeyRound, namespace: Layers };
+  return ['muted', icons[kind.split('.')[0] ?? ''] ?? SlidersHorizontal];
+}
+
+export function EventStep({ event }: { event: NodeEvent }): JSX.Element {
+  const [tone, icon] = appearance(event.kind);
+  return (
+    <Step tone={tone} icon={icon} title={eventTitle(event)} href={eventHref(event)} aside={time(event.at)}>
+      {eventDetail(event)}
+    </Step>
+  );
+}

@@ -1,0 +1,62 @@
+import type { Schemas } from '../api/client';
+import { useApi } from '../api/query';
+import { address, dotted } from '../lib/format';
+import { configHref, type Named, serviceHref } from '../lib/links';
+import { href } from '../lib/router';
+import { betaTitles, eventTitles, several } from './eventText';
+import { causes } from './text';
+
+export type NodeEvent = Schemas['Event'];
+
+export function eventTitle(event: NodeEvent): string {
+  const plugin = event.plugin && `${event.plugin} ${event.version ?? ''}`.trim();
+  const namespace = event.kind === 'namespace.changed' ? event.namespaceId : undefined;
+  const subject = event.serviceName ?? event.dataId ?? event.member ?? plugin ?? event.name ?? namespace;
+  const title = (event.beta && betaTitles[event.kind]) || eventTitles[event.kind];
+  return title(subject ?? (event.kind === 'access.changed' ? '' : several), event.count);
+}
+
+export function eventDetail(event: NodeEvent): string {
+  const isHealthChange = event.kind === 'instance.healthy' || event.kind === 'instance.unhealthy';
+  const changes = event.changes?.map(({ key, before, after }) => `${key}: ${before ?? '–'} → ${after ?? '–'}`);
+  return dotted(
+    event.user,
+    isHealthChange ? event.serviceName : event.kind !== 'namespace.changed' && event.namespaceId,
+    event.ip ? address(event.ip, event.port ?? 0) : event.clusterName,
+    event.message ?? (event.kind === 'instance.unhealthy' && event.cause && causes[event.cause]),
+    changes?.join(', '),
+  );
+}
+
+export function eventHref({ kind, namespaceId: namespace, groupName: group, ...event }: NodeEvent): string {
+  if (namespace && group && event.serviceName) return serviceHref({ namespace, group, name: event.serviceName });
+  if (namespace && group && event.dataId)
+    return configHref({ namespace, group, name: event.dataId }, { tab: 'history' });
+  if (event.plugin) return href('plugins', { kind: event.pluginKind, name: event.plugin });
+  if (event.member) return href('members', { member: event.member });
+  return href({ namespace: 'namespaces', access: 'access', config: 'configs' }[kind.split('.')[0] ?? ''] ?? 'services');
+}
+
+export function useRecentEvents(
+  namespaceId: string | undefined,
+): ReturnType<typeof useApi<'/v3/admin/muster/events/recent'>> {
+  return useApi('/v3/admin/muster/events/recent', { namespaceId, limit: 100 });
+}
+
+const LOOK_BACK = 10 * 60_000;
+
+/** Returns the last change within ten minutes before `since` that can have affected a service. */
+export function changeBefore(
+  events: NodeEvent[] | undefined,
+  service: Named,
+  since: number | null,
+): NodeEvent | undefined {
+  if (since === null) return undefined;
+  const candidates = (events ?? []).filter(({ at, kind, namespaceId, serviceName }) => {
+    if (at > since || at < since - LOOK_BACK) return false;
+    if (kind === 'rollout.activated') return true;
+    if (namespaceId !== service.namespace) return false;
+    return kind.startsWith('config.') || (kind.endsWith('.changed') && serviceName === service.name);
+  });
+  return candidates.find(({ dataId }) => dataId?.startsWith(service.name)) ?? candidates[0];
+}

@@ -1,0 +1,40 @@
+import type { Schemas } from '../api/client';
+import { time } from '../lib/format';
+import { configHref, configOf, serviceHref, serviceOf } from '../lib/links';
+import { href } from '../lib/router';
+import type { Tone } from '../ui/tone';
+import { namedProblems, problems } from './problemText';
+
+export interface Described {
+  title: string;
+  tone: Tone;
+  href: string;
+  /** The node's own words. */
+  detail?: string | null;
+}
+
+export function describeProblem(problem: Schemas['Problem']): Described {
+  const since = problem.since ? time(problem.since) : '';
+  const tone = problem.severity === 'critical' ? 'bad' : 'warning';
+  if ('service' in problem) {
+    const { serviceName, total, disabled, healthy, subscribers } = problem.service;
+    const failing = problems.failing(serviceName, total - disabled - healthy, total - disabled, since);
+    const titles = {
+      'service-down': problems.down(serviceName, since),
+      'service-empty': problems.empty(serviceName, subscribers),
+      'service-protected': failing,
+      'service-degraded': failing,
+    };
+    return { title: titles[problem.code], tone, href: serviceHref(serviceOf(problem.service)) };
+  }
+  if ('quorum' in problem) return { title: problems.noQuorum(since), tone, href: href('members') };
+  if ('dataId' in problem) {
+    const title = problems.staleConfig(problem.dataId, problem.listeners);
+    return { title, tone, href: configHref(configOf(problem), { tab: 'listeners' }) };
+  }
+  const [name, target] =
+    'member' in problem
+      ? [problem.member, href('members', { member: problem.member })]
+      : [problem.plugin, href('plugins', { name: problem.plugin })];
+  return { title: namedProblems[problem.code](name, since), tone, href: target, detail: problem.detail };
+}

@@ -1,0 +1,46 @@
+import { plural, tr } from '../lib/i18n';
+
+export const health = {
+  healthy: tr('Healthy', '健康'),
+  unhealthy: tr('Unhealthy', '不健康'),
+  disabled: tr('Disabled', '已下线'),
+  degraded: tr('Degraded', '异常'),
+  down: tr('Down', '不可用'),
+  empty: tr('No instances', '无实例'),
+  brieflyUnhealthy: tr('Briefly unhealthy', '短暂不健康'),
+  noData: tr('No data', '无数据'),
+  last24Hours: tr('Last 24 hours', '最近 24 小时'),
+  barWidth: tr('One bar is 30 minutes', '每格 30 分钟'),
+  summary: tr(
+    (known: number, unhealthy: number) =>
+      `Last 24 hours: unhealthy in ${unhealthy} of ${plural(known, 'recorded half hour')}`,
+    (known, unhealthy) => `最近 24 小时：有记录的 ${known} 个半小时中，${unhealthy} 个不健康`,
+  ),
+  changedBefore: tr('Changed just before', '此前的变更'),
+};
+
+/** Why an instance is unhealthy, or why its health changed. */
+export const causes = {
+  check: tr('Health check failed', '健康检查失败'),
+  damping: tr('Held by flap damping', '被抖动抑制'),
+  pending: tr('Not enough checks have passed yet', '通过的检查次数不足'),
+  heartbeat: tr('Heartbeats stopped', '心跳停止'),
+  connection: tr('Connection lost', '连接断开'),
+  client: tr('Registered as unhealthy', '注册为不健康'),
+  manual: tr('Set to unhealthy by hand', '被手动设为不健康'),
+  request: tr('Changed by a request', '由请求修改'),
+};
+
+export const outcomes = {
+  passed: tr('Passed', '通过'),
+  warning: tr('Passed with a warning', '通过（有警告）'),
+  failed: tr('Failed', '失败'),
+  'failed-now': tr('Failed', '失败'),
+  inconclusive: tr('Inconclusive', '无结论'),
+};
+
+export const pushStates = {
+  acknowledged: tr('Acknowledged', '已确认'),
+  pending: tr('Pending', '待确认'),
+  failing: tr('Not acknowledged', '未确认'),
+};
