@@ -1,0 +1,61 @@
+import { Plus, Trash2 } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { call } from '../../api/client';
+import { SERVICE_TONES } from '../../health/HealthStatus';
+import { health } from '../../health/text';
+import { dotted } from '../../lib/format';
+import { href, navigate } from '../../lib/router';
+import { Button } from '../../ui/Button';
+import { Dialog } from '../../ui/Dialog';
+import { Heading } from '../../ui/Heading';
+import { Menu } from '../../ui/Menu';
+import { Badge } from '../../ui/Status';
+import { AddInstance } from './instances/AddInstance';
+import { t as instanceText } from './instances/text';
+import { type ServiceProps, useWritePermission } from './service';
+import { t } from './text';
+
+export function ServiceHeading({ id, detail: { service, clusters } }: ServiceProps): JSX.Element {
+  const [dialog, setDialog] = useState<'add' | 'delete'>();
+  const close = (): void => setDialog(undefined);
+  const missing = useWritePermission(id);
+  const enabled = service.total - service.disabled;
+  const badge = (
+    <Badge tone={SERVICE_TONES[service.status]}>{enabled ? t.healthyOf(service.healthy, enabled) : health.empty}</Badge>
+  );
+  const checkers = service.checkers.join(', ');
+  const subtitle = dotted(
+    id.groupName,
+    service.ephemeral ? t.ephemeral : t.persistent,
+    t.clusters(clusters.length),
+    checkers && t.checkedBy(checkers),
+  );
+  async function remove(): Promise<void> {
+    await call('delete', '/v3/admin/ns/service', id);
+    navigate(href('services', { ns: id.namespaceId }));
+  }
+  return (
+    <Heading title={id.serviceName} badge={badge} subtitle={subtitle}>
+      {!service.ephemeral && (
+        <Button icon={Plus} missing={missing} onClick={() => setDialog('add')}>
+          {instanceText.add}
+        </Button>
+      )}
+      <Menu items={[{ label: `${t.delete}…`, icon: Trash2, missing, onClick: () => setDialog('delete') }]} />
+      {dialog === 'add' && <AddInstance id={id} cluster={clusters[0]?.name} onClose={close} />}
+      {dialog === 'delete' && (
+        <Dialog
+          title={t.deleteTitle(id.serviceName)}
+          confirm={t.delete}
+          danger
+          disabled={service.total > 0}
+          onSubmit={remove}
+          onClose={close}
+        >
+          <p>{service.total > 0 ? t.notEmpty(service.total) : t.deleteText}</p>
+        </Dialog>
+      )}
+    </Heading>
+  );
+}

@@ -1,0 +1,34 @@
+import { tr } from '../../../lib/i18n';
+
+export const t = {
+  cluster: tr('Cluster', '集群'),
+  type: tr('Check', '检查类型'),
+  noCheck: tr('NONE: do not check', 'NONE：不检查'),
+  ownPort: tr('Check each instance at its own port', '使用实例自己的端口'),
+  port: tr('Port to check', '检查端口'),
+  byDefault: tr(
+    (value: string) => `Default${value && ` (${value})`}`,
+    (value) => `默认${value && `（${value}）`}`,
+  ),
+  secretHint: tr('Write secret:NAME to use a secret of the node.', '填写 secret:NAME 可使用节点上的密钥。'),
+  notChecked: tr(
+    'These instances are ephemeral, and are not checked until you save a check.',
+    '这些是临时实例，保存健康检查之后才会被检查。',
+  ),
+  save: tr(
+    (cluster: string) => `Save for ${cluster}`,
+    (cluster) => `保存到 ${cluster}`,
+  ),
+  test: tr('Test now', '立即测试'),
+  testText: tr(
+    'Runs the check once with these settings. Nothing is saved, and no health changes.',
+    '用当前设置执行一次检查，不会保存，也不会改变健康状态。',
+  ),
+  noInstance: tr('Add an instance to this cluster to test the check.', '此集群有实例之后才能测试。'),
+  instance: tr('Instance', '实例'),
+  result: tr('Result', '结果'),
+  code: tr('Code', '代码'),
+  message: tr('Message', '消息'),
+  duration: tr('Duration', '耗时'),
+  invalid: tr('The settings are not valid, so the check did not run.', '设置无效，未执行检查。'),
+};

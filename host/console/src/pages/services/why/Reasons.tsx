@@ -1,0 +1,87 @@
+import { Shield, Users } from 'lucide-preact';
+import type { JSX } from 'preact';
+import type { Schemas } from '../../../api/client';
+import { outcomeTone } from '../../../health/HealthStatus';
+import { causes, health, outcomes } from '../../../health/text';
+import { ago, duration, percent } from '../../../lib/format';
+import { Step, Timeline } from '../../../ui/Timeline';
+import { t } from './text';
+
+type Explanation = Schemas['InstanceExplanation'];
+
+function CheckSteps({ probe, profile, judgedBy, time }: Explanation): JSX.Element {
+  if (!probe) return <Step tone="warning" title={t.probeUnknown} />;
+  const { last, damping } = probe;
+  if (!last) return <Step tone="muted" title={t.notRunYet} />;
+  const isReached = probe.failures >= profile.fall.value || last.outcome === 'failed-now';
+  return (
+    <>
+      <Step tone={outcomeTone(last.outcome)} title={t.lastCheck(outcomes[last.outcome])} aside={ago(last.time, time)}>
+        <div>
+          <code>{last.message || last.code}</code>
+        </div>
+        {last.outcome === 'inconclusive' && t.inconclusive} {judgedBy && t.checkedBy(judgedBy)}
+      </Step>
+      <Step
+        tone={isReached ? 'bad' : 'muted'}
+        title={isReached ? t.thresholdReached : t.thresholdNotReached}
+        aside={profile.fall.source}
+      >
+        {t.thresholds(profile.fall.value, profile.rise.value)}
+      </Step>
+      {judgedBy && profile.secondOpinions.value > 0 && (
+        <Step tone="muted" icon={Users} title={t.opinions}>
+          {t.opinionsText(profile.secondOpinions.value, probe.contested)}
+        </Step>
+      )}
+      {profile.flapHalfLife.value > 0 && (
+        <Step tone={damping.held ? 'warning' : 'muted'} title={damping.held ? t.held : t.notHeld}>
+          {t.penalty(damping.penalty.toFixed(1), profile.flapSuppress.value)}
+        </Step>
+      )}
+    </>
+  );
+}
+
+function ClientView({ enabled, healthy, effectiveHealthy, protection }: Explanation): JSX.Element {
+  if (!enabled)
+    return (
+      <Step tone="muted" title={t.hidden}>
+        {t.hiddenText}
+      </Step>
+    );
+  if (effectiveHealthy && !healthy && protection) {
+    const share = (protection.healthy ?? 0) / (protection.of || 1);
+    return (
+      <Step tone="warning" icon={Shield} title={t.protected}>
+        {t.protectedText(percent(share), percent(protection.threshold ?? 0))}
+      </Step>
+    );
+  }
+  return <Step tone={healthy ? 'good' : 'bad'} title={t.seenAs(healthy ? health.healthy : health.unhealthy)} />;
+}
+
+/** The steps from the last check or heartbeat to what clients see. */
+export function Reasons(explanation: Explanation): JSX.Element {
+  const { ephemeral, healthy, checker, silentMillis } = explanation;
+  const isSilent = !healthy && !checker && silentMillis !== null;
+  return (
+    <Timeline>
+      {ephemeral && (
+        <Step tone={isSilent ? 'bad' : 'good'} title={isSilent ? causes.heartbeat : t.clientKeeps}>
+          {silentMillis !== null && t.lastHeard(duration(silentMillis))} {t.clientKeepsText}
+        </Step>
+      )}
+      {checker ? (
+        <CheckSteps {...explanation} />
+      ) : (
+        !ephemeral && (
+          <Step tone="muted" title={t.notChecked}>
+            {t.notCheckedText}
+          </Step>
+        )
+      )}
+      <ClientView {...explanation} />
+    </Timeline>
+  );
+}

@@ -1,0 +1,112 @@
+import type { JSX } from 'preact';
+import type { Schemas } from '../../../api/client';
+import { useApi } from '../../../api/query';
+import { EventStep } from '../../../health/EventStep';
+import { changeBefore, useRecentEvents } from '../../../health/events';
+import { causes, health } from '../../../health/text';
+import { address, preciseTime, shellQuote } from '../../../lib/format';
+import { serviceOf } from '../../../lib/links';
+import { Async } from '../../../ui/Async';
+import { Button } from '../../../ui/Button';
+import { CopyField } from '../../../ui/Copy';
+import { Menu } from '../../../ui/Menu';
+import { Panel, PanelSection } from '../../../ui/Panel';
+import { Badge, Tags } from '../../../ui/Status';
+import { Timeline } from '../../../ui/Timeline';
+import { common } from '../../../ui/text';
+import { useInstanceActions } from '../instances/useInstanceActions';
+import type { Instance, ServiceProps } from '../service';
+import { t as serviceText } from '../text';
+import { Reasons } from './Reasons';
+import { RecentChecks } from './RecentChecks';
+import { t } from './text';
+
+function summary({ cause }: Instance, probe: Schemas['ProbeState'] | null | undefined): string | undefined {
+  if (cause && cause.kind !== 'check') return causes[cause.kind];
+  if (probe?.failures) return t.failures(probe.failures, cause?.since ? preciseTime(cause.since) : '');
+  return probe?.passes ? t.passes(probe.passes) : undefined;
+}
+
+export function WhyPanel({
+  id,
+  detail,
+  instance,
+  onClose,
+}: ServiceProps & { instance: Instance; onClose: () => void }): JSX.Element {
+  const { ip, port, clusterName, healthy, metadata } = instance;
+  const name = address(ip, port);
+  const target = { ...id, ip, port, clusterName };
+  const query = useApi('/v3/admin/muster/explain', target, { poll: 2000 });
+  const change = changeBefore(
+    useRecentEvents(id.namespaceId).data?.items,
+    serviceOf(id),
+    instance.cause?.since ?? null,
+  );
+  const actions = useInstanceActions({ id, detail });
+  const items = actions.forOne(instance);
+  const facts = query.data?.probe?.last?.facts ?? {};
+  const command = [
+    'muster',
+    'explain',
+    'instance',
+    id.serviceName,
+    name,
+    `--namespace=${id.namespaceId}`,
+    `--group=${id.groupName}`,
+  ];
+  const head = (
+    <>
+      <code>{name}</code>
+      <Badge tone={healthy ? 'good' : 'bad'}>{healthy ? health.healthy : health.unhealthy}</Badge>
+    </>
+  );
+  const footer = (
+    <>
+      <CopyField text={command.map(shellQuote).join(' ')} />
+      <div class="row">
+        {items.slice(0, 2).map(({ label, ...item }) => (
+          <Button key={label} {...item}>
+            {label}
+          </Button>
+        ))}
+        {items.length > 2 && <Menu items={items.slice(2)} />}
+      </div>
+    </>
+  );
+  return (
+    <Panel label={name} head={head} footer={footer} onClose={onClose}>
+      <PanelSection>
+        <div>
+          <h2 class="panel-title">{healthy ? t.whyHealthy : t.whyUnhealthy}</h2>
+          <p class="secondary">{summary(instance, query.data?.probe)}</p>
+        </div>
+      </PanelSection>
+      <Async query={query}>
+        {(explanation) => (
+          <>
+            <PanelSection>
+              <Reasons {...explanation} />
+            </PanelSection>
+            <RecentChecks {...explanation} />
+          </>
+        )}
+      </Async>
+      {Object.keys(facts).length > 0 && (
+        <PanelSection title={t.facts}>
+          <Tags values={facts} />
+        </PanelSection>
+      )}
+      <PanelSection title={serviceText.metadata}>
+        {Object.keys(metadata).length > 0 ? <Tags values={metadata} /> : <span class="muted">{common.none}</span>}
+      </PanelSection>
+      {change && (
+        <PanelSection title={health.changedBefore}>
+          <Timeline>
+            <EventStep event={change} />
+          </Timeline>
+        </PanelSection>
+      )}
+      {actions.dialog}
+    </Panel>
+  );
+}

@@ -1,0 +1,71 @@
+import { plural, tr } from '../../../lib/i18n';
+
+export const t = {
+  whyHealthy: tr('Why is it healthy?', '为什么健康？'),
+  whyUnhealthy: tr('Why is it unhealthy?', '为什么不健康？'),
+  failures: tr(
+    (n: number, since: string) =>
+      `${plural(n, 'check')} in a row ${n === 1 ? 'has' : 'have'} failed${since && ` since ${since}`}.`,
+    (n, since) => `${since && `自 ${since} 起`}连续 ${n} 次检查失败。`,
+  ),
+  passes: tr(
+    (n: number) => `${plural(n, 'check')} in a row ${n === 1 ? 'has' : 'have'} passed.`,
+    (n) => `连续 ${n} 次检查通过。`,
+  ),
+  lastCheck: tr(
+    (outcome: string) => `Last check: ${outcome.toLowerCase()}`,
+    (outcome) => `最近一次检查：${outcome}`,
+  ),
+  checkedBy: tr(
+    (member: string) => `Checked by member ${member}.`,
+    (member) => `由节点 ${member} 检查。`,
+  ),
+  inconclusive: tr('It changes nothing, because the instance did not cause it.', '原因不在实例，因此不改变健康状态。'),
+  notRunYet: tr('No check has run yet', '尚未执行检查'),
+  probeUnknown: tr('The member that checks it did not respond', '负责检查的节点没有响应'),
+  notChecked: tr('It is not checked', '没有健康检查'),
+  notCheckedText: tr('Its health changes only through a request.', '健康状态只会被请求改变。'),
+  clientKeeps: tr('Its client keeps it registered', '由客户端保持注册'),
+  clientKeepsText: tr('It is removed when its connection or its heartbeats end.', '连接或心跳中断后会被移除。'),
+  lastHeard: tr(
+    (length: string) => `Last heard from ${length} ago.`,
+    (length) => `最近一次通信在 ${length}前。`,
+  ),
+  thresholdReached: tr('Failure threshold reached', '已达到失败阈值'),
+  thresholdNotReached: tr('Failure threshold not reached', '未达到失败阈值'),
+  thresholds: tr(
+    (fall: number, rise: number) =>
+      `Failures in a row that make it unhealthy: ${fall}. Passes that bring it back: ${rise}.`,
+    (fall, rise) => `连续失败 ${fall} 次变为不健康，连续通过 ${rise} 次恢复。`,
+  ),
+  opinions: tr('Other members must agree', '需要其他节点确认'),
+  opinionsText: tr(
+    (asked: number, contested: number) =>
+      `Up to ${plural(asked, 'member')} repeat a failed check. They did not confirm ${plural(contested, 'failure')}.`,
+    (asked, contested) => `最多 ${asked} 个节点会复查失败的检查，其中 ${contested} 次失败未被确认。`,
+  ),
+  held: tr('Flap damping is holding it', '被抖动抑制'),
+  notHeld: tr('Flap damping is not holding it', '未被抖动抑制'),
+  penalty: tr(
+    (penalty: string, limit: number) => `Penalty ${penalty}; it is held from ${limit}.`,
+    (penalty, limit) => `惩罚值 ${penalty}，达到 ${limit} 时抑制。`,
+  ),
+  hidden: tr('Clients do not get it', '客户端拿不到它'),
+  hiddenText: tr('It is disabled.', '实例已下线。'),
+  protected: tr('Clients still see it as healthy', '客户端仍视其为健康'),
+  protectedText: tr(
+    (share: string, threshold: string) =>
+      `Only ${share} of instances are healthy, at or below the protection threshold of ${threshold}.`,
+    (share, threshold) => `健康实例仅占 ${share}，不高于保护阈值 ${threshold}。`,
+  ),
+  seenAs: tr(
+    (state: string) => `Clients see it as ${state.toLowerCase()}`,
+    (state) => `客户端视其为${state}`,
+  ),
+  recentChecks: tr('Recent checks', '最近的检查'),
+  every: tr(
+    (length: string) => `every ${length}`,
+    (length) => `每 ${length}`,
+  ),
+  facts: tr('Facts from the check', '检查得到的信息'),
+};
