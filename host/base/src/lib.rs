@@ -9,6 +9,7 @@ pub mod incident;
 pub mod log_dedup;
 pub mod machine;
 pub mod member;
+pub mod plugin_failures;
 pub mod request_stats;
 pub mod secret;
 pub mod self_connections;

@@ -4,6 +4,7 @@
 //! Liveness depends on none of this: restarting a node that is waiting for other members only makes things
 //! worse.
 
+use crate::plugin_failures::PluginFailures;
 use arc_swap::ArcSwapOption;
 use muster_core::switches::Switches;
 use serde_json::{Value, json};
@@ -90,6 +91,8 @@ pub struct NodeStatus {
     pub data_current: StatusCondition,
     /// Durable writes are possible now.
     pub writes_possible: StatusCondition,
+    /// Plugins that keep failing.
+    pub plugin_failures: PluginFailures,
 }
 
 impl NodeStatus {

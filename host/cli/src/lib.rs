@@ -8,8 +8,10 @@ mod config;
 mod explain;
 mod identity;
 mod log;
+mod lookup;
 mod node_api;
 mod plugin;
+mod plugin_failures;
 mod probe;
 mod raft;
 #[cfg(test)]
@@ -63,7 +65,7 @@ enum Command {
     /// output and keeps that line in DATA-DIR/muster.ready while it stays ready. Logs go to standard error.
     /// SIGTERM and SIGINT start a graceful shutdown: accepted requests finish within http.shutdown-timeout. A
     /// second signal, more than a second later, exits immediately. SIGHUP reloads [log], [secrets],
-    /// [grpc.tls] and [http.tls], including the certificates.
+    /// [grpc.tls] and [http.tls], including the certificates. Files of secrets are also reloaded when they change.
     Serve {
         /// Settings file; host/server/reference.toml documents every key
         #[arg(long, value_name = "FILE", env = "MUSTER_CONFIG")]
@@ -113,6 +115,11 @@ enum Command {
     /// the user with the most are dropped. For the content of changed configurations, see
     /// `muster config history`.
     Audit(access::AuditArgs),
+    /// Try the member lookup that the settings files name, and switch to it
+    Lookup {
+        #[command(subcommand)]
+        command: lookup::Command,
+    },
     /// Run a health check manually
     Probe {
         #[command(subcommand)]
@@ -197,6 +204,7 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Logout(logout) => access::log_out(&logout),
         Command::Access { command } => access::run(command),
         Command::Audit(audit) => access::audit(&audit),
+        Command::Lookup { command } => lookup::run(command),
         Command::Probe { command } => probe::run(command),
         Command::Plugin { command } => plugin::run(command),
         Command::Backup(backup) => backup::run(&backup),

@@ -3,6 +3,7 @@
 use super::access::lockouts::{self, AccessStatus};
 use super::node_api::NodeClient;
 use super::plugin::pretty;
+use super::plugin_failures::PluginFailuresReport;
 use super::{Failure, exit, print_line, runtime};
 use http::Method;
 use hyper::body::Bytes;
@@ -54,6 +55,7 @@ struct NodeReport {
     disk: DiskReport,
     registry: Option<RegistryReport>,
     quarantined_plugins: Vec<String>,
+    plugin_failures: PluginFailuresReport,
     /// Not reported by older releases.
     access: Option<AccessStatus>,
 }
@@ -279,6 +281,8 @@ fn member_findings(name: &str, report: &NodeReport) -> Vec<StatusFinding> {
             format!("see `muster plugin status {plugin}` for the reason; its instances keep their current health"),
         )
     }));
+    let failures = report.plugin_failures.describe(name);
+    findings.extend(failures.into_iter().map(|(problem, advice)| StatusFinding::new(problem, advice)));
     findings
 }
 

@@ -28,12 +28,14 @@ use arc_swap::ArcSwap;
 use binding::{ActiveBinding, bind, validate_settings};
 use cache::{CachedList, ListKey};
 use last_results::LastResults;
+use muster_base::clock::Clock;
+use muster_base::plugin_failures::PluginFailures;
 use muster_core::persist::Labels;
 use muster_settings as settings;
 use muster_wasm::PluginHost;
 use retries::FilterRetries;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// The filters of this node. Cheap to clone.
 #[derive(Clone, Default)]
@@ -52,6 +54,7 @@ struct FiltersInner {
     cache: Mutex<HashMap<ListKey, Arc<CachedList>>>,
     last_results: Mutex<LastResults>,
     retries: Mutex<FilterRetries>,
+    failures: OnceLock<(PluginFailures, Clock)>,
 }
 
 impl std::fmt::Debug for PushFilters {
@@ -90,6 +93,11 @@ impl PushFilters {
         filters.set_cluster_bindings(Vec::new());
         filters.set_cluster_labels(&Labels::new());
         Ok(filters)
+    }
+
+    /// Records failed calls in `failures` from now on. Only the first call has an effect.
+    pub fn report_failures(&self, failures: PluginFailures, clock: Clock) {
+        self.0.failures.get_or_init(|| (failures, clock));
     }
 }
 

@@ -2,6 +2,7 @@
 //! their HTTP and gRPC handlers. A thin layer of tasks around the domain logic in `muster-core`.
 
 mod catalog;
+pub mod check_failures;
 pub mod encoded;
 pub mod filters;
 pub mod grants;

@@ -3,6 +3,7 @@
 //! Concurrency limits and queueing are decided by the naming loop. Failures that are not the target's fault
 //! (a missing, broken or rejected plugin, an unreadable secret) are inconclusive.
 
+use crate::check_failures::CheckFailures;
 use crate::naming::{NamingHandle, Proposal};
 use crate::rollout::{ActiveTrials, ProbeRoute, TrialCall, VersionTrial};
 use crate::secrets::{SecretGrants, SecretStore};
@@ -56,6 +57,7 @@ impl std::fmt::Debug for ProbeContext {
 pub fn start(
     tasks: &Tasks,
     context: ProbeContext,
+    failures: CheckFailures,
     naming: NamingHandle,
     mut jobs: mpsc::Receiver<Box<ProbeJob>>,
 ) {
@@ -69,11 +71,12 @@ pub fn start(
                 job = jobs.recv() => match job {
                     Some(job) => {
                         naming.check_lateness().observe(Duration::from_millis(job.lateness.0));
+                        let observer = failures.observe(&job);
                         let (run, naming) = (runner.run(*job), naming.clone());
                         if let Some(shadow) = run.shadow {
                             running.spawn(shadow);
                         }
-                        running.spawn(async move { submit_report(&naming, run.report.await).await });
+                        running.spawn(async move { submit_report(&naming, observer(run.report.await)).await });
                     }
                     None => return Ok(()),
                 },

@@ -4,6 +4,7 @@
 
 use arc_swap::ArcSwap;
 use muster_access::AccessControl;
+use muster_base::clock::Clock;
 use muster_base::member::Member;
 use muster_base::status::NodeStatus;
 use muster_cluster::RequestKind;
@@ -34,6 +35,7 @@ pub(crate) struct OverviewSources {
     pub(crate) plugins: PluginHost,
     /// The member list; this node is the first.
     pub(crate) members: Arc<ArcSwap<Vec<Member>>>,
+    pub(crate) clock: Clock,
 }
 
 /// Cheap to clone.
@@ -130,6 +132,7 @@ impl NodeOverview {
             })
         });
         json["access"] = self.0.sources.access.status();
+        json["pluginFailures"] = json!(status.plugin_failures.lasting(self.0.sources.clock.date()));
         json["quarantinedPlugins"] = quarantined.map(|info| info.name).collect();
         json
     }

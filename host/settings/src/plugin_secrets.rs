@@ -58,8 +58,73 @@ pub enum SecretError {
 #[derive(Clone, Debug, Default)]
 pub struct SecretStore {
     /// The values last loaded.
-    all: Arc<ArcSwap<BTreeMap<String, Secret>>>,
+    all: Arc<ArcSwap<BTreeMap<String, LoadedSecret>>>,
     granted: Arc<ArcSwap<SecretGrants>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct LoadedSecret {
+    value: Secret,
+    /// The file that it was read from, if any.
+    file: Option<PathBuf>,
+}
+
+/// Applies changes of secret files to a [`SecretStore`].
+///
+/// Contents are compared, so it does not matter whether a file is rewritten, renamed into place or reached
+/// through a symbolic link that changes.
+#[derive(Debug)]
+pub struct SecretFileWatcher {
+    store: SecretStore,
+    /// The result of the previous poll for each secret that differed from its loaded value; `None` if the file
+    /// was unreadable.
+    differing: BTreeMap<String, Option<Secret>>,
+}
+
+impl SecretFileWatcher {
+    /// Creates a watcher for the files of `store`.
+    pub fn new(store: SecretStore) -> Self {
+        Self { store, differing: BTreeMap::new() }
+    }
+
+    /// Reads the files. Returns the names of the reloaded secrets, and an error for each file that has become
+    /// unusable and so keeps its value. Blocks on the disk.
+    ///
+    /// A new value is used once two consecutive polls have read it, since the file may be partly written.
+    pub fn poll(&mut self) -> Vec<Result<String, SecretError>> {
+        let (previous, mut events) = (std::mem::take(&mut self.differing), Vec::new());
+        for (name, loaded) in self.store.all.load_full().iter() {
+            // A pipe can be read only once.
+            let is_special = |path: &&Path| path.metadata().is_ok_and(|metadata| !metadata.is_file());
+            let Some(path) = loaded.file.as_deref().filter(|path| !is_special(path)) else { continue };
+            let read = read_secret_file(name, path).and_then(|value| {
+                if value.reveal().is_empty() && value != loaded.value {
+                    let source = io::Error::new(io::ErrorKind::UnexpectedEof, "the file is empty");
+                    return Err(SecretError::File { name: name.clone(), path: path.to_owned(), source });
+                }
+                Ok(value)
+            });
+            let is_repeated = previous.get(name).map(Option::as_ref) == Some(read.as_ref().ok());
+            match read {
+                Ok(value) if value == loaded.value => {}
+                Ok(value) if is_repeated => {
+                    self.store.update(|all| {
+                        // A concurrent reload may have redefined the secret.
+                        if let Some(current) = all.get_mut(name).filter(|current| **current == *loaded) {
+                            current.value = value.clone();
+                        }
+                    });
+                    events.push(Ok(name.clone()));
+                }
+                Ok(value) => drop(self.differing.insert(name.clone(), Some(value))),
+                Err(error) => {
+                    self.differing.insert(name.clone(), None);
+                    events.extend((!is_repeated).then_some(Err(error)));
+                }
+            }
+        }
+        events
+    }
 }
 
 /// The secrets granted to each health check, by check name.
@@ -86,8 +151,12 @@ impl SecretStore {
     pub fn load(sources: &BTreeMap<String, SecretSource>) -> Result<Self, SecretError> {
         let (mut all, mut missing) = (BTreeMap::new(), Vec::new());
         for (name, source) in sources {
+            let file = match source {
+                SecretSource::File(path) => Some(path.clone()),
+                SecretSource::Value(_) | SecretSource::Variable(_) => None,
+            };
             match load_secret(name, source) {
-                Ok(secret) => drop(all.insert(name.clone(), secret)),
+                Ok(value) => drop(all.insert(name.clone(), LoadedSecret { value, file })),
                 Err(error) => missing.push(error),
             }
         }
@@ -101,15 +170,33 @@ impl SecretStore {
         }
     }
 
-    /// Reloads the secrets for all clones. Subsequent probes use the new values.
+    /// Reloads the secrets for all clones. Subsequent plugin calls use the new values.
     ///
     /// # Errors
     /// As for [`SecretStore::load`]. The previous values stay in use.
     pub fn reload(&self, sources: &BTreeMap<String, SecretSource>) -> Result<(), SecretError> {
-        self.all.store(Self::load(sources)?.all.load_full());
+        let loaded = Self::load(sources)?.all.load_full();
+        self.update(|all| all.clone_from(&loaded));
+        Ok(())
+    }
+
+    /// Copies the secrets that `settings` reference from `other`, for all clones.
+    pub fn copy_referenced(&self, other: &Self, settings: &Settings) {
+        let loaded = other.all.load_full();
+        let referenced = settings.values().filter_map(|text| loaded.get_key_value(parse_reference(text)?));
+        self.update(|all| {
+            all.extend(referenced.clone().map(|(name, secret)| (name.clone(), secret.clone())))
+        });
+    }
+
+    fn update(&self, change: impl Fn(&mut BTreeMap<String, LoadedSecret>)) {
+        self.all.rcu(|all| {
+            let mut all = BTreeMap::clone(all);
+            change(&mut all);
+            all
+        });
         // A new `Arc` invalidates the cached resolved settings.
         self.granted.rcu(|granted| SecretGrants::clone(granted));
-        Ok(())
     }
 
     /// Sets the secrets granted to health checks.
@@ -134,7 +221,7 @@ impl SecretStore {
 
     /// Returns the secret `name`, if it exists.
     pub fn get(&self, name: &str) -> Option<Secret> {
-        self.all.load().get(name).cloned()
+        self.all.load().get(name).map(|loaded| loaded.value.clone())
     }
 
     /// Replaces the references in settings of kind `secret` with their values. Any other text is the password
@@ -289,6 +376,37 @@ mod tests {
         std::fs::remove_file(&path).unwrap();
         assert!(secrets.reload(&sources).is_err());
         assert_eq!(resolve(&other, "secret:db").unwrap(), "new");
+    }
+
+    #[test]
+    fn watcher_follows_a_symlink_swap_and_ignores_partial_writes() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        let swap = |version: &str, text: &str| {
+            std::fs::create_dir(path(version)).unwrap();
+            std::fs::write(path(version).join("token"), text).unwrap();
+            std::os::unix::fs::symlink(version, path("..data_tmp")).unwrap();
+            std::fs::rename(path("..data_tmp"), path("..data")).unwrap();
+        };
+        swap("v1", "old");
+        std::os::unix::fs::symlink("..data/token", path("token")).unwrap();
+        let sources = BTreeMap::from([("db".to_owned(), SecretSource::File(path("token")))]);
+        let secrets = SecretStore::load(&sources).unwrap();
+        let (mut watcher, granted) = (SecretFileWatcher::new(secrets.clone()), secrets.granted());
+        let mut poll = || {
+            let events: Vec<bool> = watcher.poll().iter().map(Result::is_ok).collect();
+            (events, resolve(&secrets, "secret:db").unwrap())
+        };
+        assert_eq!(poll(), (vec![], "old".into()));
+        swap("v2", "ne");
+        assert_eq!(poll(), (vec![], "old".into()));
+        std::fs::write(path("token"), "new\n").unwrap();
+        assert_eq!([poll(), poll()], [(vec![], "old".into()), (vec![true], "new".into())]);
+        assert!(!Arc::ptr_eq(&granted, &secrets.granted()), "resolved settings are invalidated");
+        std::fs::write(path("token"), "").unwrap();
+        assert_eq!([poll(), poll()], [(vec![false], "new".into()), (vec![], "new".into())]);
+        std::fs::remove_file(path("..data")).unwrap();
+        assert_eq!(poll(), (vec![], "new".into()));
     }
 
     #[test]

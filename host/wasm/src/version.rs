@@ -1,7 +1,8 @@
 //! A specific plugin version, callable before it is activated and after it is replaced.
 
 use crate::error::PluginError;
-use crate::input::requests::FilterCall;
+use crate::input::candidates::SubscriberReads;
+use crate::input::requests::{FilterCall, LookupCall};
 use crate::kinds::health_check::HealthCheck;
 use crate::kinds::{member_lookup, push_filter};
 use crate::policy::manifest::PluginManifest;
@@ -12,6 +13,8 @@ use crate::sandbox::world::{CheckWorld, FilterWorld, LookupWorld};
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{Descriptor, LookupResponse, Selection, SettingError, Settings};
 use std::sync::Arc;
+
+type SelectResult = Result<(Selection, SubscriberReads), PluginError>;
 
 /// A compiled, callable plugin version, active or not. Cloning is cheap.
 #[derive(Clone)]
@@ -138,6 +141,33 @@ impl PluginVersion {
         let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
         let last = self.host.last_lookup.load_full().filter(|last| last.0 == name)?;
         let call = last.1.clone();
+        Some(Box::pin(async move {
+            self.host.run(&name, async move { member_lookup::find(&plugin, call).await }).await?
+        }))
+    }
+
+    /// Selects the instances that a subscriber receives from this version. Returns `None` if it is not a filter.
+    ///
+    /// # Errors
+    /// Returns [`PluginError`] if the call failed.
+    pub fn select(&self, call: FilterCall) -> Option<BoxFuture<'_, SelectResult>> {
+        let AnyPlugin::Filter(plugin) = &self.plugin else { return None };
+        let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
+        Some(Box::pin(async move {
+            self.host.run(&name, async move { push_filter::select(&plugin, call).await }).await?
+        }))
+    }
+
+    /// Looks up the members with this version. Returns `None` if it is not a lookup.
+    ///
+    /// # Errors
+    /// Returns [`PluginError`] if the call failed.
+    pub fn find_members(
+        &self,
+        call: LookupCall,
+    ) -> Option<BoxFuture<'_, Result<LookupResponse, PluginError>>> {
+        let AnyPlugin::Lookup(plugin) = &self.plugin else { return None };
+        let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
         Some(Box::pin(async move {
             self.host.run(&name, async move { member_lookup::find(&plugin, call).await }).await?
         }))

@@ -25,11 +25,12 @@ pub fn describe() -> Descriptor {
         default: None,
         summary: String::new(),
     };
+    let secret = Setting { key: "secret-zone".into(), kind: Kind::Secret, ..what.clone() };
     Descriptor {
         name: "guest".into(),
         version: "1.0.0".into(),
         summary: "misbehaves".into(),
-        settings: vec![what],
+        settings: vec![what, secret],
     }
 }
 

@@ -314,3 +314,62 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
     wait_members(&node, &[&own_address, &others[1]], FILE_CHANGE_LATENCY + MARGIN);
     assert_eq!(node.metric("muster_lookup_failures_total"), 0.0);
 }
+
+/// Runs `muster lookup` against `node`, and returns its exit code and all output.
+fn lookup_command(node: &Node, args: &[&str]) -> (Option<i32>, String) {
+    let mut command = std::process::Command::new(muster_tests::node::binary());
+    command.arg("lookup").args(args).env("MUSTER_SERVER", format!("http://{}", node.addr));
+    let output = command.output().expect("muster runs");
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+#[test]
+fn one_command_tries_and_switches_the_lookup_of_all_members_that_name_it() {
+    let (members, server) = ([member_config(), member_config(), member_config()], HttpTarget::open(503));
+    let addresses = members.clone().map(|(_, address)| address);
+    let (_dir, file) = temp_member_file();
+    write_list(&file, &addresses);
+    let mut nodes = members.clone().map(|(config, _)| Node::with(with_file(&config, &file)));
+    eventually(Duration::from_secs(60), || {
+        let (code, text) = lookup_command(&nodes[0], &["show"]);
+        let is_connected = nodes.iter().all(|node| lookup_command(node, &["show"]).0 == Some(0));
+        ensure(is_connected && code == Some(0) && text.matches("none").count() == 3, || text)
+    });
+    for (node, (config, _)) in nodes.iter_mut().zip(&members).take(2) {
+        node.write_settings(with_server(config, &server));
+    }
+    let expect = |args: &[&str], code: i32, parts: &[&str]| {
+        let (status, text) = lookup_command(&nodes[2], args);
+        assert!(
+            status == Some(code) && parts.iter().all(|part| text.contains(part)),
+            "{args:?}: {status:?} {text}"
+        );
+    };
+    let running = || {
+        nodes.each_ref().map(|node| {
+            node.get("/nacos/v1/core/cluster/self").value()["data"]["extendInfo"]["lookup"].clone()
+        })
+    };
+
+    expect(&["switch", "dns"], 1, &["no member was switched: set lookup.type = \"dns\""]);
+    expect(&["show"], 1, &["status 503"]);
+    expect(&["switch", "address-server", "--force"], 1, &["status 503", "no member was switched"]);
+    let new = unused_address();
+    server.set_body(&format!("{}\n{}\n{new}\n", addresses[0], addresses[1]));
+    server.set_status(200);
+    let change = format!("adds {new}, drops {} (up)", addresses[2]);
+    expect(&["show"], 0, &[&change]);
+    expect(&["switch", "address-server"], 1, &[&change, "pass --force"]);
+    let report: serde_json::Value =
+        serde_json::from_str(&lookup_command(&nodes[0], &["show", "-o", "json"]).1).expect("JSON");
+    assert_eq!(report["members"][0]["lookup"]["change"]["droppedUp"], serde_json::json!([addresses[2]]));
+    assert_eq!(running(), ["file"; 3]);
+    assert_eq!(listed_members(&nodes[0]).len(), 3);
+
+    server.set_body(&addresses.join("\n"));
+    expect(&["switch", "address-server"], 0, &["skipped", "Switched 2 of 3 members to address-server."]);
+    assert_eq!(running(), ["address-server", "address-server", "file"]);
+
+    server.set_body(&addresses[..2].join("\n"));
+    wait_members(&nodes[1], &[&addresses[0], &addresses[1]], Duration::from_secs(60));
+}

@@ -48,6 +48,7 @@ mod naming_catalog;
 mod naming_limits;
 mod operator;
 mod persistence;
+mod plugin_failures;
 mod query;
 mod route_permissions;
 mod service;

@@ -57,10 +57,20 @@ fn filter(step: &Value) -> String {
         display_value(&step["version"]),
         display_value(&step["scope"])
     );
-    let network = step["network"].as_str().map(|network| format!(" from {network}")).unwrap_or_default();
-    match pairs(&step["labels"]).as_str() {
-        "" => text.push_str(", no labels"),
-        labels => text.push_str(&format!(", labels {labels}{network}")),
+    let (own, mut assigned) = (&step["connectionLabels"], step["labels"].clone());
+    if let Some(assigned) = assigned.as_object_mut() {
+        assigned.retain(|name, _| own[name].is_null());
+    }
+    let (own, assigned) = (pairs(own), pairs(&assigned));
+    if own.is_empty() && assigned.is_empty() {
+        text.push_str(", no labels");
+    }
+    if !assigned.is_empty() {
+        let network = step["network"].as_str().map(|network| format!(" from {network}")).unwrap_or_default();
+        text.push_str(&format!(", labels {assigned}{network}"));
+    }
+    if !own.is_empty() {
+        text.push_str(&format!(", labels {own} from its connection"));
     }
     let settings = pairs(&step["settings"]);
     if !settings.is_empty() {

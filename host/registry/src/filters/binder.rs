@@ -115,7 +115,8 @@ impl FilterBinder {
             .await;
     }
 
-    /// Periodically pushes again the lists that were sent after a failed filter call.
+    /// Periodically pushes again the lists that were sent after a failed filter call, or whose filter has a
+    /// secret that changed.
     pub async fn retry_failed(self, stop: CancellationToken) -> TaskResult {
         let mut ticks = tokio::time::interval(RETRY_POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -125,8 +126,12 @@ impl FilterBinder {
                 () = stop.cancelled() => return Ok(()),
             }
             let due = lock(&self.filters.0.retries).advance(RETRY_POLL_INTERVAL);
-            if !due.is_empty() {
-                self.push(move |service| due.contains(service)).await;
+            let changed = self.filters.refresh_secrets(&self.secrets);
+            if !due.is_empty() || !changed.is_empty() {
+                self.push(move |service| {
+                    due.contains(service) || changed.iter().any(|scope| covers(scope, service))
+                })
+                .await;
             }
         }
     }

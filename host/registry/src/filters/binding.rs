@@ -3,6 +3,7 @@
 use super::error::FilterError;
 use super::{PushFilters, lock};
 use crate::secrets::SecretStore;
+use arc_swap::ArcSwap;
 use muster_core::ServiceKey;
 use muster_core::health::ServiceScope;
 use muster_core::plugin::{PluginKind, Settings};
@@ -17,7 +18,10 @@ pub(super) struct ActiveBinding {
     pub(super) is_cluster_wide: bool,
     pub(super) scope: ServiceScope,
     pub(super) filter: PushFilter,
-    pub(super) settings: Arc<Settings>,
+    /// The settings as configured, with references to secrets.
+    pub(super) configured_settings: Settings,
+    /// The settings with the current values of their secrets.
+    pub(super) settings: ArcSwap<Settings>,
     /// The settings as configured, without secrets.
     pub(super) redacted_settings: Settings,
     /// The configured policy; `None` defers to the manifest.
@@ -69,6 +73,26 @@ impl PushFilters {
         // The last results in these scopes came from a different filter.
         lock(&self.0.last_results)
             .remove_services(|service| changed.iter().any(|scope| covers(scope, service)));
+        changed
+    }
+
+    /// Resolves the secrets of all bindings again. Returns the scopes whose settings changed.
+    ///
+    /// A binding whose secret is no longer defined keeps the previous value.
+    pub(super) fn refresh_secrets(&self, secrets: &SecretStore) -> Vec<ServiceScope> {
+        // Only bindings from the settings file may have secrets.
+        let changed = self.0.local_bindings.iter().filter_map(|binding| {
+            let resolved =
+                secrets.resolve(&binding.filter.descriptor(), &binding.configured_settings).ok()?;
+            (**binding.settings.load() != resolved).then(|| {
+                binding.settings.store(Arc::new(resolved));
+                binding.scope.clone()
+            })
+        });
+        let changed: Vec<_> = changed.collect();
+        if !changed.is_empty() {
+            self.clear_cache();
+        }
         changed
     }
 
@@ -130,7 +154,7 @@ pub(super) fn bind(
     let (plugin, push_filter) = (filter.plugin.clone(), find_plugin(host, filter)?);
     let descriptor = push_filter.descriptor();
     let settings = match secrets.resolve(&descriptor, &filter.settings) {
-        Ok(settings) => Arc::new(settings),
+        Ok(settings) => ArcSwap::from_pointee(settings),
         Err(source) => return Err(FilterError::Secret { plugin, source }),
     };
     let mut redacted_settings = filter.settings.clone();
@@ -141,6 +165,7 @@ pub(super) fn bind(
         is_cluster_wide: false,
         scope,
         filter: push_filter,
+        configured_settings: filter.settings.clone(),
         settings,
         redacted_settings,
         on_fault,

@@ -6,6 +6,8 @@ use super::candidates::SnapshotCandidates;
 use super::subscribers::{ListRecipient, SubscriberInfo};
 use super::{PushFilters, lock};
 use crate::encoded::InstanceIndices;
+use muster_base::plugin_failures::{FailureKind, FailureSubject};
+use muster_core::ServiceKey;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_core::plugin::{Selection, Settings};
 use muster_settings::{self as settings, FilterPolicy};
@@ -58,6 +60,13 @@ impl PushFilters {
         let Some(binding) = self.binding(&snapshot.key) else { return vec![None; clients.len()] };
         let recipients = clients.iter().map(|(clusters, client)| self.recipient(clusters, client));
         let results = self.evaluate_batch(&binding, snapshot, query, recipients.collect()).await;
+        if let Some((failures, _)) = self.0.failures.get() {
+            for ((_, client), result) in clients.iter().zip(&results) {
+                if matches!(result.outcome, FilterOutcome::Selected { .. }) {
+                    failures.record_success(&failure_subject(&binding, &snapshot.key, client.ip));
+                }
+            }
+        }
         results.into_iter().map(|result| result.indices).collect()
     }
 
@@ -126,7 +135,7 @@ impl PushFilters {
             service: snapshot.key.clone(),
             subscriber: recipient.subscriber.clone(),
             candidates: list.candidates.clone(),
-            settings: binding.settings.clone(),
+            settings: binding.settings.load_full(),
             deadline: binding.timeout,
         };
         match binding.filter.select_inline(call).await {
@@ -158,6 +167,10 @@ impl PushFilters {
     ) -> FilterResult {
         tracing::debug!(service = %key.0, error = error as &dyn std::error::Error, "push filter call failed");
         lock(&self.0.retries).record_failure(&key.0, error);
+        if let Some((failures, clock)) = self.0.failures.get() {
+            let subject = failure_subject(binding, &key.0, &recipient.subscriber.address);
+            failures.record_failure(clock.date(), &subject, error.code(), error);
+        }
         let (policy, instances) = (binding.policy(), list.candidates.instances());
         let last = match policy {
             FilterPolicy::All | FilterPolicy::None => None,
@@ -171,6 +184,14 @@ impl PushFilters {
         };
         FilterResult { indices, outcome }
     }
+}
+
+fn failure_subject<'a>(
+    binding: &'a ActiveBinding,
+    service: &'a ServiceKey,
+    ip: &'a str,
+) -> FailureSubject<'a> {
+    FailureSubject::new(FailureKind::Filter, &binding.plugin).with_service(service).with_target(ip)
 }
 
 /// Returns how many instances a filter version selects for an anonymous subscriber, or `None` if the call

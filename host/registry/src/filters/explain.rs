@@ -28,8 +28,10 @@ pub struct FilterExplanation {
     pub timeout: Duration,
     /// The labelled network that contains the subscriber.
     pub network: Option<IpNet>,
-    /// The labels of that network.
+    /// The labels that the filter sees.
     pub labels: BTreeMap<String, String>,
+    /// Those of them that come from the subscriber's connection instead of that network.
+    pub connection_labels: BTreeMap<String, String>,
     /// The filter's result.
     pub result: FilterResult,
 }
@@ -46,6 +48,9 @@ impl PushFilters {
         let binding = self.binding(&snapshot.key)?;
         let recipient = self.recipient(query.clusters, client);
         let labels = recipient.subscriber.labels.clone();
+        let (network, mut connection_labels) = (self.network(client.ip), client.connection_labels());
+        connection_labels
+            .retain(|name, _| network.as_ref().is_none_or(|network| !network.labels.contains_key(name)));
         Some(FilterExplanation {
             plugin: binding.plugin.clone(),
             version: binding.filter.descriptor().version.clone(),
@@ -53,8 +58,9 @@ impl PushFilters {
             settings: binding.redacted_settings.clone(),
             policy: binding.policy(),
             timeout: binding.timeout,
-            network: self.network(client.ip).map(|network| network.cidr),
+            network: network.map(|network| network.cidr),
             labels,
+            connection_labels,
             result: self.evaluate_batch(&binding, snapshot, query, [recipient].into()).await.pop()?,
         })
     }

@@ -1,15 +1,22 @@
-//! Subscriber attributes that filters can read, including the labels of their networks.
+//! Subscriber attributes that filters can read, including the labels of their connections and networks.
 
 use super::PushFilters;
+use arcstr::ArcStr;
 use ipnet::IpNet;
 use muster_core::persist::Labels;
+use muster_protocols::grpc::Connection;
 use muster_wasm::FilterSubscriber;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+/// Prefix that SDKs add to the labels that an application configures. Source: Nacos `Constants.APP_CONN_PREFIX`.
+const APP_LABEL_PREFIX: &str = "app_";
+/// Labels that SDKs set by themselves.
+const SDK_LABELS: [&str; 2] = ["AppName", "tls.enable"];
+
 /// The client that a list is sent to.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct SubscriberInfo<'a> {
     /// IP address, as reported by the client or taken from its connection.
     pub ip: &'a str,
@@ -17,6 +24,28 @@ pub struct SubscriberInfo<'a> {
     pub app: &'a str,
     /// User agent; may be empty.
     pub agent: &'a str,
+    /// The labels that it sent when it connected; `None` without a connection.
+    pub labels: Option<&'a BTreeMap<ArcStr, ArcStr>>,
+}
+
+impl<'a> SubscriberInfo<'a> {
+    /// Describes the client of a gRPC connection.
+    pub(crate) fn from_connection(connection: &'a Connection) -> Self {
+        let setup = connection.setup();
+        Self {
+            ip: &connection.ip,
+            app: setup.map_or("", |setup| &setup.app),
+            agent: setup.map_or("", |setup| &setup.agent),
+            labels: setup.map(|setup| &setup.labels),
+        }
+    }
+
+    /// Returns the labels of its connection, under the names that the application gave them.
+    pub(super) fn connection_labels(&self) -> BTreeMap<String, String> {
+        let sent = self.labels.into_iter().flatten().filter(|(name, _)| !SDK_LABELS.contains(&name.as_str()));
+        let unprefixed = |name: &ArcStr| name.strip_prefix(APP_LABEL_PREFIX).unwrap_or(name).to_owned();
+        sent.map(|(name, value)| (unprefixed(name), value.to_string())).collect()
+    }
 }
 
 /// The labels that filters see for subscribers in a network.
@@ -57,15 +86,16 @@ impl PushFilters {
         self.0.networks.load_full()
     }
 
-    /// Collects the attributes that filters may read. Labels come only from operators: a client cannot choose
-    /// its own.
+    /// Collects the attributes that filters may read. A label that an operator gave to the client's network overrides
+    /// the client's own.
     pub(super) fn recipient(&self, clusters: &str, client: &SubscriberInfo<'_>) -> ListRecipient {
-        let labels = self.network(client.ip).map(|network| network.labels);
+        let mut labels = client.connection_labels();
+        labels.extend(self.network(client.ip).into_iter().flat_map(|network| network.labels));
         let subscriber = FilterSubscriber {
             address: client.ip.to_owned(),
             app: client.app.to_owned(),
             agent: client.agent.to_owned(),
-            labels: labels.unwrap_or_default(),
+            labels,
         };
         ListRecipient { clusters: clusters.to_owned(), subscriber }
     }

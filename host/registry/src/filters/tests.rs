@@ -50,7 +50,7 @@ fn snapshot(revision: u64, healthy: bool) -> Arc<ServiceSnapshot> {
 
 async fn filtered(filters: &PushFilters, snapshot: &Arc<ServiceSnapshot>, ip: &str) -> Option<Vec<u32>> {
     let query = InstanceQuery { enabled_only: true, ..InstanceQuery::default() };
-    let client = SubscriberInfo { ip, app: "", agent: "" };
+    let client = SubscriberInfo { ip, ..SubscriberInfo::default() };
     let indices = filters.apply(snapshot, &query, &[("", client)]).await.remove(0);
     indices.map(|indices| indices.to_vec())
 }
@@ -145,7 +145,7 @@ async fn explanation_matches_the_sent_list() {
         });
         let (clusters, healthy_only) = (["", "HZ", "SH,BJ"][usize::try_from(next(3)).unwrap()], next(2) == 0);
         let ip = format!("10.{}.0.9", next(5));
-        let client = SubscriberInfo { ip: &ip, app: "", agent: "" };
+        let client = SubscriberInfo { ip: &ip, ..SubscriberInfo::default() };
         let query = lists.query(clusters, healthy_only);
         let explained = lists.explain(&snapshot, &query, &client).await;
         published.publish(snapshot.clone());
@@ -186,7 +186,7 @@ async fn failed_filter_applies_its_fault_policy() {
     plugin.set_disabled(true);
     let (snapshot, query) =
         (snapshot(1, true), InstanceQuery { enabled_only: true, ..InstanceQuery::default() });
-    let client = SubscriberInfo { ip: "10.0.0.1", app: "", agent: "" };
+    let client = SubscriberInfo { ip: "10.0.0.1", ..SubscriberInfo::default() };
     let explained = filters.explain(&snapshot, &query, &client).await.unwrap();
     let code = "plugin.called-off";
     let outcome = FilterOutcome::Fault { code, policy: FilterPolicy::Last, used_last_result: false };

@@ -7,7 +7,6 @@ mod push;
 mod requests;
 mod watch;
 
-use crate::filters::SubscriberInfo;
 use crate::http::ParamLimits;
 use crate::lists::ListBuilder;
 use crate::naming::{NamingError, NamingHandle};
@@ -146,15 +145,6 @@ impl GrpcNaming {
         let service = fuzzy::parse_service_key(key);
         let found = service.and_then(|service| self.naming.published().get(&service));
         found.is_some_and(|found| !found.snapshot.instances.is_empty())
-    }
-
-    fn subscriber_info<'a>(&self, connection: &'a Connection) -> SubscriberInfo<'a> {
-        let setup = connection.setup();
-        SubscriberInfo {
-            ip: &connection.ip,
-            app: setup.map_or("", |setup| &setup.app),
-            agent: setup.map_or("", |setup| &setup.agent),
-        }
     }
 
     /// Writes the head of a ServiceInfo, with the bare service name that gRPC clients expect (N022).

@@ -5,7 +5,7 @@
 
 use super::{GrpcNaming, client};
 use crate::encoded::InstanceIndices;
-use crate::filters::FILTER_BATCH_SIZE;
+use crate::filters::{FILTER_BATCH_SIZE, SubscriberInfo};
 use crate::naming::Pusher;
 use crate::udp::PushBatch;
 use arcstr::ArcStr;
@@ -101,7 +101,7 @@ impl GrpcNaming {
             let chunk: Vec<_> = chunk.iter().filter_map(connected).collect();
             let subscribers: Vec<_> = chunk
                 .iter()
-                .map(|(clusters, connection)| (&**clusters, self.subscriber_info(connection)))
+                .map(|(clusters, connection)| (&**clusters, SubscriberInfo::from_connection(connection)))
                 .collect();
             let selections = self.lists.select_for(&snapshot, &subscribers).await;
             for ((clusters, connection), selections) in chunk.iter().zip(selections) {

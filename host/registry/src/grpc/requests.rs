@@ -4,6 +4,7 @@ use super::errors::{invalid_instance, over_quota, registration_error};
 use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
 use super::{GrpcNaming, client};
 use crate::catalog::{CatalogCaller, ServiceSearch};
+use crate::filters::SubscriberInfo;
 use crate::json;
 use muster_core::naming::Subscription;
 use muster_core::{Instance, ServiceKey, validate};
@@ -231,8 +232,10 @@ async fn service_info(
 ) -> GrpcResult {
     let (grpc_naming, connection) = (call.app, call.connection);
     grpc_naming.lists.ensure_current(key)?;
-    let (hosts, protected) =
-        grpc_naming.lists.hosts(key, clusters, healthy_only, &grpc_naming.subscriber_info(connection)).await;
+    let (hosts, protected) = grpc_naming
+        .lists
+        .hosts(key, clusters, healthy_only, &SubscriberInfo::from_connection(connection))
+        .await;
     let mut json = Vec::with_capacity(512);
     json.extend_from_slice(br#"{"resultCode":200,"errorCode":0,"message":"success","serviceInfo":"#);
     grpc_naming.write_head(key, clusters, protected, &mut json);

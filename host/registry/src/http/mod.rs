@@ -22,7 +22,7 @@ pub(crate) use muster_protocols::http::{codes, error, lenient, params, reply};
 use crate::filters::FilterBinder;
 use crate::grants::PluginGrants;
 use crate::lists::ListBuilder;
-use crate::lookup::LookupHandle;
+use crate::lookup::LookupAdmin;
 use crate::naming::{NamingHandle, PublishedServices};
 use crate::rollout::{RolloutHandle, VersionReporter};
 use crate::udp::UdpPush;
@@ -132,7 +132,7 @@ pub fn routes(
     table: &mut HttpRouteTable,
     api: &Arc<NamingApi>,
     plugins: &Arc<PluginApi>,
-    lookup: &Arc<LookupHandle>,
+    lookup: &Arc<LookupAdmin>,
 ) {
     let mut naming_routes = table.scope(api, ResourceKind::Services);
     v1::routes(&mut naming_routes);

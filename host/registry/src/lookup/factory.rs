@@ -1,6 +1,6 @@
 //! Creates lookup sources when an operator switches the lookup at runtime.
 
-use super::plugin::{LookupGrants, PluginSource, unknown_lookup_error};
+use super::plugin::{LookupGrants, LookupInput, PluginSource, unknown_lookup_error};
 use super::{LookupSchedule, MemberSource, SwitchError};
 use crate::plugins::{PluginComponent, PluginsError};
 use crate::rollout::{PluginPackage, PluginSelection, RolloutHandle, RolloutRequest};
@@ -11,6 +11,7 @@ use muster_trust::sha256;
 use muster_wasm::{PluginHost, PluginState, PluginVersion};
 use std::future::Future;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Creates lookup sources.
 pub trait SourceFactory: Send + 'static {
@@ -43,6 +44,8 @@ pub struct NewSource<S> {
 pub struct PluginSourceFactory {
     host: PluginHost,
     rollouts: RolloutHandle,
+    /// The node's secrets.
+    secrets: SecretStore,
     file: Option<PathBuf>,
     address: String,
     port: u16,
@@ -51,6 +54,8 @@ pub struct PluginSourceFactory {
     replaced: Option<PluginVersion>,
     /// The file to record as active if the switch in progress succeeds.
     new_file: Option<PluginPackage>,
+    /// The input of the source that the switch in progress tries.
+    new_input: Option<Arc<LookupInput>>,
 }
 
 impl PluginSourceFactory {
@@ -58,13 +63,25 @@ impl PluginSourceFactory {
     pub fn new(
         host: PluginHost,
         rollouts: RolloutHandle,
+        secrets: SecretStore,
         settings: &Settings,
         address: (&str, u16),
         clustered: bool,
     ) -> Self {
         let file = settings.file.clone();
         let (address, port) = (address.0.to_owned(), address.1);
-        Self { host, rollouts, file, address, port, clustered, replaced: None, new_file: None }
+        Self {
+            host,
+            rollouts,
+            secrets,
+            file,
+            address,
+            port,
+            clustered,
+            replaced: None,
+            new_file: None,
+            new_input: None,
+        }
     }
 
     /// Makes `component` the active version, unless it already is with the same grants.
@@ -94,9 +111,7 @@ impl SourceFactory for PluginSourceFactory {
     type Source = PluginSource;
 
     async fn create(&mut self, kind: &str) -> Result<NewSource<PluginSource>, SwitchError> {
-        let file = self.file.clone().ok_or(SwitchError::NoFile)?;
-        let read = tokio::task::spawn_blocking(move || read_settings(&file)).await;
-        let (settings, secrets, mut selection) = read.map_err(|_| SwitchError::Stopping)??;
+        let (settings, secrets, mut selection) = read_settings(self.file.as_deref()).await?;
         let identity = (PluginKind::MemberLookup, kind.to_owned());
         let Some(component) = selection.components.iter().find(|item| item.identity() == identity).cloned()
         else {
@@ -124,12 +139,16 @@ impl SourceFactory for PluginSourceFactory {
         let granted = LookupGrants::from_components(&selection.components, kind);
         let source =
             PluginSource::new(&self.host, &secrets, &settings, granted, &self.address, self.port).await?;
+        self.new_input = Some(source.input.clone());
         Ok(NewSource { source, schedule: LookupSchedule::from(&settings.lookup) })
     }
 
     async fn finish_switch(&mut self, used: bool) {
         if let Some(previous) = self.replaced.take().filter(|_| !used) {
             drop(self.host.activate(&previous));
+        }
+        if let Some(input) = self.new_input.take().filter(|_| used) {
+            input.move_secrets_to(&self.secrets);
         }
         if let Some(package) = self.new_file.take().filter(|_| used) {
             let identity = package.component.identity();
@@ -142,11 +161,17 @@ impl SourceFactory for PluginSourceFactory {
 }
 
 /// Reads the settings file and the files that it names, as a start would.
-fn read_settings(file: &Path) -> Result<(Settings, SecretStore, PluginSelection), SwitchError> {
-    let settings = Settings::load(file)?;
-    let (secrets, selection) =
-        (SecretStore::load(&settings.secrets)?, PluginSelection::from_settings(&settings)?);
-    Ok((settings, secrets, selection))
+pub(super) async fn read_settings(
+    file: Option<&Path>,
+) -> Result<(Settings, SecretStore, PluginSelection), SwitchError> {
+    let file = file.ok_or(SwitchError::NoFile)?.to_owned();
+    let read = tokio::task::spawn_blocking(move || {
+        let settings = Settings::load(&file)?;
+        let (secrets, selection) =
+            (SecretStore::load(&settings.secrets)?, PluginSelection::from_settings(&settings)?);
+        Ok((settings, secrets, selection))
+    });
+    read.await.map_err(|_| SwitchError::Stopping)?
 }
 
 fn add_missing(grants: &mut Vec<String>, mut others: Vec<String>) {

@@ -3,20 +3,26 @@
 //! A failed lookup leaves the list unchanged. The last good list is cached on disk, so that a node can start
 //! while the source is unavailable. One task owns the source; operators switch it by command.
 
+mod admin;
 mod cache;
 mod factory;
 mod plugin;
+mod preview;
 mod progress;
 mod switch;
 
+pub use admin::LookupAdmin;
 pub use factory::PluginSourceFactory;
 pub use factory::{NewSource, SourceFactory};
 use muster_cluster::MemberList;
 pub use plugin::{LookupError, LookupGrants, PluginSource};
+pub use preview::LookupPreviewer;
 pub use progress::LookupProgress;
 pub use switch::{LookupHandle, SwitchError};
 
 use cache::MemberListCache;
+use muster_base::clock::Clock;
+use muster_base::plugin_failures::{FailureKind, FailureSubject, PluginFailures};
 use muster_base::tasks::Tasks;
 use muster_core::plugin::{FoundMember, LookupResponse};
 use muster_settings::{self as settings, millis};
@@ -72,6 +78,10 @@ pub struct LookupOptions {
     pub cache_path: PathBuf,
     /// Whether this node can have other members.
     pub clustered: bool,
+    /// Records failed lookups.
+    pub plugin_failures: PluginFailures,
+    /// Dates them.
+    pub clock: Clock,
 }
 
 /// Error returned when a node cannot get a member list at startup.
@@ -104,12 +114,14 @@ pub struct LookupTask<M: SourceFactory> {
     /// Whether to accept a list that may lack IPv6 members even if no earlier list is known.
     accept_partial: bool,
     progress: Arc<LookupProgress>,
+    plugin_failures: PluginFailures,
+    clock: Clock,
 }
 
 impl<M: SourceFactory> LookupTask<M> {
     /// Creates a lookup that publishes to `members` and gets replacement sources from `factory`.
     pub fn new(source: M::Source, factory: M, options: LookupOptions, members: MemberList) -> Self {
-        let LookupOptions { schedule, cache_path, clustered } = options;
+        let LookupOptions { schedule, cache_path, clustered, plugin_failures, clock } = options;
         let progress = Arc::new(LookupProgress::new(&schedule.name));
         members.set_info("lookup", schedule.name.clone().into());
         Self {
@@ -126,6 +138,8 @@ impl<M: SourceFactory> LookupTask<M> {
             serving: false,
             accept_partial: false,
             progress,
+            plugin_failures,
+            clock,
         }
     }
 
@@ -192,8 +206,10 @@ impl<M: SourceFactory> LookupTask<M> {
 
     /// Polls the source once and publishes any change.
     async fn poll(&mut self) -> Result<Duration, String> {
-        let response = self.query_source().await.inspect_err(|_| {
+        let response = self.query_source().await.inspect_err(|error| {
             self.failures += 1;
+            let subject = failure_subject(&self.schedule.name);
+            self.plugin_failures.record_failure(self.clock.date(), &subject, "lookup.failed", error);
             self.progress.record_failure();
         })?;
         if self.failures > 0 {
@@ -201,6 +217,7 @@ impl<M: SourceFactory> LookupTask<M> {
         }
         self.failures = 0;
         self.progress.record_success();
+        self.plugin_failures.record_success(&failure_subject(&self.schedule.name));
         let next = match response {
             LookupResponse::Unchanged(next) => next,
             LookupResponse::Changed { members, cookie, next, .. } => {
@@ -343,6 +360,7 @@ impl<M: SourceFactory> LookupTask<M> {
         let (NewSource { source, schedule }, (members, cookie, next)) = checked.inspect_err(|error| {
             tracing::warn!(requested = kind, running, %error, "failed to switch the lookup");
         })?;
+        self.plugin_failures.record_success(&failure_subject(&running));
         (self.source, self.schedule, self.failures) = (source, schedule, 0);
         self.members.set_info("lookup", self.schedule.name.clone().into());
         self.progress.record_switch(&self.schedule.name);
@@ -367,6 +385,10 @@ impl<M: SourceFactory> LookupTask<M> {
         }
         Ok((members, cookie, next))
     }
+}
+
+const fn failure_subject(kind: &str) -> FailureSubject<'_> {
+    FailureSubject::new(FailureKind::Lookup, kind)
 }
 
 /// Members, cookie and the delay until the next lookup.

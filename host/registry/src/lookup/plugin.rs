@@ -3,9 +3,12 @@
 use super::{MemberSource, NoMembers};
 use crate::plugins::PluginComponent;
 use crate::secrets::{SecretError, SecretStore};
-use muster_core::plugin::{Descriptor, LookupResponse, PluginKind, SettingSpec, Settings};
+use arc_swap::ArcSwap;
+use muster_core::plugin::{Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings};
 use muster_settings::{self as settings, STANDALONE, nearest};
-use muster_wasm::{LookupCall, LookupFiles, LookupNames, MemberLookup, PluginError, PluginHost, ThisNode};
+use muster_wasm::{
+    LookupCall, LookupFiles, LookupNames, MemberLookup, PluginError, PluginHost, PluginVersion, ThisNode,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -130,31 +133,27 @@ impl LookupGrants {
     }
 }
 
-/// Gets the members from a plugin.
-pub struct PluginSource {
-    plugin: MemberLookup,
+/// The validated settings and grants of a lookup. Any version of its plugin can be called with them.
+pub(super) struct LookupInput {
+    /// Plugin name.
+    pub(super) kind: String,
+    /// Its settings still have references to secrets, which are resolved for each call.
     call: LookupCall,
+    secrets: ArcSwap<SecretStore>,
 }
 
-impl PluginSource {
-    /// Creates the source for the configured plugin, after validating its settings.
-    ///
-    /// # Errors
-    /// See [`LookupError`].
-    pub async fn new(
-        host: &PluginHost,
+impl LookupInput {
+    /// Validates the configured settings with `version`.
+    pub(super) async fn new(
+        version: &PluginVersion,
         secrets: &SecretStore,
         settings: &settings::Settings,
         mut granted: LookupGrants,
-        address: &str,
-        port: u16,
+        (address, port): (&str, u16),
     ) -> Result<Self, LookupError> {
         let settings::LookupSettings { kind, timeout, settings: plugin_settings, .. } = &settings.lookup;
-        let plugin = host
-            .member_lookup(kind)
-            .ok_or_else(|| unknown_lookup_error(kind, &host.names(PluginKind::MemberLookup)))?;
-        validate_settings(kind, &plugin, plugin_settings).await?;
-        let descriptor = plugin.descriptor();
+        validate_settings(kind, version, plugin_settings).await?;
+        let descriptor = version.descriptor();
         granted.granted_files =
             settings.plugins.grants.get(kind).map(|item| item.files.clone()).unwrap_or_default();
         let (files, missing_grants) =
@@ -162,12 +161,14 @@ impl PluginSource {
         if let Some(missing_grants) = &missing_grants {
             tracing::warn!(plugin = %kind, missing_grants, "lookup requests more than the settings grant");
         }
-        let plugin_settings = secrets.resolve(&descriptor, plugin_settings);
-        let plugin_settings =
-            plugin_settings.map_err(|source| LookupError::Secret { kind: kind.clone(), source })?;
+        let resolved = secrets.resolve(&descriptor, plugin_settings);
+        resolved.map_err(|source| LookupError::Secret { kind: kind.clone(), source })?;
         // Only the defaults of bundled plugins are trusted.
-        let plugin_settings =
-            if granted.is_bundled { descriptor.with_defaults(&plugin_settings) } else { plugin_settings };
+        let plugin_settings = if granted.is_bundled {
+            descriptor.with_defaults(plugin_settings)
+        } else {
+            plugin_settings.clone()
+        };
         let standalone = kind == STANDALONE;
         let call = LookupCall {
             node: ThisNode { address: address.to_owned(), port, standalone },
@@ -179,14 +180,77 @@ impl PluginSource {
             denial_hint: missing_grants,
             deadline: *timeout,
         };
-        Ok(Self { plugin, call })
+        Ok(Self { kind: kind.clone(), call, secrets: ArcSwap::from_pointee(secrets.clone()) })
+    }
+
+    /// Moves the secrets of this lookup to the node's store, which is reloaded when they change.
+    pub(super) fn move_secrets_to(&self, store: &SecretStore) {
+        store.copy_referenced(&self.secrets.load(), &self.call.settings);
+        self.secrets.store(Arc::new(store.clone()));
+    }
+
+    /// Returns the complete list that `version` finds now, and whether it may lack IPv6 members.
+    pub(super) async fn list(
+        &self,
+        version: &PluginVersion,
+    ) -> Result<(Vec<FoundMember>, bool), LookupError> {
+        let find = version.find_members(self.call(&version.descriptor(), None)?);
+        let found = find.ok_or_else(|| unknown_lookup_error(&self.kind, &[]))?.await;
+        match found.map_err(|source| LookupError::Plugin { kind: self.kind.clone(), source })? {
+            LookupResponse::Changed { members, lacks_ipv6, .. } => Ok((members, lacks_ipv6)),
+            LookupResponse::Unchanged(_) => Ok((Vec::new(), false)),
+        }
+    }
+
+    fn call(&self, descriptor: &Descriptor, cookie: Option<Vec<u8>>) -> Result<LookupCall, LookupError> {
+        let settings = self.secrets.load().resolve(descriptor, &self.call.settings);
+        let settings = settings.map_err(|source| LookupError::Secret { kind: self.kind.clone(), source })?;
+        Ok(LookupCall { cookie, settings: Arc::new(settings), ..self.call.clone() })
+    }
+}
+
+/// Gets the members from the active version of a plugin.
+pub struct PluginSource {
+    plugin: MemberLookup,
+    pub(super) input: Arc<LookupInput>,
+    /// Identifies the version that returned the last list.
+    cookie_owner: ArcSwap<Descriptor>,
+}
+
+impl PluginSource {
+    /// Creates the source for the configured plugin, after validating its settings.
+    ///
+    /// # Errors
+    /// See [`LookupError`].
+    pub async fn new(
+        host: &PluginHost,
+        secrets: &SecretStore,
+        settings: &settings::Settings,
+        granted: LookupGrants,
+        address: &str,
+        port: u16,
+    ) -> Result<Self, LookupError> {
+        let kind = &settings.lookup.kind;
+        let (plugin, version) = host
+            .member_lookup(kind)
+            .zip(host.active(PluginKind::MemberLookup, kind))
+            .ok_or_else(|| unknown_lookup_error(kind, &host.names(PluginKind::MemberLookup)))?;
+        let input = LookupInput::new(&version, secrets, settings, granted, (address, port)).await?;
+        Ok(Self { plugin, input: Arc::new(input), cookie_owner: ArcSwap::new(version.descriptor()) })
     }
 }
 
 impl MemberSource for PluginSource {
     async fn find(&self, cookie: Option<Vec<u8>>) -> Result<LookupResponse, String> {
-        let call = LookupCall { cookie, ..self.call.clone() };
-        self.plugin.find(call).await.map_err(|error| error.to_string())
+        let descriptor = self.plugin.descriptor();
+        // With another version's cookie, it would report "unchanged" although it reads the source differently.
+        let cookie = cookie.filter(|_| Arc::ptr_eq(&self.cookie_owner.load(), &descriptor));
+        let call = self.input.call(&descriptor, cookie).map_err(|error| error.to_string())?;
+        let response = self.plugin.find(call).await.map_err(|error| error.to_string())?;
+        if matches!(&response, LookupResponse::Changed { members, .. } if !members.is_empty()) {
+            self.cookie_owner.store(descriptor);
+        }
+        Ok(response)
     }
 }
 
@@ -200,7 +264,7 @@ pub(super) fn unknown_lookup_error(kind: &str, known: &[String]) -> LookupError 
 
 async fn validate_settings(
     kind: &str,
-    plugin: &MemberLookup,
+    plugin: &PluginVersion,
     plugin_settings: &Settings,
 ) -> Result<(), LookupError> {
     let kind = kind.to_owned();
@@ -308,7 +372,7 @@ mod tests {
     async fn third_party_lookup_fetches_only_configured_urls() {
         let directory = tempfile::tempdir().unwrap();
         let bundled = source(directory.path(), "address-server", "").await.unwrap();
-        let url = bundled.call.settings["url"].clone();
+        let url = bundled.input.call.settings["url"].clone();
         assert!(url.starts_with("http://jmenv.tbsite.net:8080/"), "{url}");
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();

@@ -88,6 +88,17 @@ pub enum SwitchError {
     Stopping,
 }
 
+impl SwitchError {
+    /// Returns the message for API callers. Errors in the settings file may quote it, so they are only logged.
+    pub fn public_message(&self) -> String {
+        if matches!(self, Self::Settings(_) | Self::Secret(_)) {
+            return "the settings file is invalid; see this node's log or run `muster check-config`"
+                .to_owned();
+        }
+        self.to_string()
+    }
+}
+
 /// Handle to the lookup task. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct LookupHandle {

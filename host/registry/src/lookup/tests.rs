@@ -99,7 +99,13 @@ impl LookupFixture {
 
     fn lookup(&self) -> LookupTask<ScriptedFactory> {
         let cache_path = self.directory.path().join("members.json");
-        let options = LookupOptions { schedule: schedule("file"), cache_path, clustered: self.clustered };
+        let options = LookupOptions {
+            schedule: schedule("file"),
+            cache_path,
+            clustered: self.clustered,
+            plugin_failures: PluginFailures::default(),
+            clock: Clock::system(),
+        };
         LookupTask::new(self.script.clone(), self.factory.clone(), options, self.members.clone())
     }
 

@@ -180,7 +180,7 @@ impl UdpPushInner {
         for chunk in to.chunks(FILTER_BATCH_SIZE) {
             let subscribers = chunk.iter().map(|to| {
                 let Subscription { ip, app, agent, clusters, .. } = &**to;
-                (&**clusters, SubscriberInfo { ip, app, agent })
+                (&**clusters, SubscriberInfo { ip, app, agent, labels: None })
             });
             let subscribers: Vec<_> = subscribers.collect();
             for (to, selection) in chunk.iter().zip(lists.select_for(&snapshot, &subscribers).await) {

@@ -26,7 +26,7 @@ use muster_protocols::http::{HttpRouteTable, Router};
 use muster_protocols::rate_limit::RateLimits;
 use muster_raft::Store;
 use muster_registry::http::{NamingApi, PluginApi};
-use muster_registry::lookup::LookupHandle;
+use muster_registry::lookup::LookupAdmin;
 use std::sync::Arc;
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
@@ -39,7 +39,7 @@ const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 pub(crate) struct RouteStates {
     pub(crate) services: Arc<NamingApi>,
     pub(crate) plugins: Arc<PluginApi>,
-    pub(crate) lookup: Arc<LookupHandle>,
+    pub(crate) lookup: Arc<LookupAdmin>,
     pub(crate) configs: Arc<ConfigHttpState>,
     pub(crate) access: Arc<AccessControl>,
     pub(crate) core: Arc<CoreApi>,

@@ -5,7 +5,7 @@ use super::error::StartError;
 use super::limits::rate_limits;
 use super::ports::{self, BoundPort, GrpcPorts, Ports};
 use super::ready::{self, ReadyFile};
-use super::{Node, PortsTls, ShutdownStages, durable, frontend, members, registry, setup};
+use super::{Node, PortsTls, ShutdownStages, durable, frontend, members, registry, secret_files, setup};
 use crate::overview::{self, NodeOverview};
 use muster_access::AccountIndex;
 use muster_base::clock::Clock;
@@ -144,6 +144,7 @@ impl OpenedNode {
         let status = Arc::new(NodeStatus::default());
         durable::spawn_status_updates(&stages.work, store.clone(), Arc::clone(&status));
         setup::spawn_clock(&stages.work, clock.clone());
+        secret_files::watch(&stages.work, secrets.clone());
         setup::watch_store(&stages.work, store.clone());
         let access = setup::access(settings, &secrets, self.accounts, store.clone(), clock.clone())?;
         access.start(&stages.work, self.is_new);
@@ -173,6 +174,7 @@ impl OpenedNode {
             naming: registry.naming.clone(),
             plugins: registry.plugins.clone(),
             members: registry.members.list(),
+            clock: clock.clone(),
         });
         let hub = members::join(&context, &registry, &configs, &overview, cluster).await?;
 

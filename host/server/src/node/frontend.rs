@@ -56,7 +56,7 @@ fn route_states(
             members: roster.clone(),
             links: links.clone(),
         }),
-        lookup: Arc::new(registry.lookup.clone()),
+        lookup: registry.lookup.clone(),
         configs: ConfigHttpState::new(
             configs.clone(),
             status.clone(),
@@ -90,7 +90,7 @@ fn route_states(
             naming: naming.clone(),
             configs: configs.clone(),
             members: roster.clone(),
-            lookup: registry.lookup.clone(),
+            lookup: registry.lookup.handle.clone(),
             links: links.clone(),
             pushes: push.clone(),
             grpc: grpc.clone(),

@@ -14,6 +14,7 @@ mod ports;
 mod ready;
 mod registry;
 mod renewals;
+mod secret_files;
 mod setup;
 
 pub use data_dir::DataDirError;

@@ -12,11 +12,12 @@ use muster_core::switches::Switches;
 use muster_protocols::grpc::{GrpcRouteTable, GrpcServer};
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::InitialRows;
+use muster_registry::check_failures::CheckFailures;
 use muster_registry::desired_state::DesiredPlugins;
 use muster_registry::filters::{FilterBinder, PushFilters};
 use muster_registry::grants::PluginGrants;
 use muster_registry::lists::ListBuilder;
-use muster_registry::lookup::LookupHandle;
+use muster_registry::lookup::{LookupAdmin, LookupPreviewer};
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingSender, PublishedServices, Pusher};
 use muster_registry::plugins::PluginsError;
 use muster_registry::rollout::{self, PluginFiles, RolloutHandle, VersionReporter};
@@ -48,7 +49,7 @@ pub(super) struct RunningRegistry {
     pub(super) plugin_status: VersionReporter,
     pub(super) members: MemberList,
     pub(super) roster: MemberRoster,
-    pub(super) lookup: LookupHandle,
+    pub(super) lookup: Arc<LookupAdmin>,
     /// State of the routes that also handle member requests, and so must exist before this node joins.
     pub(super) services: Arc<http::NamingApi>,
     pub(super) loader: Arc<LoaderApi>,
@@ -64,6 +65,7 @@ pub(super) async fn start(
     let StartContext { settings, stages, clock, secrets, store, links, .. } = context;
     let LoadedPlugins { host: plugins, granted, installed } = plugins;
     let filters = PushFilters::load(&plugins, secrets, &settings.filters, &settings.subscribers).await?;
+    filters.report_failures(context.status.plugin_failures.clone(), clock.clone());
     let published = Arc::new(PublishedServices::default());
     let switches = Arc::<ArcSwap<Switches>>::default();
     let naming =
@@ -142,7 +144,8 @@ pub(super) async fn start(
         trials: rollouts.trials().clone(),
         targets: Arc::new(settings.health.targets.clone()),
     };
-    probe::start(&stages.work, prober, naming.clone(), probe_jobs);
+    let failures = CheckFailures { failures: context.status.plugin_failures.clone(), clock: clock.clone() };
+    probe::start(&stages.work, prober, failures, naming.clone(), probe_jobs);
     let retrying_binder = binder.clone();
     stages.work.spawn("filters", |stop| retrying_binder.retry_failed(stop));
     if let Some(links) = links {
@@ -160,6 +163,15 @@ pub(super) async fn start(
     members.set_id(id);
     members.set_info("raftMetaData", muster_cluster::raft_info(&store.status()));
     let roster = MemberRoster::new(members.list(), Arc::clone(&context.status), clock.clone());
+    let previewer = LookupPreviewer::new(
+        plugins.clone(),
+        settings,
+        (&context.host, context.port),
+        members.clone(),
+        links.is_some(),
+    );
+    let lookup =
+        Arc::new(LookupAdmin { handle: lookup, previewer, members: roster.clone(), links: links.clone() });
     let services = Arc::new(http::NamingApi {
         naming: naming.clone(),
         lists,

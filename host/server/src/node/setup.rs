@@ -272,10 +272,18 @@ pub(super) async fn start_lookup(
     let StartContext { settings, stages, data_dir, secrets, host, port, links, .. } = context;
     let (port, clustered) = (*port, links.is_some());
     let source = PluginSource::new(plugins, secrets, settings, granted, host, port).await?;
-    let factory = PluginSourceFactory::new(plugins.clone(), rollouts, settings, (host, port), clustered);
+    let factory = PluginSourceFactory::new(
+        plugins.clone(),
+        rollouts,
+        secrets.clone(),
+        settings,
+        (host, port),
+        clustered,
+    );
     let (schedule, cache_path) = (LookupSchedule::from(&settings.lookup), data_dir.file("members.json"));
-    let mut lookup =
-        LookupTask::new(source, factory, LookupOptions { schedule, cache_path, clustered }, members.clone());
+    let (plugin_failures, clock) = (context.status.plugin_failures.clone(), context.clock.clone());
+    let options = LookupOptions { schedule, cache_path, clustered, plugin_failures, clock };
+    let mut lookup = LookupTask::new(source, factory, options, members.clone());
     let next = lookup.initial_lookup().await.map_err(lookup::LookupError::from)?;
     if !clustered && members.list().load().len() > 1 {
         return Err(StartError::NoClusterSecret { lookup: settings.lookup.kind.clone() });

@@ -118,3 +118,12 @@ pub async fn selection_size_is_known_before_activation(fixture: &HostFixture) {
         assert_eq!(selected.await.unwrap(), expected, "{guest}");
     }
 }
+
+pub async fn inactive_version_selects_instances(fixture: &HostFixture) {
+    let manifest = manifest_for("guest", PluginKind::PushFilter);
+    let version = fixture.host.prepare(component("prefers_zone:no-fallback").await, manifest).await.unwrap();
+    for (zone, expected) in [(None, Selection::All), (Some("nowhere"), Selection::Only(vec![]))] {
+        let (selection, reads) = version.select(filter_call(zone, 5, "")).unwrap().await.unwrap();
+        assert_eq!((selection, reads.labels["zone"].as_deref()), (expected, zone));
+    }
+}

@@ -672,6 +672,16 @@ guests! {
             crate::filters::selection_size_is_known_before_activation(stage).await;
         }
     }
+    prefers_zone {
+        async fn inactive_version_selects_instances(stage) {
+            crate::filters::inactive_version_selects_instances(stage).await;
+        }
+    }
+    fetches_members {
+        async fn inactive_version_needs_the_same_grants(stage) {
+            crate::lookups::inactive_version_needs_the_same_grants(stage).await;
+        }
+    }
     zone_filter {
         async fn keeps_the_subscribers_zone(stage) {
             crate::filters::zone_filter(stage).await;

@@ -145,3 +145,12 @@ async fn unavailable_source_does_not_quarantine_the_lookup() {
     std::fs::write(dir.path().join("cluster.conf"), "10.0.0.1").unwrap();
     assert!(matches!(lookup.find(call()).await.unwrap(), LookupResponse::Changed { .. }));
 }
+
+pub async fn inactive_version_needs_the_same_grants(fixture: &HostFixture) {
+    let mut manifest = manifest_for("guest", PluginKind::MemberLookup);
+    manifest.grants.fetch = vec!["url".into()];
+    let version = fixture.host.prepare(component("fetches_members").await, manifest).await.unwrap();
+    // The call has no URL.
+    let error = version.find_members(lookup_call("")).unwrap().await.unwrap_err();
+    assert!(error.to_string().contains("the source is down"), "{error}");
+}

@@ -213,7 +213,12 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
 }
 
 fn subscriber_info<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> SubscriberInfo<'a> {
-    SubscriberInfo { ip: ip.unwrap_or(peer), app: app(call), agent: validate::truncate_label(call.agent()) }
+    SubscriberInfo {
+        ip: ip.unwrap_or(peer),
+        app: app(call),
+        agent: validate::truncate_label(call.agent()),
+        labels: None,
+    }
 }
 
 fn app<'a>(call: &'a Call<'_>) -> &'a str {

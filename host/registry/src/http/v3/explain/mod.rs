@@ -18,9 +18,9 @@ use crate::http::params::is_true;
 use crate::http::reply;
 use crate::http::router::{GET, HttpResult, Table};
 use muster_cluster::{Aggregated, MemberClient, MissingMember, RequestKind, fits_in_response};
-use muster_core::ServiceKey;
 use muster_core::cluster::NodeId;
 use muster_core::naming::HealthExplanation;
+use muster_core::{ClientId, ServiceKey};
 use muster_protocols::async_handler;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -52,6 +52,9 @@ pub(crate) struct ExplainListQuery {
     agent: String,
     clusters: String,
     healthy_only: bool,
+    /// The subscriber, whose connection has labels. Not sent by older releases.
+    #[serde(default)]
+    client: Option<ClientId>,
 }
 
 pub(super) fn routes(table: &mut Table<'_>) {
@@ -154,6 +157,7 @@ async fn subscriber(call: &Call<'_>) -> HttpResult {
         agent: param_or("agent", first.map(|s| &*s.agent)),
         clusters: param_or("clusters", first.map(|s| &*s.clusters)),
         healthy_only: call.params.get("healthyOnly").is_some_and(is_true),
+        client: first.map(|subscription| subscription.client.clone()),
     };
     let remote = match member.filter(|member| *member != peers.own_id()) {
         Some(member) => {
@@ -197,7 +201,13 @@ async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<Value,
     };
     let published = app.published().get(&list.service).ok_or_else(missing)?;
     let query = app.lists.query(&list.clusters, list.healthy_only);
-    let info = SubscriberInfo { ip: &list.ip, app: &list.app, agent: &list.agent };
+    let connection = match &list.client {
+        Some(ClientId::Connection(id)) => app.grpc.connection(id),
+        Some(ClientId::Address { .. }) | None => None,
+    };
+    let labels =
+        connection.as_deref().and_then(|connection| SubscriberInfo::from_connection(connection).labels);
+    let info = SubscriberInfo { ip: &list.ip, app: &list.app, agent: &list.agent, labels };
     let explained = app.lists.explain(&published.snapshot, &query, &info).await;
     Ok(views::list_view(&published.snapshot, &query, &explained))
 }

@@ -182,6 +182,7 @@ fn filter(filter: &FilterExplanation) -> Value {
         "timeoutMillis": u64::try_from(filter.timeout.as_millis()).unwrap_or(u64::MAX),
         "network": filter.network.map(|network| network.to_string()),
         "labels": filter.labels,
+        "connectionLabels": filter.connection_labels,
         "all": filter.result.indices.is_none(),
     });
     match &filter.result.outcome {

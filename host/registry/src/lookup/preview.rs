@@ -1,0 +1,189 @@
+//! Tries the lookup that the settings file names, without using its result or activating its plugin.
+
+use super::factory::read_settings;
+use super::plugin::{LookupGrants, LookupInput, unknown_lookup_error};
+use super::switch::{SWITCH_TIMEOUT, SwitchError};
+use crate::plugins::{PluginComponent, PluginsError};
+use crate::rollout::PluginSelection;
+use crate::secrets::SecretStore;
+use muster_base::member::{Member, MemberState};
+use muster_cluster::MemberList;
+use muster_core::plugin::{FoundMember, PluginKind};
+use muster_settings::{STANDALONE, Settings};
+use muster_trust::sha256;
+use muster_wasm::{PluginHost, PluginVersion};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+use std::path::PathBuf;
+use tokio::sync::Mutex;
+
+/// The result of trying the configured lookup on one member.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct LookupPreview {
+    /// The lookup in use.
+    pub(super) running: String,
+    /// Its failures since the last success.
+    pub(super) consecutive_failures: u32,
+    /// The lookup in the settings file; `None` if that is invalid.
+    pub(super) configured: Option<String>,
+    /// The current member list.
+    members: Vec<String>,
+    /// How the configured lookup would change it; `None` if it failed.
+    pub(super) change: Option<MemberChange>,
+    /// Why it failed.
+    failure: Option<String>,
+}
+
+/// The difference between the current member list and a lookup's result. Members are `HOST:PORT`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct MemberChange {
+    added: Vec<String>,
+    dropped: Vec<String>,
+    /// Those of the dropped members that are up.
+    pub(super) dropped_up: Vec<String>,
+    /// Whether the result names this node, which stays a member either way.
+    includes_self: bool,
+}
+
+impl MemberChange {
+    /// Compares `found` with the current list. IPv6 members are kept if the result may lack them.
+    pub(super) fn new(members: &MemberList, found: &[FoundMember], lacks_ipv6: bool) -> Self {
+        let list = members.list().load_full();
+        let Some((this, current)) = list.split_first() else { return Self::default() };
+        let is_other = |item: &&FoundMember| members.count_others(std::slice::from_ref(item)) > 0;
+        let (others, own): (Vec<_>, Vec<_>) = found.iter().partition(is_other);
+        let others: BTreeSet<_> = others.into_iter().map(|item| member_address(item, this.port)).collect();
+        let is_kept = |member: &Member| {
+            others.contains(&member.address) || (lacks_ipv6 && member.ip.parse::<Ipv6Addr>().is_ok())
+        };
+        let dropped = current.iter().filter(|member| !is_kept(member));
+        // A member that was never reached is listed as up too, but has no id.
+        let up = dropped.clone().filter(|member| member.state == MemberState::Up && member.id.is_some());
+        let is_new = |address: &&String| current.iter().all(|member| member.address != **address);
+        Self {
+            added: others.iter().filter(is_new).cloned().collect(),
+            dropped: dropped.map(|member| member.address.clone()).collect(),
+            dropped_up: up.map(|member| member.address.clone()).collect(),
+            includes_self: !own.is_empty(),
+        }
+    }
+}
+
+/// Returns the `HOST:PORT` under which a found member is listed.
+pub(super) fn member_address(member: &FoundMember, default_port: u16) -> String {
+    format!("{}:{}", member.address, member.port.unwrap_or(default_port))
+}
+
+/// Tries the configured lookup on this node.
+pub struct LookupPreviewer {
+    host: PluginHost,
+    file: Option<PathBuf>,
+    address: String,
+    port: u16,
+    members: MemberList,
+    clustered: bool,
+    /// Allows one preview at a time, since each may compile a plugin.
+    running: Mutex<()>,
+}
+
+impl LookupPreviewer {
+    /// Creates the previewer for the node at `address`.
+    pub fn new(
+        host: PluginHost,
+        settings: &Settings,
+        (address, port): (&str, u16),
+        members: MemberList,
+        clustered: bool,
+    ) -> Self {
+        let (file, address) = (settings.file.clone(), address.to_owned());
+        Self { host, file, address, port, members, clustered, running: Mutex::default() }
+    }
+
+    /// Reads the settings file and calls the lookup that it names.
+    pub(super) async fn preview(&self) -> LookupPreview {
+        let mut configured = None;
+        let attempt = async {
+            let _running = self.running.lock().await;
+            let (settings, secrets, selection) = read_settings(self.file.as_deref()).await?;
+            configured = Some(settings.lookup.kind.clone());
+            self.try_lookup(&settings, &secrets, &selection).await
+        };
+        let result = tokio::time::timeout(SWITCH_TIMEOUT, attempt).await;
+        let result = result.unwrap_or(Err(SwitchError::TimedOut { after: SWITCH_TIMEOUT }));
+        if let Err(error) = &result {
+            tracing::warn!(lookup = configured, %error, "the lookup in the settings file does not work");
+        }
+        LookupPreview {
+            configured,
+            members: self.members.list().load().iter().map(|member| member.address.clone()).collect(),
+            failure: result.as_ref().err().map(SwitchError::public_message),
+            change: result.ok(),
+            ..LookupPreview::default()
+        }
+    }
+
+    async fn try_lookup(
+        &self,
+        settings: &Settings,
+        secrets: &SecretStore,
+        selection: &PluginSelection,
+    ) -> Result<MemberChange, SwitchError> {
+        let kind = settings.lookup.kind.clone();
+        let lookups =
+            selection.components.iter().filter(|item| item.identity().0 == PluginKind::MemberLookup);
+        let Some(component) = lookups.clone().find(|item| item.manifest.plugin.name == kind) else {
+            let known: Vec<String> = lookups.map(|item| item.identity().1).collect();
+            return Err(unknown_lookup_error(&kind, &known).into());
+        };
+        if self.clustered && kind == STANDALONE {
+            return Err(SwitchError::Standalone);
+        }
+        let version = self.compile(component.clone()).await?;
+        let granted = LookupGrants::from_components(&selection.components, &kind);
+        let input =
+            LookupInput::new(&version, secrets, settings, granted, (&self.address, self.port)).await?;
+        let (found, lacks_ipv6) = input.list(&version).await?;
+        if found.is_empty() {
+            return Err(SwitchError::EmptyList { kind });
+        }
+        if !self.clustered && self.members.count_others(&found) > 0 {
+            return Err(SwitchError::NotClustered { kind });
+        }
+        Ok(MemberChange::new(&self.members, &found, lacks_ipv6))
+    }
+
+    /// Returns the active version if it is `component`, and otherwise compiles that.
+    async fn compile(&self, component: PluginComponent) -> Result<PluginVersion, PluginsError> {
+        let PluginComponent { origin, wasm, manifest } = component;
+        let is_same = |active: &PluginVersion| {
+            active.manifest() == manifest && active.info().inspection.sha256 == sha256(&wasm)
+        };
+        if let Some(active) =
+            self.host.active(PluginKind::MemberLookup, &manifest.plugin.name).filter(is_same)
+        {
+            return Ok(active);
+        }
+        self.host.prepare(wasm, manifest).await.map_err(|source| PluginsError::Load { path: origin, source })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn change_compares_addresses_and_ports_and_ignores_this_node() {
+        let found = |address: &str, port| FoundMember { address: address.into(), port, metadata: Vec::new() };
+        let members = MemberList::new("n1", 8848);
+        members.replace_from_lookup(&[found("n2", None), found("n3", None), found("fd00::1", None)]);
+        let new = [found("n1", None), found("n2", Some(8848)), found("n3", Some(9848))];
+        let change = MemberChange::new(&members, &new, true);
+        assert_eq!((change.added, change.dropped), (vec!["n3:9848".to_owned()], vec!["n3:8848".to_owned()]));
+        assert!(change.includes_self && change.dropped_up.is_empty(), "n3 was never reached");
+        let change = MemberChange::new(&members, &new[1..], false);
+        assert!(!change.includes_self && change.dropped == ["fd00::1:8848", "n3:8848"]);
+    }
+}
