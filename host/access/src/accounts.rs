@@ -1,18 +1,19 @@
 //! In-memory index of users, roles and API keys. One lookup yields an account with all its permissions.
 
+use super::sessions::REVOCATION_PREFIX;
 use arc_swap::ArcSwapOption;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dashmap::DashMap;
 use muster_core::Millis;
 use muster_core::access::{
-    ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, Login, PermissionSet,
-    RedactedString, Role, User,
+    ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, Login, Permission,
+    PermissionSet, RedactedString, Role, User,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
 use ring::hmac;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::Notify;
@@ -62,6 +63,8 @@ pub struct AccountIndex {
     roles: RwLock<BTreeMap<String, Role>>,
     /// Keyed by digest.
     keys: DashMap<Box<str>, Arc<ApiKeyEntry>>,
+    /// When each revoked session expires, by the name of its revocation.
+    revocations: DashMap<String, Millis>,
     token_key: ArcSwapOption<hmac::Key>,
     policy: AtomicU8,
     has_administrator: AtomicBool,
@@ -87,6 +90,10 @@ impl RowObserver for AccountIndex {
                 (AccessKey::User(name), _) => drop(self.users.remove(name.as_str())),
                 (AccessKey::Role(name), Some(AccessRow::Role(role))) => self.put_role(name, role),
                 (AccessKey::Role(name), _) => self.put_role(name, Role::default()),
+                (AccessKey::Key(name), row) if name.starts_with(REVOCATION_PREFIX) => {
+                    let expires = if let Some(AccessRow::Key(key)) = row { key.expires_at } else { None };
+                    self.put_revocation(&name, expires);
+                }
                 (AccessKey::Key(name), row) => self.put_key(&name, row),
                 (AccessKey::TokenSecret, Some(AccessRow::TokenSecret(RedactedString(text)))) => {
                     self.set_token_secret(&text)
@@ -143,6 +150,34 @@ impl AccountIndex {
                 self.put_user(&name, user);
             }
         }
+    }
+
+    /// Adds the revocation of a session that `expires`, or removes it.
+    pub(crate) fn put_revocation(&self, name: &str, expires: Option<Millis>) {
+        match expires {
+            Some(expires) => drop(self.revocations.insert(name.to_owned(), expires)),
+            None => drop(self.revocations.remove(name)),
+        }
+        self.change_count.fetch_add(1, Ordering::Release);
+    }
+
+    pub(crate) fn is_revoked(&self, name: &str) -> bool {
+        self.revocations.contains_key(name)
+    }
+
+    pub(crate) fn revocations(&self) -> Vec<(Millis, String)> {
+        self.revocations.iter().map(|entry| (*entry.value(), entry.key().clone())).collect()
+    }
+
+    /// Returns the permissions of a user's roles, or of the API key `key:NAME`.
+    pub(crate) fn permissions_of(&self, account: &str) -> BTreeSet<Permission> {
+        if let Some(entry) = self.keys.iter().find(|entry| *entry.account.name == *account) {
+            return entry.key.permissions.clone();
+        }
+        let Some(entry) = self.user(account) else { return BTreeSet::new() };
+        let roles = self.roles.read().unwrap_or_else(PoisonError::into_inner);
+        let held = entry.user.roles.iter().filter_map(|role| roles.get(role));
+        held.flat_map(|role| role.permissions.iter().cloned()).collect()
     }
 
     fn put_key(&self, name: &str, row: Option<AccessRow>) {

@@ -1,6 +1,7 @@
 //! Authentication of requests and audit logging.
 
 use super::accounts::UserEntry;
+use super::sessions::revocation_name;
 use super::tokens::TokenOwner;
 use super::{AccessControl, files, tokens};
 use futures_util::future::BoxFuture;
@@ -42,7 +43,7 @@ impl AccessControl {
         self.0.accounts.has_administrator()
     }
 
-    fn authenticate_token(&self, token: &str) -> Result<TokenOwner, AccessDenied> {
+    pub(crate) fn authenticate_token(&self, token: &str) -> Result<TokenOwner, AccessDenied> {
         let inner = &*self.0;
         // Read before the lookup, so that a concurrent change invalidates the cached result.
         let changes = inner.accounts.change_count();
@@ -60,6 +61,10 @@ impl AccessControl {
         }
         let key = inner.accounts.token_key().ok_or(AccessDenied::InvalidSignature)?;
         let claims = tokens::verify(&key, token, date.0 / 1_000)?;
+        let is_revoked = |session: &str| inner.accounts.is_revoked(&revocation_name(&claims.sub, session));
+        if claims.sid.as_deref().is_some_and(is_revoked) {
+            return Err(AccessDenied::Expired);
+        }
         let entry = inner.accounts.user(&claims.sub).filter(|entry| entry.user.epoch == claims.epoch);
         let entry = entry.ok_or(AccessDenied::Expired)?;
         let expires = Millis(claims.exp.saturating_mul(1_000));

@@ -5,6 +5,7 @@
 //! process.
 
 mod accounts;
+mod audit_object;
 mod authenticate;
 mod authenticator;
 mod failures;
@@ -13,6 +14,7 @@ pub mod http;
 mod monitor;
 mod passwords;
 mod renewals;
+mod sessions;
 mod throttle;
 mod tokens;
 mod users;

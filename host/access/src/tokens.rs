@@ -24,6 +24,9 @@ pub(crate) struct Claims {
     pub(crate) iat: u64,
     /// The user's password epoch.
     pub(crate) epoch: u64,
+    /// Id of a browser session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sid: Option<String>,
 }
 
 pub(crate) fn issue(key: &hmac::Key, claims: &Claims) -> String {
@@ -107,7 +110,7 @@ mod tests {
     }
 
     fn token() -> String {
-        issue(&key(1), &Claims { sub: "nacos".into(), exp: 100, iat: 1, epoch: 7 })
+        issue(&key(1), &Claims { sub: "nacos".into(), exp: 100, iat: 1, epoch: 7, sid: None })
     }
 
     #[test]

@@ -242,23 +242,31 @@ impl AccessControl {
         user: &UserEntry,
         address: IpAddr,
     ) -> Result<(String, u64), AccessError> {
+        let (token_key, claims) = self.new_claims(user).await?;
+        if self.requires_client_login() {
+            let expires = muster_core::Millis(claims.exp.saturating_mul(1_000));
+            let renewal = Renewal { user: claims.sub.clone(), epoch: claims.epoch, address, expires };
+            self.0.renewals.record_issued(renewal);
+        }
+        Ok((tokens::issue(&token_key, &claims), claims.exp - claims.iat))
+    }
+
+    /// Returns the signing key, and the claims of a new token.
+    pub(crate) async fn new_claims(
+        &self,
+        user: &UserEntry,
+    ) -> Result<(Arc<ring::hmac::Key>, tokens::Claims), AccessError> {
         let inner = &*self.0;
         if inner.accounts.token_key().is_none() {
             self.initialize().await;
         }
         let token_key = inner.accounts.token_key().ok_or(ProposeError::NoLeader)?;
-        let ttl = inner.options.token_ttl.as_secs();
         let iat = inner.clock.date().0 / 1_000;
-        let (sub, epoch) = (user.account.name.to_string(), user.user.epoch);
-        let claims = tokens::Claims { sub, exp: iat + ttl, iat, epoch };
-        if self.requires_client_login() {
-            let expires = muster_core::Millis(claims.exp.saturating_mul(1_000));
-            inner.renewals.record_issued(Renewal { user: claims.sub.clone(), epoch, address, expires });
-        }
-        Ok((tokens::issue(&token_key, &claims), ttl))
+        let (sub, exp) = (user.account.name.to_string(), iat + inner.options.token_ttl.as_secs());
+        Ok((token_key, tokens::Claims { sub, exp, iat, epoch: user.user.epoch, sid: None }))
     }
 
-    async fn propose<O: CommandOutcome>(&self, command: AccessCommand) -> Result<O, AccessError> {
+    pub(crate) async fn propose<O: CommandOutcome>(&self, command: AccessCommand) -> Result<O, AccessError> {
         Ok(self.0.store.execute(Command::Access(Box::new(command))).await?)
     }
 
@@ -408,6 +416,9 @@ impl AccessControl {
     /// # Errors
     /// See [`AccessError`].
     pub async fn delete_key(&self, name: &str) -> Result<(), AccessError> {
+        if name.starts_with(super::sessions::REVOCATION_PREFIX) {
+            return Err(AccessError::InvalidName);
+        }
         match self.propose(AccessCommand::DeleteKey { name: name.to_owned() }).await? {
             UpdateOutcome::Missing => Err(AccessError::Rejected(format!("API key {name} not found"))),
             UpdateOutcome::Done => Ok(()),

@@ -1,5 +1,6 @@
 //! In-memory index of configurations and their listeners.
 
+use arcstr::ArcStr;
 use dashmap::DashMap;
 use muster_core::config::{
     ClientVersionStatus, Config, ConfigKey, ConfigReader, Md5, Namespace, Quota, QuotaExceeded, QuotaScope,
@@ -39,6 +40,22 @@ pub struct ListenerInfo {
     #[serde(default)]
     #[serde(rename = "holding")]
     pub status: Option<ClientVersionStatus>,
+    /// `None` if the listener's member did not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<ListenerClient>,
+}
+
+/// The client behind a listener.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListenerClient {
+    /// Name and version of the SDK; empty for a long poll.
+    pub agent: ArcStr,
+    /// Application name.
+    pub app: ArcStr,
+    /// The tag that selects a gray version.
+    pub tag: Option<String>,
+    /// The labels that select a gray version.
+    pub labels: BTreeMap<ArcStr, ArcStr>,
 }
 
 /// Called when a configuration is created or deleted.
@@ -223,6 +240,12 @@ impl ConfigIndex {
         (listing.len(), matching.map(|((_, key), config)| (key.clone(), config.clone())).collect())
     }
 
+    /// Returns the configurations whose key matches, including those that have only gray versions, in no order.
+    pub(crate) fn find_all(&self, predicate: impl Fn(&ConfigKey) -> bool) -> Vec<(ConfigKey, Arc<Config>)> {
+        let matching = self.configs.iter().filter(|entry| predicate(entry.key()));
+        matching.map(|entry| (entry.key().clone(), entry.value().clone())).collect()
+    }
+
     /// Returns the keys of the configurations with these ids, skipping unknown ids.
     pub fn by_ids(&self, ids: &HashSet<u64>) -> Vec<ConfigKey> {
         let matching = self.configs.iter().filter(|config| ids.contains(&config.id));
@@ -297,7 +320,7 @@ impl ConfigIndex {
             let at_ip: Vec<_> = at_ip.cloned().collect();
             at_ip.into_iter().filter_map(move |listener| listener.describe(key, config.as_deref()))
         });
-        found.take(max).collect()
+        found.take(max).map(|listener| ListenerInfo { client: None, ..listener }).collect()
     }
 
     /// Releases all long polls, for shutdown.

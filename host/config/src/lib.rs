@@ -15,6 +15,7 @@ mod history_limit;
 pub mod http;
 mod index;
 mod integrity;
+mod line_search;
 mod listener_limit;
 pub mod listening;
 mod options;
@@ -26,7 +27,7 @@ mod upload;
 mod write;
 
 pub use error::{PublishError, ReadError};
-pub use index::{ConfigIndex, ConfigListener, ListenerInfo};
+pub use index::{ConfigIndex, ConfigListener, ListenerClient, ListenerInfo};
 pub use options::ConfigOptions;
 pub use poll::{PollClient, WatchedConfig};
 pub use read::LoadedVersion;

@@ -13,6 +13,8 @@ pub const LISTENER_QUERY: RequestKind = RequestKind { name: "config-listening", 
 
 /// Maximum number of listeners in one response to another member.
 const MAX_LISTENERS: usize = 20_000;
+/// Maximum size of a response that describes the listeners' clients.
+const MAX_DESCRIBED_BYTES: usize = 3 << 20;
 
 /// Selects the listeners to return.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -23,10 +25,19 @@ pub enum ListenerQuery {
     Client(String),
 }
 
+/// Omits the descriptions of clients if they could make a response too large for a member.
+fn within_response_limit(mut listeners: Vec<ListenerInfo>) -> Vec<ListenerInfo> {
+    if !serde_json::to_vec(&listeners).is_ok_and(|json| json.len() <= MAX_DESCRIBED_BYTES) {
+        listeners.iter_mut().for_each(|listener| listener.client = None);
+    }
+    listeners
+}
+
 impl ConfigIndex {
     /// Handles a [`LISTENER_QUERY`] request. Returns this node's listeners, up to the limit.
     pub async fn serve_listener_query(self: Arc<Self>, query: ListenerQuery) -> Option<Vec<ListenerInfo>> {
-        spawn_blocking(move || self.find_listeners(&query, MAX_LISTENERS, |_| true)).await.ok()
+        let find = move || within_response_limit(self.find_listeners(&query, MAX_LISTENERS, |_| true));
+        spawn_blocking(find).await.ok()
     }
 
     fn find_listeners(

@@ -73,6 +73,7 @@ impl ConfigListener for LongPoll {
             ip,
             md5: md5.clone(),
             status: Some(status),
+            client: Some(crate::ListenerClient { tag: self.client.tag.clone(), ..Default::default() }),
         })
     }
 }

@@ -47,7 +47,7 @@ impl LoadedVersion {
 }
 
 /// Number of contents searched per store request. A cancelled search stops after the current batch.
-const SEARCH_BATCH_SIZE: usize = 256;
+pub(crate) const SEARCH_BATCH_SIZE: usize = 256;
 
 /// Maximum attempts to read content that changes concurrently.
 const MAX_READ_ATTEMPTS: u32 = 50;

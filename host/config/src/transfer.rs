@@ -57,6 +57,8 @@ impl FromStr for ConflictPolicy {
 pub struct ImportSummary {
     /// Number of published configurations.
     pub imported: usize,
+    /// The configurations that a dry run would publish.
+    pub planned: Vec<ConfigKey>,
     /// Configurations that were left unchanged or not processed.
     pub skipped: Vec<ConfigKey>,
     /// The conflicts that aborted the import.
@@ -160,6 +162,7 @@ impl ConfigService {
         }
         if dry_run {
             outcome.imported = pending.len();
+            outcome.planned = pending.into_iter().map(|(key, _)| key).collect();
             return Ok(outcome);
         }
         // No content has this MD5, so a concurrently created configuration is not overwritten.

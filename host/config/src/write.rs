@@ -5,8 +5,8 @@ use crate::error::PublishError;
 use crate::syntax::{self, ContentSyntaxError};
 use crate::{ConfigService, md5_of, offload_if};
 use muster_core::config::{
-    ConfigEdit, ConfigKey, ConfigOp, GrayRule, HistoryRetention, NamespaceOp, PublishMetadata, Quota,
-    QuotaScope, SyntaxCheck, check, check_metadata,
+    ConfigEdit, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, NamespaceOp, PublishMetadata,
+    Quota, QuotaScope, SyntaxCheck, check, check_metadata,
 };
 use muster_core::persist::Command;
 use muster_core::persist::outcome::{CreateOutcome, DeleteOutcome, PublishOutcome, UpdateOutcome};
@@ -139,8 +139,25 @@ impl ConfigService {
         if mode == SyntaxCheck::Off || !metadata.encrypted_key.is_empty() {
             return Ok((content, None));
         }
+        let (content, kind, syntax_error) = self.find_syntax_error(key, content, metadata.kind).await?;
+        match syntax_error {
+            Some(syntax_error) if mode == SyntaxCheck::Reject => {
+                Err(PublishError::Syntax { kind, syntax_error })
+            }
+            syntax_error => Ok((content, syntax_error)),
+        }
+    }
+
+    /// Parses `content` as `kind`, or else as the configuration's current type. Returns the content, that type and
+    /// the first error.
+    pub(crate) async fn find_syntax_error(
+        &self,
+        key: &ConfigKey,
+        content: String,
+        kind: Option<ConfigType>,
+    ) -> Result<(String, ConfigType, Option<ContentSyntaxError>), PublishError> {
         let current_kind = || Some(self.index.get(key)?.formal.as_ref()?.kind);
-        let kind = metadata.kind.or_else(current_kind).unwrap_or_default();
+        let kind = kind.or_else(current_kind).unwrap_or_default();
         let is_large = content.len() > MAX_INLINE_CHECK_BYTES;
         let permit = if is_large { Arc::clone(&self.syntax_checks).acquire_owned().await.ok() } else { None };
         let checked = offload_if(is_large, move || {
@@ -148,12 +165,7 @@ impl ConfigService {
             (syntax::find_error(kind, &content), content)
         });
         let (syntax_error, content) = checked.await.map_err(|_| PublishError::TaskFailed)?;
-        match syntax_error {
-            Some(syntax_error) if mode == SyntaxCheck::Reject => {
-                Err(PublishError::Syntax { kind, syntax_error })
-            }
-            syntax_error => Ok((content, syntax_error)),
-        }
+        Ok((content, kind, syntax_error))
     }
 
     /// Removes the gray version `gray` of `key`, or else the formal one. Succeeds if it does not exist. On a

@@ -77,6 +77,15 @@ pub enum AccessDenied {
          then log in with `muster login`"
     )]
     NoAdministrator,
+    /// A web page of another origin sent a change.
+    #[error(
+        "a web page of another origin may not send this request; if a proxy serves the console, it must \
+         pass on the Host header or set X-Forwarded-Host"
+    )]
+    ForeignOrigin,
+    /// A change has the session cookie, but not the header that proves its origin.
+    #[error("a change that uses the session cookie needs the header X-Muster-Console: 1")]
+    MissingConsoleHeader,
 }
 
 impl AccessDenied {
@@ -99,7 +108,26 @@ impl AccessDenied {
                 format!("Code: 401, Message: {self}.")
             }
             Self::Forbidden => format!("Code: 403, Message: {self}."),
-            Self::LoginThrottled(_) | Self::RateLimited(_) | Self::NoAdministrator => self.to_string(),
+            Self::LoginThrottled(_)
+            | Self::RateLimited(_)
+            | Self::NoAdministrator
+            | Self::ForeignOrigin
+            | Self::MissingConsoleHeader => self.to_string(),
+        }
+    }
+
+    /// Returns the reason as a code for programs.
+    pub(crate) const fn code(self) -> &'static str {
+        match self {
+            Self::Unauthenticated => "unauthenticated",
+            Self::InvalidToken | Self::InvalidSignature => "invalid-token",
+            Self::Expired => "expired",
+            Self::Forbidden => "forbidden",
+            Self::LoginThrottled(_) => "throttled",
+            Self::RateLimited(_) => "rate-limited",
+            Self::NoAdministrator => "no-administrator",
+            Self::ForeignOrigin => "foreign-origin",
+            Self::MissingConsoleHeader => "missing-header",
         }
     }
 }

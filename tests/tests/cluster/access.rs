@@ -62,6 +62,27 @@ fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
     });
 }
 
+#[test]
+fn a_browser_session_and_its_logout_apply_on_all_members() {
+    let cluster = Cluster::start_with(2, |config| config.text("access", "clients", "login"));
+    let token_file = cluster.node(0).data().join("first-administrator.token");
+    eventually(SHORT_TIMEOUT, || ensure(token_file.exists(), || "no bootstrap token yet".into()));
+    bootstrap_admin(cluster.node(0));
+    let request = |method| Request::new(method, "/nacos/v3/auth/session").header("X-Muster-Console", "1");
+    let form = format!("username=nacos&password={}", muster_tests::login::admin_password());
+    let login = cluster.node(0).send(&request("POST").form(form));
+    let cookie = login.header("set-cookie").and_then(|value| value.split(';').next()).unwrap();
+    let wait_for_user = |node: usize, expected: Option<&str>| {
+        eventually(SHORT_TIMEOUT, || {
+            let session = cluster.node(node).send(&request("GET").header("Cookie", cookie)).data();
+            ensure(session["user"].as_str() == expected, || session.to_string())
+        });
+    };
+    wait_for_user(1, Some("nacos"));
+    assert_eq!(cluster.node(1).send(&request("DELETE").header("Cookie", cookie)).data()["revoked"], true);
+    wait_for_user(0, None);
+}
+
 fn bootstrap_token(node: &Node) -> String {
     std::fs::read_to_string(node.data().join("first-administrator.token")).expect("each member has a file")
 }

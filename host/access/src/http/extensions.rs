@@ -8,7 +8,6 @@ use muster_core::Millis;
 use muster_core::access::{
     ADMINISTRATOR, AccessRequirement, Action, Grant, Permission, ResourceKind, ResourceRef,
 };
-use muster_core::audit::AuditLogKind;
 use muster_protocols::access::AccessDenied;
 use muster_protocols::async_handler;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
@@ -20,8 +19,6 @@ use std::collections::BTreeSet;
 
 const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
-/// Maximum number of audit log entries in one response.
-const MAX_AUDIT_ENTRIES: usize = 1_000;
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
@@ -35,7 +32,12 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
     table.read(V3, GET, path("keys"), RouteHandler::Immediate(keys));
     table.write(V3, POST, path("key"), async_handler!(create_key));
     table.write(V3, DELETE, path("key"), async_handler!(delete_key));
-    table.for_resource(ResourceKind::Audit).read(V3, GET, "/v3/admin/muster/audit", async_handler!(audit));
+    table.for_resource(ResourceKind::Audit).read(
+        V3,
+        GET,
+        "/v3/admin/muster/audit",
+        async_handler!(super::audit::entries),
+    );
 }
 
 /// Returns the paths of the credential files for the local CLI. The paths are not secret, as only the node's
@@ -93,27 +95,33 @@ fn check(call: &Call<'_>) -> HttpResult {
     let accounts = &call.app.0.accounts;
     let Some(account) = accounts.account(name, call.app.0.clock.date()) else {
         if name.strip_prefix(KEY_ACCOUNT_PREFIX).is_some_and(|key| accounts.keys().contains_key(key)) {
-            return reply::data(&json!({"allowed": false, "why": format!("{name} has expired"), "by": null}));
+            return reply::data(
+                &json!({"allowed": false, "why": format!("{name} has expired"), "reason": "expired", "by": null}),
+            );
         }
         let text = format!("user {name} not found; for an API key, use key:NAME");
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
     };
     let principal = call.app.principal(account, None);
     let grant = principal.decide(action, &target);
-    let (reason, by) = match grant {
-        Some(Grant::Administrator) => (format!("{name} is an administrator"), None),
-        Some(Grant::Permission(role, permission)) => {
-            (format!("{role}: {permission}"), Some(json!({"role": role, "permission": permission})))
-        }
+    let (reason, why, by) = match grant {
+        Some(Grant::Administrator) => ("administrator", format!("{name} is an administrator"), None),
+        Some(Grant::Permission(role, permission)) => (
+            "permission",
+            format!("{role}: {permission}"),
+            Some(json!({"role": role, "permission": permission})),
+        ),
         Some(Grant::Anonymous) if principal.anonymous.with_logins_required().allows(action, target.kind) => {
-            ("anyone is allowed: there is no administrator yet".into(), None)
+            ("no-administrator", "anyone is allowed: there is no administrator yet".into(), None)
         }
-        Some(Grant::Anonymous) => {
-            (format!("access.clients is \"open\"; {name} will be denied once logins are required"), None)
-        }
-        None => (format!("{name} has no matching permission"), None),
+        Some(Grant::Anonymous) => (
+            "open",
+            format!("access.clients is \"open\"; {name} will be denied once logins are required"),
+            None,
+        ),
+        None => ("no-permission", format!("{name} has no matching permission"), None),
     };
-    reply::data(&json!({"allowed": grant.is_some(), "why": reason, "by": by}))
+    reply::data(&json!({"allowed": grant.is_some(), "why": why, "reason": reason, "by": by}))
 }
 
 /// Promotes a user to administrator, or demotes one.
@@ -181,38 +189,4 @@ async fn delete_key(call: &Call<'_>) -> HttpResult {
     call.authorize(ALL_USERS)?;
     call.app.delete_key(call.params.required("name")?).await?;
     Ok(reply::data_ok())
-}
-
-/// Returns audit log entries, or health transitions with `of=health`, newest first. `before` is an exclusive
-/// upper bound on the entry number.
-async fn audit(call: &Call<'_>) -> HttpResult {
-    let before = call.params.number("before")?.unwrap_or(u64::MAX);
-    let size = call.params.number("size")?.unwrap_or(100).min(MAX_AUDIT_ENTRIES);
-    let log_kind = match call.params.get("of").filter(|kind| !kind.is_empty()) {
-        None | Some("changes") => AuditLogKind::Changes,
-        Some("health") => AuditLogKind::Health,
-        Some(other) => {
-            let text = format!("unknown log {other:?}: use of=changes (the default) or of=health");
-            return Err(ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, text));
-        }
-    };
-    let entries = call
-        .app
-        .0
-        .store
-        .audit_entries_before(log_kind, before, size)
-        .await
-        .map_err(|error| ApiError::internal(&error))?;
-    let views = entries.iter().map(|(number, entry)| {
-        json!({
-            "number": number,
-            "at": entry.at,
-            "by": entry.actor.name,
-            "from": entry.actor.from,
-            "note": entry.note,
-            "altered": entry.changes,
-            "more": entry.omitted,
-        })
-    });
-    reply::data(&views.collect::<Vec<Value>>())
 }

@@ -1,8 +1,10 @@
 //! HTTP API for access control: Nacos's login, user, role and permission routes, and Muster's API keys,
 //! permission checks and audit log.
 
+mod audit;
 mod extensions;
 mod nacos;
+mod session;
 
 use super::{AccessControl, AccessError};
 use muster_core::access::{ResourceKind, ResourceRef};
@@ -23,6 +25,7 @@ const fn user_resource(name: &str) -> ResourceRef<'_> {
 /// Registers all access control routes.
 pub fn routes(table: &mut HttpRouteTable, access: &Arc<AccessControl>) {
     nacos::routes(&mut table.scope(access, ResourceKind::Users));
+    session::routes(&mut table.scope(access, ResourceKind::Users));
     extensions::routes(&mut table.scope(access, ResourceKind::Users));
 }
 

@@ -65,7 +65,7 @@ fn data<T: Serialize + ?Sized>(call: &Call<'_>, data: &T) -> HttpResult {
     if call.version == ApiVersion::V1 { reply::rest(data) } else { reply::data(data) }
 }
 
-fn client_ip(call: &Call<'_>) -> IpAddr {
+pub(super) fn client_ip(call: &Call<'_>) -> IpAddr {
     call.client().parse().unwrap_or(call.peer.ip())
 }
 

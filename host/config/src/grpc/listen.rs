@@ -324,6 +324,12 @@ impl ConfigListener for ConnectionListener {
             ip: connection.ip.to_string(),
             md5: registration.reported_md5.to_string(),
             status,
+            client: connection.setup().map(|setup| crate::ListenerClient {
+                agent: setup.agent.clone(),
+                app: setup.app.clone(),
+                tag: registration.tag.as_deref().map(str::to_owned),
+                labels: setup.labels.clone(),
+            }),
         })
     }
 }

@@ -85,7 +85,7 @@ struct ListenersAtAddress {
 
 /// Returns the status reported by the client's member, which knows its tag and labels. For a member of an
 /// older release, evaluates by address only.
-fn version_status(configs: &ConfigService, listener: &ListenerInfo) -> ClientVersionStatus {
+pub(super) fn version_status(configs: &ConfigService, listener: &ListenerInfo) -> ClientVersionStatus {
     listener.status.clone().unwrap_or_else(|| {
         let (config, reader) = (
             configs.index().get(&listener.key),

@@ -4,9 +4,11 @@
 //! (`views`) and error formats.
 
 mod capacity;
+mod catalog;
 mod change;
 mod common;
 mod content;
+mod editing;
 mod explain;
 mod history;
 mod listen;

@@ -57,6 +57,12 @@ fn slot_for<'k>(
 struct ImportReport<'a> {
     succ_count: usize,
     skip_count: usize,
+    /// What a dry run would create.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    create_data: Vec<ReportedConfig<'a>>,
+    /// What a dry run would overwrite.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    overwrite_data: Vec<ReportedConfig<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     fail_data: Vec<ReportedConfig<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -110,7 +116,11 @@ fn report_response(
         group: key.group(),
         message: syntax_error.to_string(),
     });
+    let (overwritten, created): (Vec<_>, Vec<_>) =
+        summary.planned.iter().cloned().partition(|key| call.app.configs.index().has_formal(key));
     let report = ImportReport {
+        create_data: reported_configs(&created),
+        overwrite_data: reported_configs(&overwritten),
         succ_count: summary.imported,
         skip_count: summary.skipped.len(),
         fail_data: reported_configs(&summary.failed),

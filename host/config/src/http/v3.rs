@@ -4,7 +4,7 @@ use super::Call;
 use super::ConfigHttpState;
 use super::lists::ListFormat;
 use super::views::ConfigDetailInfo;
-use super::{common, content, history, listen, search, transfer, v2};
+use super::{catalog, common, content, editing, history, listen, search, transfer, v2};
 use crate::LoadedVersion;
 use crate::archive::MetadataFormat;
 use ::http::StatusCode;
@@ -25,6 +25,12 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.read(V3, GET, "/v3/client/cs/config", fast_path_handler!(client_get_cached, client_get));
     table.write(V3, PUT, "/v3/admin/cs/config/metadata", async_handler!(update_metadata));
     table.write(V3, POST, "/v3/admin/cs/ops/localCache", async_handler!(refresh_cache));
+    table.read(V3, GET, "/v3/admin/muster/configs", async_handler!(catalog::list));
+    table.read(V3, GET, "/v3/admin/muster/configs/compare", async_handler!(catalog::compare));
+    table.read(V3, GET, "/v3/admin/muster/config", async_handler!(editing::state));
+    table.read(V3, POST, "/v3/admin/muster/config/check", async_handler!(editing::check_syntax));
+    table.read(V3, GET, "/v3/admin/muster/config/history", async_handler!(editing::history));
+    table.read(V3, GET, "/v3/admin/muster/config/listeners", async_handler!(editing::audience));
     for base in ["/v3/admin/cs", "/v3/console/cs"] {
         let path = |suffix: &str| format!("{base}/{suffix}");
         table.read(V3, GET, path("config"), async_handler!(get));

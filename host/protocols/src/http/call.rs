@@ -1,6 +1,7 @@
 //! The request type that HTTP handlers receive.
 
 use super::auditor::Auditor;
+use super::browser;
 use super::catalog::{ApiVersion, RouteCatalog};
 use super::client_address::client_address;
 use super::credentials::{AuthorizationHeader, is_local};
@@ -9,7 +10,7 @@ use super::header::header_text;
 use super::params::{BoolSyntax, Params};
 use crate::access::{self, AccessDenied};
 use bytes::Bytes;
-use http::header::{HeaderMap, HeaderName, USER_AGENT};
+use http::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use http::request::Parts;
 use muster_core::access::{AccessRequirement, Action, Principal, ResourceRef};
 use muster_core::targets::TargetAllowList;
@@ -103,7 +104,11 @@ impl HttpRequest<'_> {
         if let Some(lockout) = self.principal.lockout(action, &resource) {
             self.authenticator.report_lockout(self.client_ip(), self.agent(), &lockout);
         }
-        if self.principal.allows(action, &resource) { Ok(()) } else { Err(AccessDenied::Forbidden.into()) }
+        if self.principal.allows(action, &resource) {
+            Ok(())
+        } else {
+            Err(ApiError::forbidden(action, &resource))
+        }
     }
 
     /// Authorizes the caller of a public route, for a variant of the request that must meet `requirement`.
@@ -111,7 +116,7 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the caller lacks the permission.
     pub async fn require(&self, requirement: AccessRequirement) -> Result<(), ApiError> {
-        let authorization = AuthorizationHeader::parse(&self.head.headers);
+        let authorization = AuthorizationHeader::with_session(self.head, requirement)?;
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let preview = |lockout: Option<_>| {
@@ -126,8 +131,35 @@ impl HttpRequest<'_> {
             || is_local(self.head, self.peer),
             preview,
         )
-        .await?;
+        .await
+        .map_err(|denied| ApiError::unmet(denied, requirement))?;
         Ok(())
+    }
+
+    /// Returns the caller of a public route. A caller without valid credentials is anonymous.
+    ///
+    /// # Errors
+    /// Returns 403 if the request may be forged.
+    pub async fn identify(&self) -> Result<Principal, ApiError> {
+        let authorization = AuthorizationHeader::with_session(self.head, self.requirement)?;
+        let credentials =
+            authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
+        let anonymous = |_| Principal::anonymous(self.authenticator.anonymous_access(self.is_local()));
+        Ok(self.authenticator.authenticate(credentials).await.unwrap_or_else(anonymous))
+    }
+
+    /// Returns the token in the session cookie.
+    ///
+    /// # Errors
+    /// Returns 403 if the request may be forged.
+    pub fn session_token(&self) -> Result<Option<&str>, AccessDenied> {
+        browser::session_token(self.head, self.requirement)
+    }
+
+    /// Returns the `Set-Cookie` value that keeps a session's token for `seconds`.
+    pub fn session_cookie(&self, token: &str, seconds: u64) -> Option<HeaderValue> {
+        let context_path = self.head.uri.path().strip_suffix(self.path)?;
+        browser::set_cookie(self.head, context_path, token, seconds)
     }
 
     /// Returns a predicate that checks whether the caller may still be notified about a resource, for long

@@ -2,14 +2,16 @@
 //!
 //! Source: Nacos `HttpIdentityContextBuilder`.
 
+use super::browser;
 use super::header::header_text;
 use super::params::Params;
-use crate::access::{Credentials, SIGNATURE_SCHEME, SignedRequest};
+use crate::access::{AccessDenied, Credentials, SIGNATURE_SCHEME, SignedRequest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, Uri};
+use muster_core::access::AccessRequirement;
 use std::net::{IpAddr, SocketAddr};
 
 // Parameter and header names, pre-parsed because every heartbeat is searched for them.
@@ -17,23 +19,37 @@ static TOKEN: HeaderName = HeaderName::from_static("accesstoken");
 static USERNAME: HeaderName = HeaderName::from_static("username");
 static PASSWORD: HeaderName = HeaderName::from_static("password");
 
-/// A parsed `Authorization` header.
+/// A parsed `Authorization` header, and the session cookie that stands in for it.
 pub(super) struct AuthorizationHeader<'a> {
     token: Option<&'a str>,
     signature: Option<&'a str>,
     basic: Option<(String, String)>,
+    session: Option<&'a str>,
 }
 
 impl<'a> AuthorizationHeader<'a> {
     /// Ignores unknown schemes.
-    pub(super) fn parse(headers: &'a HeaderMap) -> Self {
+    fn parse(headers: &'a HeaderMap) -> Self {
         let value = header_text(headers, AUTHORIZATION).unwrap_or_default();
         let after = |scheme: &str| value.strip_prefix(scheme).map(str::trim).filter(|rest| !rest.is_empty());
         Self {
             token: after("Bearer "),
             signature: after(SIGNATURE_SCHEME),
             basic: after("Basic ").and_then(basic),
+            session: None,
         }
+    }
+
+    /// Parses the header, and the session cookie if a route with this requirement accepts it.
+    ///
+    /// # Errors
+    /// See [`browser::session_token`].
+    pub(super) fn with_session(
+        head: &'a Parts,
+        requirement: AccessRequirement,
+    ) -> Result<Self, AccessDenied> {
+        let session = browser::session_token(head, requirement)?;
+        Ok(Self { session, ..Self::parse(&head.headers) })
     }
 
     /// Returns the credentials, with Nacos's order of precedence.
@@ -46,6 +62,8 @@ impl<'a> AuthorizationHeader<'a> {
             |name: &HeaderName| header_text(&head.headers, name).filter(|value| !value.trim().is_empty());
         let lookup = |name: &HeaderName| params.credential(name.as_str()).or_else(|| header(name));
         let token = self.token.or_else(|| lookup(&TOKEN).map(str::trim));
+        // The cookie precedes `username` and `password`, which are also the parameters of a new user.
+        let token = token.or(self.session.filter(|_| self.basic.is_none()));
         let login = || lookup(&USERNAME).map(str::trim).zip(lookup(&PASSWORD));
         let basic = || self.basic.as_ref().map(|(name, password)| (&**name, &**password));
         let target = head.uri.path_and_query().map_or("/", |target| target.as_str());

@@ -4,6 +4,7 @@ use super::codes::{self, ResultCode};
 use crate::access::AccessDenied;
 use http::StatusCode;
 use muster_base::incident::incident;
+use muster_core::access::{AccessRequirement, Action, ResourceRef};
 use muster_core::validate::InvalidParam;
 use std::borrow::Cow;
 use std::fmt;
@@ -38,7 +39,14 @@ pub(super) enum ApiErrorKind {
     /// A server error. The text becomes the envelope's message.
     Server(String),
     /// Access is denied.
-    Denied(AccessDenied),
+    Denied(AccessDenied, Option<Box<RequiredPermission>>),
+}
+
+/// The permission that a denied caller lacks.
+#[derive(Clone, Debug, PartialEq, serde::Serialize)]
+pub(super) struct RequiredPermission {
+    action: &'static str,
+    resource: String,
 }
 
 impl ApiError {
@@ -128,6 +136,31 @@ impl ApiError {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, kind: ApiErrorKind::Server(error.to_string()) }
     }
 
+    /// The caller may not perform `action` on `resource` (403).
+    pub fn forbidden(action: Action, resource: &ResourceRef<'_>) -> Self {
+        let permission = RequiredPermission { action: action.as_str(), resource: resource.to_string() };
+        let kind = ApiErrorKind::Denied(AccessDenied::Forbidden, Some(Box::new(permission)));
+        Self { status: StatusCode::FORBIDDEN, kind }
+    }
+
+    /// The caller does not meet a route's `requirement`.
+    pub(super) fn unmet(denied: AccessDenied, requirement: AccessRequirement) -> Self {
+        match (denied, requirement) {
+            (AccessDenied::Forbidden, AccessRequirement::Permission(action, kind)) => {
+                Self::forbidden(action, &ResourceRef::all_in(kind, "*"))
+            }
+            _ => denied.into(),
+        }
+    }
+
+    /// Returns the permission that the caller lacks, if that is the cause.
+    pub(super) fn required_permission(&self) -> Option<&RequiredPermission> {
+        match &self.kind {
+            ApiErrorKind::Denied(_, permission) => permission.as_deref(),
+            _ => None,
+        }
+    }
+
     /// Returns the HTTP status.
     pub fn status(&self) -> StatusCode {
         self.status
@@ -149,14 +182,14 @@ impl ApiError {
             }
             ApiErrorKind::Coded { text, .. } => text.as_ref().into(),
             ApiErrorKind::Plain(text) | ApiErrorKind::Server(text) => text.as_str().into(),
-            ApiErrorKind::Denied(denied) => denied.to_string().into(),
+            ApiErrorKind::Denied(denied, _) => denied.to_string().into(),
         }
     }
 
     /// Returns the reason if access was denied.
     pub fn denied(&self) -> Option<AccessDenied> {
         match self.kind {
-            ApiErrorKind::Denied(denied) => Some(denied),
+            ApiErrorKind::Denied(denied, _) => Some(denied),
             _ => None,
         }
     }
@@ -168,7 +201,7 @@ impl From<AccessDenied> for ApiError {
             AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::FORBIDDEN,
         };
-        Self { status, kind: ApiErrorKind::Denied(denied) }
+        Self { status, kind: ApiErrorKind::Denied(denied, None) }
     }
 }
 

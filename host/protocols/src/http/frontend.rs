@@ -211,8 +211,8 @@ impl HttpFrontend {
 
     /// Converts a denial to an error. Users and keys are durable data: until they are loaded, an unknown
     /// caller may be valid.
-    fn denial(&self, denied: AccessDenied) -> ApiError {
-        self.not_loaded().unwrap_or_else(|| denied.into())
+    fn denial(&self, denied: AccessDenied, route: &Route) -> ApiError {
+        self.not_loaded().unwrap_or_else(|| ApiError::unmet(denied, route.requirement))
     }
 
     /// Handles a request without a body, unless the handler or password verification must wait.
@@ -247,8 +247,11 @@ impl HttpFrontend {
         if routed.route.requirement == AccessRequirement::Public {
             return Some(Ok(Principal::anonymous(self.authenticator.anonymous_access(false))));
         }
-        let (authorization, from) =
-            (AuthorizationHeader::parse(&routed.head.headers), || self.client_ip(routed));
+        let authorization = match AuthorizationHeader::with_session(routed.head, routed.route.requirement) {
+            Ok(authorization) => authorization,
+            Err(denied) => return Some(Err(denied.into())),
+        };
+        let from = || self.client_ip(routed);
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
         let preview = |lockout| self.report_lockout(routed, lockout);
@@ -259,7 +262,7 @@ impl HttpFrontend {
             is_local_request,
             preview,
         )?;
-        Some(result.map_err(|denied| self.denial(denied)))
+        Some(result.map_err(|denied| self.denial(denied, routed.route)))
     }
 
     /// Authorizes the route, verifying a password if necessary.
@@ -268,8 +271,8 @@ impl HttpFrontend {
         routed: RoutedRequest<'_>,
         input: (&Params<'_>, &[u8]),
     ) -> Result<Principal, ApiError> {
-        let (authorization, from) =
-            (AuthorizationHeader::parse(&routed.head.headers), || self.client_ip(routed));
+        let authorization = AuthorizationHeader::with_session(routed.head, routed.route.requirement)?;
+        let from = || self.client_ip(routed);
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
         let preview = |lockout| self.report_lockout(routed, lockout);
@@ -281,7 +284,7 @@ impl HttpFrontend {
             preview,
         )
         .await;
-        result.map_err(|denied| self.denial(denied))
+        result.map_err(|denied| self.denial(denied, routed.route))
     }
 
     fn report_lockout(&self, routed: RoutedRequest<'_>, lockout: Option<Lockout>) {
@@ -407,7 +410,7 @@ fn error_response(head: &Parts, family: &RouteFamily, error: &ApiError) -> HttpR
         ApiVersion::V3 => denied.v3_message(),
         ApiVersion::V1 | ApiVersion::V2 => denied.to_string(),
     };
-    let mut reply = reply::spring_error(error.status(), &message, head.uri.path());
+    let mut reply = reply::spring_error(error, &message, head.uri.path(), family.version == ApiVersion::V3);
     if let Some(wait) = denied.retry_after() {
         reply.headers_mut().insert(RETRY_AFTER, wait.as_secs().max(1).into());
     }

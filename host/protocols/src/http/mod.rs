@@ -6,6 +6,7 @@ mod admission;
 mod auditor;
 mod body;
 mod body_reader;
+mod browser;
 mod call;
 mod catalog;
 mod client_address;
@@ -26,6 +27,7 @@ pub mod stream;
 
 pub use auditor::{Auditor, Unchanged};
 pub use body_reader::BodyReader;
+pub use browser::is_foreign;
 pub use call::{HttpCall, HttpRequest, agent};
 pub use client_address::client_address;
 pub use error::{ApiError, ErrorFormat};

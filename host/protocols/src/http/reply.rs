@@ -199,12 +199,20 @@ struct SpringError<'a> {
     error: &'a str,
     message: &'a str,
     path: &'a str,
+    /// Muster's additions, on v3 only.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    permission: Option<&'a super::error::RequiredPermission>,
 }
 
 /// Rejects a request in the container's format, which precedes any handler.
-pub fn spring_error(status: StatusCode, message: &str, path: &str) -> HttpResponse {
+pub(super) fn spring_error(denial: &ApiError, message: &str, path: &str, is_v3: bool) -> HttpResponse {
+    let status = denial.status();
+    let reason = denial.denied().filter(|_| is_v3).map(|denied| denied.code());
+    let permission = denial.required_permission().filter(|_| is_v3);
     let error = status.canonical_reason().unwrap_or_default();
-    let body = SpringError { status: status.as_u16(), error, message, path };
+    let body = SpringError { status: status.as_u16(), error, message, path, reason, permission };
     json_with(status, &body).unwrap_or_else(|_| empty(status))
 }
 
@@ -302,7 +310,7 @@ impl ApiError {
                 result(self.status, code, code.message, &text)
             }
             ApiErrorKind::Coded { code, text } => result(self.status, *code, code.message, text),
-            ApiErrorKind::Plain(_) | ApiErrorKind::Denied(_) => Ok(self.as_text()),
+            ApiErrorKind::Plain(_) | ApiErrorKind::Denied(..) => Ok(self.as_text()),
             ApiErrorKind::Server(text) => {
                 result(self.status, codes::SERVER_ERROR, text, &serde_json::Value::Null)
             }

@@ -125,6 +125,7 @@ struct ConnectionContext {
     is_reserve: bool,
     /// Whether a plugin of this node opened the connection.
     is_from_self: bool,
+    is_tls: bool,
 }
 
 /// Marks a request as in flight until its response is complete.
@@ -185,6 +186,9 @@ fn respond(
 ) -> ResponseFuture {
     context.activity.started.fetch_add(1, Ordering::Relaxed);
     context.activity.touch();
+    if context.is_tls {
+        request.extensions_mut().insert(super::browser::OverTls);
+    }
     if context.is_from_self {
         mark_as_relayed(request.headers_mut());
     }
@@ -239,7 +243,14 @@ async fn connection(
     let is_from_self = self_connections::take(peer);
     if has_data {
         let (activity, is_reserve) = (permit.activity.clone(), permit.is_reserve);
-        let context = ConnectionContext { peer, activity, owed: Arc::default(), is_reserve, is_from_self };
+        let context = ConnectionContext {
+            peer,
+            activity,
+            owed: Arc::default(),
+            is_reserve,
+            is_from_self,
+            is_tls: false,
+        };
         tokio::select! {
             biased;
             () = negotiate(shared, stream, context, tls, stop) => {}
@@ -265,7 +276,8 @@ async fn negotiate(
     match opened.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(MaybeTlsStream::Plain(stream)) => serve_requests(shared, stream, context, stop).await,
         Ok(MaybeTlsStream::Encrypted(stream)) => {
-            Box::pin(serve_requests(shared, stream, context, stop)).await
+            Box::pin(serve_requests(shared, stream, ConnectionContext { is_tls: true, ..context }, stop))
+                .await
         }
         Err(error) => tracing::debug!(%peer, %error, "TLS handshake failed"),
     }

@@ -1,0 +1,83 @@
+//! Browser sessions. A session is a login token with an id, so that it can be revoked before it expires.
+//!
+//! Logging in writes nothing and works without a quorum. Logging out stores a revocation until the token expires.
+//! Revocations are stored as API keys that have no permissions and no secret, because members of every release can
+//! replicate those.
+
+use super::accounts::UserEntry;
+use super::tokens::{self, Claims};
+use super::{AccessControl, AccessError};
+use muster_core::Millis;
+use muster_core::access::{AccessCommand, ApiKey};
+use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
+use std::collections::BTreeSet;
+
+/// Prefix of the name of a revocation. No API key has it, because their names contain no colon.
+pub(crate) const REVOCATION_PREFIX: &str = "logout:";
+
+/// Maximum number of revocations per user. Beyond it, those that expire first are removed.
+const MAX_REVOCATIONS_PER_USER: usize = 100;
+/// Maximum number of obsolete revocations that one logout removes.
+const MAX_REMOVED: usize = 8;
+
+/// Returns the name under which the revocation of a session is stored.
+pub(crate) fn revocation_name(user: &str, session: &str) -> String {
+    format!("{REVOCATION_PREFIX}{user}:{session}")
+}
+
+impl AccessControl {
+    /// Returns the token of a new session, and its lifetime in seconds.
+    pub(crate) async fn start_session(&self, user: &UserEntry) -> Result<(String, u64), AccessError> {
+        let (key, mut claims) = self.new_claims(user).await?;
+        claims.sid = Some(hex::encode(rand::random::<[u8; 16]>()));
+        Ok((tokens::issue(&key, &claims), claims.exp - claims.iat))
+    }
+
+    /// Revokes a session. Does nothing if the token is not that of a valid session.
+    ///
+    /// # Errors
+    /// Fails if the revocation cannot be replicated. This member then still refuses the token until it restarts.
+    pub(crate) async fn end_session(&self, token: &str) -> Result<(), AccessError> {
+        let (accounts, date) = (&self.0.accounts, self.0.clock.date());
+        let claims = accounts.token_key().and_then(|key| tokens::verify(&key, token, date.0 / 1_000).ok());
+        let Some(Claims { sub, exp, sid: Some(session), .. }) = claims else { return Ok(()) };
+        let (name, expires) = (revocation_name(&sub, &session), Millis(exp.saturating_mul(1_000)));
+        let obsolete = obsolete(accounts.revocations(), &sub, date);
+        accounts.put_revocation(&name, Some(expires));
+        obsolete.iter().filter(|old| **old != name).for_each(|old| accounts.put_revocation(old, None));
+        let digest = hex::encode(rand::random::<[u8; 32]>());
+        let key = ApiKey { digest, permissions: BTreeSet::new(), expires_at: Some(expires), created: date };
+        self.propose::<CreateOutcome>(AccessCommand::CreateKey { name: name.clone(), key }).await?;
+        for name in obsolete.into_iter().filter(|old| *old != name) {
+            if let Err(error) = self.propose::<UpdateOutcome>(AccessCommand::DeleteKey { name }).await {
+                tracing::debug!(%error, "failed to remove the revocation of an expired session");
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Selects the revocations to remove before one is added for `user`.
+fn obsolete(mut all: Vec<(Millis, String)>, user: &str, date: Millis) -> Vec<String> {
+    all.sort();
+    let (expired, current): (Vec<_>, Vec<_>) = all.into_iter().partition(|(expires, _)| *expires <= date);
+    let prefix = revocation_name(user, "");
+    let mut own: Vec<_> = current.into_iter().filter(|(_, name)| name.starts_with(&prefix)).collect();
+    own.truncate((own.len() + 1).saturating_sub(MAX_REVOCATIONS_PER_USER));
+    own.into_iter().chain(expired).take(MAX_REMOVED).map(|(_, name)| name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expired_revocations_and_the_excess_of_one_user_are_obsolete() {
+        let of = |user: &str, expires: u64| (Millis(expires), revocation_name(user, &expires.to_string()));
+        let mut all: Vec<_> = (100..200).map(|expires| of("dana", expires)).collect();
+        all.extend([of("lee", 5), of("lee", 50)]);
+        assert_eq!(obsolete(all.clone(), "lee", Millis(10)), ["logout:lee:5"]);
+        assert_eq!(obsolete(all, "dana", Millis(10)), ["logout:dana:100", "logout:lee:5"]);
+    }
+}
