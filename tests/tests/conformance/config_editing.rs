@@ -24,7 +24,7 @@ fn get(target: &str) -> Value {
 }
 
 fn column(items: &Value, field: &str) -> Value {
-    items.as_array().unwrap().iter().map(|item| item[field].clone()).collect()
+    items.as_array().expect("a list").iter().map(|item| item[field].clone()).collect()
 }
 
 #[test]

@@ -16,9 +16,13 @@ fn login_request(user: &str, password: &str) -> Request {
 fn log_in(node: &Node, user: &str, password: &str) -> String {
     let reply = node.send(&login_request(user, password));
     assert_eq!(reply.data()["user"], user);
-    let (cookie, attributes) = reply.header("set-cookie").and_then(|value| value.split_once("; ")).unwrap();
+    let (cookie, attributes) =
+        reply.header("set-cookie").and_then(|value| value.split_once("; ")).expect("a cookie");
     assert_eq!(attributes, "Path=/nacos; Max-Age=18000; HttpOnly; SameSite=Strict");
-    assert!(!reply.body.contains(cookie.split_once('=').unwrap().1), "scripts must not see the token");
+    assert!(
+        !reply.body.contains(cookie.trim_start_matches("muster_session=")),
+        "scripts must not see the token"
+    );
     cookie.to_owned()
 }
 
