@@ -13,7 +13,7 @@ const PLUGINS = /\/(plugins|overview|events\/recent|audit)/;
 const ROUTES_BY_TOPIC: Record<string, RegExp> = {
   instance: NAMING,
   service: NAMING,
-  config: /\/(cs\/|configs|explain\/(config|listener)|namespace|overview|events\/recent|audit)/,
+  config: /\/(cs\/|config|explain\/(config|listener)|namespace|overview|events\/recent|audit)/,
   rollout: PLUGINS,
   plugin: PLUGINS,
 };

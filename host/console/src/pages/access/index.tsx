@@ -1,12 +1,13 @@
 import type { JSX } from 'preact';
-import { Page } from '../../app/Page';
-import { pageTitles } from '../../app/text';
-import { Heading } from '../../ui/Heading';
+import { useParam } from '../../lib/router';
+import { CheckTab } from './CheckTab';
+import { KeysTab } from './KeysTab';
+import { RolesTab } from './RolesTab';
+import { UsersTab } from './UsersTab';
 
-export default function Index(): JSX.Element {
-  return (
-    <Page title={pageTitles.access}>
-      <Heading title={pageTitles.access} />
-    </Page>
-  );
+export default function Access(): JSX.Element {
+  const [tab] = useParam('tab');
+  if (tab === 'roles') return <RolesTab />;
+  if (tab === 'keys') return <KeysTab />;
+  return tab === 'check' ? <CheckTab /> : <UsersTab />;
 }

@@ -1,0 +1,85 @@
+import { History } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { dateTime, dotted, preciseTime } from '../../lib/format';
+import { label } from '../../lib/i18n';
+import { Async } from '../../ui/Async';
+import { Button } from '../../ui/Button';
+import { Card } from '../../ui/Card';
+import { Empty, NoMatch } from '../../ui/Empty';
+import { type Column, Table } from '../../ui/Table';
+import { common } from '../../ui/text';
+import { action, actor, type Entry, objectName } from './describe';
+import { kinds, text } from './text';
+import type { Audit } from './useAudit';
+
+function Objects({ entry: { altered, more, note } }: { entry: Entry }): JSX.Element {
+  const [first] = altered;
+  const others = altered.length - 1 + more;
+  if (!first) return <span title={note}>{note}</span>;
+  return (
+    <>
+      <span class="name">{objectName(first.object)}</span>{' '}
+      {others > 0 && <span class="muted">{text.more(others)}</span>}
+    </>
+  );
+}
+
+const COLUMNS: Column<Entry>[] = [
+  {
+    id: 'when',
+    title: text.when,
+    width: 120,
+    phone: 'right',
+    cell: ({ at }) => (
+      <span class="secondary" title={dateTime(at)}>
+        {preciseTime(at)}
+      </span>
+    ),
+  },
+  { id: 'who', title: text.who, width: 140, phone: 'below-right', cell: actor },
+  { id: 'action', title: text.action, width: 135, phone: 'below', cell: ({ altered }) => action(altered[0]) },
+  { id: 'object', title: text.object, main: true, cell: (entry) => <Objects entry={entry} /> },
+  {
+    id: 'kind',
+    title: dotted(text.kind, common.namespace),
+    width: 200,
+    cell: ({ altered: [first] }) => (
+      <span class="secondary">{first && dotted(label(kinds, first.object.kind), first.object.namespaceId)}</span>
+    ),
+  },
+];
+
+interface Props {
+  audit: Audit;
+  href: (entry: Entry) => string;
+  selected?: string;
+  /** The parameters of the filter, if it is in use. */
+  clears?: string[];
+}
+
+export function ActivityTable({ audit: { query, showOlder }, href, selected, clears }: Props): JSX.Element {
+  const empty = clears ? (
+    <NoMatch clears={clears} />
+  ) : (
+    <Empty icon={History} title={text.empty}>
+      <p>{text.emptyHint}</p>
+    </Empty>
+  );
+  return (
+    <Card flush footer={showOlder && <Button onClick={showOlder}>{text.older}</Button>}>
+      <Async query={query}>
+        {(entries) => (
+          <Table
+            label={text.log}
+            columns={COLUMNS}
+            rows={entries}
+            rowKey={({ number }) => String(number)}
+            href={href}
+            selected={selected}
+            empty={empty}
+          />
+        )}
+      </Async>
+    </Card>
+  );
+}

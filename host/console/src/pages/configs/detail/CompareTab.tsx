@@ -1,0 +1,74 @@
+import { GitCompareArrows } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { useApi } from '../../../api/query';
+import { time } from '../../../lib/format';
+import { useParam } from '../../../lib/router';
+import { Async } from '../../../ui/Async';
+import { Empty } from '../../../ui/Empty';
+import { type ConfigVersion, published } from '../model';
+import { text } from '../text';
+import { Diff } from './Diff';
+import { StartDraftButton } from './StartDraftButton';
+import { diffLayout, type Editing } from './useEditing';
+
+/** Marks a beta in the `with` parameter, which otherwise names a namespace. */
+export const BETA_PREFIX = 'beta:';
+
+function note(version: ConfigVersion | undefined): string {
+  return version ? text.byAt(version.user ?? text.anonymous, time(version.modified)) : text.absent;
+}
+
+/** Compares the published version with a beta, or with the configuration of the same name in another namespace. */
+export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
+  const { config, state, draft } = editing;
+  const namespaces = useApi('/v3/admin/core/namespace/list', {});
+  const choices = [
+    ...state.versions.flatMap(({ name, rule }) =>
+      rule ? { id: BETA_PREFIX + name, label: text.betaFor(rule.expression.slice(0, 60)) } : [],
+    ),
+    ...(namespaces.data ?? []).flatMap(({ namespace: id }) => (id === config.namespaceId ? [] : { id, label: id })),
+  ];
+  const [requested, setOther] = useParam('with');
+  const other = requested || choices[0]?.id;
+  const version = other?.startsWith(BETA_PREFIX) ? other.slice(BETA_PREFIX.length) : '';
+  const query = useApi(
+    '/v3/admin/muster/config',
+    version ? { ...config, version } : { ...config, namespaceId: other },
+    { enabled: !!other },
+  );
+  if (!other)
+    return <Async query={namespaces}>{() => <Empty icon={GitCompareArrows} title={text.nothingToCompare} />}</Async>;
+  const compared = query.data?.versions.find(({ name }) => name === version);
+  const content = query.data?.content ?? '';
+  return (
+    <>
+      <div class="config-toolbar row between">
+        <label class="row">
+          {text.compareWith}
+          <select value={other} onChange={(event) => setOther(event.currentTarget.value)}>
+            {choices.map(({ id, label }) => (
+              <option key={id} value={id}>
+                {label}
+              </option>
+            ))}
+          </select>
+        </label>
+        <StartDraftButton editing={editing} from={compared && !compared.encrypted ? { content } : undefined}>
+          {text.useContent}
+        </StartDraftButton>
+      </div>
+      <Async query={query}>
+        {() => (
+          <Diff
+            layout={diffLayout()}
+            type={draft.base.type}
+            original={state.content ?? ''}
+            value={content}
+            left={{ title: version ? text.published : config.namespaceId, note: note(published(state)) }}
+            right={{ title: version ? text.beta : other, note: note(compared) }}
+          />
+        )}
+      </Async>
+    </>
+  );
+}

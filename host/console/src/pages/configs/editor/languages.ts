@@ -1,0 +1,16 @@
+import { jsonLanguage } from '@codemirror/lang-json';
+import { xmlLanguage } from '@codemirror/lang-xml';
+import { yamlLanguage } from '@codemirror/lang-yaml';
+import { type Language, StreamLanguage } from '@codemirror/language';
+import { properties } from '@codemirror/legacy-modes/mode/properties';
+import { toml } from '@codemirror/legacy-modes/mode/toml';
+import type { ConfigType } from '../model';
+
+export const LANGUAGES: Partial<Record<ConfigType, Language>> = {
+  json: jsonLanguage,
+  yaml: yamlLanguage,
+  xml: xmlLanguage,
+  html: xmlLanguage,
+  properties: StreamLanguage.define(properties),
+  toml: StreamLanguage.define(toml),
+};

@@ -1,0 +1,74 @@
+// Line-based comparison and three-way merge.
+import { Chunk } from '@codemirror/merge';
+import { Text } from '@codemirror/state';
+import { withEndingOf, withLineFeeds } from './lines';
+import { DIFF_LIMITS } from './mount';
+
+/** Replaces the lines `from..to` of the base, counted from 0. */
+interface Edit {
+  from: number;
+  to: number;
+  lines: string[];
+}
+
+function split(content: string): string[] {
+  return withLineFeeds(content).split('\n');
+}
+
+function edits(base: string[], changed: string[]): Edit[] {
+  // A common last line makes every chunk end at the start of a line.
+  const [a, b] = [Text.of([...base, '\0']), Text.of([...changed, '\0'])];
+  const index = (doc: Text, offset: number): number => doc.lineAt(Math.min(offset, doc.length)).number - 1;
+  return Chunk.build(a, b, DIFF_LIMITS).map(({ fromA, toA, fromB, toB }) => ({
+    from: index(a, fromA),
+    to: index(a, toA),
+    lines: changed.slice(index(b, fromB), index(b, toB)),
+  }));
+}
+
+export function countLines(before: string, after: string): { added: number; removed: number } {
+  if (!before || !after)
+    return { added: after ? split(after.trimEnd()).length : 0, removed: before ? split(before.trimEnd()).length : 0 };
+  const all = edits(split(before), split(after));
+  return {
+    added: all.reduce((sum, { lines }) => sum + lines.length, 0),
+    removed: all.reduce((sum, { from, to }) => sum + to - from, 0),
+  };
+}
+
+/** Applies edits that lie within the lines `from..to` of the base to those lines. */
+function apply(base: string[], from: number, to: number, within: Edit[]): string[] {
+  const parts = within.flatMap((edit, index) =>
+    base.slice(within[index - 1]?.to ?? from, edit.from).concat(edit.lines),
+  );
+  return parts.concat(base.slice(within.at(-1)?.to ?? from, to));
+}
+
+const MARKERS = ['<<<<<<< draft', '=======', '>>>>>>> published'] as const;
+
+export function hasConflictMarkers(content: string): boolean {
+  return content.includes(MARKERS[0]) || content.includes(MARKERS[2]);
+}
+
+/** Combines two sets of changes. Where they overlap and differ, both stand between conflict markers. */
+export function merge(original: string, draft: string, published: string): string {
+  const base = split(original);
+  const [ours, theirs] = [edits(base, split(draft)), edits(base, split(published))];
+  const regions: { from: number; to: number; members: Edit[] }[] = [];
+  for (const edit of [...ours, ...theirs].sort((a, b) => a.from - b.from)) {
+    const last = regions.at(-1);
+    if (last && (edit.from < last.to || edit.from === last.from)) {
+      last.to = Math.max(last.to, edit.to);
+      last.members.push(edit);
+    } else regions.push({ from: edit.from, to: edit.to, members: [edit] });
+  }
+  const isOurs = new Set(ours);
+  const resolved = regions.map(({ from, to, members }): Edit => {
+    const [mine, other] = [members.filter((edit) => isOurs.has(edit)), members.filter((edit) => !isOurs.has(edit))];
+    const [left, right] = [apply(base, from, to, mine), apply(base, from, to, other)];
+    if (mine.length === 0) return { from, to, lines: right };
+    if (other.length === 0 || left.join('\n') === right.join('\n')) return { from, to, lines: left };
+    return { from, to, lines: [MARKERS[0], ...left, MARKERS[1], ...right, MARKERS[2]] };
+  });
+  return withEndingOf(published, apply(base, 0, base.length, resolved).join('\n'));
+}

@@ -1,0 +1,37 @@
+import { Copy, Download, Trash2 } from 'lucide-preact';
+import type { JSX } from 'preact';
+import type { Action } from '../../../api/action';
+import { usePermission } from '../../../api/session';
+import { Button } from '../../../ui/Button';
+import { text } from '../text';
+import { exportConfigs } from './export';
+import { listText } from './text';
+import type { ConfigRow } from './useConfigs';
+
+interface Props {
+  configs: ConfigRow[];
+  exporting: Action;
+  onOpen: (dialog: 'clone' | 'delete') => void;
+}
+
+export function SelectionActions({ configs, exporting, onOpen }: Props): JSX.Element {
+  const missing = usePermission('write', 'configs');
+  return (
+    <div class="row">
+      <span class="secondary">{listText.selected(configs.length)}</span>
+      <Button
+        icon={Download}
+        disabled={exporting.isPending}
+        onClick={() => void exporting.run(() => exportConfigs(configs))}
+      >
+        {listText.export}
+      </Button>
+      <Button icon={Copy} missing={missing} onClick={() => onOpen('clone')}>
+        {listText.clone}
+      </Button>
+      <Button icon={Trash2} missing={missing} onClick={() => onOpen('delete')}>
+        {text.delete}
+      </Button>
+    </div>
+  );
+}

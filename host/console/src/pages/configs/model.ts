@@ -1,0 +1,63 @@
+import type { Schemas } from '../../api/client';
+import type { Named } from '../../lib/links';
+
+export type ConfigType = Schemas['ConfigType'];
+export type ConfigVersion = Schemas['ConfigVersion'];
+export type ConfigState = Schemas['ConfigState'];
+export type BetaRule = Schemas['BetaRule'];
+
+/** A configuration's identity, as the API's parameters. */
+export interface ConfigKey {
+  namespaceId: string;
+  groupName: string;
+  dataId: string;
+}
+
+/** As `casMd5`, it matches no content, so that a publish can only create. */
+export const ABSENT = '0';
+
+export const TYPE_NAMES: Record<ConfigType, string> = {
+  yaml: 'YAML',
+  properties: 'Properties',
+  json: 'JSON',
+  toml: 'TOML',
+  xml: 'XML',
+  html: 'HTML',
+  text: 'Text',
+  unset: 'Text',
+};
+
+export const TYPES: ConfigType[] = ['yaml', 'properties', 'json', 'toml', 'xml', 'html', 'text'];
+
+export function typeOfName(dataId: string): ConfigType {
+  const extension = dataId.toLowerCase().split('.').slice(1).at(-1);
+  return TYPES.find((type) => type === (extension === 'yml' ? 'yaml' : extension)) ?? 'text';
+}
+
+export function named({ namespaceId, groupName, dataId }: ConfigKey): Named {
+  return { namespace: namespaceId, group: groupName, name: dataId };
+}
+
+/** Returns the configuration in the syntax of permissions. */
+export function resource({ namespaceId, groupName, dataId }: ConfigKey): string {
+  return `${namespaceId}:${groupName}:config/${dataId}`;
+}
+
+/** Returns the version for all clients. */
+export function published(state: ConfigState): ConfigVersion | undefined {
+  return state.versions.find(({ rule }) => !rule);
+}
+
+export function ruleParameters(rule: BetaRule | undefined): { betaIps?: string; tag?: string; grayLabels?: string } {
+  return rule ? { [{ addresses: 'betaIps', tag: 'tag', labels: 'grayLabels' }[rule.kind]]: rule.expression } : {};
+}
+
+/** Shortens `Nacos-Java-Client:v2.5.1` to `Java 2.5.1`. */
+export function sdkName(agent: string | undefined): string {
+  return agent?.replace(/^Nacos-(.+)-Client:v?/i, '$1 ') || 'HTTP';
+}
+
+/** Returns whether the node has a parser for a type. */
+export function isChecked(type: ConfigType): boolean {
+  return !['text', 'html', 'unset'].includes(type);
+}
