@@ -3,6 +3,8 @@
 //! The HTTP/2 client is written by hand. Each connection carries one call, so there is no connection state to
 //! track. Frame types are from RFC 9113, header field indices from RFC 7541.
 
+mod trailers;
+
 use muster_sdk::health_check::*;
 use std::io::{self, BufReader, Read, Write};
 
@@ -48,24 +50,27 @@ impl HealthCheck for Grpc {
         }
         let scheme = if tls.is_some() { HTTPS } else { HTTP };
         let authority = match tls.as_ref().and_then(Tls::name) {
-            Some(name) => name.to_owned(),
-            None => format!("{}:{}", target.address, target.port),
+            Some(name) => uri_host(name),
+            None => format!("{}:{}", uri_host(&target.address), target.port),
         };
         Ok(match call(&mut connection, &request(scheme, &authority, settings.text("service"))) {
             Ok(HealthResponse::Status(1)) => Verdict::passed(),
             Ok(HealthResponse::Status(2)) => {
                 Verdict::failed("grpc.not-serving", "the server reports NOT_SERVING")
             }
-            Ok(HealthResponse::Status(3)) => {
+            Ok(HealthResponse::Status(3) | HealthResponse::Error(NOT_FOUND)) => {
                 Verdict::failed("grpc.unknown-service", "the server has no service with that name")
             }
             Ok(HealthResponse::Status(_)) => {
                 Verdict::failed("grpc.unknown", "the server reports an unknown serving status")
             }
-            Ok(HealthResponse::NoStatus) => Verdict::failed(
+            Ok(HealthResponse::NoStatus | HealthResponse::Error(OK | UNIMPLEMENTED)) => Verdict::failed(
                 "grpc.no-status",
                 "the call ended without a status; does the server implement grpc.health.v1.Health?",
             ),
+            Ok(HealthResponse::Error(code)) => {
+                Verdict::failed("grpc.no-status", format!("the call failed with gRPC status {code}"))
+            }
             Ok(HealthResponse::Invalid(reason)) => Verdict::failed("grpc.bad-response", reason),
             Err(error) => DialError::from(error).verdict("grpc"),
         })
@@ -91,6 +96,12 @@ const GOAWAY: u8 = 7;
 const END: u8 = 1;
 const END_HEADERS: u8 = 4;
 const PADDED: u8 = 8;
+const PRIORITY: u8 = 32;
+
+/// gRPC status codes.
+const OK: u8 = 0;
+const NOT_FOUND: u8 = 5;
+const UNIMPLEMENTED: u8 = 12;
 
 /// `:scheme` entries of the HPACK static table.
 const HTTP: u8 = 0x86;
@@ -100,10 +111,21 @@ const HTTPS: u8 = 0x87;
 enum HealthResponse {
     /// A `ServingStatus`.
     Status(u64),
-    /// The call ended with a gRPC error.
+    /// The call ended with this gRPC status code, and without a message.
+    Error(u8),
+    /// The call ended with neither.
     NoStatus,
     /// The response is not valid gRPC.
     Invalid(&'static str),
+}
+
+/// Returns the host part of a URI: an IPv6 address has brackets and no zone. Source: RFC 3986, section 3.2.2.
+fn uri_host(host: &str) -> String {
+    if !host.contains(':') {
+        return host.to_owned();
+    }
+    let address = host.trim_matches(['[', ']']);
+    format!("[{}]", address.split('%').next().unwrap_or(address))
 }
 
 fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
@@ -185,13 +207,20 @@ fn call(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<Heal
             SETTINGS if flags & END == 0 => pending_acks.extend(frame(SETTINGS, END, 0, &[])),
             PING if flags & END == 0 => pending_acks.extend(frame(PING, END, 0, &payload)),
             DATA => message.extend_from_slice(strip_padding(&payload, flags)),
+            // The server may still answer streams up to the one that it names. Source: RFC 9113, section 6.8.
+            GOAWAY if !matches!(payload[..], [0 | 0x80, 0, 0, 0, ..]) => {}
             RESET | GOAWAY => return Ok(HealthResponse::NoStatus),
             _ => {}
         }
         if let Some(status) = parse_status(&message) {
             return Ok(status);
         }
-        if matches!(kind, DATA | HEADERS) && flags & END != 0 {
+        if kind == HEADERS && flags & END != 0 {
+            let priority_bytes = if flags & PRIORITY == 0 { 0 } else { 5 };
+            let block = strip_padding(&payload, flags).get(priority_bytes..).unwrap_or_default();
+            return Ok(trailers::grpc_status(block).map_or(HealthResponse::NoStatus, HealthResponse::Error));
+        }
+        if kind == DATA && flags & END != 0 {
             return Ok(HealthResponse::NoStatus);
         }
     }

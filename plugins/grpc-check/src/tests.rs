@@ -116,3 +116,30 @@ fn tls_negotiates_h2_and_uses_the_server_name_as_authority() {
     assert_eq!(check(&[], Script::new().tls_without_protocol()).0, "grpc.no-http2");
     assert_eq!(check(&[], Script::new().tls_fails("expired")).0, "grpc.tls");
 }
+
+#[test]
+fn goaway_that_covers_the_call_does_not_end_it() {
+    for last_stream in [[0, 0, 0, 1], [0x7f, 0xff, 0xff, 0xff]] {
+        let goaway = frame(GOAWAY, 0, 0, &[last_stream, [0; 4]].concat());
+        let script = Script::new().send(server_preface()).send(goaway).send(response(&[0x08, 1]));
+        assert_eq!(check("", script).0, Outcome::Passed);
+    }
+}
+
+#[test]
+fn not_found_in_the_trailers_is_an_unknown_service() {
+    for (status, code) in [(b'5', "grpc.unknown-service"), (b'7', "grpc.no-status")] {
+        let block = [&b"\x88\x00\x0bgrpc-status\x01"[..], &[status]].concat();
+        let script = Script::new().send(server_preface()).send(frame(HEADERS, END | END_HEADERS, 1, &block));
+        assert_eq!(check("typo", script), (Outcome::Failed, code.into()));
+    }
+}
+
+#[test]
+fn ipv6_authority_has_brackets() {
+    for address in ["fd00::5", "[fd00::5]", "fd00::5%eth0"] {
+        let net = FakeNet::new().accepts(Script::new());
+        Grpc::check(&Target::at(address, 5052), &Settings::default(), &net).unwrap();
+        assert!(net.written(0).starts_with(&request(HTTP, "[fd00::5]:5052", "")), "{address}");
+    }
+}

@@ -65,7 +65,7 @@ fn verdict_follows_the_serving_status() {
     let unknown = fixture.register(&json!({"type": "GRPC", "service": "nobody.v1.Knows"}));
     fixture.wait_for_verdict(&overall, "passed", "");
     fixture.wait_for_verdict(&orders, "failed", "grpc.not-serving");
-    fixture.wait_for_verdict(&unknown, "failed", "grpc.no-status");
+    fixture.wait_for_verdict(&unknown, "failed", "grpc.unknown-service");
     writeln!(input, "2").expect("it reads");
     fixture.wait_for_verdict(&overall, "failed", "grpc.not-serving");
 }
