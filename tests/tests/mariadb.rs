@@ -119,6 +119,10 @@ fn the_check_follows_a_switch_over() {
     wait_health("shop-db", second.port, false, secs(25));
     wait_role("shop-db", first.port, "primary");
     wait_role("shop-db", second.port, "replica");
+    service("shop-any", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "mode": "any"}));
+    register("shop-any", second.port, false);
+    wait_role("shop-any", second.port, "replica");
+    assert_eq!(last_probe("shop-any", second.port)["outcome"], "passed");
     // Switch over: the old primary becomes read-only first, then the replica is promoted.
     first.query("set global read_only=1");
     let position = first.value("select @@gtid_binlog_pos");

@@ -46,8 +46,8 @@ impl HealthCheck for MySql {
         .setting(Setting::text("cmd", "statement that must succeed; empty for the master check").default(""))
         .setting(Setting::choice(
             "mode",
-            &["master", "nacos"],
-            "verdict rules; defaults to `nacos` if cmd is set, otherwise to `master`",
+            &["master", "any", "nacos"],
+            "verdict rules (`any` also passes replicas); defaults to `nacos` if cmd is set, otherwise to `master`",
         ))
         .setting(
             Setting::choice(
@@ -124,6 +124,7 @@ fn evaluate(options: &CheckOptions<'_>, result: Result<Rows, MySqlError>) -> Ver
     let result = result.map_err(|error| error.redact_password(options.password));
     match options.mode {
         VerdictMode::Master => verdict::master(result, options.password),
+        VerdictMode::Any => verdict::any(result, options.password),
         VerdictMode::Nacos => verdict::nacos(options.command, result),
     }
 }
@@ -133,7 +134,7 @@ fn run_statements(
     session: &mut Session<impl Connection>,
     options: &CheckOptions<'_>,
 ) -> Result<Rows, MySqlError> {
-    let role = if options.mode == VerdictMode::Master { ROLE_STATEMENT } else { "" };
+    let role = if options.mode == VerdictMode::Nacos { "" } else { ROLE_STATEMENT };
     let mut first = None;
     for statement in [role, options.command].into_iter().filter(|statement| !statement.is_empty()) {
         let rows = session.query(statement)?;

@@ -61,7 +61,7 @@ fn connect_timeout(options: &CheckOptions<'_>, net: &impl Net) -> Option<Duratio
     const DEADLINE_MARGIN: Duration = Duration::from_millis(20);
     match (options.connect_timeout, options.mode) {
         (Some(time), _) => Some(time),
-        (None, VerdictMode::Master) => None,
+        (None, VerdictMode::Master | VerdictMode::Any) => None,
         (None, VerdictMode::Nacos) => {
             Some(NACOS_CONNECT_TIMEOUT.min(net.remaining().saturating_sub(DEADLINE_MARGIN)))
         }

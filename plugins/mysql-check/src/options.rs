@@ -7,6 +7,8 @@ use muster_sdk::health_check::*;
 pub(crate) enum VerdictMode {
     /// A writable server is healthy; errors that say nothing about its health are inconclusive.
     Master,
+    /// Like `Master`, but a read-only server is healthy too.
+    Any,
     /// The same verdicts as Nacos.
     Nacos,
 }
@@ -55,8 +57,9 @@ fn command(settings: &Settings) -> &str {
 fn mode(settings: &Settings) -> Result<VerdictMode, Problem> {
     match settings.get("mode") {
         Some("master") => Ok(VerdictMode::Master),
+        Some("any") => Ok(VerdictMode::Any),
         Some("nacos") => Ok(VerdictMode::Nacos),
-        Some(_) => Err(Problem::new("mode", "must be master or nacos")),
+        Some(_) => Err(Problem::new("mode", "must be master, any or nacos")),
         None if command(settings).is_empty() => Ok(VerdictMode::Master),
         None => Ok(VerdictMode::Nacos),
     }

@@ -1,4 +1,4 @@
-//! Maps the result of a check to a verdict, in `master` or `nacos` mode.
+//! Maps the result of a check to a verdict, in each mode.
 
 use crate::NACOS_STATEMENT;
 use crate::error::{MySqlError, redact};
@@ -15,6 +15,14 @@ pub(crate) fn master(result: Result<Rows, MySqlError>, password: &str) -> Verdic
             let (outcome, code) = classify(&error);
             verdict(outcome, code, error_message(&error))
         }
+    }
+}
+
+/// Returns the verdict in `any` mode: as in `master` mode, but a read-only server passes.
+pub(crate) fn any(result: Result<Rows, MySqlError>, password: &str) -> Verdict {
+    match master(result, password) {
+        Verdict { code, facts, .. } if code == "mysql.read-only" => Verdict { facts, ..Verdict::passed() },
+        other => other,
     }
 }
 
