@@ -132,7 +132,16 @@ impl DifferenceList {
 
     fn grants(&mut self, old: &ManifestGrants, new: &ManifestGrants) {
         // No `..`: every new grant must be handled here.
-        let ManifestGrants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = new;
+        let ManifestGrants {
+            dial,
+            fetch,
+            hosts,
+            files,
+            names,
+            wasi_sockets,
+            sealed_secrets,
+            privileged_settings,
+        } = new;
         self.flag("grants.dial", old.dial, *dial);
         self.flag("grants.wasi-sockets", old.wasi_sockets, *wasi_sockets);
         self.names("grants.fetch", &old.fetch, fetch);
@@ -141,6 +150,20 @@ impl DifferenceList {
         self.names("grants.files", &old.files, files);
         self.names("grants.names", &old.names, names);
         self.sealed(&old.sealed_secrets, sealed_secrets);
+        self.privileged(&old.privileged_settings, privileged_settings);
+    }
+
+    /// Opening a setting to ordinary clients is an addition.
+    fn privileged(&mut self, old: &[String], new: &[String]) {
+        for key in old.iter().filter(|key| !new.contains(key)) {
+            self.add(
+                CapabilityChange::More,
+                format!("grants.privileged-settings: no longer {key:?}, so any client can set it"),
+            );
+        }
+        for key in new.iter().filter(|key| !old.contains(key)) {
+            self.add(CapabilityChange::Less, format!("grants.privileged-settings: {key:?}"));
+        }
     }
 
     /// Sealed secrets are hidden from the plugin, so unsealing one is an addition.

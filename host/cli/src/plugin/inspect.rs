@@ -179,6 +179,9 @@ fn grants(manifest: &PluginManifest) -> Vec<String> {
     if grants.wasi_sockets {
         lines.push("wasi-sockets = true".to_owned());
     }
+    if !grants.privileged_settings.is_empty() {
+        lines.push(format!("privileged-settings = {}", list(&grants.privileged_settings)));
+    }
     if !grants.sealed_secrets.is_empty() {
         lines.push(format!("sealed-secrets = {}", list(&grants.sealed_secrets)));
     }
@@ -193,6 +196,7 @@ fn grants_json(manifest: &PluginManifest) -> Value {
     json!({
         "dial": grants.dial, "fetch": grants.fetch, "hosts": grants.hosts, "files": grants.files, "names": grants.names,
         "wasi-sockets": grants.wasi_sockets, "sealed-secrets": grants.sealed_secrets,
+        "privileged-settings": grants.privileged_settings,
     })
 }
 

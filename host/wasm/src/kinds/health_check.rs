@@ -63,6 +63,11 @@ impl HealthCheck {
         Arc::clone(&self.version.current().descriptor)
     }
 
+    /// Returns the keys of the settings that only an administrator or the settings file may set.
+    pub fn privileged_settings(&self) -> Vec<String> {
+        self.version.current().manifest.grants.privileged_settings.clone()
+    }
+
     /// Returns whether an operator has disabled the plugin, so that every call fails immediately.
     pub fn is_disabled(&self) -> bool {
         self.version.current().is_disabled()

@@ -65,6 +65,9 @@ pub struct ManifestGrants {
     pub wasi_sockets: bool,
     /// Keys of the secret settings that the plugin can put into HTTP headers without seeing them.
     pub sealed_secrets: Vec<String>,
+    /// Keys of a health check's settings that choose the bytes it sends. Only an administrator or the node's
+    /// settings file may set them.
+    pub privileged_settings: Vec<String>,
 }
 
 /// The `[limits]` section, which applies per call.
@@ -228,7 +231,16 @@ impl PluginManifest {
 
     /// Rejects grants that the plugin kind cannot use.
     fn validate_grants(&self) -> Result<(), String> {
-        let ManifestGrants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = &self.grants;
+        let ManifestGrants {
+            dial,
+            fetch,
+            hosts,
+            files,
+            names,
+            wasi_sockets,
+            sealed_secrets,
+            privileged_settings,
+        } = &self.grants;
         let kind = self.plugin.kind;
         let unsupported = |key: &str| Err(format!("grants.{key}: not available to a {}", kind.world()));
         match kind {
@@ -247,6 +259,9 @@ impl PluginManifest {
             PluginKind::MemberLookup | PluginKind::PushFilter if *wasi_sockets => unsupported("wasi-sockets"),
             PluginKind::PushFilter if !fetch.is_empty() => unsupported("fetch"),
             PluginKind::PushFilter if !files.is_empty() => unsupported("files"),
+            _ if kind != PluginKind::HealthCheck && !privileged_settings.is_empty() => {
+                unsupported("privileged-settings")
+            }
             _ => Ok(()),
         }
     }

@@ -101,5 +101,12 @@ pub(crate) async fn describe<W: PluginWorld>(plugin: LoadedPlugin<W>) -> Result<
     let descriptor = descriptor::validate(reported, &plugin.name).map_err(invalid)?;
     let sealed = SealedSecrets::new(&plugin.manifest.grants.sealed_secrets, &descriptor)
         .map_err(LoadError::Manifest)?;
+    // A misspelt key would leave the setting unprotected.
+    let mut privileged = plugin.manifest.grants.privileged_settings.iter();
+    if let Some(key) = privileged.find(|key| descriptor.settings.iter().all(|spec| spec.key != **key)) {
+        return Err(LoadError::Manifest(format!(
+            "grants.privileged-settings: the plugin has no setting {key:?}"
+        )));
+    }
     Ok(plugin.with_descriptor(descriptor, sealed))
 }

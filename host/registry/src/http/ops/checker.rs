@@ -3,7 +3,9 @@
 //! Nacos stores an unknown type as `NONE` (N029), which silently disables checks. Muster rejects it and lists
 //! the known types. Secrets are returned as [`REDACTED`]; writing that back keeps the stored value.
 
+use super::checker_policy;
 use crate::http::NamingApi;
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, NO_CHECKER};
@@ -22,13 +24,14 @@ const MAX_CHECKER_BYTES: usize = 16 << 10;
 /// Parses a checker and has its plugin validate the settings. `stored` is the current checker.
 ///
 /// # Errors
-/// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted.
+/// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted, and 403
+/// for privileged settings from a caller who is not an administrator.
 pub(crate) async fn parse(
-    app: &NamingApi,
+    call: &Call<'_>,
     text: &str,
     stored: Option<&CheckerSettings>,
 ) -> Result<CheckerSettings, ApiError> {
-    let mut checker = read(text)?;
+    let (app, mut checker) = (call.app, read(text)?);
     if checker.is_none() {
         checker.settings.clear();
         return Ok(checker);
@@ -41,6 +44,8 @@ pub(crate) async fn parse(
             kinds(app).join(", ")
         )));
     };
+    let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
+    checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
     let problems = plugin.validate(&checker.settings).await.map_err(|error| ApiError::internal(&error))?;
     if !problems.is_empty() {
         return Err(invalid_settings(&checker.kind, &problems));
@@ -48,6 +53,7 @@ pub(crate) async fn parse(
     // Fail now rather than in every probe.
     let resolved = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
     resolved.map_err(|error| ApiError::illegal(format!("health checker {}: {error}", checker.kind)))?;
+    checker_policy::warn_of_literal_secrets(&plugin.descriptor(), &checker.settings, stored);
     Ok(checker)
 }
 
@@ -117,11 +123,15 @@ pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> 
     render(checker, descriptor.as_deref())
 }
 
-/// Redacts the request headers of a rendered checker, which often hold credentials. Used for read-only
-/// callers.
-pub(crate) fn redact_headers(view: &mut Value) {
-    if let Some(headers) = view.get_mut(HEADERS).filter(|headers| **headers != "") {
-        *headers = REDACTED.into();
+/// Redacts what a rendered checker sends, which often holds credentials: its request headers and privileged
+/// settings. Used for read-only callers.
+pub(crate) fn redact_request(plugins: &PluginHost, kind: &str, view: &mut Value) {
+    let privileged =
+        plugins.health_check(kind).map(|plugin| plugin.privileged_settings()).unwrap_or_default();
+    for key in privileged.iter().map(String::as_str).chain([HEADERS]) {
+        if let Some(value) = view.get_mut(key).filter(|value| **value != "") {
+            *value = REDACTED.into();
+        }
     }
 }
 

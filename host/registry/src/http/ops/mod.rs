@@ -2,6 +2,7 @@
 
 pub(crate) mod catalog;
 pub(crate) mod checker;
+mod checker_policy;
 pub(crate) mod client;
 pub(crate) mod health;
 pub(crate) mod instance;

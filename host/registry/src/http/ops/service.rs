@@ -89,7 +89,7 @@ pub(crate) fn detail_for(
         let settings = stored.clusters.get(name).cloned().unwrap_or_default();
         let mut checker = checker::redacted_view(plugins, &settings.checker);
         if !may_write {
-            checker::redact_headers(&mut checker);
+            checker::redact_request(plugins, &settings.checker.kind, &mut checker);
         }
         ClusterDetail { name: name.to_owned(), settings, checker }
     });
@@ -122,7 +122,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));
     };
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
-    let checker = checker::parse(call.app, checker, stored.map(|stored| &stored.checker)).await?;
+    let checker = checker::parse(call, checker, stored.map(|stored| &stored.checker)).await?;
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
     call.app.naming.update_cluster(service, cluster.to_owned(), settings).await?;
     Ok(())
