@@ -35,5 +35,6 @@ def rolling_upgrade() -> None:
         build = {"CARGO_TARGET_DIR": str(source / "target")}
         run("cargo", "build", "--locked", "--profile", "quick", cwd=source, env=build)
         shutil.copy(source / "target" / "quick" / "muster", source / "muster")
-    test = ["cargo", "test", "--locked", "--package", "muster-tests", "--test", "clients", "--"]
-    run(*test, "--ignored", "drills::upgrade::", env={"MUSTER_RELEASE_BIN": str(source / "muster")}, cwd=ROOT)
+    test = ["cargo", "test", "--locked", "--package", "muster-tests", "--test", "clients", "--test", "conformance", "--"]
+    names = ["drills::upgrade::", "overridden_plugins::"]
+    run(*test, "--ignored", *names, env={"MUSTER_RELEASE_BIN": str(source / "muster")}, cwd=ROOT)

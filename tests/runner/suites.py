@@ -112,7 +112,7 @@ EXTENDED = [
     Suite(
         "servers",
         "bundled plugins against real third-party servers",
-        tools=("postgresql", "redis", "dnsmasq", "nginx"),
+        tools=("postgresql", "redis", "dnsmasq", "nginx", "python-3"),
         tests=("servers::*",),
     ),
     Suite("languages", "plugins in Rust, C, Go, JavaScript and Python", tools=("toolchains",), tests=("probes::*",)),

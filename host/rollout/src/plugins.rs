@@ -193,10 +193,23 @@ pub fn host_options(settings: &settings::Settings) -> PluginHostOptions {
     }
 }
 
+/// Plugins that were bundled after users could already give their own plugins these names.
+const OVERRIDABLE: [(PluginKind, &str); 4] = [
+    (PluginKind::HealthCheck, "DNS"),
+    (PluginKind::HealthCheck, "POSTGRES"),
+    (PluginKind::HealthCheck, "REDIS"),
+    (PluginKind::MemberLookup, "kubernetes"),
+];
+
+/// Returns whether a user's plugin of this name replaces the bundled one as if that did not exist.
+pub(crate) fn is_overridable((kind, name): &PluginIdentity) -> bool {
+    OVERRIDABLE.contains(&(*kind, name))
+}
+
 /// Returns whether the name is reserved for a bundled plugin.
 pub fn is_reserved(identity: &PluginIdentity, settings: &settings::Settings) -> bool {
     let is_bundled = || bundled().is_ok_and(|all| all.iter().any(|item| item.identity() == *identity));
-    !settings.plugins.replace_bundled && is_bundled()
+    !settings.plugins.replace_bundled && !is_overridable(identity) && is_bundled()
 }
 
 /// Grants the bundled `file` lookup access to the file named in `[lookup.settings]`.

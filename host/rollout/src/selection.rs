@@ -71,7 +71,8 @@ impl PluginSelection {
 
         let bundled = plugins::bundled()?;
         let mut active: BTreeMap<_, _> = bundled.into_iter().map(|item| (item.identity(), item)).collect();
-        let bundled: Vec<PluginIdentity> = active.keys().cloned().collect();
+        let bundled: Vec<PluginIdentity> =
+            active.keys().filter(|identity| !plugins::is_overridable(identity)).cloned().collect();
         active.extend(selection.stored_versions(&files, &trust)?);
         for (identity, package) in files {
             let is_named = named_plugins(settings).any(|(_, named)| named == identity);

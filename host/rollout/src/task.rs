@@ -187,7 +187,7 @@ impl RolloutTask {
 
     /// Returns whether the name is reserved for a bundled plugin.
     pub(crate) fn is_reserved(&self, identity: &PluginIdentity) -> bool {
-        self.bundled.contains(identity) && !self.replace_bundled
+        self.bundled.contains(identity) && !self.replace_bundled && !plugins::is_overridable(identity)
     }
 
     /// Returns whether directory files of this plugin are rolled out locally, without Raft.

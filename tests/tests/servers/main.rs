@@ -1,3 +1,6 @@
 //! Bundled plugins against real third-party servers, which each test starts on loopback.
 
-mod replication;
+mod fixture;
+mod nginx;
+mod postgres;
+mod redis;

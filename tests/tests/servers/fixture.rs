@@ -1,0 +1,98 @@
+//! A node that runs health checks against the servers.
+
+use muster_tests::tls::TlsFiles;
+use muster_tests::wait::ensure;
+use muster_tests::{Config, Node, encode, eventually, name, postgres, redis};
+use serde_json::Value;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+/// Returns the certificates of all servers. The node has their CA as the secret `ca`.
+pub(crate) fn tls_files() -> &'static TlsFiles {
+    static FILES: OnceLock<TlsFiles> = OnceLock::new();
+    FILES.get_or_init(TlsFiles::new)
+}
+
+/// Returns the node that all tests share.
+fn node() -> &'static Node {
+    static NODE: OnceLock<Node> = OnceLock::new();
+    NODE.get_or_init(|| {
+        let mut config = Config::new()
+            .text("secrets", "postgres", postgres::PASSWORD)
+            .text("secrets", "redis", redis::PASSWORD)
+            .text("secrets", "wrong", "Marked-Secret-wrong")
+            .set("secrets", "ca", &format!("{{ file = {:?} }}", tls_files().path("ca.pem")));
+        for plugin in ["POSTGRES", "REDIS", "HTTP", "TCP"] {
+            let secrets = r#"["postgres", "redis", "wrong", "ca"]"#;
+            config = config.set(&format!("plugins.grants.{plugin}"), "secrets", secrets);
+        }
+        for key in ["first-delay", "first-spread", "min-interval", "max-interval"] {
+            config = config.text("health", key, "500ms");
+        }
+        Node::with(config.text("health", "timeout", "10s"))
+    })
+}
+
+/// A persistent instance in a service of its own, which is deregistered on drop.
+pub(crate) struct CheckedInstance {
+    query: String,
+}
+
+impl CheckedInstance {
+    /// Registers `127.0.0.1:port` with this `healthChecker`.
+    #[track_caller]
+    pub(crate) fn new(port: u16, checker: &Value) -> Self {
+        Self::at("127.0.0.1", port, checker)
+    }
+
+    #[track_caller]
+    pub(crate) fn at(ip: &str, port: u16, checker: &Value) -> Self {
+        let service = format!("serviceName={}", name("checked"));
+        node().post(format!("/nacos/v1/ns/service?{service}")).ok();
+        let cluster = format!("{service}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
+        node()
+            .put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={}", encode(&checker.to_string())))
+            .ok();
+        let query = format!("{service}&ip={}&port={port}&ephemeral=false", encode(ip));
+        node().post(format!("/nacos/v1/ns/instance?{query}")).ok();
+        Self { query }
+    }
+
+    /// Waits for a verdict with this outcome and code, and returns its facts.
+    #[track_caller]
+    pub(crate) fn wait_for(&self, outcome: &str, code: &str) -> Value {
+        self.wait_until(|verdict| verdict["outcome"] == outcome && verdict["code"] == code)["facts"].clone()
+    }
+
+    /// Waits for a verdict that meets the condition, and returns it.
+    #[track_caller]
+    pub(crate) fn wait_until(&self, condition: impl Fn(&Value) -> bool) -> Value {
+        eventually(Duration::from_secs(60), || {
+            let explanation = node().get(format!("/nacos/v3/admin/muster/explain?{}", self.query)).data();
+            let verdict = &explanation["probe"]["last"];
+            ensure(condition(verdict), || verdict.to_string()).map(|()| verdict.clone())
+        })
+    }
+}
+
+impl Drop for CheckedInstance {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            node().delete(format!("/nacos/v1/ns/instance?{}", self.query)).ok();
+        }
+    }
+}
+
+/// Returns `checker` with more settings.
+pub(crate) fn with(mut checker: Value, settings: &Value) -> Value {
+    for (key, value) in settings.as_object().expect("an object") {
+        checker[key] = value.clone();
+    }
+    checker
+}
+
+/// Locates a server that Debian installs in `/usr/sbin`, which may not be in `PATH`.
+pub(crate) fn system_program(name: &str) -> PathBuf {
+    Some(Path::new("/usr/sbin").join(name)).filter(|path| path.exists()).unwrap_or_else(|| name.into())
+}
