@@ -9,13 +9,18 @@ use std::path::Path;
 use wit_bindgen_core::{Files, WorldGenerator as _, wit_parser::Resolve};
 use wit_bindgen_rust::{Opts, WithOption};
 
-const TYPES: (&str, &str) = ("muster:plugin/types@0.1.4", "crate::bindings::about::muster::plugin::types");
-const TLS: (&str, &str) = ("muster:plugin/tls@0.1.4", "crate::bindings::prober::muster::plugin::tls");
-const FETCH: (&str, &str) = ("muster:plugin/fetch@0.1.4", "crate::bindings::prober::muster::plugin::fetch");
+const TYPES: (&str, &str) = ("muster:plugin/types@0.1.5", "crate::bindings::about::muster::plugin::types");
+const TLS: (&str, &str) = ("muster:plugin/tls@0.1.5", "crate::bindings::prober::muster::plugin::tls");
+const FETCH: (&str, &str) = ("muster:plugin/fetch@0.1.5", "crate::bindings::prober::muster::plugin::fetch");
 
 /// The modules to generate, each with the interfaces that it reuses from other modules.
-const MODULES: [(&str, &[(&str, &str)]); 4] =
-    [("about", &[]), ("prober", &[TYPES]), ("lookup", &[TYPES, TLS, FETCH]), ("filter", &[TYPES])];
+const MODULES: [(&str, &[(&str, &str)]); 5] = [
+    ("about", &[]),
+    ("prober", &[TYPES]),
+    ("lookup", &[TYPES, TLS, FETCH]),
+    ("filter", &[TYPES]),
+    ("hook", &[TYPES, TLS, FETCH]),
+];
 
 /// Writes all modules to `dir`.
 pub(crate) fn write(root: &Path, dir: &Path) -> Result<(), super::BuildError> {
@@ -29,7 +34,7 @@ pub(crate) fn write(root: &Path, dir: &Path) -> Result<(), super::BuildError> {
 fn generate(root: &Path, module: &str, with: &[(&str, &str)]) -> Result<Vec<u8>, super::BuildError> {
     let mut resolve = Resolve::default();
     let mut packages = Vec::new();
-    for dir in ["wit/since_v0.1.4", "sdk/wit"] {
+    for dir in ["wit/since_v0.1.5", "sdk/wit"] {
         packages.push(resolve.push_path(root.join(dir))?.0);
     }
     let world = resolve.select_world(&packages, Some(&format!("muster:sdk/{module}-part")))?;

@@ -11,7 +11,8 @@ pub use crate::log;
 pub use crate::net::{Connection, DialError, FetchError, HostNet, Net, Request, Response};
 pub use crate::settings::Settings;
 pub use crate::target::Target;
-pub use crate::tls::Tls;
+pub use crate::tls::{Certificate, Tls};
+pub use crate::udp::Datagrams;
 pub use std::io::{Read, Write};
 pub use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! SDK for writing Muster plugins in Rust. Each plugin kind has one trait and one export macro.
 //!
-//! See [`health_check`], [`member_lookup`] and [`push_filter`]. This is a complete health check:
+//! See [`health_check`], [`member_lookup`], [`push_filter`] and [`event_hook`]. This is a complete health
+//! check:
 //!
 //! ```
 //! use muster_sdk::health_check::*;
@@ -41,6 +42,7 @@
 #[doc(hidden)]
 pub mod bindings;
 mod describe;
+pub mod event_hook;
 pub mod fake;
 pub mod health_check;
 pub mod log;
@@ -54,6 +56,7 @@ pub mod rt;
 mod settings;
 mod target;
 mod tls;
+mod udp;
 mod verdict;
 
 /// Runs the examples of the API reference as doctests.
@@ -70,4 +73,5 @@ pub mod assert_part {
     pub const fn prober<T: bindings::prober::exports::muster::plugin::prober::Guest>() {}
     pub const fn lookup<T: bindings::lookup::exports::muster::plugin::lookup::Guest>() {}
     pub const fn filter<T: bindings::filter::exports::muster::plugin::filter::Guest>() {}
+    pub const fn hook<T: bindings::hook::exports::muster::plugin::hook::Guest>() {}
 }

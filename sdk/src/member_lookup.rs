@@ -5,6 +5,7 @@
 use crate::bindings::lookup::muster::plugin::{files, names};
 use crate::bindings::prober::muster::plugin::fetch;
 use crate::bindings::{about, lookup};
+use crate::net::split_secure_error;
 use std::marker::PhantomData;
 
 pub use crate::bindings::about::muster::plugin::types::{Descriptor, Fault, Kind, Problem, Setting};
@@ -12,6 +13,7 @@ pub use crate::bindings::lookup::exports::muster::plugin::lookup::{Answer, Membe
 pub use crate::log;
 pub use crate::net::{FetchError, Request, Response};
 pub use crate::settings::Settings;
+pub use crate::tls::Tls;
 pub use files::{Content, FileError};
 pub use names::{NameError, Service};
 pub use std::time::Duration;
@@ -48,6 +50,21 @@ pub trait Sources {
     /// Fails if no response was received.
     fn fetch(&self, endpoint: &str, request: &Request) -> Result<Response, FetchError>;
 
+    /// Like [`fetch`](Self::fetch), with TLS options such as a private CA. The URL must start with `https:`.
+    ///
+    /// # Errors
+    /// The outer error means that a setting named in `tls` is invalid; `?` turns it into a fault. The inner
+    /// error is as for [`fetch`](Self::fetch).
+    fn fetch_tls(
+        &self,
+        endpoint: &str,
+        tls: &Tls,
+        request: &Request,
+    ) -> Result<Result<Response, FetchError>, Problem> {
+        let _ = (endpoint, tls, request);
+        Ok(Err(FetchError::Tls("not supported by this implementation".to_owned())))
+    }
+
     /// Reads a file in the node's configuration directory.
     ///
     /// # Errors
@@ -78,6 +95,15 @@ pub struct HostSources;
 impl Sources for HostSources {
     fn fetch(&self, endpoint: &str, request: &Request) -> Result<Response, FetchError> {
         fetch::send(Some(endpoint), request)
+    }
+
+    fn fetch_tls(
+        &self,
+        endpoint: &str,
+        tls: &Tls,
+        request: &Request,
+    ) -> Result<Result<Response, FetchError>, Problem> {
+        split_secure_error(fetch::send_secure(Some(endpoint), request, &tls.to_host_options()))
     }
 
     fn read(&self, name: &str) -> Result<Content, FileError> {

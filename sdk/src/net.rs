@@ -3,7 +3,8 @@
 use crate::bindings::about::muster::plugin::{host, types::Problem};
 use crate::bindings::prober::exports::muster::plugin::prober::Verdict;
 use crate::bindings::prober::muster::plugin::{dial, fetch};
-use crate::tls::Tls;
+use crate::tls::{Certificate, Tls};
+use crate::udp::{Datagrams, HostDatagrams};
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
@@ -101,6 +102,20 @@ pub trait Net {
         Ok(Err(FetchError::Denied))
     }
 
+    /// Returns the certificate of the server that answered the latest HTTP request of this call, or `None` if
+    /// that request failed or did not use TLS.
+    fn peer_certificate(&self) -> Option<Certificate> {
+        None
+    }
+
+    /// Opens a UDP socket connected to the target. It counts as one connection.
+    ///
+    /// # Errors
+    /// Returns [`DialError::Denied`] if the connection limit is reached.
+    fn udp(&self) -> Result<Box<dyn Datagrams + '_>, DialError> {
+        Err(DialError::Denied)
+    }
+
     /// Returns the time remaining until the call's deadline.
     fn remaining(&self) -> Duration;
 }
@@ -122,6 +137,11 @@ pub trait Connection: Read + Write {
     fn secure(&mut self, tls: &Tls) -> Result<Result<Option<String>, DialError>, Problem> {
         let _ = tls;
         Ok(Err(DialError::Tls("not supported by this implementation".to_owned())))
+    }
+
+    /// Returns the server's certificate, or `None` if the connection does not use TLS.
+    fn peer_certificate(&self) -> Option<Certificate> {
+        None
     }
 }
 
@@ -173,13 +193,23 @@ impl Net for HostNet {
         split_secure_error(fetch::send_secure(Some(endpoint), request, &tls.to_host_options()))
     }
 
+    fn peer_certificate(&self) -> Option<Certificate> {
+        fetch::peer_certificate()
+    }
+
+    fn udp(&self) -> Result<Box<dyn Datagrams + '_>, DialError> {
+        Ok(Box::new(HostDatagrams::open()?))
+    }
+
     fn remaining(&self) -> Duration {
         remaining()
     }
 }
 
 /// Separates invalid settings (outer error) from network failures (inner error).
-fn split_secure_error<T>(result: Result<T, fetch::SecureError>) -> Result<Result<T, FetchError>, Problem> {
+pub(crate) fn split_secure_error<T>(
+    result: Result<T, fetch::SecureError>,
+) -> Result<Result<T, FetchError>, Problem> {
     match result {
         Ok(result) => Ok(Ok(result)),
         Err(fetch::SecureError::Failed(error)) => Ok(Err(error)),
@@ -227,6 +257,10 @@ impl Connection for HostConnection {
             Err(dial::SecureError::Settings(problem)) => Err(problem),
         }
     }
+
+    fn peer_certificate(&self) -> Option<Certificate> {
+        self.0.peer_certificate()
+    }
 }
 
 impl Request {
@@ -239,6 +273,11 @@ impl Request {
             body: Vec::new(),
             timeout_ms: None,
         }
+    }
+
+    /// Creates a POST request with a body and no headers.
+    pub fn post(path: impl Into<String>, body: impl Into<Vec<u8>>) -> Self {
+        Self { method: "POST".to_owned(), body: body.into(), ..Self::get(path) }
     }
 
     /// Adds a header.
@@ -369,7 +408,7 @@ pub(crate) fn remaining() -> Duration {
 }
 
 /// Converts to whole milliseconds, at least 1: a zero timeout is never intended.
-fn millis(time: Duration) -> u32 {
+pub(crate) fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1)
 }
 

@@ -1,8 +1,10 @@
-//! TLS options for health checks.
+//! TLS options and peer certificates.
 
 use crate::bindings::about::muster::plugin::types::{Descriptor, Problem, Setting};
 use crate::bindings::prober::muster::plugin::tls;
 use crate::settings::Settings;
+
+pub use tls::Certificate;
 
 /// Options for a TLS handshake.
 ///

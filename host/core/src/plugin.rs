@@ -127,7 +127,7 @@ pub enum Selection {
     Only(Vec<u32>),
 }
 
-/// The three kinds of plugin, one world each.
+/// The kinds of plugin, one world each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PluginKind {
@@ -137,11 +137,13 @@ pub enum PluginKind {
     MemberLookup,
     /// Narrows a list for one subscriber.
     PushFilter,
+    /// Delivers events to an external system.
+    EventHook,
 }
 
 impl PluginKind {
     /// All kinds.
-    pub const ALL: [Self; 3] = [Self::HealthCheck, Self::MemberLookup, Self::PushFilter];
+    pub const ALL: [Self; 4] = [Self::HealthCheck, Self::MemberLookup, Self::PushFilter, Self::EventHook];
 
     /// Returns the kind whose WIT world has this name.
     pub fn from_world(name: &str) -> Option<Self> {
@@ -154,7 +156,13 @@ impl PluginKind {
             Self::HealthCheck => "health-check",
             Self::MemberLookup => "member-lookup",
             Self::PushFilter => "push-filter",
+            Self::EventHook => "event-hook",
         }
+    }
+
+    /// Returns [`Self::world`] with its indefinite article, for messages.
+    pub fn with_article(self) -> String {
+        format!("{} {}", if self == Self::EventHook { "an" } else { "a" }, self.world())
     }
 }
 

@@ -114,6 +114,12 @@ impl EncodedCommand {
         // No string contains this, because its quotes would be escaped.
         let audited =
             (kind == Some("Recorded")).then(|| self.text().split_once(r#","command":{""#)).flatten();
+        // Earlier releases cannot decode this plugin kind.
+        let unwrapped =
+            audited.map_or_else(|| self.text().get(2..).unwrap_or_default(), |(_, command)| command);
+        if unwrapped.starts_with(r#"Plugin":{"kind":"event-hook""#) {
+            return 7;
+        }
         level_of(kind).max(level_of(audited.and_then(|(_, command)| command.split('"').next())))
     }
 
@@ -171,6 +177,20 @@ mod tests {
     fn weight_round_trips_exactly() {
         for weight in [0.1 + 0.2, 1.0 / 3.0, f64::MIN_POSITIVE, 10_000.0] {
             assert_eq!(EncodedCommand::new(&register(weight)).unwrap().decode().unwrap(), register(weight));
+        }
+    }
+
+    #[test]
+    fn only_commands_for_event_hooks_need_an_upgraded_cluster() {
+        use muster_core::plugin::PluginKind;
+        for kind in PluginKind::ALL {
+            let op = muster_core::rollout::PluginOp::Activate { serial: 1 };
+            let plain = Command::Plugin { kind, name: "event-hook".into(), op };
+            let is_hook = kind == PluginKind::EventHook;
+            assert_eq!(plain.level(), if is_hook { 7 } else { 0 });
+            assert_eq!(EncodedCommand::new(&plain).unwrap().level(), plain.level());
+            let audited = Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(plain) }));
+            assert_eq!(EncodedCommand::new(&audited).unwrap().level(), if is_hook { 7 } else { 3 });
         }
     }
 

@@ -42,6 +42,7 @@ impl PluginUsers {
     ) -> Self {
         match kind {
             PluginKind::HealthCheck => Self::collect_for_check(name, registry),
+            PluginKind::EventHook => Self::default(),
             PluginKind::MemberLookup => {
                 let used = lookup.kind == name;
                 let settings = used.then(|| (lookup.settings.clone(), "lookup.settings".to_owned()));
@@ -118,7 +119,9 @@ impl PluginUsers {
             let invalid = |reason: String| format!("the settings of {user} are not accepted: {reason}");
             let resolved = match version.manifest().plugin.kind {
                 PluginKind::HealthCheck => secrets.resolve_granted(&descriptor, settings),
-                PluginKind::MemberLookup | PluginKind::PushFilter => secrets.resolve(&descriptor, settings),
+                PluginKind::MemberLookup | PluginKind::PushFilter | PluginKind::EventHook => {
+                    secrets.resolve(&descriptor, settings)
+                }
             };
             match resolved {
                 // Any service can reference an ungranted secret, and the active version does not get it

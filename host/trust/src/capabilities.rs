@@ -335,16 +335,25 @@ fn classify_setting(
 /// Returns whether `import` is available to every plugin and gives no external access. Mirrors
 /// `host/wasm/src/sandbox/linker.rs`.
 fn is_inert(import: &str) -> bool {
-    matches!(import, "muster:plugin/types" | "muster:plugin/host" | "muster:plugin/candidates")
-        || (import.starts_with("wasi:") && !import.starts_with("wasi:sockets/"))
+    matches!(
+        import,
+        "muster:plugin/types" | "muster:plugin/host" | "muster:plugin/candidates" | "muster:plugin/question"
+    ) || (import.starts_with("wasi:")
+        && !import.starts_with("wasi:sockets/")
+        && !import.starts_with("wasi:http/"))
 }
 
 /// Returns whether the manifest grants `import`. Mirrors `host/wasm/src/sandbox/linker.rs`.
 fn is_granted(manifest: &PluginManifest, import: &str) -> bool {
     let grants = &manifest.grants;
+    let is_http = matches!(
+        import,
+        "muster:plugin/fetch" | "muster:plugin/tls" | "wasi:http/types" | "wasi:http/outgoing-handler"
+    );
     match (import, manifest.plugin.kind) {
-        ("muster:plugin/dial" | "muster:plugin/fetch", PluginKind::HealthCheck) => grants.dial,
-        ("muster:plugin/fetch", PluginKind::MemberLookup) => !grants.fetch.is_empty(),
+        ("muster:plugin/dial" | "muster:plugin/udp", PluginKind::HealthCheck) => grants.dial,
+        (_, PluginKind::HealthCheck) if is_http => grants.dial,
+        (_, PluginKind::MemberLookup | PluginKind::EventHook) if is_http => !grants.fetch.is_empty(),
         ("muster:plugin/files", PluginKind::MemberLookup) => !grants.files.is_empty(),
         ("muster:plugin/names", PluginKind::MemberLookup) => !grants.names.is_empty(),
         (import, _) => import.starts_with("wasi:sockets/") && grants.wasi_sockets,
@@ -355,7 +364,7 @@ fn is_granted(manifest: &PluginManifest, import: &str) -> bool {
 fn cpu_limit(kind: PluginKind, configured: Option<Duration>) -> Duration {
     configured.unwrap_or(Duration::from_millis(match kind {
         PluginKind::HealthCheck => 50,
-        PluginKind::MemberLookup => 200,
+        PluginKind::MemberLookup | PluginKind::EventHook => 200,
         PluginKind::PushFilter => 10,
     }))
 }

@@ -1,6 +1,7 @@
 //! The plugin host: owns the guest runtime, and loads and lists plugins.
 
 use crate::error::{HostError, LoadError};
+use crate::kinds::event_hook::EventHook;
 use crate::kinds::health_check::HealthCheck;
 use crate::kinds::member_lookup::MemberLookup;
 use crate::kinds::push_filter::PushFilter;
@@ -114,6 +115,7 @@ impl PluginHost {
             cache: options.cache_dir.as_deref().and_then(open_cache),
             loading: Semaphore::new(MAX_CONCURRENT_LOADS),
             checks: PluginRegistry::default(),
+            hooks: PluginRegistry::default(),
             lookups: PluginRegistry::default(),
             filters: PluginRegistry::default(),
             last_lookup: ArcSwapOption::empty(),
@@ -172,6 +174,9 @@ impl PluginHost {
                     PluginKind::PushFilter => {
                         PluginVersion::filter(inner.load(&inner.filters, wasm, manifest).await?, inner)
                     }
+                    PluginKind::EventHook => {
+                        PluginVersion::hook(inner.load(&inner.hooks, wasm, manifest).await?, inner)
+                    }
                 })
             };
             self.0.handle.spawn(loading).await.map_err(|_| LoadError::Stopped)?
@@ -191,6 +196,7 @@ impl PluginHost {
             PluginKind::HealthCheck => PluginVersion::check(slot(&self.0.checks, name)?.current(), inner),
             PluginKind::MemberLookup => PluginVersion::lookup(slot(&self.0.lookups, name)?.current(), inner),
             PluginKind::PushFilter => PluginVersion::filter(slot(&self.0.filters, name)?.current(), inner),
+            PluginKind::EventHook => PluginVersion::hook(slot(&self.0.hooks, name)?.current(), inner),
         })
     }
 
@@ -225,12 +231,18 @@ impl PluginHost {
         Some(PushFilter::new(Arc::clone(&self.0), slot(&self.0.filters, name)?))
     }
 
+    /// Returns the named event hook.
+    pub fn event_hook(&self, name: &str) -> Option<EventHook> {
+        Some(EventHook::new(Arc::clone(&self.0), slot(&self.0.hooks, name)?))
+    }
+
     /// Returns the sorted names of all plugins of one kind.
     pub fn names(&self, kind: PluginKind) -> Vec<String> {
         match kind {
             PluginKind::HealthCheck => names(&self.0.checks),
             PluginKind::MemberLookup => names(&self.0.lookups),
             PluginKind::PushFilter => names(&self.0.filters),
+            PluginKind::EventHook => names(&self.0.hooks),
         }
     }
 
@@ -250,6 +262,7 @@ impl HostInner {
         let mut all = infos(&self.checks);
         all.extend(infos(&self.lookups));
         all.extend(infos(&self.filters));
+        all.extend(infos(&self.hooks));
         all
     }
 
@@ -322,5 +335,6 @@ async fn sweep(host: Weak<HostInner>) {
         for_each_plugin(&host.checks, |plugin| plugin.sweep(now));
         for_each_plugin(&host.lookups, |plugin| plugin.sweep(now));
         for_each_plugin(&host.filters, |plugin| plugin.sweep(now));
+        for_each_plugin(&host.hooks, |plugin| plugin.sweep(now));
     }
 }

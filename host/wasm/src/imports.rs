@@ -1,6 +1,7 @@
 //! Host functions available to guests, one file per WIT interface.
 
 pub(crate) mod candidates;
+pub(crate) mod certificate;
 pub(crate) mod dial;
 pub(crate) mod fetch;
 pub(crate) mod files;
@@ -9,5 +10,7 @@ pub(crate) mod names;
 pub(crate) mod probe_prefix;
 pub(crate) mod question;
 pub(crate) mod tls;
+pub(crate) mod udp;
+pub(crate) mod wasi_http;
 
-impl crate::bindings::since_v0_1_4::types::Host for crate::sandbox::guest_state::GuestState {}
+impl crate::bindings::since_v0_1_5::types::Host for crate::sandbox::guest_state::GuestState {}

@@ -1,9 +1,9 @@
 //! The WebAssembly plugin host: loads, sandboxes and calls plugins. The only crate that uses wasmtime.
 //!
-//! [`PluginHost::load`] takes a component and its [`PluginManifest`]; [`HealthCheck`], [`MemberLookup`] and
-//! [`PushFilter`] call it, using the types of `muster_core::plugin`. Plugins are untrusted: they can access
-//! only what is granted, and their memory, CPU, time, traffic and output are limited. Any failure becomes a
-//! [`PluginError`], which says nothing about the target of the call.
+//! [`PluginHost::load`] takes a component and its [`PluginManifest`]; [`HealthCheck`], [`MemberLookup`],
+//! [`PushFilter`] and [`EventHook`] call it, using the types of `muster_core::plugin`. Plugins are untrusted:
+//! they can access only what is granted, and their memory, CPU, time, traffic and output are limited. Any
+//! failure becomes a [`PluginError`], which says nothing about the target of the call.
 //!
 //! Callers schedule the calls, act on the results and resolve secrets. The interfaces are in `wit/`, the
 //! bundled plugins in `plugins/`.
@@ -20,7 +20,7 @@
 //! - `sandbox/`: a guest's store, WASI, resource limits, linker, connection pool and probe replay cache
 //! - `imports/`: host functions, one file per WIT interface
 //! - `runtime/`: engine, code cache, loading, calls, circuit breaker, metrics
-//! - `kinds/`: health checks, member lookups and push filters
+//! - `kinds/`: health checks, member lookups, push filters and event hooks
 //! - `version`, `host`: handles to specific versions; the public entry point
 //! - `test_call`: a single recorded or replayed call, for plugin authors
 
@@ -43,7 +43,10 @@ mod version;
 pub use error::{FaultKind, HostError, LoadError, PluginError};
 pub use host::{PluginHost, PluginHostOptions};
 pub use input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber, SubscriberReads};
-pub use input::requests::{CheckCall, FilterCall, LookupCall, LookupFiles, LookupNames, ThisNode};
+pub use input::requests::{
+    CheckCall, FilterCall, HookCall, HookEvent, LookupCall, LookupFiles, LookupNames, ThisNode,
+};
+pub use kinds::event_hook::{Delivery, EventHook};
 pub use kinds::health_check::{CheckRun, FaultInjectionError, HealthCheck};
 pub use kinds::member_lookup::MemberLookup;
 pub use kinds::push_filter::PushFilter;
@@ -65,7 +68,7 @@ pub use runtime::registry::{PluginInfo, PluginState};
 pub use sandbox::guest_state::HostCall;
 pub use test_call::{LiveCall, TestCallError, TestCallReport};
 pub use trace::{
-    CallTrace, CheckTraceInput, FindTraceInput, MAX_TRACE_BYTES, ReplayDivergence, SelectTraceInput,
-    TRACE_VERSION, TargetFault, TraceEnd, TraceError, TraceHeader, TraceInput, TraceStep,
+    CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, MAX_TRACE_BYTES, ReplayDivergence,
+    SelectTraceInput, TRACE_VERSION, TargetFault, TraceEnd, TraceError, TraceHeader, TraceInput, TraceStep,
 };
 pub use version::PluginVersion;

@@ -3,7 +3,10 @@
 use crate::error::PluginError;
 use crate::host::PluginHost;
 use crate::input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber};
-use crate::input::requests::{CheckCall, FilterCall, LookupCall, LookupFiles, LookupNames, ThisNode};
+use crate::input::requests::{
+    CheckCall, FilterCall, HookCall, LookupCall, LookupFiles, LookupNames, ThisNode,
+};
+use crate::kinds::event_hook::{self, Delivery};
 use crate::kinds::{health_check, member_lookup, push_filter};
 use crate::runtime::call::{CallCost, CallFailure, CallReport};
 use crate::runtime::plugin::LoadedPlugin;
@@ -11,8 +14,8 @@ use crate::runtime::registry::{PluginRegistry, slot};
 use crate::sandbox::world::PluginWorld;
 use crate::trace::json::{TraceBytes, TraceValue};
 use crate::trace::{
-    CallTrace, CheckTraceInput, FindTraceInput, ReplayDivergence, SelectTraceInput, TRACE_VERSION, TraceEnd,
-    TraceHeader, TraceInput, TraceStep, TraceTape,
+    CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, ReplayDivergence, SelectTraceInput,
+    TRACE_VERSION, TraceEnd, TraceHeader, TraceInput, TraceStep, TraceTape,
 };
 use futures_util::future::BoxFuture;
 use muster_core::{
@@ -34,6 +37,8 @@ pub enum LiveCall {
     Find(LookupCall),
     /// A push filter call.
     Select(FilterCall),
+    /// An event hook call.
+    Deliver(HookCall),
 }
 
 /// Result of a recorded or replayed call.
@@ -41,6 +46,9 @@ pub enum LiveCall {
 pub struct TestCallReport {
     /// Trace of the call. For a replay, of the new run.
     pub trace: CallTrace,
+    /// The result as a node would count it. It differs from the end of the trace if a health check failed after
+    /// a denial.
+    pub outcome: TraceEnd,
     /// Wall-clock time of the call, excluding the wait for a permit.
     pub took: Duration,
     /// Resources used.
@@ -83,7 +91,8 @@ pub enum TestCallError {
 
 impl PluginHost {
     /// Executes and records one call. It is not counted and bypasses quarantine. With `reuse`, the instance
-    /// may be shared with other such calls.
+    /// may be shared with other such calls. The trace omits traffic on WASI sockets, and then cannot be
+    /// replayed.
     ///
     /// # Errors
     /// Returns [`TestCallError`] if the call cannot be made. A failed call still returns a
@@ -99,6 +108,7 @@ impl PluginHost {
             rand::RngCore::fill_bytes(&mut rand::rng(), &mut seed);
             let seed = u128::from_le_bytes(seed);
             let setup = TestCallSetup {
+                is_live: true,
                 reuse,
                 tape: move |secrets| TraceTape::record(secrets, seed),
                 seed,
@@ -123,7 +133,8 @@ impl PluginHost {
                 (trace.steps.clone(), !trace.header.withheld.is_empty(), seed(&trace.header)?);
             let make_tape = if trace.header.scripted { TraceTape::script } else { TraceTape::replay };
             let tape = move |_| make_tape(steps, withheld, seed);
-            let setup = TestCallSetup { reuse: false, tape, seed, expected: Some(&trace.end) };
+            let setup =
+                TestCallSetup { is_live: false, reuse: false, tape, seed, expected: Some(&trace.end) };
             self.run_test_call(plugin, call_from_trace(trace)?, setup).await
         })
     }
@@ -145,7 +156,7 @@ impl PluginHost {
             self.run_test_call(
                 plugin,
                 call_from_trace(trace)?,
-                TestCallSetup { reuse: false, tape, seed, expected: None },
+                TestCallSetup { is_live: false, reuse: false, tape, seed, expected: None },
             )
             .await
         })
@@ -161,10 +172,26 @@ impl PluginHost {
         match call {
             LiveCall::Check(call) => {
                 let plugin = find(&host.checks, name)?;
+                if plugin.manifest.grants.wasi_sockets && !setup.is_live {
+                    return Err(TestCallError::Sockets { plugin: name.to_owned() });
+                }
                 let (tape, header) = setup.prepare(&plugin, check_input(&call), call.deadline);
                 let (call_tape, reuse) = (tape.clone(), setup.reuse);
                 let run = async move { health_check::call_with_tape(&plugin, call, call_tape, reuse).await };
-                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_verdict))
+                let report = host.run(name, run).await?;
+                let verdict = match &report.result {
+                    Ok(verdict) => Some(verdict.clone()),
+                    Err(CallFailure::IoTimedOut) => Some(health_check::timeout_verdict(report.took)),
+                    Err(_) => None,
+                };
+                let mut report = setup.finish(header, &tape, report, encode_verdict);
+                if let (Some(verdict), Some(denial), false) =
+                    (verdict, &report.denial_hint, report.leaks_secret)
+                {
+                    report.outcome =
+                        TraceEnd::Answer(encode_verdict(&health_check::after_denial(verdict, denial)));
+                }
+                Ok(report)
             }
             LiveCall::Find(call) => {
                 let plugin = find(&host.lookups, name)?;
@@ -180,6 +207,17 @@ impl PluginHost {
                 let run = async move { push_filter::call_with_tape(&plugin, call, call_tape, reuse).await };
                 Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_selection))
             }
+            LiveCall::Deliver(call) => {
+                let plugin = find(&host.hooks, name)?;
+                let input = DeliverTraceInput {
+                    events: call.events.to_vec(),
+                    settings: Settings::clone(&call.settings),
+                };
+                let (tape, header) = setup.prepare(&plugin, TraceInput::Deliver(input), call.deadline);
+                let (call_tape, reuse) = (tape.clone(), setup.reuse);
+                let run = async move { event_hook::invoke(&plugin, &call, Some(call_tape), reuse).await };
+                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_delivery))
+            }
         }
     }
 }
@@ -189,15 +227,12 @@ fn find<W: PluginWorld>(
     name: &str,
 ) -> Result<Arc<LoadedPlugin<W>>, TestCallError> {
     let unknown = || TestCallError::Unknown { plugin: name.to_owned(), kind: W::KIND };
-    let plugin = slot(registry, name).ok_or_else(unknown)?.current();
-    if plugin.manifest.grants.wasi_sockets {
-        return Err(TestCallError::Sockets { plugin: name.to_owned() });
-    }
-    Ok(plugin)
+    Ok(slot(registry, name).ok_or_else(unknown)?.current())
 }
 
 /// Source of host call results, and the expected outcome.
 struct TestCallSetup<'a, T> {
+    is_live: bool,
     reuse: bool,
     tape: T,
     seed: u128,
@@ -255,6 +290,7 @@ impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
         let diverged = divergence.or_else(|| end_divergence(&steps, self.expected?, &end));
         let end = if leaks_secret { redact_end(tape, &end_json, end) } else { end };
         TestCallReport {
+            outcome: end.clone(),
             trace: CallTrace { header, steps, end },
             took: report.took,
             cost: report.cost,
@@ -283,6 +319,7 @@ fn without_secrets(mut input: TraceInput, withheld: &[String]) -> TraceInput {
     let settings = match &mut input {
         TraceInput::Check(CheckTraceInput { settings, .. })
         | TraceInput::Find(FindTraceInput { settings, .. })
+        | TraceInput::Deliver(DeliverTraceInput { settings, .. })
         | TraceInput::Select(SelectTraceInput { settings, .. }) => settings,
     };
     for key in withheld {
@@ -370,6 +407,9 @@ fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
                 deadline,
             })
         }
+        TraceInput::Deliver(DeliverTraceInput { events, settings }) => {
+            LiveCall::Deliver(HookCall { events: events.into(), settings: Arc::new(settings), deadline })
+        }
         TraceInput::Select(SelectTraceInput { namespace, group, service, count, settings }) => {
             LiveCall::Select(FilterCall {
                 service: ServiceKey::new(&namespace, &group, &service),
@@ -407,6 +447,16 @@ fn encode_selection(output: &Selection) -> Value {
     match output {
         Selection::All => json!("all"),
         Selection::Only(indices) => json!({"only": indices}),
+    }
+}
+
+fn encode_delivery(output: &Delivery) -> Value {
+    match output {
+        Delivery::Delivered => json!("delivered"),
+        Delivery::Retry { reason, after } => {
+            json!({"retry": {"reason": reason, "after-ms": after.map(|delay| delay.as_millis())}})
+        }
+        Delivery::Rejected { reason } => json!({"rejected": reason}),
     }
 }
 

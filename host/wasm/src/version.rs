@@ -9,7 +9,7 @@ use crate::policy::manifest::PluginManifest;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::{self, HostInner, PluginInfo, VersionRef};
 use crate::runtime::validation;
-use crate::sandbox::world::{CheckWorld, FilterWorld, LookupWorld};
+use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld};
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{Descriptor, LookupResponse, Selection, SettingError, Settings};
 use std::sync::Arc;
@@ -28,6 +28,7 @@ enum AnyPlugin {
     Check(Arc<LoadedPlugin<CheckWorld>>),
     Lookup(Arc<LoadedPlugin<LookupWorld>>),
     Filter(Arc<LoadedPlugin<FilterWorld>>),
+    Hook(Arc<LoadedPlugin<HookWorld>>),
 }
 
 /// Evaluates an expression on the loaded plugin, whatever its kind.
@@ -37,6 +38,7 @@ macro_rules! each {
             AnyPlugin::Check($plugin) => $what,
             AnyPlugin::Lookup($plugin) => $what,
             AnyPlugin::Filter($plugin) => $what,
+            AnyPlugin::Hook($plugin) => $what,
         }
     };
 }
@@ -61,6 +63,10 @@ impl PluginVersion {
         Self { plugin: AnyPlugin::Filter(plugin), host }
     }
 
+    pub(crate) fn hook(plugin: Arc<LoadedPlugin<HookWorld>>, host: Arc<HostInner>) -> Self {
+        Self { plugin: AnyPlugin::Hook(plugin), host }
+    }
+
     pub(crate) fn register(&self, host: &Arc<HostInner>) -> Option<Self> {
         let plugin = match &self.plugin {
             AnyPlugin::Check(plugin) => {
@@ -72,6 +78,7 @@ impl PluginVersion {
             AnyPlugin::Filter(plugin) => {
                 AnyPlugin::Filter(registry::register(&host.filters, Arc::clone(plugin))?)
             }
+            AnyPlugin::Hook(plugin) => AnyPlugin::Hook(registry::register(&host.hooks, Arc::clone(plugin))?),
         };
         Some(Self { plugin, host: Arc::clone(host) })
     }
@@ -110,7 +117,7 @@ impl PluginVersion {
             AnyPlugin::Check(plugin) => {
                 Some(HealthCheck::new(Arc::clone(&self.host), VersionRef::Pinned(Arc::clone(plugin))))
             }
-            AnyPlugin::Lookup(_) | AnyPlugin::Filter(_) => None,
+            AnyPlugin::Lookup(_) | AnyPlugin::Filter(_) | AnyPlugin::Hook(_) => None,
         }
     }
 

@@ -5,7 +5,7 @@
 pub struct BundledPlugin {
     /// Name that selects the plugin, such as `TCP`.
     pub name: &'static str,
-    /// Plugin kind: `health-check`, `member-lookup` or `push-filter`.
+    /// Plugin kind: `health-check`, `member-lookup`, `push-filter` or `event-hook`.
     pub kind: &'static str,
     /// The compiled component.
     pub wasm: &'static [u8],

@@ -9,7 +9,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const MODULES: [&str; 4] = ["about", "filter", "lookup", "prober"];
+const MODULES: [&str; 5] = ["about", "filter", "hook", "lookup", "prober"];
 
 fn committed_path(module: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk/src/bindings").join(format!("{module}.rs"))

@@ -2,7 +2,7 @@
 // Options used:
 //   * runtime_path: "crate::rt"
 //   * additional derives ["PartialEq"]
-//   * with "muster:plugin/types@0.1.4" = "crate::bindings::about::muster::plugin::types"
+//   * with "muster:plugin/types@0.1.5" = "crate::bindings::about::muster::plugin::types"
 //   * default-bindings-module: "muster_sdk::bindings::prober"
 //   * pub-export-macro
 #[allow(unfulfilled_lint_expectations, unused_imports)]
@@ -19,6 +19,44 @@ pub mod muster {
             #[doc(hidden)]
             static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
             use super::super::super::_rt;
+            /// The certificate that a server presented for itself. It has been verified only as far as the handshake's options require.
+            /// If it cannot be parsed, only `sha256` and `der` are set, and the other fields are empty or zero.
+            #[derive(Clone, PartialEq)]
+            pub struct Certificate {
+                /// Distinguished name (RFC 4514), such as `CN=db.example`.
+                pub subject: _rt::String,
+                /// Distinguished name of the issuer.
+                pub issuer: _rt::String,
+                /// DNS names and IP addresses among the subject alternative names.
+                pub names: _rt::Vec<_rt::String>,
+                /// Start of the validity period, in Unix milliseconds.
+                pub not_before_ms: f64,
+                /// End of the validity period, in Unix milliseconds.
+                pub not_after_ms: f64,
+                /// Days until the end of the validity period by the host's clock, rounded down. Negative once it has expired.
+                pub days_left: i32,
+                /// SHA-256 digest of `der`, in lower-case hex.
+                pub sha256: _rt::String,
+                /// The encoded certificate, as needed for channel binding.
+                pub der: _rt::Vec<u8>,
+            }
+            impl ::core::fmt::Debug for Certificate {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Certificate")
+                        .field("subject", &self.subject)
+                        .field("issuer", &self.issuer)
+                        .field("names", &self.names)
+                        .field("not-before-ms", &self.not_before_ms)
+                        .field("not-after-ms", &self.not_after_ms)
+                        .field("days-left", &self.days_left)
+                        .field("sha256", &self.sha256)
+                        .field("der", &self.der)
+                        .finish()
+                }
+            }
             /// Where nothing is wished, the server's certificate has to be one of a public authority, and for the name of the target or of
             /// the URL.
             #[derive(Debug)]
@@ -46,7 +84,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]wishes"]
                         fn drop(_: i32);
@@ -66,7 +104,7 @@ pub mod muster {
                 pub fn new() -> Self {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[constructor]wishes"]
                             fn wit_import0() -> i32;
@@ -90,7 +128,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.server-name"]
                             fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -110,7 +148,7 @@ pub mod muster {
                 pub fn any_name(&self) -> () {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.any-name"]
                             fn wit_import0(_: i32);
@@ -130,7 +168,7 @@ pub mod muster {
                 pub fn any_certificate(&self) -> () {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.any-certificate"]
                             fn wit_import0(_: i32);
@@ -154,7 +192,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.authorities"]
                             fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -181,7 +219,7 @@ pub mod muster {
                         let ptr1 = vec1.as_ptr().cast::<u8>();
                         let len1 = vec1.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.identity"]
                             fn wit_import2(
@@ -240,7 +278,7 @@ pub mod muster {
                             }
                         }
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.protocols"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize);
@@ -263,6 +301,7 @@ pub mod muster {
             use super::super::super::_rt;
             pub type Problem = super::super::super::__with_name0::Problem;
             pub type Wishes = super::super::super::muster::plugin::tls::Wishes;
+            pub type Certificate = super::super::super::muster::plugin::tls::Certificate;
             #[derive(Clone, PartialEq)]
             pub enum DialError {
                 Refused,
@@ -364,7 +403,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]connection"]
                         fn drop(_: i32);
@@ -397,7 +436,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.read"]
                             fn wit_import1(_: i32, _: i32, _: *mut u8);
@@ -505,7 +544,7 @@ pub mod muster {
                         let len0 = vec0.len();
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.write"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -618,7 +657,7 @@ pub mod muster {
                         };
                         let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.start-tls"]
                             fn wit_import3(
@@ -739,7 +778,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.secure"]
                             fn wit_import1(_: i32, _: i32, _: *mut u8);
@@ -887,6 +926,142 @@ pub mod muster {
                     }
                 }
             }
+            impl Connection {
+                #[allow(unused_unsafe, clippy::all)]
+                /// Returns the server's certificate, or none if the connection does not use TLS.
+                #[allow(async_fn_in_trait)]
+                pub fn peer_certificate(&self) -> Option<Certificate> {
+                    unsafe {
+                        #[repr(align(8))]
+                        struct RetArea(
+                            [::core::mem::MaybeUninit<
+                                u8,
+                            >; 32 + 10 * ::core::mem::size_of::<*const u8>()],
+                        );
+                        let mut ret_area = RetArea(
+                            [::core::mem::MaybeUninit::uninit(); 32
+                                + 10 * ::core::mem::size_of::<*const u8>()],
+                        );
+                        let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                        #[cfg(target_arch = "wasm32")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                        unsafe extern "C" {
+                            #[link_name = "[method]connection.peer-certificate"]
+                            fn wit_import1(_: i32, _: *mut u8);
+                        }
+                        #[cfg(not(target_arch = "wasm32"))]
+                        unsafe extern "C" fn wit_import1(_: i32, _: *mut u8) {
+                            unreachable!()
+                        }
+                        wit_import1((self).handle() as i32, ptr0);
+                        let l2 = i32::from(*ptr0.add(0).cast::<u8>());
+                        let result24 = match l2 {
+                            0 => None,
+                            1 => {
+                                let e = {
+                                    let l3 = *ptr0.add(8).cast::<*mut u8>();
+                                    let l4 = *ptr0
+                                        .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let len5 = l4;
+                                    let bytes5 = _rt::Vec::from_raw_parts(
+                                        l3.cast(),
+                                        len5,
+                                        len5,
+                                    );
+                                    let l6 = *ptr0
+                                        .add(8 + 2 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>();
+                                    let l7 = *ptr0
+                                        .add(8 + 3 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let len8 = l7;
+                                    let bytes8 = _rt::Vec::from_raw_parts(
+                                        l6.cast(),
+                                        len8,
+                                        len8,
+                                    );
+                                    let l9 = *ptr0
+                                        .add(8 + 4 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>();
+                                    let l10 = *ptr0
+                                        .add(8 + 5 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let base14 = l9;
+                                    let len14 = l10;
+                                    let mut result14 = _rt::Vec::with_capacity(len14);
+                                    for i in 0..len14 {
+                                        let base = base14
+                                            .add(i * (2 * ::core::mem::size_of::<*const u8>()));
+                                        let e14 = {
+                                            let l11 = *base.add(0).cast::<*mut u8>();
+                                            let l12 = *base
+                                                .add(::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len13 = l12;
+                                            let bytes13 = _rt::Vec::from_raw_parts(
+                                                l11.cast(),
+                                                len13,
+                                                len13,
+                                            );
+                                            _rt::string_lift(bytes13)
+                                        };
+                                        result14.push(e14);
+                                    }
+                                    _rt::cabi_dealloc(
+                                        base14,
+                                        len14 * (2 * ::core::mem::size_of::<*const u8>()),
+                                        ::core::mem::size_of::<*const u8>(),
+                                    );
+                                    let l15 = *ptr0
+                                        .add(8 + 6 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<f64>();
+                                    let l16 = *ptr0
+                                        .add(16 + 6 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<f64>();
+                                    let l17 = *ptr0
+                                        .add(24 + 6 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<i32>();
+                                    let l18 = *ptr0
+                                        .add(24 + 7 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>();
+                                    let l19 = *ptr0
+                                        .add(24 + 8 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let len20 = l19;
+                                    let bytes20 = _rt::Vec::from_raw_parts(
+                                        l18.cast(),
+                                        len20,
+                                        len20,
+                                    );
+                                    let l21 = *ptr0
+                                        .add(24 + 9 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>();
+                                    let l22 = *ptr0
+                                        .add(24 + 10 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let len23 = l22;
+                                    super::super::super::muster::plugin::tls::Certificate {
+                                        subject: _rt::string_lift(bytes5),
+                                        issuer: _rt::string_lift(bytes8),
+                                        names: result14,
+                                        not_before_ms: l15,
+                                        not_after_ms: l16,
+                                        days_left: l17,
+                                        sha256: _rt::string_lift(bytes20),
+                                        der: <_ as From<
+                                            _rt::Vec<_>,
+                                        >>::from(_rt::Vec::from_raw_parts(l21.cast(), len23, len23)),
+                                    }
+                                };
+                                Some(e)
+                            }
+                            _ => _rt::invalid_enum_discriminant(),
+                        };
+                        result24
+                    }
+                }
+            }
             #[allow(unused_unsafe, clippy::all)]
             /// Connects to the target; no timeout means the rest of the call's time.
             #[allow(async_fn_in_trait)]
@@ -909,7 +1084,7 @@ pub mod muster {
                     };
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "connect"]
                         fn wit_import2(_: i32, _: i32, _: *mut u8);
@@ -999,7 +1174,7 @@ pub mod muster {
                     let mut ret_area = RetArea([::core::mem::MaybeUninit::uninit(); 8]);
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "kept"]
                         fn wit_import1(_: *mut u8);
@@ -1034,7 +1209,7 @@ pub mod muster {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "keep"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -1061,6 +1236,7 @@ pub mod muster {
             use super::super::super::_rt;
             pub type Problem = super::super::super::__with_name0::Problem;
             pub type Wishes = super::super::super::muster::plugin::tls::Wishes;
+            pub type Certificate = super::super::super::muster::plugin::tls::Certificate;
             pub type Headers = _rt::Vec<(_rt::String, _rt::String)>;
             #[derive(Clone, PartialEq)]
             pub struct Request {
@@ -1185,7 +1361,8 @@ pub mod muster {
             }
             impl ::core::error::Error for SecureError {}
             #[allow(unused_unsafe, clippy::all)]
-            /// `endpoint`: none in a health check; in a lookup the key of the setting that holds the URL.
+            /// `endpoint` is the key of the setting that holds the URL, or none for the target of a health check. For an endpoint, an
+            /// empty path selects the URL's path and query, and a path that begins with `?` is appended to the URL's query.
             #[allow(async_fn_in_trait)]
             pub fn send(
                 endpoint: Option<&str>,
@@ -1265,7 +1442,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "send"]
                         fn wit_import12(
@@ -1554,7 +1731,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "status"]
                         fn wit_import12(
@@ -1779,7 +1956,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "send-secure"]
                         fn wit_import12(
@@ -2119,7 +2296,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "status-secure"]
                         fn wit_import12(
@@ -2312,6 +2489,510 @@ pub mod muster {
                     result34
                 }
             }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Returns the certificate of the server that answered the latest request of this call, or none if that request failed or did
+            /// not use TLS.
+            #[allow(async_fn_in_trait)]
+            pub fn peer_certificate() -> Option<Certificate> {
+                unsafe {
+                    #[repr(align(8))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 32 + 10 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 32
+                            + 10 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
+                    unsafe extern "C" {
+                        #[link_name = "peer-certificate"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = i32::from(*ptr0.add(0).cast::<u8>());
+                    let result24 = match l2 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l3 = *ptr0.add(8).cast::<*mut u8>();
+                                let l4 = *ptr0
+                                    .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len5 = l4;
+                                let bytes5 = _rt::Vec::from_raw_parts(
+                                    l3.cast(),
+                                    len5,
+                                    len5,
+                                );
+                                let l6 = *ptr0
+                                    .add(8 + 2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l7 = *ptr0
+                                    .add(8 + 3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len8 = l7;
+                                let bytes8 = _rt::Vec::from_raw_parts(
+                                    l6.cast(),
+                                    len8,
+                                    len8,
+                                );
+                                let l9 = *ptr0
+                                    .add(8 + 4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l10 = *ptr0
+                                    .add(8 + 5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base14 = l9;
+                                let len14 = l10;
+                                let mut result14 = _rt::Vec::with_capacity(len14);
+                                for i in 0..len14 {
+                                    let base = base14
+                                        .add(i * (2 * ::core::mem::size_of::<*const u8>()));
+                                    let e14 = {
+                                        let l11 = *base.add(0).cast::<*mut u8>();
+                                        let l12 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len13 = l12;
+                                        let bytes13 = _rt::Vec::from_raw_parts(
+                                            l11.cast(),
+                                            len13,
+                                            len13,
+                                        );
+                                        _rt::string_lift(bytes13)
+                                    };
+                                    result14.push(e14);
+                                }
+                                _rt::cabi_dealloc(
+                                    base14,
+                                    len14 * (2 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                let l15 = *ptr0
+                                    .add(8 + 6 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<f64>();
+                                let l16 = *ptr0
+                                    .add(16 + 6 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<f64>();
+                                let l17 = *ptr0
+                                    .add(24 + 6 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l18 = *ptr0
+                                    .add(24 + 7 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l19 = *ptr0
+                                    .add(24 + 8 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len20 = l19;
+                                let bytes20 = _rt::Vec::from_raw_parts(
+                                    l18.cast(),
+                                    len20,
+                                    len20,
+                                );
+                                let l21 = *ptr0
+                                    .add(24 + 9 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l22 = *ptr0
+                                    .add(24 + 10 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len23 = l22;
+                                super::super::super::muster::plugin::tls::Certificate {
+                                    subject: _rt::string_lift(bytes5),
+                                    issuer: _rt::string_lift(bytes8),
+                                    names: result14,
+                                    not_before_ms: l15,
+                                    not_after_ms: l16,
+                                    days_left: l17,
+                                    sha256: _rt::string_lift(bytes20),
+                                    der: <_ as From<
+                                        _rt::Vec<_>,
+                                    >>::from(_rt::Vec::from_raw_parts(l21.cast(), len23, len23)),
+                                }
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result24
+                }
+            }
+        }
+        /// UDP datagrams to and from the target of the running check. The grant and the limits of `dial` apply.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod udp {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type DialError = super::super::super::muster::plugin::dial::DialError;
+            /// A socket connected to the target. It receives datagrams from no other address.
+            #[derive(Debug)]
+            #[repr(transparent)]
+            pub struct Socket {
+                handle: _rt::Resource<Socket>,
+            }
+            impl Socket {
+                #[doc(hidden)]
+                pub unsafe fn from_handle(handle: u32) -> Self {
+                    Self {
+                        handle: unsafe { _rt::Resource::from_handle(handle) },
+                    }
+                }
+                #[doc(hidden)]
+                pub fn take_handle(&self) -> u32 {
+                    _rt::Resource::take_handle(&self.handle)
+                }
+                #[doc(hidden)]
+                pub fn handle(&self) -> u32 {
+                    _rt::Resource::handle(&self.handle)
+                }
+            }
+            unsafe impl _rt::WasmResource for Socket {
+                #[inline]
+                unsafe fn drop(_handle: u32) {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                    unsafe extern "C" {
+                        #[link_name = "[resource-drop]socket"]
+                        fn drop(_: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn drop(_: i32) {
+                        unreachable!()
+                    }
+                    unsafe {
+                        drop(_handle as i32);
+                    }
+                }
+            }
+            impl Socket {
+                #[allow(unused_unsafe, clippy::all)]
+                /// Sends one datagram.
+                #[allow(async_fn_in_trait)]
+                pub fn send(&self, datagram: &[u8]) -> Result<(), DialError> {
+                    unsafe {
+                        #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                        #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                        struct RetArea(
+                            [::core::mem::MaybeUninit<
+                                u8,
+                            >; 4 * ::core::mem::size_of::<*const u8>()],
+                        );
+                        let mut ret_area = RetArea(
+                            [::core::mem::MaybeUninit::uninit(); 4
+                                * ::core::mem::size_of::<*const u8>()],
+                        );
+                        let vec0 = datagram;
+                        let ptr0 = vec0.as_ptr().cast::<u8>();
+                        let len0 = vec0.len();
+                        let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                        #[cfg(target_arch = "wasm32")]
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                        unsafe extern "C" {
+                            #[link_name = "[method]socket.send"]
+                            fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                        }
+                        #[cfg(not(target_arch = "wasm32"))]
+                        unsafe extern "C" fn wit_import2(
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        ) {
+                            unreachable!()
+                        }
+                        wit_import2((self).handle() as i32, ptr0.cast_mut(), len0, ptr1);
+                        let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                        let result12 = match l3 {
+                            0 => {
+                                let e = ();
+                                Ok(e)
+                            }
+                            1 => {
+                                let e = {
+                                    let l4 = i32::from(
+                                        *ptr1.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
+                                    );
+                                    use super::super::super::muster::plugin::dial::DialError as V11;
+                                    let v11 = match l4 {
+                                        0 => V11::Refused,
+                                        1 => V11::TimedOut,
+                                        2 => V11::Unreachable,
+                                        3 => V11::Closed,
+                                        4 => V11::Denied,
+                                        5 => {
+                                            let e11 = {
+                                                let l5 = *ptr1
+                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l6 = *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len7 = l6;
+                                                let bytes7 = _rt::Vec::from_raw_parts(
+                                                    l5.cast(),
+                                                    len7,
+                                                    len7,
+                                                );
+                                                _rt::string_lift(bytes7)
+                                            };
+                                            V11::Tls(e11)
+                                        }
+                                        n => {
+                                            debug_assert_eq!(n, 6, "invalid enum discriminant");
+                                            let e11 = {
+                                                let l8 = *ptr1
+                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l9 = *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len10 = l9;
+                                                let bytes10 = _rt::Vec::from_raw_parts(
+                                                    l8.cast(),
+                                                    len10,
+                                                    len10,
+                                                );
+                                                _rt::string_lift(bytes10)
+                                            };
+                                            V11::Other(e11)
+                                        }
+                                    };
+                                    v11
+                                };
+                                Err(e)
+                            }
+                            _ => _rt::invalid_enum_discriminant(),
+                        };
+                        result12
+                    }
+                }
+            }
+            impl Socket {
+                #[allow(unused_unsafe, clippy::all)]
+                /// Waits for one datagram; without a timeout, until the call's deadline. Fails with `refused` if the target has reported
+                /// that its port is closed. The socket remains usable after a timeout.
+                #[allow(async_fn_in_trait)]
+                pub fn receive(
+                    &self,
+                    timeout_ms: Option<u32>,
+                ) -> Result<_rt::Vec<u8>, DialError> {
+                    unsafe {
+                        #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                        #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                        struct RetArea(
+                            [::core::mem::MaybeUninit<
+                                u8,
+                            >; 4 * ::core::mem::size_of::<*const u8>()],
+                        );
+                        let mut ret_area = RetArea(
+                            [::core::mem::MaybeUninit::uninit(); 4
+                                * ::core::mem::size_of::<*const u8>()],
+                        );
+                        let (result0_0, result0_1) = match timeout_ms {
+                            Some(e) => (1i32, _rt::as_i32(e)),
+                            None => (0i32, 0i32),
+                        };
+                        let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                        #[cfg(target_arch = "wasm32")]
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                        unsafe extern "C" {
+                            #[link_name = "[method]socket.receive"]
+                            fn wit_import2(_: i32, _: i32, _: i32, _: *mut u8);
+                        }
+                        #[cfg(not(target_arch = "wasm32"))]
+                        unsafe extern "C" fn wit_import2(
+                            _: i32,
+                            _: i32,
+                            _: i32,
+                            _: *mut u8,
+                        ) {
+                            unreachable!()
+                        }
+                        wit_import2((self).handle() as i32, result0_0, result0_1, ptr1);
+                        let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                        let result15 = match l3 {
+                            0 => {
+                                let e = {
+                                    let l4 = *ptr1
+                                        .add(::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>();
+                                    let l5 = *ptr1
+                                        .add(2 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let len6 = l5;
+                                    <_ as From<
+                                        _rt::Vec<_>,
+                                    >>::from(_rt::Vec::from_raw_parts(l4.cast(), len6, len6))
+                                };
+                                Ok(e)
+                            }
+                            1 => {
+                                let e = {
+                                    let l7 = i32::from(
+                                        *ptr1.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
+                                    );
+                                    use super::super::super::muster::plugin::dial::DialError as V14;
+                                    let v14 = match l7 {
+                                        0 => V14::Refused,
+                                        1 => V14::TimedOut,
+                                        2 => V14::Unreachable,
+                                        3 => V14::Closed,
+                                        4 => V14::Denied,
+                                        5 => {
+                                            let e14 = {
+                                                let l8 = *ptr1
+                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l9 = *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len10 = l9;
+                                                let bytes10 = _rt::Vec::from_raw_parts(
+                                                    l8.cast(),
+                                                    len10,
+                                                    len10,
+                                                );
+                                                _rt::string_lift(bytes10)
+                                            };
+                                            V14::Tls(e14)
+                                        }
+                                        n => {
+                                            debug_assert_eq!(n, 6, "invalid enum discriminant");
+                                            let e14 = {
+                                                let l11 = *ptr1
+                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<*mut u8>();
+                                                let l12 = *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<usize>();
+                                                let len13 = l12;
+                                                let bytes13 = _rt::Vec::from_raw_parts(
+                                                    l11.cast(),
+                                                    len13,
+                                                    len13,
+                                                );
+                                                _rt::string_lift(bytes13)
+                                            };
+                                            V14::Other(e14)
+                                        }
+                                    };
+                                    v14
+                                };
+                                Err(e)
+                            }
+                            _ => _rt::invalid_enum_discriminant(),
+                        };
+                        result15
+                    }
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Opens a socket, which counts as one connection. Nothing is sent.
+            #[allow(async_fn_in_trait)]
+            pub fn open() -> Result<Socket, DialError> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 4 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 4
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                    unsafe extern "C" {
+                        #[link_name = "open"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = i32::from(*ptr0.add(0).cast::<u8>());
+                    let result12 = match l2 {
+                        0 => {
+                            let e = {
+                                let l3 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                Socket::from_handle(l3 as u32)
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l4 = i32::from(
+                                    *ptr0.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
+                                );
+                                use super::super::super::muster::plugin::dial::DialError as V11;
+                                let v11 = match l4 {
+                                    0 => V11::Refused,
+                                    1 => V11::TimedOut,
+                                    2 => V11::Unreachable,
+                                    3 => V11::Closed,
+                                    4 => V11::Denied,
+                                    5 => {
+                                        let e11 = {
+                                            let l5 = *ptr0
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l6 = *ptr0
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len7 = l6;
+                                            let bytes7 = _rt::Vec::from_raw_parts(
+                                                l5.cast(),
+                                                len7,
+                                                len7,
+                                            );
+                                            _rt::string_lift(bytes7)
+                                        };
+                                        V11::Tls(e11)
+                                    }
+                                    n => {
+                                        debug_assert_eq!(n, 6, "invalid enum discriminant");
+                                        let e11 = {
+                                            let l8 = *ptr0
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l9 = *ptr0
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len10 = l9;
+                                            let bytes10 = _rt::Vec::from_raw_parts(
+                                                l8.cast(),
+                                                len10,
+                                                len10,
+                                            );
+                                            _rt::string_lift(bytes10)
+                                        };
+                                        V11::Other(e11)
+                                    }
+                                };
+                                v11
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result12
+                }
+            }
         }
         /// What a probe is asked. Handed over only when it is looked at: texts cost more than many a check.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
@@ -2364,7 +3045,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "get-target"]
                         fn wit_import1(_: *mut u8);
@@ -2489,7 +3170,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "get-settings"]
                         fn wit_import1(_: *mut u8);
@@ -2544,7 +3225,7 @@ pub mod muster {
             pub fn settings_stamp() -> u32 {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.4")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.5")]
                     unsafe extern "C" {
                         #[link_name = "settings-stamp"]
                         fn wit_import0() -> i32;
@@ -2901,19 +3582,19 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_muster_plugin_prober_0_1_4_cabi {
+                macro_rules! __export_muster_plugin_prober_0_1_5_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "muster:plugin/prober@0.1.4#probe")] unsafe extern "C" fn
+                        "muster:plugin/prober@0.1.5#probe")] unsafe extern "C" fn
                         export_probe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_probe_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_muster:plugin/prober@0.1.4#probe")] unsafe extern "C"
+                        "cabi_post_muster:plugin/prober@0.1.5#probe")] unsafe extern "C"
                         fn _post_return_probe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_probe::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_muster_plugin_prober_0_1_4_cabi;
+                pub use __export_muster_plugin_prober_0_1_5_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -2932,6 +3613,8 @@ pub mod exports {
 #[rustfmt::skip]
 mod _rt {
     #![allow(dead_code, unused_imports, clippy::all)]
+    pub use alloc_crate::string::String;
+    pub use alloc_crate::vec::Vec;
     use core::fmt;
     use core::marker;
     use core::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -3006,9 +3689,7 @@ mod _rt {
             }
         }
     }
-    pub use alloc_crate::string::String;
     pub use alloc_crate::alloc;
-    pub use alloc_crate::vec::Vec;
     pub fn as_i32<T: AsI32>(t: T) -> i32 {
         t.as_i32()
     }
@@ -3134,66 +3815,77 @@ macro_rules! __export_prober_part_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_4_cabi!($ty
+        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_5_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::muster::plugin::prober); const _
         : () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:muster:sdk@0.1.0:prober-part:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2323] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2782] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x91\x11\x01A\x02\x01\
-A\x0f\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdc\x14\x01A\x02\x01\
+A\x13\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
 q\x05\x04text\0\0\x07integer\x01\x03\0\x07boolean\0\0\x06choice\x01\x04\0\x06sec\
 ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x7f\
 \x07default\x07\x07summarys\x04\0\x07setting\x03\0\x08\x01p\x09\x01r\x04\x04name\
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.4\x05\0\x01B\x11\x04\0\x06wishes\x03\x01\x01i\0\x01@\0\0\x01\
-\x04\0\x13[constructor]wishes\x01\x02\x01h\0\x01@\x02\x04self\x03\x04names\x01\0\
-\x04\0\x1a[method]wishes.server-name\x01\x04\x01@\x01\x04self\x03\x01\0\x04\0\x17\
-[method]wishes.any-name\x01\x05\x04\0\x1e[method]wishes.any-certificate\x01\x05\x01\
-@\x02\x04self\x03\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x06\x01\
-@\x03\x04self\x03\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
-\x01\x07\x01ps\x01@\x02\x04self\x03\x05names\x08\x01\0\x04\0\x18[method]wishes.p\
-rotocols\x01\x09\x03\0\x17muster:plugin/tls@0.1.4\x05\x01\x02\x03\0\0\x07problem\
-\x02\x03\0\x01\x06wishes\x01B\"\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\
-\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x01q\x07\x07refused\0\0\x09timed-out\0\
-\0\x0bunreachable\0\0\x06closed\0\0\x06denied\0\0\x03tls\x01s\0\x05other\x01s\0\x04\
-\0\x0adial-error\x03\0\x04\x01q\x02\x08settings\x01\x01\0\x06failed\x01\x05\0\x04\
-\0\x0csecure-error\x03\0\x06\x04\0\x0aconnection\x03\x01\x01h\x08\x01p}\x01j\x01\
-\x0a\x01\x05\x01@\x02\x04self\x09\x03maxy\0\x0b\x04\0\x17[method]connection.read\
-\x01\x0c\x01j\0\x01\x05\x01@\x02\x04self\x09\x05bytes\x0a\0\x0d\x04\0\x18[method\
-]connection.write\x01\x0e\x01ks\x01@\x03\x04self\x09\x0bserver-name\x0f\x06verif\
-y\x7f\0\x0d\x04\0\x1c[method]connection.start-tls\x01\x10\x01h\x03\x01j\x01\x0f\x01\
-\x07\x01@\x02\x04self\x09\x03how\x11\0\x12\x04\0\x19[method]connection.secure\x01\
-\x13\x01ky\x01i\x08\x01j\x01\x15\x01\x05\x01@\x01\x0atimeout-ms\x14\0\x16\x04\0\x07\
-connect\x01\x17\x01k\x15\x01@\0\0\x18\x04\0\x04kept\x01\x19\x01@\x02\x0aconnecti\
-on\x15\x08farewell\x0a\x01\0\x04\0\x04keep\x01\x1a\x03\0\x18muster:plugin/dial@0\
-.1.4\x05\x04\x01B\x1f\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\
-\x03\x04\0\x06wishes\x03\0\x02\x01o\x02ss\x01p\x04\x04\0\x07headers\x03\0\x05\x01\
-p}\x01ky\x01r\x05\x06methods\x04paths\x07headers\x06\x04body\x07\x0atimeout-ms\x08\
-\x04\0\x07request\x03\0\x09\x01r\x04\x06status{\x07headers\x06\x04body\x07\x03cu\
-t\x7f\x04\0\x08response\x03\0\x0b\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bun\
-reachable\0\0\x06denied\0\0\x0cbad-response\x01s\0\x03tls\x01s\0\x05other\x01s\0\
-\x04\0\x0bfetch-error\x03\0\x0d\x01q\x02\x08settings\x01\x01\0\x06failed\x01\x0e\
-\0\x04\0\x0csecure-error\x03\0\x0f\x01ks\x01j\x01\x0c\x01\x0e\x01@\x02\x08endpoi\
-nt\x11\x07request\x0a\0\x12\x04\0\x04send\x01\x13\x01j\x01{\x01\x0e\x01@\x02\x08\
-endpoint\x11\x07request\x0a\0\x14\x04\0\x06status\x01\x15\x01h\x03\x01j\x01\x0c\x01\
-\x10\x01@\x03\x08endpoint\x11\x07request\x0a\x03how\x16\0\x17\x04\0\x0bsend-secu\
-re\x01\x18\x01j\x01{\x01\x10\x01@\x03\x08endpoint\x11\x07request\x0a\x03how\x16\0\
-\x19\x04\0\x0dstatus-secure\x01\x1a\x03\0\x19muster:plugin/fetch@0.1.4\x05\x05\x01\
-B\x0a\x01o\x02ss\x01p\0\x01r\x07\x07addresss\x04port{\x09namespaces\x05groups\x07\
-services\x07clusters\x08metadata\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\
-\x0aget-target\x01\x04\x01@\0\0\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\
-\x0esettings-stamp\x01\x06\x03\0\x1cmuster:plugin/question@0.1.4\x05\x06\x02\x03\
-\0\0\x05fault\x01B\x0b\x02\x03\x02\x01\x07\x04\0\x05fault\x03\0\0\x01m\x05\x06pa\
-ssed\x07warning\x06failed\x0afailed-now\x0cinconclusive\x04\0\x07outcome\x03\0\x02\
-\x01o\x02ss\x01p\x04\x01r\x04\x07outcome\x03\x04codes\x07messages\x05facts\x05\x04\
-\0\x07verdict\x03\0\x06\x01j\x01\x07\x01\x01\x01@\0\0\x08\x04\0\x05probe\x01\x09\
-\x04\0\x1amuster:plugin/prober@0.1.4\x05\x08\x04\0\x1cmuster:sdk/prober-part@0.1\
-.0\x04\0\x0b\x11\x01\0\x0bprober-part\x03\0\0\0G\x09producers\x01\x0cprocessed-b\
-y\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+ster:plugin/types@0.1.5\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
+\x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
+\x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
+\0\x04\0\x1a[method]wishes.server-name\x01\x08\x01@\x01\x04self\x07\x01\0\x04\0\x17\
+[method]wishes.any-name\x01\x09\x04\0\x1e[method]wishes.any-certificate\x01\x09\x01\
+@\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
+@\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
+\x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.5\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
+problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
+\x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
+achable\0\0\x06closed\0\0\x06denied\0\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0ad\
+ial-error\x03\0\x06\x01q\x02\x08settings\x01\x01\0\x06failed\x01\x07\0\x04\0\x0c\
+secure-error\x03\0\x08\x04\0\x0aconnection\x03\x01\x01h\x0a\x01p}\x01j\x01\x0c\x01\
+\x07\x01@\x02\x04self\x0b\x03maxy\0\x0d\x04\0\x17[method]connection.read\x01\x0e\
+\x01j\0\x01\x07\x01@\x02\x04self\x0b\x05bytes\x0c\0\x0f\x04\0\x18[method]connect\
+ion.write\x01\x10\x01ks\x01@\x03\x04self\x0b\x0bserver-name\x11\x06verify\x7f\0\x0f\
+\x04\0\x1c[method]connection.start-tls\x01\x12\x01h\x03\x01j\x01\x11\x01\x09\x01\
+@\x02\x04self\x0b\x03how\x13\0\x14\x04\0\x19[method]connection.secure\x01\x15\x01\
+k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x17\
+\x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
+onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
+n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
+1.5\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
+\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
+o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
+aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
+r\x04\x06status{\x07headers\x08\x04body\x09\x03cut\x7f\x04\0\x08response\x03\0\x0d\
+\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunreachable\0\0\x06denied\0\0\x0cba\
+d-response\x01s\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0bfetch-error\x03\0\x0f\x01\
+q\x02\x08settings\x01\x01\0\x06failed\x01\x10\0\x04\0\x0csecure-error\x03\0\x11\x01\
+ks\x01j\x01\x0e\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x14\x04\0\x04s\
+end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\0\
+\x06status\x01\x17\x01h\x03\x01j\x01\x0e\x01\x12\x01@\x03\x08endpoint\x13\x07req\
+uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
+\x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
+k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
+h@0.1.5\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
+dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
+\x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
+j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
+socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
+\x0c\x03\0\x17muster:plugin/udp@0.1.5\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
+\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadat\
+a\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\
+\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\
+\0\x1cmuster:plugin/question@0.1.5\x05\x09\x02\x03\0\0\x05fault\x01B\x0b\x02\x03\
+\x02\x01\x0a\x04\0\x05fault\x03\0\0\x01m\x05\x06passed\x07warning\x06failed\x0af\
+ailed-now\x0cinconclusive\x04\0\x07outcome\x03\0\x02\x01o\x02ss\x01p\x04\x01r\x04\
+\x07outcome\x03\x04codes\x07messages\x05facts\x05\x04\0\x07verdict\x03\0\x06\x01\
+j\x01\x07\x01\x01\x01@\0\0\x08\x04\0\x05probe\x01\x09\x04\0\x1amuster:plugin/pro\
+ber@0.1.5\x05\x0b\x04\0\x1cmuster:sdk/prober-part@0.1.0\x04\0\x0b\x11\x01\0\x0bp\
+rober-part\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070\
+.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
@@ -3206,56 +3898,67 @@ pub use __export_prober_part_impl as export;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2189] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xeb\x0f\x01A\x02\x01\
-A\x0c\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2648] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb6\x13\x01A\x02\x01\
+A\x10\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
 q\x05\x04text\0\0\x07integer\x01\x03\0\x07boolean\0\0\x06choice\x01\x04\0\x06sec\
 ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x7f\
 \x07default\x07\x07summarys\x04\0\x07setting\x03\0\x08\x01p\x09\x01r\x04\x04name\
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.4\x05\0\x01B\x11\x04\0\x06wishes\x03\x01\x01i\0\x01@\0\0\x01\
-\x04\0\x13[constructor]wishes\x01\x02\x01h\0\x01@\x02\x04self\x03\x04names\x01\0\
-\x04\0\x1a[method]wishes.server-name\x01\x04\x01@\x01\x04self\x03\x01\0\x04\0\x17\
-[method]wishes.any-name\x01\x05\x04\0\x1e[method]wishes.any-certificate\x01\x05\x01\
-@\x02\x04self\x03\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x06\x01\
-@\x03\x04self\x03\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
-\x01\x07\x01ps\x01@\x02\x04self\x03\x05names\x08\x01\0\x04\0\x18[method]wishes.p\
-rotocols\x01\x09\x03\0\x17muster:plugin/tls@0.1.4\x05\x01\x02\x03\0\0\x07problem\
-\x02\x03\0\x01\x06wishes\x01B\"\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\
-\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x01q\x07\x07refused\0\0\x09timed-out\0\
-\0\x0bunreachable\0\0\x06closed\0\0\x06denied\0\0\x03tls\x01s\0\x05other\x01s\0\x04\
-\0\x0adial-error\x03\0\x04\x01q\x02\x08settings\x01\x01\0\x06failed\x01\x05\0\x04\
-\0\x0csecure-error\x03\0\x06\x04\0\x0aconnection\x03\x01\x01h\x08\x01p}\x01j\x01\
-\x0a\x01\x05\x01@\x02\x04self\x09\x03maxy\0\x0b\x04\0\x17[method]connection.read\
-\x01\x0c\x01j\0\x01\x05\x01@\x02\x04self\x09\x05bytes\x0a\0\x0d\x04\0\x18[method\
-]connection.write\x01\x0e\x01ks\x01@\x03\x04self\x09\x0bserver-name\x0f\x06verif\
-y\x7f\0\x0d\x04\0\x1c[method]connection.start-tls\x01\x10\x01h\x03\x01j\x01\x0f\x01\
-\x07\x01@\x02\x04self\x09\x03how\x11\0\x12\x04\0\x19[method]connection.secure\x01\
-\x13\x01ky\x01i\x08\x01j\x01\x15\x01\x05\x01@\x01\x0atimeout-ms\x14\0\x16\x04\0\x07\
-connect\x01\x17\x01k\x15\x01@\0\0\x18\x04\0\x04kept\x01\x19\x01@\x02\x0aconnecti\
-on\x15\x08farewell\x0a\x01\0\x04\0\x04keep\x01\x1a\x03\0\x18muster:plugin/dial@0\
-.1.4\x05\x04\x01B\x1f\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\
-\x03\x04\0\x06wishes\x03\0\x02\x01o\x02ss\x01p\x04\x04\0\x07headers\x03\0\x05\x01\
-p}\x01ky\x01r\x05\x06methods\x04paths\x07headers\x06\x04body\x07\x0atimeout-ms\x08\
-\x04\0\x07request\x03\0\x09\x01r\x04\x06status{\x07headers\x06\x04body\x07\x03cu\
-t\x7f\x04\0\x08response\x03\0\x0b\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bun\
-reachable\0\0\x06denied\0\0\x0cbad-response\x01s\0\x03tls\x01s\0\x05other\x01s\0\
-\x04\0\x0bfetch-error\x03\0\x0d\x01q\x02\x08settings\x01\x01\0\x06failed\x01\x0e\
-\0\x04\0\x0csecure-error\x03\0\x0f\x01ks\x01j\x01\x0c\x01\x0e\x01@\x02\x08endpoi\
-nt\x11\x07request\x0a\0\x12\x04\0\x04send\x01\x13\x01j\x01{\x01\x0e\x01@\x02\x08\
-endpoint\x11\x07request\x0a\0\x14\x04\0\x06status\x01\x15\x01h\x03\x01j\x01\x0c\x01\
-\x10\x01@\x03\x08endpoint\x11\x07request\x0a\x03how\x16\0\x17\x04\0\x0bsend-secu\
-re\x01\x18\x01j\x01{\x01\x10\x01@\x03\x08endpoint\x11\x07request\x0a\x03how\x16\0\
-\x19\x04\0\x0dstatus-secure\x01\x1a\x03\0\x19muster:plugin/fetch@0.1.4\x05\x05\x01\
-B\x0a\x01o\x02ss\x01p\0\x01r\x07\x07addresss\x04port{\x09namespaces\x05groups\x07\
-services\x07clusters\x08metadata\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\
-\x0aget-target\x01\x04\x01@\0\0\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\
-\x0esettings-stamp\x01\x06\x03\0\x1cmuster:plugin/question@0.1.4\x05\x06\x04\0<m\
-uster:sdk/prober-part-with-all-of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+pro\
-ber-part-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocesse\
-d-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+ster:plugin/types@0.1.5\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
+\x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
+\x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
+\0\x04\0\x1a[method]wishes.server-name\x01\x08\x01@\x01\x04self\x07\x01\0\x04\0\x17\
+[method]wishes.any-name\x01\x09\x04\0\x1e[method]wishes.any-certificate\x01\x09\x01\
+@\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
+@\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
+\x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.5\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
+problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
+\x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
+achable\0\0\x06closed\0\0\x06denied\0\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0ad\
+ial-error\x03\0\x06\x01q\x02\x08settings\x01\x01\0\x06failed\x01\x07\0\x04\0\x0c\
+secure-error\x03\0\x08\x04\0\x0aconnection\x03\x01\x01h\x0a\x01p}\x01j\x01\x0c\x01\
+\x07\x01@\x02\x04self\x0b\x03maxy\0\x0d\x04\0\x17[method]connection.read\x01\x0e\
+\x01j\0\x01\x07\x01@\x02\x04self\x0b\x05bytes\x0c\0\x0f\x04\0\x18[method]connect\
+ion.write\x01\x10\x01ks\x01@\x03\x04self\x0b\x0bserver-name\x11\x06verify\x7f\0\x0f\
+\x04\0\x1c[method]connection.start-tls\x01\x12\x01h\x03\x01j\x01\x11\x01\x09\x01\
+@\x02\x04self\x0b\x03how\x13\0\x14\x04\0\x19[method]connection.secure\x01\x15\x01\
+k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x17\
+\x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
+onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
+n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
+1.5\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
+\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
+o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
+aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
+r\x04\x06status{\x07headers\x08\x04body\x09\x03cut\x7f\x04\0\x08response\x03\0\x0d\
+\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunreachable\0\0\x06denied\0\0\x0cba\
+d-response\x01s\0\x03tls\x01s\0\x05other\x01s\0\x04\0\x0bfetch-error\x03\0\x0f\x01\
+q\x02\x08settings\x01\x01\0\x06failed\x01\x10\0\x04\0\x0csecure-error\x03\0\x11\x01\
+ks\x01j\x01\x0e\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x14\x04\0\x04s\
+end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\0\
+\x06status\x01\x17\x01h\x03\x01j\x01\x0e\x01\x12\x01@\x03\x08endpoint\x13\x07req\
+uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
+\x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
+k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
+h@0.1.5\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
+dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
+\x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
+j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
+socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
+\x0c\x03\0\x17muster:plugin/udp@0.1.5\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
+\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadat\
+a\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\
+\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\
+\0\x1cmuster:plugin/question@0.1.5\x05\x09\x04\0<muster:sdk/prober-part-with-all\
+-of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+prober-part-with-all-of-its-expor\
+ts-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070\
+.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -2,7 +2,7 @@
 
 use crate::health_check::Problem;
 use crate::net::{Connection, DialError};
-use crate::tls::Tls;
+use crate::tls::{Certificate, Tls};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::fmt;
@@ -20,7 +20,7 @@ enum ScriptStep {
     Send(Vec<u8>),
     Expect(Vec<u8>),
     Respond(Responder),
-    Tls(Result<AlpnChoice, String>),
+    Tls(Result<(AlpnChoice, Option<Certificate>), String>),
     Wait(Duration),
     Fail(DialError),
     Close,
@@ -69,13 +69,19 @@ impl Script {
     /// Expects a TLS handshake and accepts it, selecting the first ALPN protocol offered.
     #[must_use]
     pub fn tls(self) -> Self {
-        self.push_step(ScriptStep::Tls(Ok(AlpnChoice::First)))
+        self.push_step(ScriptStep::Tls(Ok((AlpnChoice::First, None))))
+    }
+
+    /// Like [`tls`](Self::tls), and presents `certificate`.
+    #[must_use]
+    pub fn tls_with(self, certificate: Certificate) -> Self {
+        self.push_step(ScriptStep::Tls(Ok((AlpnChoice::First, Some(certificate)))))
     }
 
     /// Expects a TLS handshake and accepts it without selecting an ALPN protocol.
     #[must_use]
     pub fn tls_without_protocol(self) -> Self {
-        self.push_step(ScriptStep::Tls(Ok(AlpnChoice::Never)))
+        self.push_step(ScriptStep::Tls(Ok((AlpnChoice::Never, None))))
     }
 
     /// Expects a TLS handshake and fails it with `reason`.
@@ -127,6 +133,7 @@ pub struct FakeConnection {
     unmatched: Vec<u8>,
     pub(super) record: Rc<RefCell<ConnectionRecord>>,
     remaining: Rc<Cell<Duration>>,
+    certificate: Option<Certificate>,
 }
 
 impl FakeConnection {
@@ -135,7 +142,7 @@ impl FakeConnection {
         record: Rc<RefCell<ConnectionRecord>>,
         remaining: Rc<Cell<Duration>>,
     ) -> Self {
-        Self { steps: script.steps, unmatched: Vec::new(), record, remaining }
+        Self { steps: script.steps, unmatched: Vec::new(), record, remaining, certificate: None }
     }
 
     /// Runs script steps up to the first one that sends data, starts TLS or closes.
@@ -216,7 +223,8 @@ impl FakeConnection {
     fn accept_handshake(&mut self) -> Result<AlpnChoice, DialError> {
         self.advance()?;
         match self.steps.pop_front() {
-            Some(ScriptStep::Tls(Ok(alpn))) => {
+            Some(ScriptStep::Tls(Ok((alpn, certificate)))) => {
+                self.certificate = certificate;
                 self.record.borrow_mut().tls = true;
                 Ok(alpn)
             }
@@ -237,6 +245,10 @@ impl Connection for FakeConnection {
             AlpnChoice::First => tls.first_protocol(),
             AlpnChoice::Never => None,
         }))
+    }
+
+    fn peer_certificate(&self) -> Option<Certificate> {
+        self.certificate.clone()
     }
 }
 

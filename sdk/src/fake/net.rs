@@ -1,9 +1,11 @@
 //! A scripted network.
 
 use super::connection::{ConnectionRecord, FakeConnection, Script};
+use super::datagrams::{DatagramScript, FakeDatagrams};
 use crate::health_check::Problem;
 use crate::net::{DialError, FetchError, Net, Request, Response};
-use crate::tls::Tls;
+use crate::tls::{Certificate, Tls};
+use crate::udp::Datagrams;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io::Write as _;
@@ -25,6 +27,10 @@ pub struct FakeNet {
     wishes: RefCell<Vec<Tls>>,
     records: RefCell<Vec<Rc<RefCell<ConnectionRecord>>>>,
     remaining: Rc<Cell<Duration>>,
+    datagrams: RefCell<DatagramScript>,
+    certificate: Option<Certificate>,
+    /// Whether the latest HTTP request received a response over TLS.
+    responded_over_tls: Cell<bool>,
 }
 
 impl Default for FakeNet {
@@ -37,6 +43,9 @@ impl Default for FakeNet {
             requests: RefCell::default(),
             wishes: RefCell::default(),
             records: RefCell::default(),
+            datagrams: RefCell::default(),
+            certificate: None,
+            responded_over_tls: Cell::new(false),
             remaining: Rc::new(Cell::new(Duration::from_millis(500))),
         }
     }
@@ -81,6 +90,32 @@ impl FakeNet {
     pub fn exchange(self, result: Result<Response, FetchError>) -> Self {
         self.fetches.borrow_mut().push_back(result);
         self
+    }
+
+    /// Sets the certificate that [`Net::peer_certificate`] returns after a response to a request with TLS
+    /// options.
+    #[must_use]
+    pub fn presents(self, certificate: Certificate) -> Self {
+        Self { certificate: Some(certificate), ..self }
+    }
+
+    /// Queues the result of one [`Datagrams::receive`]. When the queue is empty, receiving times out.
+    #[must_use]
+    pub fn datagram(self, result: Result<Vec<u8>, DialError>) -> Self {
+        self.datagrams.borrow_mut().replies.push_back(Box::new(|_| result));
+        self
+    }
+
+    /// Queues a datagram that `answer` computes from the latest one sent.
+    #[must_use]
+    pub fn answers_datagram(self, answer: impl FnOnce(&[u8]) -> Vec<u8> + 'static) -> Self {
+        self.datagrams.borrow_mut().replies.push_back(Box::new(|sent| Ok(answer(sent))));
+        self
+    }
+
+    /// Returns the datagrams sent so far.
+    pub fn datagrams(&self) -> Vec<Vec<u8>> {
+        self.datagrams.borrow().sent.clone()
     }
 
     /// Sets the time remaining until the call's deadline.
@@ -162,13 +197,16 @@ impl Net for FakeNet {
 
     fn fetch(&self, request: &Request) -> Result<Response, FetchError> {
         self.requests.borrow_mut().push(request.clone());
+        self.responded_over_tls.set(false);
         self.fetches.borrow_mut().pop_front().unwrap_or(Err(FetchError::Denied))
     }
 
     /// Uses the same response queue as `fetch`.
     fn fetch_tls(&self, tls: &Tls, request: &Request) -> Result<Result<Response, FetchError>, Problem> {
         self.wishes.borrow_mut().push(tls.clone());
-        Ok(self.fetch(request))
+        let result = self.fetch(request);
+        self.responded_over_tls.set(result.is_ok());
+        Ok(result)
     }
 
     /// Uses the same response queue as `fetch`.
@@ -184,6 +222,14 @@ impl Net for FakeNet {
         request: &Request,
     ) -> Result<Result<Response, FetchError>, Problem> {
         self.fetch_tls(tls, request)
+    }
+
+    fn peer_certificate(&self) -> Option<Certificate> {
+        self.certificate.clone().filter(|_| self.responded_over_tls.get())
+    }
+
+    fn udp(&self) -> Result<Box<dyn Datagrams + '_>, DialError> {
+        Ok(Box::new(FakeDatagrams { script: &self.datagrams, remaining: &self.remaining }))
     }
 
     fn remaining(&self) -> Duration {

@@ -1,11 +1,12 @@
-//! Real TCP sockets, for testing a plugin natively against a real server.
+//! Real sockets, for testing a plugin natively against a real server.
 
 use crate::net::{Connection, DialError, FetchError, Net, Request, Response};
+use crate::udp::Datagrams;
 use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
-/// A [`Net`] that opens real TCP connections to one address. TLS and HTTP are not supported.
+/// A [`Net`] that opens real TCP connections and UDP sockets to one address. TLS and HTTP are not supported.
 #[derive(Clone, Copy, Debug)]
 pub struct StdNet {
     target: SocketAddr,
@@ -31,6 +32,14 @@ impl Net for StdNet {
 
     fn fetch(&self, _request: &Request) -> Result<Response, FetchError> {
         Err(FetchError::Denied)
+    }
+
+    fn udp(&self) -> Result<Box<dyn Datagrams + '_>, DialError> {
+        let any: IpAddr =
+            if self.target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        let socket = UdpSocket::bind((any, 0))?;
+        socket.connect(self.target)?;
+        Ok(Box::new(StdDatagrams { socket, timeout: self.timeout }))
     }
 
     fn remaining(&self) -> Duration {
@@ -61,5 +70,24 @@ impl Write for StdConnection {
 impl Connection for StdConnection {
     fn start_tls(&mut self, _server_name: Option<&str>, _verify: bool) -> Result<(), DialError> {
         Err(DialError::Tls("TLS is not supported in native tests".to_owned()))
+    }
+}
+
+struct StdDatagrams {
+    socket: UdpSocket,
+    timeout: Duration,
+}
+
+impl Datagrams for StdDatagrams {
+    fn send(&mut self, datagram: &[u8]) -> Result<(), DialError> {
+        Ok(self.socket.send(datagram).map(drop)?)
+    }
+
+    fn receive(&mut self, timeout: Option<Duration>) -> Result<Vec<u8>, DialError> {
+        self.socket.set_read_timeout(Some(timeout.unwrap_or(self.timeout).max(Duration::from_millis(1))))?;
+        let mut datagram = vec![0; usize::from(u16::MAX)];
+        let length = self.socket.recv(&mut datagram)?;
+        datagram.truncate(length);
+        Ok(datagram)
     }
 }

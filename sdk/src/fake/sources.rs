@@ -1,8 +1,11 @@
 //! Scripted files, endpoints and DNS records.
 
-use crate::member_lookup::{Content, FetchError, FileError, NameError, Request, Response, Service, Sources};
-use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use super::FakeEndpoints;
+use crate::event_hook::Endpoints as _;
+use crate::member_lookup::{
+    Content, FetchError, FileError, NameError, Problem, Request, Response, Service, Sources, Tls,
+};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A [`Sources`] implementation with files by name, a queue of HTTP responses, and DNS records by setting
@@ -10,8 +13,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct FakeSources {
     files: BTreeMap<String, Result<Content, FileError>>,
-    fetches: RefCell<VecDeque<Result<Response, FetchError>>>,
-    requests: RefCell<Vec<(String, Request)>>,
+    endpoints: FakeEndpoints,
     addresses: BTreeMap<String, Result<Vec<String>, NameError>>,
     services: BTreeMap<String, Result<Vec<Service>, NameError>>,
 }
@@ -40,19 +42,13 @@ impl FakeSources {
     /// Queues an HTTP response with `status` and `body`.
     #[must_use]
     pub fn responds(self, status: u16, body: &str) -> Self {
-        self.exchange(Ok(Response {
-            status,
-            headers: Vec::new(),
-            body: body.as_bytes().to_vec(),
-            cut: false,
-        }))
+        Self { endpoints: self.endpoints.responds(status, body), ..self }
     }
 
     /// Queues the result of an HTTP request.
     #[must_use]
     pub fn exchange(self, result: Result<Response, FetchError>) -> Self {
-        self.fetches.borrow_mut().push_back(result);
-        self
+        Self { endpoints: self.endpoints.exchange(result), ..self }
     }
 
     /// Sets the result of an address lookup for the setting `key`.
@@ -71,14 +67,27 @@ impl FakeSources {
 
     /// Returns the HTTP requests sent so far, each with the key of its endpoint setting.
     pub fn requests(&self) -> Vec<(String, Request)> {
-        self.requests.borrow().clone()
+        self.endpoints.requests()
+    }
+
+    /// Returns the options of the requests sent with `fetch_tls`.
+    pub fn tls_options(&self) -> Vec<Tls> {
+        self.endpoints.tls_options()
     }
 }
 
 impl Sources for FakeSources {
     fn fetch(&self, endpoint: &str, request: &Request) -> Result<Response, FetchError> {
-        self.requests.borrow_mut().push((endpoint.to_owned(), request.clone()));
-        self.fetches.borrow_mut().pop_front().unwrap_or(Err(FetchError::Denied))
+        self.endpoints.fetch(endpoint, request)
+    }
+
+    fn fetch_tls(
+        &self,
+        endpoint: &str,
+        tls: &Tls,
+        request: &Request,
+    ) -> Result<Result<Response, FetchError>, Problem> {
+        self.endpoints.fetch_tls(endpoint, tls, request)
     }
 
     fn read(&self, name: &str) -> Result<Content, FileError> {

@@ -144,6 +144,10 @@ fn build_call(loaded: &LoadedPlugin, settings: &Arc<Settings>, target: std::net:
             denial_hint: None,
             deadline,
         }),
+        PluginKind::EventHook => {
+            let settings = super::check::with_endpoints(loaded, &settings, target);
+            LiveCall::Deliver(muster_wasm::HookCall { events: super::events::samples(1), settings, deadline })
+        }
         PluginKind::PushFilter => {
             let labels = [("zone".to_owned(), "x".to_owned()), ("cluster".to_owned(), "a".to_owned())].into();
             LiveCall::Select(filter_call(CandidateList::generate(1000, true), labels, settings, deadline))

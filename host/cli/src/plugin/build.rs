@@ -2,7 +2,7 @@
 //! manifest to `dist/`.
 
 use super::project::{MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
-use super::{Failure, failed, load_component};
+use super::{Failure, failed, first_manifest, load_component};
 use crate::{exit, print_line, runtime};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
@@ -22,7 +22,11 @@ pub(crate) struct BuildArgs {
 
 pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
     let root = &build.project;
-    let manifest = manifest(root)?;
+    let manifest_path = root.join(MANIFEST);
+    if manifest_path.exists() {
+        // Report a mistake before spending time on the build.
+        manifest(root)?;
+    }
     let built = match toolchain(root)? {
         Toolchain::Cargo => {
             check_target_installed(root)?;
@@ -30,7 +34,13 @@ pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
         }
         Toolchain::Script { script, output } => run_script(&script, output)?,
     };
-    let component = component_path(root)?;
+    if !manifest_path.exists() {
+        let text = runtime()?.block_on(first_manifest::derive(&built))?;
+        fs::write(&manifest_path, &text)
+            .map_err(|error| failed(format!("{}: {error}", manifest_path.display())))?;
+        print_line(&format!("wrote {}; review its grants:\n\n{text}", manifest_path.display()));
+    }
+    let (manifest, component) = (manifest(root)?, component_path(root)?);
     let inspection = write_dist(root, &built, &component).map_err(failed)?;
     // Load it as a node would, to catch a wrong name or a missing grant.
     let path = component.to_string_lossy();
@@ -66,9 +76,20 @@ fn not_found(program: &str, error: &io::Error) -> Failure {
 
 /// Runs cargo and returns the path of the component.
 fn compile(root: &Path) -> Result<PathBuf, Failure> {
+    if let Some(component) = cargo(root, &["build"])? {
+        return Ok(component);
+    }
+    // The crate does not declare the crate type.
+    cargo(root, &["rustc", "--lib", "--crate-type=cdylib"])?
+        .ok_or_else(|| failed("cargo produced no component"))
+}
+
+/// Runs a cargo command and returns the component that it produced, if any.
+fn cargo(root: &Path, command: &[&str]) -> Result<Option<PathBuf>, Failure> {
     let cargo = Command::new("cargo")
         .current_dir(root)
-        .args(["build", "--release", "--target", TARGET, "--message-format=json-render-diagnostics"])
+        .args(command)
+        .args(["--release", "--target", TARGET, "--message-format=json-render-diagnostics"])
         .stdin(Stdio::null())
         .stderr(Stdio::inherit())
         .output()
@@ -83,9 +104,7 @@ fn compile(root: &Path) -> Result<PathBuf, Failure> {
         // The last artifact is the package itself.
         found = files.rfind(|file| file.ends_with(".wasm")).map(PathBuf::from).or(found);
     }
-    found.ok_or_else(|| {
-        failed("cargo produced no component; Cargo.toml needs: [lib] crate-type = [\"cdylib\"]")
-    })
+    Ok(found)
 }
 
 /// Writes the component and its manifest, with the component's digest, to `dist/`.
@@ -95,8 +114,16 @@ fn write_dist(root: &Path, built: &Path, component: &Path) -> Result<ComponentIn
     let inspection = muster_wasm::inspect(&wasm).map_err(|error| format!("{}: {error}", built.display()))?;
     let manifest = fs::read_to_string(root.join(MANIFEST)).map_err(text)?;
     component.parent().map_or(Ok(()), fs::create_dir_all).map_err(text)?;
+    let (manifest_path, manifest) =
+        (component.with_extension("toml"), with_digest(&manifest, &inspection.sha256));
+    let holds = |path: &Path, bytes: &[u8]| fs::read(path).is_ok_and(|old| old == bytes);
+    let signature = component.with_extension("sig");
+    if signature.exists() && !(holds(component, &wasm) && holds(&manifest_path, manifest.as_bytes())) {
+        fs::remove_file(&signature).map_err(|error| format!("{}: {error}", signature.display()))?;
+        print_line(&format!("removed {}, which signed the previous build; sign again", signature.display()));
+    }
     fs::write(component, &wasm).map_err(text)?;
-    fs::write(component.with_extension("toml"), with_digest(&manifest, &inspection.sha256)).map_err(text)?;
+    fs::write(manifest_path, manifest).map_err(text)?;
     Ok(inspection)
 }
 

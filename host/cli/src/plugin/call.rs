@@ -1,6 +1,6 @@
 //! Builds a plugin call from command-line arguments and formats its result.
 
-use super::{Failure, failed, load_with_grants, usage};
+use super::{Failure, events, failed, load_with_grants, usage};
 use crate::arguments::{deadline, parse_host_port, parse_plugin_settings};
 use crate::exit;
 use muster_core::ServiceKey;
@@ -10,8 +10,8 @@ use muster_registry::plugins::PluginComponent;
 use muster_registry::secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
 use muster_wasm::{
-    CheckCall, FilterCall, FilterSubscriber, LiveCall, LookupCall, LookupFiles, LookupNames, PluginError,
-    PluginHost, TestCallReport, ThisNode, TraceEnd, TraceStep,
+    CheckCall, FilterCall, FilterSubscriber, HookCall, LiveCall, LookupCall, LookupFiles, LookupNames,
+    PluginError, PluginHost, TestCallReport, ThisNode, TraceEnd, TraceStep,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -49,6 +49,10 @@ pub(crate) struct PluginCallArgs {
     /// Push filter: subscriber label; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
+    /// Event hook: JSON file of events, such as
+    /// `[{"id":"1","kind":"test","summary":"hello","fields":[["service","shop"]]}]` [default: one sample event]
+    #[arg(long, value_name = "FILE")]
+    events: Option<PathBuf>,
 }
 
 fn label(text: &str) -> Result<(String, String), String> {
@@ -79,6 +83,11 @@ impl LoadedPlugin {
         &self.component.manifest.plugin.name
     }
 
+    /// Returns whether its calls can be replayed. Traffic on WASI sockets is not in a trace.
+    pub(super) fn is_replayable(&self) -> bool {
+        !self.component.manifest.grants.wasi_sockets
+    }
+
     /// Validates settings against the schema, then with the plugin itself.
     pub(super) async fn validate_settings(
         &self,
@@ -95,6 +104,9 @@ impl LoadedPlugin {
             PluginKind::PushFilter => {
                 self.host.push_filter(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
             }
+            PluginKind::EventHook => {
+                self.host.event_hook(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
+            }
         }
     }
 }
@@ -105,7 +117,9 @@ impl PluginCallArgs {
         let settings = self.config.as_ref().map(|file| Settings::load(file)).transpose().map_err(usage)?;
         let secrets = match &settings {
             None => SecretStore::default(),
-            Some(settings) => SecretStore::load(&settings.secrets).map_err(usage)?,
+            Some(settings) => SecretStore::load(&settings.secrets)
+                .map_err(usage)?
+                .with_grants(settings.plugins.granted_secrets()),
         };
         let settings = settings.unwrap_or_default();
         let loaded = LoadedPlugin::with_grants(&self.plugin, &settings).await?;
@@ -169,6 +183,10 @@ impl PluginCallArgs {
                 let labels = self.label.iter().cloned().collect();
                 LiveCall::Select(filter_call(list, labels, settings, deadline))
             }
+            PluginKind::EventHook => {
+                let events = self.events.as_deref().map_or_else(|| Ok(events::samples(1)), events::read)?;
+                LiveCall::Deliver(HookCall { events, settings, deadline })
+            }
         })
     }
 
@@ -193,6 +211,10 @@ impl PluginCallArgs {
         if !problems.is_empty() {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
             return Err(usage(format!("--settings: {}", lines.join("; "))));
+        }
+        // As on a node, only a health check needs a grant for its secrets.
+        if loaded.kind == PluginKind::HealthCheck && self.config.is_some() {
+            return secrets.resolve_granted(&loaded.descriptor, &plugin_settings).map_err(usage);
         }
         secrets.resolve(&loaded.descriptor, &plugin_settings).map_err(usage)
     }
@@ -236,6 +258,7 @@ pub(super) fn code(end: &TraceEnd) -> u8 {
         TraceEnd::Answer(output) => match output["outcome"].as_str() {
             Some("failed" | "failed-now") => exit::PROBE_FAILED,
             Some("inconclusive") => exit::PROBE_INCONCLUSIVE,
+            _ if output.get("retry").or(output.get("rejected")).is_some() => exit::PROBE_FAILED,
             _ => exit::OK,
         },
         TraceEnd::TimedOut => exit::PROBE_FAILED,
@@ -247,7 +270,7 @@ pub(super) fn code(end: &TraceEnd) -> u8 {
 pub(super) fn as_text(report: &TestCallReport) -> String {
     let header = &report.trace.header;
     let mut lines = vec![format!("{:<9} {} {}", "plugin", header.plugin, header.version)];
-    lines.extend(end_lines(&report.trace.end));
+    lines.extend(end_lines(&report.outcome));
     if report.leaks_secret {
         lines.push(format!("{:<9} the result or the log contains a secret; it is redacted here", "LEAK"));
     }
@@ -257,16 +280,20 @@ pub(super) fn as_text(report: &TestCallReport) -> String {
     let cost = &report.cost;
     lines.push(format!("{:<9} {}, of which {} CPU", "time", millis(report.took), millis(cost.cpu_time)));
     lines.push(format!(
-        "{:<9} {} KiB of memory, {} connections, {} bytes of traffic",
+        "{:<9} {} KiB of memory, {}, {} of traffic",
         "cost",
         cost.memory >> 10,
-        cost.connections,
-        cost.traffic
+        count(cost.connections.into(), "connection"),
+        count(cost.traffic, "byte")
     ));
     let steps = &report.trace.steps;
     lines.push(format!("{:<9} {}", "calls", steps.len()));
     lines.extend(steps.iter().map(step_line));
     lines.join("\n")
+}
+
+fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 fn end_lines(end: &TraceEnd) -> Vec<String> {
@@ -316,7 +343,7 @@ pub(super) fn as_json(report: &TestCallReport) -> Value {
     let cost = &report.cost;
     json!({
         "plugin": report.trace.header.plugin, "version": report.trace.header.version,
-        "end": report.trace.end, "ms": report.took.as_secs_f64() * 1_000.0, "shows-secret": report.leaks_secret,
+        "end": report.outcome, "ms": report.took.as_secs_f64() * 1_000.0, "shows-secret": report.leaks_secret,
         "refused": report.denial_hint,
         "cost": {
             "computing-ms": cost.cpu_time.as_secs_f64() * 1_000.0, "memory": cost.memory,

@@ -14,15 +14,24 @@ pub(super) use files;
 /// The SDK sources.
 pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "README.md",
+    "docs/manifest.md",
+    "docs/other-languages.md",
     "docs/rust-api.md",
+    "docs/signing.md",
+    "docs/testing.md",
+    "docs/tutorial.md",
     "src/bindings.rs",
     "src/bindings/about.rs",
     "src/bindings/filter.rs",
+    "src/bindings/hook.rs",
     "src/bindings/lookup.rs",
     "src/bindings/prober.rs",
     "src/describe.rs",
+    "src/event_hook.rs",
     "src/fake.rs",
     "src/fake/connection.rs",
+    "src/fake/datagrams.rs",
+    "src/fake/endpoints.rs",
     "src/fake/net.rs",
     "src/fake/real.rs",
     "src/fake/sources.rs",
@@ -38,11 +47,12 @@ pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "src/settings.rs",
     "src/target.rs",
     "src/tls.rs",
+    "src/udp.rs",
     "src/verdict.rs",
 );
 
 /// The WIT files, for reference. The SDK contains the generated bindings.
-pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.4":
+pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.5":
     "about.wit",
     "candidates.wit",
     "checker.wit",
@@ -50,6 +60,7 @@ pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.4":
     "fetch.wit",
     "files.wit",
     "filter.wit",
+    "hook.wit",
     "host.wit",
     "lookup.wit",
     "names.wit",
@@ -57,6 +68,7 @@ pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.4":
     "question.wit",
     "tls.wit",
     "types.wit",
+    "udp.wit",
     "worlds.wit",
 );
 
@@ -100,6 +112,10 @@ pub(super) const PUSH_FILTER: RustTemplate = template!(
     "push-filter",
     "muster plugin run dist/{{name}}.wasm --instances instances.json --label zone=a"
 );
+pub(super) const EVENT_HOOK: RustTemplate = template!(
+    "event-hook",
+    "muster plugin run dist/{{name}}.wasm --settings '{\"url\":\"http://127.0.0.1:8080/events\"}'"
+);
 
 #[cfg(test)]
 pub(super) mod tests {
@@ -126,11 +142,12 @@ pub(super) mod tests {
         let sdk = root.join("sdk");
         let mut found = BTreeSet::new();
         collect_files(&sdk.join("src"), &sdk, &mut found);
+        collect_files(&sdk.join("docs"), &sdk, &mut found);
         let embedded: BTreeSet<_> = SDK.iter().map(|(path, _)| (*path).to_owned()).collect();
-        assert_eq!(embedded.difference(&found).collect::<Vec<_>>(), ["README.md", "docs/rust-api.md"]);
+        assert_eq!(embedded.difference(&found).collect::<Vec<_>>(), ["README.md"]);
         assert!(found.is_subset(&embedded), "{:?}", found.difference(&embedded));
         let mut found = BTreeSet::new();
-        let newest = root.join("wit/since_v0.1.4");
+        let newest = root.join("wit/since_v0.1.5");
         collect_files(&newest, &newest, &mut found);
         assert_eq!(WIT.iter().map(|(path, _)| (*path).to_owned()).collect::<BTreeSet<_>>(), found);
     }

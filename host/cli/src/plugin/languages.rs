@@ -201,11 +201,12 @@ pub(super) const PYTHON: LanguageTemplate = LanguageTemplate {
 };
 
 impl KindTemplate {
-    const fn for_kind(kind: PluginKind) -> &'static Self {
+    const fn for_kind(kind: PluginKind) -> Option<&'static Self> {
         match kind {
-            PluginKind::HealthCheck => &PROBE,
-            PluginKind::MemberLookup => &LOOKUP,
-            PluginKind::PushFilter => &FILTER,
+            PluginKind::HealthCheck => Some(&PROBE),
+            PluginKind::MemberLookup => Some(&LOOKUP),
+            PluginKind::PushFilter => Some(&FILTER),
+            PluginKind::EventHook => None,
         }
     }
 }
@@ -213,13 +214,20 @@ impl KindTemplate {
 impl LanguageTemplate {
     /// Returns why this language does not support `kind`, if it does not.
     pub(super) fn unsupported_reason(&self, kind: PluginKind) -> Option<String> {
+        if KindTemplate::for_kind(kind).is_none() {
+            return Some(format!(
+                "there is no template for {} in {}; use --lang rust, or build against the interfaces from `muster plugin wit DIR`",
+                kind.with_article(),
+                self.title
+            ));
+        }
         let reason = self.filter_unsupported.filter(|_| kind == PluginKind::PushFilter)?;
         Some(format!("push filters are not supported in {} yet: {reason}; choose another --lang", self.title))
     }
 
     /// Returns the relative path and content of every file of the project `name`.
     pub(super) fn project(&self, name: &str, kind: PluginKind) -> Vec<(String, String)> {
-        let kind_template = KindTemplate::for_kind(kind);
+        let Some(kind_template) = KindTemplate::for_kind(kind) else { return Vec::new() };
         let verbatim = |(path, text): &EmbeddedFile| ((*path).to_owned(), (*text).to_owned());
         let filled = |(path, text): &EmbeddedFile| ((*path).to_owned(), self.substitute(text, name));
         let mut files: Vec<_> = self.source(kind).iter().chain(kind_template.traces).map(filled).collect();
@@ -252,6 +260,7 @@ impl LanguageTemplate {
             PluginKind::HealthCheck => self.probe,
             PluginKind::MemberLookup => self.lookup,
             PluginKind::PushFilter => self.filter,
+            PluginKind::EventHook => &[],
         }
     }
 
@@ -422,6 +431,7 @@ mod tests {
                 PluginKind::HealthCheck => "`redis-role.mismatch`",
                 PluginKind::MemberLookup => "| `interval` | `5000` |",
                 PluginKind::PushFilter => "| `key` | `zone` |",
+                PluginKind::EventHook => panic!("hooks have only a Rust template"),
             };
             let world = format!("A {} plugin for Muster in {}.", kind.world(), language.title);
             for part in [behavior, &world, "What `build` runs", "plugin.toml", "muster plugin check ."] {

@@ -6,7 +6,9 @@ mod call;
 mod check;
 mod diff;
 mod embedded;
+mod events;
 mod filters;
+mod first_manifest;
 mod fuzz;
 mod grants;
 mod inspect;
@@ -19,6 +21,7 @@ mod run;
 mod ship;
 mod sign;
 mod versions;
+mod wit;
 
 use super::{Failure, exit};
 use muster_core::plugin::PluginKind;
@@ -33,14 +36,18 @@ pub(super) enum Command {
     /// Create a plugin project with passing tests
     ///
     /// A Rust project needs only cargo: the SDK is included and has no dependencies. For other languages, the
-    /// project's README lists the prerequisites. JavaScript does not support push filters.
+    /// project's README lists the prerequisites. JavaScript does not support push filters, and only Rust has a
+    /// template for event hooks.
     New(new::NewProjectArgs),
     /// Build a project into dist/NAME.wasm and its manifest dist/NAME.toml
     ///
     /// Uses cargo if there is a Cargo.toml, and otherwise the project's `build` script, which must write
     /// target/component.wasm. Generated projects with the same MUSTER_TOOLCHAINS=DIR share the tools that
-    /// their scripts install.
+    /// their scripts install. If the project has no plugin.toml, one is written from the component's name, kind
+    /// and imports.
     Build(build::BuildArgs),
+    /// Write the WIT interfaces of plugins to a directory, for generating bindings in any language
+    Wit(wit::WitArgs),
     /// Show a plugin's world, interface version, imports, grants, size, digest, signatures and settings
     Inspect {
         /// Bundled plugin name, project directory, or component file next to its manifest (same name, .toml)
@@ -146,6 +153,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     match command {
         Command::New(new) => new::run(&new),
         Command::Build(build) => build::run(&build),
+        Command::Wit(wit) => wit::run(&wit),
         Command::Inspect { plugin, config, json } => inspect::inspect(&plugin, config, json),
         Command::Pack(pack) => ship::pack(&pack),
         Command::Unpack(unpack) => ship::unpack(&unpack),
@@ -277,8 +285,10 @@ fn without_manifest(path: &Path) -> Result<PluginComponent, Failure> {
     let load_error = |error| failed(format!("{}: {error}", path.display()));
     let inspection = muster_wasm::inspect(&wasm).map_err(load_error)?;
     let mut manifest = PluginManifest::bundled("", inspection.kind);
-    if inspection.kind == PluginKind::MemberLookup {
+    if matches!(inspection.kind, PluginKind::MemberLookup | PluginKind::EventHook) {
         manifest.grants.fetch = vec!["url".into()];
+    }
+    if inspection.kind == PluginKind::MemberLookup {
         manifest.grants.files = vec!["cluster.conf".into()];
         manifest.grants.names = vec!["name".into()];
     }

@@ -30,6 +30,7 @@ enum ProjectKind {
     HealthCheck,
     MemberLookup,
     PushFilter,
+    EventHook,
 }
 
 impl ProjectKind {
@@ -38,6 +39,7 @@ impl ProjectKind {
             Self::HealthCheck => PluginKind::HealthCheck,
             Self::MemberLookup => PluginKind::MemberLookup,
             Self::PushFilter => PluginKind::PushFilter,
+            Self::EventHook => PluginKind::EventHook,
         }
     }
 
@@ -46,6 +48,7 @@ impl ProjectKind {
             Self::HealthCheck => &embedded::HEALTH_CHECK,
             Self::MemberLookup => &embedded::MEMBER_LOOKUP,
             Self::PushFilter => &embedded::PUSH_FILTER,
+            Self::EventHook => &embedded::EVENT_HOOK,
         }
     }
 }
@@ -106,13 +109,13 @@ pub(super) fn run(new: &NewProjectArgs) -> Result<u8, Failure> {
 
 /// Returns the instructions printed after a project is created.
 fn next_steps(new: &NewProjectArgs) -> String {
-    let (name, kind) = (&new.name, new.kind.kind().world());
+    let (name, kind) = (&new.name, new.kind.kind().with_article());
     match new.lang.template() {
         None => format!(
-            "{name}/ is a {kind} plugin. Next:\n\n  cd {name}\n  cargo test\n  muster plugin build\n  muster plugin check dist/{name}.wasm"
+            "{name}/ is {kind} plugin. Next:\n\n  cd {name}\n  cargo test\n  muster plugin build\n  muster plugin check dist/{name}.wasm"
         ),
         Some(template) => format!(
-            "{name}/ is a {kind} plugin in {}. Building it requires {}. Next:\n\
+            "{name}/ is {kind} plugin in {}. Building it requires {}. Next:\n\
              \n  cd {name}\n  muster plugin build\n  muster plugin replay . traces/*.trace\n  muster plugin check .",
             template.title, template.prerequisites
         ),
@@ -150,10 +153,27 @@ fn write(new: &NewProjectArgs, root: &Path, sdk: Option<&Path>) -> Result<(), Fi
     let copy = root.join("muster-sdk");
     write_file(&copy.join("Cargo.toml"), &fill(embedded::SDK_CARGO))?;
     let write_files = |files: &[EmbeddedFile], directory: &Path| {
-        files.iter().try_for_each(|(path, text)| write_file(&directory.join(path), text))
+        files.iter().try_for_each(|(path, text)| {
+            let text = if path.ends_with(".md") { without_external_links(text) } else { (*text).to_owned() };
+            write_file(&directory.join(path), &text)
+        })
     };
     write_files(embedded::SDK, &copy)?;
     write_files(embedded::WIT, &copy.join("wit"))
+}
+
+/// Replaces the links of an SDK page that lead out of the SDK, and so out of a project, with the path in the
+/// Muster repository.
+fn without_external_links(page: &str) -> String {
+    let (mut rewritten, mut rest) = (String::new(), page);
+    while let Some((before, after)) = rest.split_once("](../../")
+        && let (Some((text, label)), Some((target, tail))) = (before.rsplit_once('['), after.split_once(')'))
+    {
+        let path = target.split('#').next().unwrap_or(target);
+        rewritten.extend([text, label, " (`", path, "` in the Muster repository)"]);
+        rest = tail;
+    }
+    rewritten + rest
 }
 
 /// Writes a non-Rust project and makes its scripts executable.
@@ -199,11 +219,17 @@ fn type_name(name: &str) -> String {
     let reserved = [
         "Answer",
         "Box",
+        "Certificate",
         "Column",
         "Connection",
         "Content",
+        "Datagrams",
+        "Delivery",
         "Descriptor",
         "Duration",
+        "Endpoints",
+        "Event",
+        "EventHook",
         "Fault",
         "Instance",
         "Kind",
@@ -220,6 +246,7 @@ fn type_name(name: &str) -> String {
         "Request",
         "Response",
         "Result",
+        "Retry",
         "Row",
         "Selection",
         "Self",
@@ -231,6 +258,7 @@ fn type_name(name: &str) -> String {
         "String",
         "Subscriber",
         "Target",
+        "Tls",
         "Vec",
         "Verdict",
         "View",
@@ -248,6 +276,24 @@ mod tests {
         assert_eq!(type_name("redis-role"), "RedisRole");
         assert_eq!(type_name("MYSQL2"), "Mysql2");
         assert_eq!(type_name("target"), "TargetPlugin");
+    }
+
+    #[test]
+    fn links_in_the_copied_sdk_pages_resolve() {
+        let directory = tempfile::tempdir().unwrap();
+        write(&parse_args("new mine --kind event-hook"), directory.path(), None).unwrap();
+        let mut links = 0;
+        for (path, _) in embedded::SDK.iter().filter(|(path, _)| path.ends_with(".md")) {
+            let page = directory.path().join("muster-sdk").join(path);
+            for link in fs::read_to_string(&page).unwrap().split("](").skip(1) {
+                let target = link.split([')', '#']).next().unwrap();
+                if !target.is_empty() && !target.starts_with("https:") {
+                    assert!(page.parent().unwrap().join(target).exists(), "{path}: {target}");
+                    links += 1;
+                }
+            }
+        }
+        assert!(links > 10, "only {links} links were found");
     }
 
     fn parse_args(command_line: &str) -> NewProjectArgs {

@@ -49,7 +49,11 @@ pub(super) fn manifest(root: &Path) -> Result<PluginManifest, Failure> {
 
 /// Returns the path of the project's built component.
 pub(super) fn component_path(root: &Path) -> Result<PathBuf, Failure> {
-    Ok(root.join("dist").join(format!("{}.wasm", manifest(root)?.plugin.name)))
+    let name = manifest(root)?.plugin.name;
+    if name.contains(['/', '\\']) {
+        return Err(usage(format!("{MANIFEST}: plugin.name {name:?} cannot be used as a file name")));
+    }
+    Ok(root.join("dist").join(format!("{name}.wasm")))
 }
 
 /// Runs the build script and returns the path of the component.

@@ -3,7 +3,7 @@
 use super::call::{LoadedPlugin, PluginCallArgs, as_json, as_text, code};
 use super::{Failure, failed, pretty, usage};
 use crate::{exit, print_line, runtime};
-use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallReport, TraceEnd};
+use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
@@ -45,11 +45,15 @@ pub(super) fn run(run: &PluginRunArgs) -> Result<u8, Failure> {
     }
     let (_, report) = runtime()?.block_on(run.call.record())?;
     print_line(&if run.json { pretty(&as_json(&report)) } else { as_text(&report) });
-    Ok(code(&report.trace.end))
+    Ok(code(&report.outcome))
 }
 
 pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
-    let (_, report) = runtime()?.block_on(record.call.record())?;
+    let (loaded, report) = runtime()?.block_on(record.call.record())?;
+    if !loaded.is_replayable() {
+        let plugin = loaded.name().to_owned();
+        return Err(failed(format!("{}, or `muster plugin run`", TestCallError::Sockets { plugin })));
+    }
     let out = &record.out;
     std::fs::write(out, report.trace.to_text())
         .map_err(|error| failed(format!("{}: {error}", out.display())))?;
@@ -62,7 +66,7 @@ pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
             "withheld"
         ));
     }
-    Ok(code(&report.trace.end))
+    Ok(code(&report.outcome))
 }
 
 pub(super) fn replay(replay: &ReplayArgs) -> Result<u8, Failure> {

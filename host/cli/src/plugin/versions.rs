@@ -39,7 +39,7 @@ pub(crate) struct PluginNameArgs {
     /// Name of the plugin
     #[arg(value_name = "NAME")]
     name: String,
-    /// health-check, member-lookup or push-filter, if the name is ambiguous
+    /// health-check, member-lookup, push-filter or event-hook, if the name is ambiguous
     #[arg(long)]
     kind: Option<String>,
     #[command(flatten)]

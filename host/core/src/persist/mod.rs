@@ -376,6 +376,7 @@ impl Command {
     /// have level 0.
     pub const fn level(&self) -> u32 {
         match self {
+            Self::Plugin { kind: PluginKind::EventHook, .. } => 7,
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
             Self::EnableHistoryAppend => 5,
             Self::AuditedHealth(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
@@ -388,7 +389,7 @@ impl Command {
 }
 
 /// The highest level of a command that this release can apply.
-pub const MAX_COMMAND_LEVEL: u32 = 6;
+pub const MAX_COMMAND_LEVEL: u32 = 7;
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

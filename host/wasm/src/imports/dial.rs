@@ -3,11 +3,12 @@
 //!
 //! Recorded and replayed calls get no pooled connection, so traces never contain `kept` or `keep`.
 
-use crate::bindings::since_v0_1_4::dial::{DialError, Host, HostConnection, SecureError};
-use crate::bindings::since_v0_1_4::types::Problem;
+use crate::bindings::since_v0_1_5::dial::{DialError, Host, HostConnection, SecureError};
+use crate::bindings::since_v0_1_5::tls::Certificate;
+use crate::bindings::since_v0_1_5::types::Problem;
 use crate::net::connection::connect_tcp;
 use crate::net::connection::{TargetConnection, TargetStream};
-use crate::net::tls::{GuestTlsOptions, TlsHandshake};
+use crate::net::tls::{self, GuestTlsOptions, TlsHandshake};
 use crate::sandbox::connection_pool::{MAX_GOODBYE_BYTES, PooledConnection};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{PrefixCall, PrefixReply};
@@ -30,7 +31,7 @@ use wasmtime::component::Resource;
 /// Maximum number of bytes returned by one read.
 const MAX_READ_BYTES: u64 = 64 << 10;
 
-type DialResult<T> = wasmtime::Result<Result<T, DialError>>;
+pub(super) type DialResult<T> = wasmtime::Result<Result<T, DialError>>;
 
 impl Host for GuestState {
     async fn connect(&mut self, timeout_ms: Option<u32>) -> DialResult<Resource<TargetConnection>> {
@@ -245,6 +246,21 @@ impl HostConnection for GuestState {
         Ok(result)
     }
 
+    async fn peer_certificate(
+        &mut self,
+        this: Resource<TargetConnection>,
+    ) -> wasmtime::Result<Option<Certificate>> {
+        let der = match &self.table.get(&this)?.stream {
+            TargetStream::Tls(stream, _) => tls::peer_certificate(stream),
+            TargetStream::Plain(_) | TargetStream::Broken | TargetStream::Replayed => None,
+        };
+        self.call.describe_certificate(
+            "dial.peer-certificate",
+            |encoder| json!({"connection": encoder.connection(this.rep())}),
+            der.map(|der| &**der),
+        )
+    }
+
     async fn drop(&mut self, this: Resource<TargetConnection>) -> wasmtime::Result<()> {
         self.table.delete(this)?;
         self.call.open_connections = self.call.open_connections.saturating_sub(1);
@@ -404,7 +420,7 @@ pub(crate) fn dial_error(error: io::Error) -> DialError {
     }
 }
 
-fn describe_result(result: Result<String, &DialError>) -> String {
+pub(super) fn describe_result(result: Result<String, &DialError>) -> String {
     result.unwrap_or_else(|error| match error {
         DialError::Refused => "refused".to_owned(),
         DialError::TimedOut => "timed out".to_owned(),

@@ -1,14 +1,15 @@
 //! The `fetch` interface: one HTTP/1.1 request, without redirects.
 //!
 //! A health check may fetch its target, and the URLs in the settings that its manifest names if their
-//! addresses are granted. A lookup may fetch the URLs that its manifest names. Headers may reference secrets
-//! that are hidden from the guest.
+//! addresses are granted. A lookup or hook may fetch the URLs that its manifest names. Headers may reference
+//! secrets that are hidden from the guest.
 
 mod destination;
 mod request;
 mod transport;
 
-use crate::bindings::since_v0_1_4::fetch::{FetchError, Host, Request, Response, SecureError};
+use crate::bindings::since_v0_1_5::fetch::{FetchError, Host, Request, Response, SecureError};
+use crate::bindings::since_v0_1_5::tls::Certificate;
 use crate::input::sealed_secrets::{self, CallSecrets};
 use crate::net::tls::{AbortOnDrop, GuestTlsOptions, TlsHandshake};
 use crate::policy::call_scope::CallScope;
@@ -22,7 +23,7 @@ use destination::{
 };
 use muster_core::plugin::SettingError;
 use request::{OutgoingRequest, prepare};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,11 +90,16 @@ impl Host for GuestState {
         let result = self.handle_fetch(endpoint, request, ResponseDetail::Status, Some(tls_options)).await?;
         Ok(result.map(|response| response.status))
     }
+
+    async fn peer_certificate(&mut self) -> wasmtime::Result<Option<Certificate>> {
+        let der = self.call.peer_certificate.clone();
+        self.call.describe_certificate("fetch.peer-certificate", |_| Value::Null, der.as_deref())
+    }
 }
 
 impl GuestState {
     /// Handles all `fetch` functions. Traces record them as `fetch.send`, with `tls` if options were given.
-    async fn handle_fetch(
+    pub(super) async fn handle_fetch(
         &mut self,
         endpoint: Option<String>,
         request: Request,
@@ -168,6 +174,7 @@ impl CallState {
         mut request: Request,
         tls_options: Option<&Arc<GuestTlsOptions>>,
     ) -> Result<PreparedRequest, SecureError> {
+        self.peer_certificate = None;
         let destination =
             self.destination(endpoint, &request, tls_options.map(|tls_options| &**tls_options))?;
         self.substitute_secrets(&mut request)?;
@@ -176,7 +183,11 @@ impl CallState {
         let limit = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
         // A timeout beyond the call's deadline has no effect.
         let deadline = limit.filter(|limit| *limit < self.remaining()).map(|limit| Instant::now() + limit);
-        let request = prepare(&destination, request)?;
+        let request = prepare(&destination, request).inspect_err(|error| {
+            if matches!(error, FetchError::Denied) {
+                self.forbid("CONNECT and framing headers such as Content-Length cannot be granted".into());
+            }
+        })?;
         Ok(PreparedRequest { destination, request, deadline })
     }
 
@@ -196,7 +207,10 @@ impl CallState {
                     .await?
             }
             (tls, host) => {
-                self.wait_on_task(deadline, Box::pin(exchange(tls, host, request, read_limit))).await?
+                let exchange = Box::pin(exchange(tls, host, request, read_limit));
+                let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
+                self.peer_certificate = certificate;
+                Ok(response)
             }
         };
         if let Ok(response) = &mut result {
@@ -241,7 +255,9 @@ impl CallState {
             (CallScope::Target(_, endpoints), Some(_)) => {
                 (endpoints.clone().unwrap_or_default(), MAX_CHECK_BODY_BYTES)
             }
-            (CallScope::Lookup(_, endpoints, _), Some(_)) => (Arc::clone(endpoints), MAX_LOOKUP_BODY_BYTES),
+            (CallScope::Lookup(_, endpoints, _) | CallScope::Hook(endpoints), Some(_)) => {
+                (Arc::clone(endpoints), MAX_LOOKUP_BODY_BYTES)
+            }
             _ => return Err(FetchError::Denied.into()),
         };
         let key = endpoint.unwrap_or_default();
@@ -266,12 +282,20 @@ impl CallState {
             // Granted, but the setting is empty.
             Some(None) => {
                 self.deny_withheld();
+                self.forbid_in_check(key);
                 Err(FetchError::Denied.into())
             }
             None => {
                 self.deny_name("fetch", endpoints.keys().cloned().collect(), key);
                 Err(FetchError::Denied.into())
             }
+        }
+    }
+
+    /// Records that a health check needed the setting `key`, which is empty.
+    fn forbid_in_check(&mut self, key: &str) {
+        if self.target().is_some() {
+            self.forbid(format!("the setting {:?} is empty", one_line(key, 64)));
         }
     }
 
@@ -286,6 +310,7 @@ impl CallState {
                         let granted = granted.unwrap_or_default();
                         self.deny_name("sealed-secrets", granted, &missing.key);
                     }
+                    self.forbid_in_check(&missing.key);
                     return Err(FetchError::Denied);
                 }
             }
@@ -327,8 +352,8 @@ impl GuestState {
             let (destination, deadline) = (prepared.destination, prepared.deadline);
             prepared.destination = Box::pin(self.resolve_granted(destination, deadline)).await?;
         }
-        // Otherwise this is the target, or a lookup's endpoint, which comes from the caller and never from a
-        // plugin's default.
+        // Otherwise this is the target, or the endpoint of a lookup or hook, which comes from the caller and
+        // never from a plugin's default.
         self.call.exchange(prepared, detail).await
     }
 

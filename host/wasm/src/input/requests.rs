@@ -6,6 +6,7 @@ use muster_core::{
     ServiceKey,
     plugin::{Descriptor, Settings, Target},
 };
+use serde::{Deserialize, Serialize};
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 /// Input of one probe of one instance.
@@ -95,6 +96,36 @@ pub struct FilterCall {
     /// The instance list.
     pub candidates: Arc<dyn Candidates>,
     /// Settings. Defaults may be omitted.
+    pub settings: Arc<Settings>,
+    /// Wall-clock limit. The manifest may lower it.
+    pub deadline: Duration,
+}
+
+/// An event passed to a hook.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct HookEvent {
+    /// Identifies the event across deliveries.
+    pub id: String,
+    /// The type of event.
+    pub kind: String,
+    /// When it happened, in Unix milliseconds.
+    #[serde(default)]
+    pub time_ms: u64,
+    /// One-line description.
+    pub summary: String,
+    /// Details, with unique keys.
+    #[serde(default)]
+    pub fields: Vec<(String, String)>,
+}
+
+/// Input of one event-hook call.
+#[derive(Clone, Debug)]
+pub struct HookCall {
+    /// The batch, oldest first.
+    pub events: Arc<[HookEvent]>,
+    /// The operator's settings with secrets resolved and without defaults. The hook may fetch the URLs in those
+    /// that its manifest names.
     pub settings: Arc<Settings>,
     /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,

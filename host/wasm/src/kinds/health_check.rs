@@ -4,8 +4,8 @@ mod fault_injection;
 
 pub use fault_injection::FaultInjectionError;
 
-use crate::bindings::since_v0_1_4::health_check::exports::muster::plugin::checker;
-use crate::bindings::since_v0_1_4::health_probe::exports::muster::plugin::prober;
+use crate::bindings::since_v0_1_5::health_check::exports::muster::plugin::checker;
+use crate::bindings::since_v0_1_5::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
 use crate::input::requests::{CheckCall, CheckInput};
 use crate::input::sealed_secrets::guest_settings;
@@ -155,6 +155,10 @@ async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bo
         Err(CallFailure::EndpointTimedOut) => Err(plugin.endpoint_timed_out(report.took)),
         Err(CallFailure::Plugin(error)) => Err(error),
     };
+    let result = result.map(|verdict| match &report.denial_hint {
+        Some(denial) => after_denial(verdict, denial),
+        None => verdict,
+    });
     if let Ok(verdict) = &result {
         plugin.meter.record_verdict(verdict.outcome);
     }
@@ -212,6 +216,24 @@ fn extra_endpoints(plugin: &LoadedPlugin<CheckWorld>, settings: &Settings) -> Op
     (!keys.is_empty()).then(build)
 }
 
+/// Returns the verdict of a probe during which the host denied something. Its failure says nothing about the
+/// target, so it becomes inconclusive and names the denial. A target that passed regardless is healthy.
+pub(crate) fn after_denial(verdict: Verdict, denial: &str) -> Verdict {
+    /// Leaves room for the denial.
+    const MAX_OWN_MESSAGE_LEN: usize = 80;
+    let code = match verdict.outcome {
+        Outcome::Passed | Outcome::Warning => return verdict,
+        Outcome::Inconclusive => verdict.code,
+        Outcome::Failed | Outcome::FailedNow => "denied".to_owned(),
+    };
+    let message = format!(
+        "{} (denied by the node: {denial})",
+        sanitize::one_line(&verdict.message, MAX_OWN_MESSAGE_LEN)
+    );
+    let message = sanitize::one_line(message.trim_start(), MAX_MESSAGE_LEN);
+    Verdict { outcome: Outcome::Inconclusive, code, message, facts: verdict.facts }
+}
+
 /// A pooled connection may have died silently. It has been dropped, so the next probe is conclusive.
 fn stale_connection_verdict(took: Duration) -> Verdict {
     let message = format!(
@@ -221,7 +243,7 @@ fn stale_connection_verdict(took: Duration) -> Verdict {
     Verdict::from_host(Outcome::Inconclusive, "old-connection", message)
 }
 
-fn timeout_verdict(took: Duration) -> Verdict {
+pub(crate) fn timeout_verdict(took: Duration) -> Verdict {
     let message = format!("no response within {} ms", took.as_millis());
     Verdict::from_host(Outcome::Failed, "timed-out", message)
 }

@@ -1,6 +1,7 @@
 //! Networking on behalf of plugins: connections, TLS, name resolution and egress rules.
 
 pub(crate) mod connection;
+pub(crate) mod datagram;
 pub(crate) mod dns;
 pub(crate) mod egress;
 pub(crate) mod resolver;

@@ -112,6 +112,13 @@ impl TlsHandshake {
     }
 }
 
+/// Returns the server's own certificate. For a resumed session, it is that of the original handshake.
+pub(crate) fn peer_certificate(
+    stream: &TlsStream<TcpStream>,
+) -> Option<&rustls::pki_types::CertificateDer<'static>> {
+    stream.get_ref().1.peer_certificates()?.first()
+}
+
 /// Returns the trimmed value of the setting `key`.
 fn setting_value<'a>(settings: &'a Settings, key: &str) -> &'a str {
     settings.get(key).map_or("", |text| text.trim())

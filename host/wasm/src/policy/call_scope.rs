@@ -14,6 +14,8 @@ pub(crate) enum CallScope {
     Target(SocketAddr, Option<Arc<GrantedEndpoints>>),
     /// A lookup: what both its manifest and the caller allow.
     Lookup(Arc<GrantedFiles>, Arc<GrantedEndpoints>, Arc<GrantedNames>),
+    /// A hook: the URLs that its manifest names.
+    Hook(Arc<GrantedEndpoints>),
     /// A filter: the list and the subscriber.
     Filter(Box<FilterView>),
 }

@@ -14,24 +14,37 @@ pub(crate) struct AccessDenial {
     pub(crate) line: String,
     /// The exceeded limit, or `None` if a grant is missing.
     limit: Option<CallLimit>,
+    /// Whether the caller supplied the line, and reports it itself.
+    pub(crate) is_from_caller: bool,
 }
 
 impl AccessDenial {
     pub(crate) fn in_manifest(limit: Option<CallLimit>, line: String) -> Self {
         let section = if limit.is_some() { "limits" } else { "grants" };
-        Self { section: section.to_owned(), file: "the manifest", line, limit }
+        Self { section: section.to_owned(), file: "the manifest", line, limit, is_from_caller: false }
     }
 
     /// Creates a denial from the caller's own hint, which includes the location.
     pub(crate) const fn from_caller(line: String) -> Self {
-        Self { section: String::new(), file: "", line, limit: None }
+        Self { section: String::new(), file: "", line, limit: None, is_from_caller: true }
+    }
+
+    /// Creates a denial that has an explanation instead of a line to add.
+    pub(crate) const fn forbidden(reason: String) -> Self {
+        Self { section: String::new(), file: "", line: reason, limit: None, is_from_caller: false }
     }
 
     pub(crate) fn in_settings(plugin: &str, line: String) -> Self {
         let is_bare_key_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
         let key =
             if plugin.chars().all(is_bare_key_char) { plugin.to_owned() } else { format!("{plugin:?}") };
-        Self { section: format!("plugins.grants.{key}"), file: "the node's settings", line, limit: None }
+        Self {
+            section: format!("plugins.grants.{key}"),
+            file: "the node's settings",
+            line,
+            limit: None,
+            is_from_caller: false,
+        }
     }
 
     /// Points to the settings if the operator has capped the limit below the manifest's.

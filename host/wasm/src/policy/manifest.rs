@@ -52,8 +52,8 @@ pub struct PluginSection {
 pub struct ManifestGrants {
     /// Lets a health check use `dial` and `fetch` on its target only.
     pub dial: bool,
-    /// Keys of the settings that hold a URL: a lookup's endpoint, or a health check's endpoint on one of its
-    /// `hosts`.
+    /// Keys of the settings that hold a URL: the endpoint of a lookup or hook, or a health check's endpoint on
+    /// one of its `hosts`.
     pub fetch: Vec<String>,
     /// Hosts besides its target that a health check requests. The operator must allow them too.
     pub hosts: Vec<HostRule>,
@@ -80,8 +80,8 @@ pub struct ManifestLimits {
     /// Maximum wall-clock time. `None` leaves it to the caller.
     #[serde(deserialize_with = "maybe_duration")]
     pub deadline: Option<Duration>,
-    /// CPU time. `None` uses the default for the kind: 50 ms for checks, 200 ms for lookups, 10 ms for
-    /// filters.
+    /// CPU time. `None` uses the default for the kind: 50 ms for checks, 200 ms for lookups and hooks,
+    /// 10 ms for filters.
     #[serde(deserialize_with = "maybe_duration")]
     pub cpu: Option<Duration>,
     /// Maximum number of concurrent calls.
@@ -242,7 +242,8 @@ impl PluginManifest {
             privileged_settings,
         } = &self.grants;
         let kind = self.plugin.kind;
-        let unsupported = |key: &str| Err(format!("grants.{key}: not available to a {}", kind.world()));
+        let (is_check, is_lookup) = (kind == PluginKind::HealthCheck, kind == PluginKind::MemberLookup);
+        let unsupported = |key: &str| Err(format!("grants.{key}: not available to {}", kind.with_article()));
         match kind {
             PluginKind::HealthCheck if !fetch.is_empty() && !dial => {
                 Err("grants.fetch: a health-check also needs dial = true".into())
@@ -251,17 +252,14 @@ impl PluginManifest {
                 "grants.hosts: has no effect on its own; add fetch = [\"the setting that holds the URL\"]"
                     .into(),
             ),
-            PluginKind::HealthCheck if !files.is_empty() => unsupported("files"),
-            PluginKind::MemberLookup | PluginKind::PushFilter if !hosts.is_empty() => unsupported("hosts"),
+            _ if !is_check && !hosts.is_empty() => unsupported("hosts"),
             PluginKind::PushFilter if !sealed_secrets.is_empty() => unsupported("sealed-secrets"),
-            PluginKind::HealthCheck | PluginKind::PushFilter if !names.is_empty() => unsupported("names"),
-            PluginKind::MemberLookup | PluginKind::PushFilter if *dial => unsupported("dial"),
-            PluginKind::MemberLookup | PluginKind::PushFilter if *wasi_sockets => unsupported("wasi-sockets"),
+            _ if !is_lookup && !names.is_empty() => unsupported("names"),
+            _ if !is_check && *dial => unsupported("dial"),
+            _ if !is_check && *wasi_sockets => unsupported("wasi-sockets"),
             PluginKind::PushFilter if !fetch.is_empty() => unsupported("fetch"),
-            PluginKind::PushFilter if !files.is_empty() => unsupported("files"),
-            _ if kind != PluginKind::HealthCheck && !privileged_settings.is_empty() => {
-                unsupported("privileged-settings")
-            }
+            _ if !is_lookup && !files.is_empty() => unsupported("files"),
+            _ if !is_check && !privileged_settings.is_empty() => unsupported("privileged-settings"),
             _ => Ok(()),
         }
     }
@@ -270,7 +268,7 @@ impl PluginManifest {
     pub(crate) fn cpu(&self) -> Duration {
         self.limits.cpu.unwrap_or(Duration::from_millis(match self.plugin.kind {
             PluginKind::HealthCheck => 50,
-            PluginKind::MemberLookup => 200,
+            PluginKind::MemberLookup | PluginKind::EventHook => 200,
             PluginKind::PushFilter => 10,
         }))
     }
@@ -282,12 +280,11 @@ fn is_digest(hex: &str) -> bool {
 
 fn kind<'de, D: Deserializer<'de>>(input: D) -> Result<PluginKind, D::Error> {
     let word = String::deserialize(input)?;
-    [PluginKind::HealthCheck, PluginKind::MemberLookup, PluginKind::PushFilter]
-        .into_iter()
-        .find(|kind| kind.world() == word)
-        .ok_or_else(|| {
-            D::Error::custom(format!("kind must be health-check, member-lookup or push-filter, got {word:?}"))
-        })
+    PluginKind::from_world(&word).ok_or_else(|| {
+        D::Error::custom(format!(
+            "kind must be health-check, member-lookup, push-filter or event-hook, got {word:?}"
+        ))
+    })
 }
 
 /// Parses a size such as `16MiB`, `64KiB` or `512B`.

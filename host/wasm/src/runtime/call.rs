@@ -15,7 +15,7 @@ use crate::PluginError;
 use crate::imports::probe_prefix;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
 use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
-use crate::sandbox::wasi::DialledPeers;
+use crate::sandbox::wasi::{DialledPeers, SocketPolicy};
 use crate::sandbox::world::PluginWorld;
 use crate::trace::RecordedTimeout;
 use faults::{
@@ -263,7 +263,11 @@ fn cost<W: PluginWorld>(plugin: &LoadedPlugin<W>, guest: &GuestInstance<W>) -> C
         cpu_time: Duration::ZERO,
         memory: state.memory.used(),
         traffic: limits.traffic.saturating_sub(state.call.traffic),
-        connections: limits.connections.saturating_sub(state.call.connections),
+        connections: [Some(state.call.connections), state.sockets.as_ref().map(SocketPolicy::remaining)]
+            .into_iter()
+            .flatten()
+            .map(|remaining| limits.connections.saturating_sub(remaining))
+            .fold(0, u32::saturating_add),
     }
 }
 

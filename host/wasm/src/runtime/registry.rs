@@ -6,7 +6,7 @@ use crate::runtime::code_cache::CodeCache;
 use crate::runtime::inspect::ComponentInfo;
 use crate::runtime::metrics::PluginCounters;
 use crate::runtime::plugin::{HostShared, LoadedPlugin};
-use crate::sandbox::world::{CheckWorld, FilterWorld, LookupWorld, PluginWorld};
+use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, PluginWorld};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use muster_core::plugin::{Descriptor, PluginKind};
 use std::{
@@ -26,6 +26,7 @@ pub(crate) struct HostInner {
     /// Permits for concurrent loads.
     pub(crate) loading: Semaphore,
     pub(crate) checks: PluginRegistry<CheckWorld>,
+    pub(crate) hooks: PluginRegistry<HookWorld>,
     pub(crate) lookups: PluginRegistry<LookupWorld>,
     pub(crate) filters: PluginRegistry<FilterWorld>,
     /// The most recent lookup call and its plugin, for testing a candidate version with the same input.

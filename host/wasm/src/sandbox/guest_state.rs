@@ -9,19 +9,22 @@ use crate::policy::denial::AccessDenial;
 use crate::policy::manifest::PluginManifest;
 use crate::policy::operator_limits::CallLimit;
 use crate::sandbox::connection_pool::PooledConnection;
+use crate::sandbox::http_queue::HttpQueue;
 use crate::sandbox::probe_replay::{ProbeReplay, ReplayCacheUpdate};
 use crate::sandbox::resource_limiter::MemoryLimiter;
 use crate::sandbox::stderr::StderrCapture;
-use crate::sandbox::wasi::{self, SocketPolicy};
+use crate::sandbox::wasi::{self, SocketDenial, SocketPolicy};
 use crate::sanitize;
 use crate::trace::json::TraceValue;
 use crate::trace::{HostCallSource, InputEncoder, PendingTraceStep, TraceTape};
 use muster_core::plugin::Settings;
+use rustls::pki_types::CertificateDer;
 use serde_json::Value;
 use std::{collections::BTreeSet, future::poll_fn, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 use tokio::time::Instant;
 use wasmtime::component::ResourceTable;
 use wasmtime_wasi::{WasiCtx, WasiCtxView, WasiView};
+use wasmtime_wasi_http::WasiHttpCtx;
 
 /// Maximum number of resource handles per instance.
 const MAX_HANDLES: usize = 64;
@@ -37,6 +40,10 @@ pub(crate) struct GuestState {
     pub(crate) plugin: Arc<str>,
     pub(crate) table: ResourceTable,
     wasi: WasiCtx,
+    pub(crate) http: WasiHttpCtx,
+    pub(crate) http_queue: HttpQueue,
+    /// Keys of the settings that the manifest names in `grants.fetch`.
+    pub(crate) endpoint_keys: Vec<String>,
     pub(crate) memory: MemoryLimiter,
     pub(crate) stderr: StderrCapture,
     pub(crate) call: CallState,
@@ -68,6 +75,9 @@ impl GuestState {
             plugin,
             table,
             wasi,
+            http: WasiHttpCtx::new(),
+            http_queue: HttpQueue::default(),
+            endpoint_keys: manifest.grants.fetch.clone(),
             memory,
             stderr,
             call: CallState::between_calls(),
@@ -92,13 +102,17 @@ impl GuestState {
     /// Clears the call state and returns what the call produced.
     pub(crate) fn end_call(&mut self) -> FinishedCall {
         let denied = self.sockets.as_ref().and_then(|sockets| sockets.reset(None, 0));
-        if let Some((address, missing)) = denied {
-            self.deny_host(missing, None, address);
+        match denied {
+            Some(SocketDenial::Host(address, missing)) => self.deny_host(missing, None, address),
+            Some(SocketDenial::Connections) => self.call.deny_connection(),
+            Some(SocketDenial::Forbidden(reason)) => self.call.forbid(reason.to_owned()),
+            None => {}
         }
+        self.http_queue.clear();
         let call = &mut self.call;
         (call.settings, call.secrets, call.check_input) = (None, None, None);
         (call.connections, call.traffic, call.log_lines, call.ticks) = (0, 0, 0, 0);
-        call.tape = None;
+        (call.tape, call.peer_certificate) = (None, None);
         let mut trace = call.trace.take();
         let denial =
             call.denial.take().map(|denial| denial.attribute_limit(&self.plugin, self.egress.capped));
@@ -109,18 +123,22 @@ impl GuestState {
             }
             let AccessDenial { section, file, line, .. } = denial;
             // Log once per instance, which serves many calls. The caller reports its own hints.
-            if !section.is_empty()
+            if !denial.is_from_caller
                 && self.logged_denials.len() < MAX_LOGGED_DENIALS
                 && self.logged_denials.insert(line.clone())
             {
                 let plugin = &*self.plugin;
-                tracing::warn!(
-                    plugin,
-                    file,
-                    section,
-                    line,
-                    "plugin access denied; add this line to allow it"
-                );
+                if section.is_empty() {
+                    tracing::warn!(plugin, reason = line, "plugin access denied");
+                } else {
+                    tracing::warn!(
+                        plugin,
+                        file,
+                        section,
+                        line,
+                        "plugin access denied; add this line to allow it"
+                    );
+                }
             }
         }
         let trace = trace.unwrap_or_default();
@@ -223,6 +241,8 @@ pub(crate) struct CallState {
     pub(crate) pooled: Option<PooledConnection>,
     /// An AAAA query failed, so IPv6 addresses may be missing.
     pub(crate) lacks_ipv6: bool,
+    /// Certificate of the server that answered the latest HTTP request.
+    pub(crate) peer_certificate: Option<CertificateDer<'static>>,
 }
 
 impl CallState {
@@ -254,6 +274,7 @@ impl CallState {
             replay: ProbeReplay::Disabled,
             pooled: None,
             lacks_ipv6: false,
+            peer_certificate: None,
         }
     }
 
@@ -279,6 +300,7 @@ impl CallState {
             replay: ProbeReplay::Disabled,
             pooled: None,
             lacks_ipv6: false,
+            peer_certificate: None,
         }
     }
 
@@ -313,11 +335,20 @@ impl CallState {
     pub(crate) fn charge_connection(&mut self) -> Option<()> {
         let remaining = self.connections.checked_sub(1);
         if remaining.is_none() {
-            let suggested = self.limits.0.saturating_mul(2);
-            self.deny(Some(CallLimit::Connections), || format!("connections = {suggested}"));
+            self.deny_connection();
         }
         self.connections = remaining?;
         Some(())
+    }
+
+    fn deny_connection(&mut self) {
+        let suggested = self.limits.0.saturating_mul(2).max(1);
+        self.deny(Some(CallLimit::Connections), || format!("connections = {suggested}"));
+    }
+
+    /// Records a denied access that no single line would allow.
+    pub(crate) fn forbid(&mut self, reason: String) {
+        self.denial.get_or_insert_with(|| AccessDenial::forbidden(reason));
     }
 
     /// Charges bytes about to be sent or received. Returns `None` if they exceed the remaining budget.
@@ -357,7 +388,7 @@ impl CallState {
     pub(crate) fn target(&self) -> Option<SocketAddr> {
         match self.scope {
             CallScope::Target(address, _) => Some(address),
-            CallScope::Nothing | CallScope::Lookup(..) | CallScope::Filter(_) => None,
+            CallScope::Nothing | CallScope::Lookup(..) | CallScope::Hook(_) | CallScope::Filter(_) => None,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Links the host functions that a manifest grants.
 
-use crate::bindings::since_v0_1_4::{candidates, dial, fetch, files, host, names, question, tls};
+use crate::bindings::since_v0_1_5::{candidates, dial, fetch, files, host, names, question, tls, udp};
 use crate::policy::manifest::PluginManifest;
 use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
@@ -23,18 +23,22 @@ const INERT_INTERFACES: [&str; 5] =
 
 /// Checks that `import` (such as `muster:plugin/dial@0.1.0`) is granted. The error says how to grant it.
 pub(crate) fn check_import(manifest: &PluginManifest, import: &str) -> Result<(), String> {
-    use PluginKind::{HealthCheck, MemberLookup, PushFilter};
+    use PluginKind::{EventHook, HealthCheck, MemberLookup, PushFilter};
     let interface = import.split('@').next().unwrap_or(import);
+    // These need the same grants as `fetch`.
+    let is_wasi_http = matches!(interface, "wasi:http/types" | "wasi:http/outgoing-handler");
+    let interface = if is_wasi_http { "muster:plugin/fetch" } else { interface };
     let grants = &manifest.grants;
     let require = |granted: bool, line: &str| {
         if granted { Ok(()) } else { Err(format!("add to [grants] in the manifest: {line}")) }
     };
     match (interface, manifest.plugin.kind) {
         ("muster:plugin/types" | "muster:plugin/host", _) | ("muster:plugin/question", HealthCheck) => Ok(()),
-        ("muster:plugin/dial" | "muster:plugin/fetch" | "muster:plugin/tls", HealthCheck) => {
-            require(grants.dial, "dial = true")
-        }
-        ("muster:plugin/fetch" | "muster:plugin/tls", MemberLookup) => {
+        (
+            "muster:plugin/dial" | "muster:plugin/fetch" | "muster:plugin/tls" | "muster:plugin/udp",
+            HealthCheck,
+        ) => require(grants.dial, "dial = true"),
+        ("muster:plugin/fetch" | "muster:plugin/tls", MemberLookup | EventHook) => {
             require(!grants.fetch.is_empty(), "fetch = [\"the setting that holds the URL\"]")
         }
         ("muster:plugin/files", MemberLookup) => {
@@ -48,11 +52,11 @@ pub(crate) fn check_import(manifest: &PluginManifest, import: &str) -> Result<()
             if grants.wasi_sockets {
                 return Ok(());
             }
-            Err("for TCP, add to [grants] in the manifest: wasi-sockets = true; UDP cannot be granted"
+            Err("for TCP, add to [grants] in the manifest: wasi-sockets = true; for UDP, use the `udp` interface"
                 .to_owned())
         }
         (interface, _) if INERT_INTERFACES.iter().any(|prefix| interface.starts_with(prefix)) => Ok(()),
-        (_, kind) => Err(format!("it cannot be granted to a {}", kind.world())),
+        (_, kind) => Err(format!("it cannot be granted to {}", kind.with_article())),
     }
 }
 
@@ -69,9 +73,10 @@ pub(crate) fn linker(engine: &Engine, manifest: &PluginManifest) -> wasmtime::Re
         PluginKind::HealthCheck if grants.dial => {
             tls::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
             dial::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+            udp::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
             fetch::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
         }
-        PluginKind::MemberLookup => {
+        PluginKind::MemberLookup | PluginKind::EventHook => {
             if !grants.fetch.is_empty() {
                 tls::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
                 fetch::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
@@ -87,6 +92,9 @@ pub(crate) fn linker(engine: &Engine, manifest: &PluginManifest) -> wasmtime::Re
             candidates::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
         }
         PluginKind::HealthCheck => {}
+    }
+    if grants.dial || !grants.fetch.is_empty() {
+        wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
     }
     if grants.wasi_sockets {
         sockets(&mut linker)?;
@@ -119,7 +127,7 @@ fn wasmtime_wasi_io(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
     use wasmtime::component::ResourceTable;
     type Io = HasSelf<ResourceTable>;
     wasi::io::error::add_to_linker::<_, Io>(linker, |state| &mut state.table)?;
-    wasi::io::poll::add_to_linker::<_, Io>(linker, |state| &mut state.table)?;
+    wasi::io::poll::add_to_linker::<_, HasSelf<GuestState>>(linker, |state| state)?;
     wasi::io::streams::add_to_linker::<_, Io>(linker, |state| &mut state.table)
 }
 
@@ -131,10 +139,17 @@ fn sockets(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
     let options = wasi::sockets::network::LinkOptions::default();
     wasi::sockets::network::add_to_linker::<_, WasiSockets>(linker, &options, GuestState::sockets)?;
     wasi::sockets::instance_network::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
-    wasi::sockets::ip_name_lookup::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    // The WASI context refuses every name lookup and UDP socket, so any call of these two is a denial.
+    wasi::sockets::ip_name_lookup::add_to_linker::<_, WasiSockets>(linker, |state| {
+        state.call.forbid("wasi-sockets cannot resolve names".into());
+        state.sockets()
+    })?;
     wasi::sockets::tcp_create_socket::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
     wasi::sockets::tcp::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
-    wasi::sockets::udp_create_socket::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    wasi::sockets::udp_create_socket::add_to_linker::<_, WasiSockets>(linker, |state| {
+        state.call.forbid("wasi-sockets has no UDP; use the `udp` interface (`Net::udp` in Rust)".into());
+        state.sockets()
+    })?;
     wasi::sockets::udp::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)
 }
 
@@ -153,7 +168,7 @@ mod tests {
         let hint = check_import(&without_dial, "muster:plugin/dial@0.1.0").unwrap_err();
         assert!(hint.ends_with("dial = true"), "{hint}");
         let hint = check_import(&without_dial, "wasi:sockets/tcp@0.2.6").unwrap_err();
-        assert!(hint.contains("wasi-sockets = true") && hint.ends_with("UDP cannot be granted"), "{hint}");
+        assert!(hint.contains("wasi-sockets = true") && hint.ends_with("the `udp` interface"), "{hint}");
         let hint =
             check_import(&manifest(PluginKind::MemberLookup), "muster:plugin/files@0.1.0").unwrap_err();
         assert!(hint.contains("files = ["), "{hint}");

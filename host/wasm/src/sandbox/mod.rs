@@ -2,6 +2,7 @@
 
 pub(crate) mod connection_pool;
 pub(crate) mod guest_state;
+pub(crate) mod http_queue;
 pub(crate) mod linker;
 pub(crate) mod probe_replay;
 pub(crate) mod resource_limiter;

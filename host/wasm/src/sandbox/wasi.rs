@@ -80,8 +80,19 @@ struct SocketState {
     dialled: DialledPeers,
     /// Remaining connection budget.
     remaining: u32,
-    /// The first address denied for lack of a rule.
-    denied: Option<(SocketAddr, MissingRule)>,
+    /// The first denial.
+    denied: Option<SocketDenial>,
+}
+
+/// Reason why a socket operation was denied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SocketDenial {
+    /// No rule allows this address.
+    Host(SocketAddr, MissingRule),
+    /// The connection limit is reached.
+    Connections,
+    /// Nothing could allow it.
+    Forbidden(&'static str),
 }
 
 impl SocketPolicy {
@@ -90,11 +101,7 @@ impl SocketPolicy {
     }
 
     /// Resets the state at the start or end of a call. Returns the first denial since the last reset.
-    pub(crate) fn reset(
-        &self,
-        target: Option<SocketAddr>,
-        connections: u32,
-    ) -> Option<(SocketAddr, MissingRule)> {
+    pub(crate) fn reset(&self, target: Option<SocketAddr>, connections: u32) -> Option<SocketDenial> {
         let new = SocketState { target, remaining: connections, ..SocketState::default() };
         std::mem::replace(&mut *self.state(), new).denied
     }
@@ -104,21 +111,29 @@ impl SocketPolicy {
         self.state().dialled
     }
 
+    /// Returns the number of connections that the call may still open.
+    pub(crate) fn remaining(&self) -> u32 {
+        self.state().remaining
+    }
+
     fn state(&self) -> MutexGuard<'_, SocketState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Wasmtime checks the implicit bind first (pitfall 2). The wildcard address with port 0 is harmless.
     fn allows(&self, address: SocketAddr, usage: SocketAddrUse) -> bool {
-        match usage {
-            SocketAddrUse::TcpBind => address.ip().is_unspecified() && address.port() == 0,
+        let reason = match usage {
+            SocketAddrUse::TcpBind if address.ip().is_unspecified() && address.port() == 0 => return true,
             // Deny connections to this node: the source port of a guest's socket is unknown here, so the node
             // could not distinguish the guest from a local caller.
-            SocketAddrUse::TcpConnect => {
-                !muster_base::self_connections::is_own_listener(address) && self.allows_connect(address)
+            SocketAddrUse::TcpConnect if muster_base::self_connections::is_own_listener(address) => {
+                "wasi-sockets cannot connect to the node itself"
             }
-            _ => false,
-        }
+            SocketAddrUse::TcpConnect => return self.allows_connect(address),
+            _ => "wasi-sockets cannot bind or listen",
+        };
+        self.state().denied.get_or_insert(SocketDenial::Forbidden(reason));
+        false
     }
 
     fn allows_connect(&self, address: SocketAddr) -> bool {
@@ -129,7 +144,9 @@ impl SocketPolicy {
             Some(_) => self.egress.allows(None, address.ip(), address.port()),
         };
         if let Err(missing) = decision {
-            state.denied.get_or_insert((address, missing));
+            state.denied.get_or_insert(SocketDenial::Host(address, missing));
+        } else if state.remaining == 0 {
+            state.denied.get_or_insert(SocketDenial::Connections);
         }
         let allowed = decision.is_ok() && state.remaining > 0;
         state.remaining -= u32::from(allowed);
@@ -153,9 +170,9 @@ mod tests {
         assert_eq!(policy.reset(Some(address("127.0.0.1:80")), 2), None);
         assert!(policy.allows(address("0.0.0.0:0"), SocketAddrUse::TcpBind));
         assert!(policy.allows(address("[::]:0"), SocketAddrUse::TcpBind));
+        assert!(!policy.allows(address("127.0.0.1:81"), SocketAddrUse::TcpConnect));
         assert!(!policy.allows(address("0.0.0.0:80"), SocketAddrUse::TcpBind));
         assert!(!policy.allows(address("127.0.0.1:0"), SocketAddrUse::TcpBind));
-        assert!(!policy.allows(address("127.0.0.1:81"), SocketAddrUse::TcpConnect));
         assert!(!policy.allows(address("127.0.0.1:80"), SocketAddrUse::UdpBind));
         assert_eq!(policy.dialled(), DialledPeers::None);
         assert!(policy.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
@@ -163,7 +180,7 @@ mod tests {
         assert!(!policy.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect), "a third connection");
         assert_eq!(policy.dialled(), DialledPeers::Target);
         let denied = policy.reset(None, 0);
-        assert_eq!(denied, Some((address("127.0.0.1:81"), MissingRule::Manifest)));
+        assert_eq!(denied, Some(SocketDenial::Host(address("127.0.0.1:81"), MissingRule::Manifest)));
         assert!(!policy.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
     }
 
@@ -190,6 +207,9 @@ mod tests {
         assert!(connects("10.1.2.3:443") && connects("127.0.0.1:9"));
         assert_eq!(policy.dialled(), DialledPeers::Others);
         assert!(!connects("10.1.2.3:443"), "a third connection");
-        assert_eq!(policy.reset(None, 0), Some((address("10.1.3.3:443"), MissingRule::Operator)));
+        assert_eq!(
+            policy.reset(None, 0),
+            Some(SocketDenial::Host(address("10.1.3.3:443"), MissingRule::Operator))
+        );
     }
 }

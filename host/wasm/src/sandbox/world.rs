@@ -1,6 +1,8 @@
 //! One trait for all worlds, so that loading, pooling and limits are implemented once.
 
-use crate::bindings::since_v0_1_4::{health_check, health_probe, member_lookup, push_filter, types};
+use crate::bindings::since_v0_1_5::{
+    event_hook, health_check, health_probe, member_lookup, push_filter, types,
+};
 use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
 use wasmtime::{Store, component::InstancePre};
@@ -136,4 +138,8 @@ world! {
 world! {
     /// Push filters.
     FilterWorld, PushFilter, push_filter::PushFilter, PushFilterPre
+}
+world! {
+    /// Event hooks.
+    HookWorld, EventHook, event_hook::EventHook, EventHookPre
 }

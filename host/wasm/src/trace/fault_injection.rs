@@ -53,12 +53,14 @@ impl TargetFault {
         noise: &mut dyn FnMut(&mut [u8]),
     ) -> Option<Value> {
         Some(match (self, call) {
-            (Self::Refuses, "dial.connect" | "fetch.send") => json!({"error": "refused"}),
-            (Self::Unreachable, "dial.connect" | "fetch.send") => json!({"error": "unreachable"}),
-            (Self::TimesOut, "dial.connect" | "fetch.send") => json!({"error": "timed-out"}),
-            (Self::Closes, "dial.read") => json!({"ok": ""}),
+            (Self::Refuses, "dial.connect" | "udp.receive" | "fetch.send") => json!({"error": "refused"}),
+            (Self::Unreachable, "dial.connect" | "udp.receive" | "fetch.send") => {
+                json!({"error": "unreachable"})
+            }
+            (Self::TimesOut, "dial.connect" | "udp.receive" | "fetch.send") => json!({"error": "timed-out"}),
+            (Self::Closes, "dial.read" | "udp.receive") => json!({"ok": ""}),
             (Self::Closes | Self::Noise, "fetch.send") => json!({"error": {"bad-response": "not HTTP"}}),
-            (Self::Noise, "dial.read") => {
+            (Self::Noise, "dial.read" | "udp.receive") => {
                 let length = healthy
                     .and_then(|healthy| TraceBytes::read(healthy.get("ok")?))
                     .map(|bytes| bytes.0.len());
@@ -93,7 +95,7 @@ impl TargetFault {
             steps.push(step("dial.connect", Some(json!({"ok": 0}))));
         }
         for _ in 0..SYNTHETIC_RESPONSES {
-            for call in ["dial.connect", "dial.read", "fetch.send"] {
+            for call in ["dial.connect", "dial.read", "udp.receive", "fetch.send"] {
                 if let Some(response) = self.response(call, None, &mut noise) {
                     steps.push(step(call, Some(response)));
                 }

@@ -1,5 +1,6 @@
 //! The trace file format, JSON Lines: a header, one line per host call, and an end line.
 
+use crate::input::requests::HookEvent;
 use muster_core::plugin::PluginKind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -60,6 +61,8 @@ pub enum TraceInput {
     Find(FindTraceInput),
     /// Input of a push filter.
     Select(SelectTraceInput),
+    /// Input of an event hook.
+    Deliver(DeliverTraceInput),
 }
 
 impl TraceInput {
@@ -69,6 +72,7 @@ impl TraceInput {
             Self::Check(_) => PluginKind::HealthCheck,
             Self::Find(_) => PluginKind::MemberLookup,
             Self::Select(_) => PluginKind::PushFilter,
+            Self::Deliver(_) => PluginKind::EventHook,
         }
     }
 
@@ -77,6 +81,7 @@ impl TraceInput {
         match self {
             Self::Check(CheckTraceInput { settings, .. })
             | Self::Find(FindTraceInput { settings, .. })
+            | Self::Deliver(DeliverTraceInput { settings, .. })
             | Self::Select(SelectTraceInput { settings, .. }) => settings,
         }
     }
@@ -136,6 +141,17 @@ pub struct SelectTraceInput {
     pub service: String,
     /// Number of instances in the list.
     pub count: u32,
+    /// Settings, without defaults.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
+}
+
+/// Input of `hook.deliver`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DeliverTraceInput {
+    /// The batch.
+    pub events: Vec<HookEvent>,
     /// Settings, without defaults.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,

@@ -1,11 +1,12 @@
 //! JSON encoding of the values exchanged between host and guest.
 
-use crate::bindings::since_v0_1_4::{
+use crate::bindings::since_v0_1_5::{
     candidates::{Column, Instance},
     dial::{self, DialError},
     fetch::{self, FetchError, Response},
     files::{Content, FileError},
     names::{NameError, Service},
+    tls::Certificate,
     types::Problem,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -201,6 +202,35 @@ impl TraceValue for Response {
             body: TraceBytes::read(value.get("body")?)?.0,
             cut: value.get("cut")?.as_bool()?,
         })
+    }
+}
+
+impl TraceValue for Option<Certificate> {
+    fn write(&self) -> Value {
+        let Some(certificate) = self else { return Value::Null };
+        json!({
+            "subject": certificate.subject, "issuer": certificate.issuer, "names": certificate.names,
+            "not-before-ms": certificate.not_before_ms, "not-after-ms": certificate.not_after_ms,
+            "days-left": certificate.days_left, "sha256": certificate.sha256,
+            "der": TraceBytes(certificate.der.clone()).write(),
+        })
+    }
+
+    fn read(value: &Value) -> Option<Self> {
+        if value.is_null() {
+            return Some(None);
+        }
+        let text = |key: &str| value.get(key)?.as_str().map(str::to_owned);
+        Some(Some(Certificate {
+            subject: text("subject")?,
+            issuer: text("issuer")?,
+            names: TraceValue::read(value.get("names")?)?,
+            not_before_ms: value.get("not-before-ms")?.as_f64()?,
+            not_after_ms: value.get("not-after-ms")?.as_f64()?,
+            days_left: i32::try_from(value.get("days-left")?.as_i64()?).ok()?,
+            sha256: text("sha256")?,
+            der: TraceBytes::read(value.get("der")?)?.0,
+        }))
     }
 }
 

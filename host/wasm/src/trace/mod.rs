@@ -12,8 +12,8 @@ mod wasi;
 
 pub use fault_injection::TargetFault;
 pub use format::{
-    CallTrace, CheckTraceInput, FindTraceInput, MAX_TRACE_BYTES, SelectTraceInput, TRACE_VERSION, TraceEnd,
-    TraceError, TraceHeader, TraceInput, TraceStep,
+    CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, MAX_TRACE_BYTES, SelectTraceInput,
+    TRACE_VERSION, TraceEnd, TraceError, TraceHeader, TraceInput, TraceStep,
 };
 pub use record_replay::ReplayDivergence;
 pub(crate) use record_replay::{HostCallSource, InputEncoder, PendingTraceStep, RecordedTimeout, TraceTape};

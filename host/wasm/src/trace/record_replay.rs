@@ -151,7 +151,7 @@ impl TraceTape {
         input: impl FnOnce(&InputEncoder<'_>) -> Value,
     ) -> wasmtime::Result<HostCallSource<T>> {
         let mut state = self.lock();
-        state.has_read |= matches!(call, "dial.read" | "fetch.send");
+        state.has_read |= matches!(call, "dial.read" | "udp.receive" | "fetch.send");
         let input = input(&InputEncoder { secrets: &state.secrets, connections: &state.connections });
         let replayed = match state.mode {
             TapeMode::Record => return Ok(HostCallSource::Live(state.begin(call, input))),
@@ -299,7 +299,9 @@ impl TapeState {
             "dial.start-tls" | "dial.secure" => Some(json!({"error": "closed"})),
             "fetch.send" => Some(json!({"error": "refused"})),
             "files.read" | "names.addresses" | "names.services" => Some(json!({"error": "missing"})),
-            "dial.write" | "host.log" => Some(json!({"ok": true})),
+            "udp.receive" => Some(json!({"error": "timed-out"})),
+            "dial.peer-certificate" | "fetch.peer-certificate" => Some(json!({"ok": null})),
+            "dial.write" | "udp.open" | "udp.send" | "host.log" => Some(json!({"ok": true})),
             "host.remaining-ms" => Some(json!({"ok": 1})),
             _ => self.synthesized(call, input),
         }

@@ -204,7 +204,7 @@ pub async fn sockets_reach_granted_hosts() {
     let check = fixture.check_with("dials_elsewhere", request_sockets(&[])).await;
     let run = check.check(elsewhere(&fixture)).await;
     assert_eq!(denial_hint(&run), format!("add to [grants] in the manifest: hosts = [\"{other}\"]"));
-    assert_eq!(verdict_message(run.result), "PermissionDenied");
+    assert!(verdict_message(run.result).starts_with("PermissionDenied"));
     let check = fixture.check_with("dials_elsewhere", request_sockets(&[&other])).await;
     assert_eq!(verdict_message(check.check(elsewhere(&fixture)).await.result), "reached");
     fixture.assert_still_serves().await;

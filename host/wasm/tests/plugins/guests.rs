@@ -32,6 +32,32 @@ fn every_guest_on_disk_has_a_test() {
 }
 
 guests! {
+    posts {
+        async fn delivers_and_classifies_failures(stage) {
+            crate::hooks::delivers_and_classifies_failures(stage, component("posts").await).await;
+        }
+    }
+    reads_certificate {
+        async fn sees_the_certificate_of_each_target(stage) {
+            crate::tls::sees_the_certificate_of_each_target(stage).await;
+        }
+    }
+    sends_datagrams {
+        async fn exchanges_and_replays_datagrams(stage) {
+            crate::udp::exchanges_and_replays_datagrams(stage, component("sends_datagrams").await).await;
+        }
+        async fn limits_apply_and_are_not_the_fault_of_the_target(stage) {
+            crate::udp::limits_apply(stage).await;
+        }
+    }
+    uses_wasi_http {
+        async fn reaches_the_target_and_replays(stage) {
+            crate::wasi_http::reaches_the_target_and_replays(stage).await;
+        }
+        async fn has_the_grants_and_limits_of_fetch(stage) {
+            crate::wasi_http::has_the_grants_and_limits_of_fetch(stage).await;
+        }
+    }
     well_behaved {
         async fn distinguishes_open_and_closed_ports(stage) {
             let good = stage.host.health_check("good").unwrap();
@@ -345,17 +371,16 @@ guests! {
         async fn reaches_nothing_but_the_target_when_sockets_are_granted(stage) {
             let check = stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
             let other = silent().await;
-            for (mode, expected) in [
-                (String::new(), "reached"),
-                (format!("elsewhere {other}"), "PermissionDenied"),
-                (format!("udp {other}"), "PermissionDenied"),
-                ("listen 127.0.0.1:0".into(), "PermissionDenied"),
-                ("listen 0.0.0.0:0".into(), "PermissionDenied"),
-                ("elsewhere localhost:80".into(), "PermissionDenied"),
+            assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), "reached");
+            for (mode, denial) in [
+                (format!("elsewhere {other}"), "hosts = ["),
+                (format!("udp {other}"), "`udp` interface"),
+                ("listen 127.0.0.1:0".into(), "cannot bind or listen"),
+                ("listen 0.0.0.0:0".into(), "cannot bind or listen"),
+                (format!("elsewhere localhost:{}", other.port()), "cannot resolve names"),
             ] {
-                let output = verdict_message(run(&check, stage.silent, &mode).await.result);
-                let is_expected = output == expected || (expected != "reached" && output != "reached");
-                assert!(is_expected, "{mode}: {output}");
+                let verdict = run(&check, stage.silent, &mode).await.result.unwrap();
+                assert!(verdict.outcome == Outcome::Inconclusive && verdict.message.contains(denial), "{mode}: {verdict:?}");
             }
         }
         async fn reaches_granted_hosts(_fixture) {
@@ -372,7 +397,8 @@ guests! {
                 manifest.limits.connections = 1;
             }).await;
             assert_eq!(verdict_message(run(&check, stage.silent, "").await.result), "reached");
-            assert_ne!(verdict_message(run(&check, stage.silent, "twice").await.result), "reached");
+            let verdict = run(&check, stage.silent, "twice").await.result.unwrap();
+            assert!(verdict.outcome == Outcome::Inconclusive && verdict.message.contains("connections = 2"), "{verdict:?}");
         }
     }
     looks_around {

@@ -157,6 +157,47 @@ pub async fn serve_response(response: Vec<u8>) -> SocketAddr {
     .await
 }
 
+/// Starts a server that responds to a request with `status`, and with its first line and body as the body.
+/// Returns its address and those bodies.
+pub async fn serve_http(status: u16) -> (SocketAddr, Arc<std::sync::Mutex<Vec<String>>>) {
+    let seen = Arc::<std::sync::Mutex<Vec<String>>>::default();
+    let requests = Arc::clone(&seen);
+    let address = serve(move |mut stream| {
+        let requests = Arc::clone(&requests);
+        async move {
+            let mut bytes = Vec::new();
+            while stream.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
+                let text = String::from_utf8_lossy(&bytes);
+                let Some((head, body)) = text.split_once("\r\n\r\n") else { continue };
+                let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+                if body.len() == length.map_or(0, |length| length.parse().unwrap()) {
+                    let echo = format!("{} {body}", head.lines().next().unwrap());
+                    let response = format!("HTTP/1.1 {status} X\r\nretry-after: 7\r\n\r\n{echo}");
+                    requests.lock().unwrap().push(echo);
+                    // The client may close the connection early.
+                    let _ = stream.write_all(response.as_bytes()).await;
+                    return;
+                }
+            }
+        }
+    });
+    (address.await, seen)
+}
+
+/// Like [`call`], with a deadline that a busy machine meets.
+pub fn patient_call(address: SocketAddr, mode: &str) -> CheckCall {
+    CheckCall { deadline: Duration::from_secs(30), ..call(address, mode) }
+}
+
+/// Records a call of the plugin `guest`, and asserts that the trace replays. Returns the names of its steps.
+pub async fn assert_replays(fixture: &HostFixture, call: muster_wasm::LiveCall) -> Vec<String> {
+    let recorded = fixture.host.record("guest", call, false).await.unwrap();
+    let trace = muster_wasm::CallTrace::parse(&recorded.trace.to_text()).unwrap();
+    assert!(matches!(trace.end, muster_wasm::TraceEnd::Answer(_)), "{:?}", trace.end);
+    assert_eq!(fixture.host.replay("guest", &trace).await.unwrap().diverged, None);
+    trace.steps.into_iter().map(|step| step.call).collect()
+}
+
 /// Returns the address of a closed port.
 pub async fn closed() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()

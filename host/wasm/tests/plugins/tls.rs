@@ -301,3 +301,22 @@ pub async fn trace_omits_certificates_and_keys(fixture: &HostFixture) {
         assert!(traced.trace.iter().any(|call| call.call == step), "{:?}", traced.trace);
     }
 }
+
+pub async fn sees_the_certificate_of_each_target(fixture: &HostFixture) {
+    use sha2::Digest as _;
+    // A cached verdict would describe another target.
+    let check = fixture.check_with("reads_certificate", |manifest| manifest.instances.pure = true).await;
+    let authority = TestCa::new();
+    for name in ["a.test", "b.test", "c.test"] {
+        let issued = authority.issue(&[name], |params| params.not_after = date_time_ymd(2100, 1, 1));
+        let server = TlsTestServer::default().start(&issued).await;
+        let digest = sha2::Sha256::digest(CertificateDer::from_pem_slice(issued[0].as_bytes()).unwrap());
+        let expected = format!("CN=test CA [{name:?}] 4102444800000 {}", hex::encode(digest));
+        for (mode, step) in [("dial", "dial.peer-certificate"), ("fetch", "fetch.peer-certificate")] {
+            assert_eq!(probe(&check, server, mode, &[]).await, expected, "{mode}");
+            let steps = assert_replays(fixture, LiveCall::Check(check_call(server, mode, &[]))).await;
+            assert_eq!(steps.last().unwrap(), step);
+        }
+        assert_eq!(probe(&check, server, "plain", &[]).await, "none");
+    }
+}

@@ -180,11 +180,21 @@ pub async fn no_secret_is_in_a_trace(fixture: &HostFixture) {
 }
 
 #[tokio::test]
-async fn plugin_with_wasi_sockets_cannot_be_recorded() {
+async fn plugin_with_wasi_sockets_runs_but_cannot_be_replayed() {
     let fixture = HostFixture::new().await;
     fixture.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
-    let error =
-        fixture.host.record("guest", LiveCall::Check(call(fixture.silent, "")), false).await.unwrap_err();
+    let run = async |mode: &str| {
+        fixture
+            .host
+            .record("guest", LiveCall::Check(patient_call(fixture.silent, mode)), false)
+            .await
+            .unwrap()
+    };
+    let (reached, denied) = (run("").await, run(&format!("udp {}", fixture.silent)).await);
+    assert!(matches!(&reached.outcome, TraceEnd::Answer(verdict) if verdict["outcome"] == "passed"));
+    assert!(matches!(&denied.outcome, TraceEnd::Answer(verdict) if verdict["outcome"] == "inconclusive"));
+    assert_eq!(reached.cost.connections, 1);
+    let error = fixture.host.replay("guest", &reached.trace).await.unwrap_err();
     assert!(error.to_string().contains("wasi-sockets"), "{error}");
     let error =
         fixture.host.record("nobody", LiveCall::Check(call(fixture.silent, "")), false).await.unwrap_err();

@@ -51,8 +51,10 @@ pub(super) async fn check(
         let result = harness.call(name, target, false).await?;
         report.add(name, rule, verdict(&result).map(drop).and_then(|()| check_deadline(&result)));
     }
-    let rule = "replaying a trace gives the same verdict, byte for byte";
-    report.add("replays", rule, check_replay(loaded, &closed_result).await?);
+    if loaded.is_replayable() {
+        let rule = "replaying a trace gives the same verdict, byte for byte";
+        report.add("replays", rule, check_replay(loaded, &closed_result).await?);
+    }
     let rule = "instance memory does not grow across calls";
     report.add("bounded-memory", rule, harness.check_memory().await?);
     let rule = "reports a denied connection as inconclusive or a fault, not as a target failure";
@@ -162,13 +164,16 @@ impl HealthCheckHarness<'_> {
 fn check_failed(result: &TestCallReport) -> CheckOutcome {
     match verdict(result)? {
         "failed" | "failed-now" | "timed-out" => Ok(()),
-        other => Err(format!("reported {other}")),
+        other => {
+            let denial = result.denial_hint.as_ref().map(|hint| format!(" after a denial: {hint}"));
+            Err(format!("reported {other}{}", denial.unwrap_or_default()))
+        }
     }
 }
 
 /// Returns the outcome, or an error if the plugin faulted.
 fn verdict(result: &TestCallReport) -> Result<&str, String> {
-    match &result.trace.end {
+    match &result.outcome {
         TraceEnd::Answer(output) => Ok(output["outcome"].as_str().unwrap_or("nothing")),
         TraceEnd::TimedOut => Ok("timed-out"),
         TraceEnd::Error { code, message } => Err(format!("{code}: {message}")),

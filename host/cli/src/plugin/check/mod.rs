@@ -5,6 +5,7 @@
 
 mod filter;
 mod health;
+mod hook;
 mod lookup;
 mod settings;
 mod targets;
@@ -16,6 +17,7 @@ use crate::{exit, print_line, runtime};
 use muster_core::plugin::PluginKind;
 use serde_json::{Value, json};
 
+pub(super) use hook::with_endpoints;
 pub(super) use settings::SECRET_MARKER;
 
 /// Starts a target that closes every connection, so that calls never block.
@@ -85,6 +87,7 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
         match loaded.kind {
             PluginKind::HealthCheck => health::check(&loaded, &plugin_settings, &mut report).await?,
             PluginKind::MemberLookup => lookup::check(&loaded, &plugin_settings, &mut report).await?,
+            PluginKind::EventHook => hook::check(&loaded, &plugin_settings, &mut report).await?,
             PluginKind::PushFilter => filter::check(&loaded, &plugin_settings, &mut report).await?,
         }
         Ok((loaded.name().to_owned(), report))

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 /// How a target handles a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,12 +19,16 @@ pub(super) enum TargetBehavior {
     Trickles,
     /// Echoes what it receives.
     Echoes,
+    /// Sends an HTTP response with this status and an empty body.
+    Responds(u16),
 }
 
 /// Starts a target that runs until the runtime shuts down.
 pub(super) async fn open(behavior: TargetBehavior) -> io::Result<SocketAddr> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let (listener, socket) = bind().await?;
     let address = listener.local_addr()?;
+    #[allow(clippy::disallowed_methods, reason = "the task ends with the command's own runtime")]
+    tokio::spawn(serve_datagrams(socket, behavior));
     #[allow(clippy::disallowed_methods, reason = "the task ends with the command's own runtime")]
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -37,6 +41,33 @@ pub(super) async fn open(behavior: TargetBehavior) -> io::Result<SocketAddr> {
     Ok(address)
 }
 
+/// Binds the same free port for TCP and UDP.
+async fn bind() -> io::Result<(TcpListener, UdpSocket)> {
+    let mut attempts = 0;
+    loop {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        match UdpSocket::bind(listener.local_addr()?).await {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempts < 16 => attempts += 1,
+            socket => return Ok((listener, socket?)),
+        }
+    }
+}
+
+async fn serve_datagrams(socket: UdpSocket, behavior: TargetBehavior) -> io::Result<()> {
+    let mut datagram = vec![0; usize::from(u16::MAX)];
+    loop {
+        let (length, peer) = socket.recv_from(&mut datagram).await?;
+        let response = match behavior {
+            TargetBehavior::Silent | TargetBehavior::Responds(_) => continue,
+            TargetBehavior::Closes => Vec::new(),
+            TargetBehavior::Noise => noise(512),
+            TargetBehavior::Trickles => b"x".to_vec(),
+            TargetBehavior::Echoes => datagram[..length].to_vec(),
+        };
+        socket.send_to(&response, peer).await?;
+    }
+}
+
 async fn serve_connection(mut stream: TcpStream, behavior: TargetBehavior) -> io::Result<()> {
     let (mut reader, mut writer) = stream.split();
     match behavior {
@@ -47,6 +78,14 @@ async fn serve_connection(mut stream: TcpStream, behavior: TargetBehavior) -> io
             writer.write_all(&noise(64 << 10)).await?;
             writer.shutdown().await?;
             // Wait for the peer to close, so that a reset does not discard the data.
+            reader.read_to_end(&mut Vec::new()).await?;
+        }
+        TargetBehavior::Responds(status) => {
+            // Wait for the request to begin.
+            reader.read_u8().await?;
+            writer
+                .write_all(format!("HTTP/1.1 {status} Test\r\ncontent-length: 0\r\n\r\n").as_bytes())
+                .await?;
             reader.read_to_end(&mut Vec::new()).await?;
         }
         TargetBehavior::Trickles => loop {
@@ -71,5 +110,5 @@ pub(super) fn noise(length: usize) -> Vec<u8> {
 
 /// Returns the address of a closed port.
 pub(super) async fn closed() -> io::Result<SocketAddr> {
-    TcpListener::bind("127.0.0.1:0").await?.local_addr()
+    bind().await?.0.local_addr()
 }

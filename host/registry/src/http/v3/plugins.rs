@@ -181,7 +181,8 @@ async fn submit(call: &HttpCall<'_, PluginApi>, request: RolloutRequest) -> Http
 fn plugin_id(call: &HttpCall<'_, PluginApi>) -> Result<(PluginKind, String), ApiError> {
     let name = call.params.required("name")?.to_owned();
     let kind = call.params.get("kind").map(|kind_name| {
-        let unknown = || ApiError::illegal("kind: must be health-check, member-lookup or push-filter");
+        let unknown =
+            || ApiError::illegal("kind: must be health-check, member-lookup, push-filter or event-hook");
         PluginKind::from_world(kind_name).ok_or_else(unknown)
     });
     let kind = kind.transpose()?;

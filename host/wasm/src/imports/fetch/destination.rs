@@ -1,6 +1,6 @@
 //! Where a request goes: the target of a check, or a URL from the settings.
 
-use crate::bindings::since_v0_1_4::fetch::FetchError;
+use crate::bindings::since_v0_1_5::fetch::FetchError;
 use crate::net::tls::{GuestTlsOptions, TlsHandshake};
 use http::Uri;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 /// Maximum response body for a health check, in bytes.
 pub(super) const MAX_CHECK_BODY_BYTES: usize = 64 << 10;
 
-/// Maximum response body for a lookup, in bytes.
+/// Maximum response body for a lookup or hook, in bytes.
 pub(super) const MAX_LOOKUP_BODY_BYTES: usize = 1 << 20;
 
 pub(super) struct FetchDestination {
@@ -57,8 +57,9 @@ pub(super) fn invalid_url(reason: &str) -> FetchError {
     FetchError::Other(format!("the endpoint's URL {reason}"))
 }
 
-/// Parses an endpoint URL. A non-empty `path` replaces the URL's path, never its host. For HTTPS, also
-/// returns the name that the certificate must match.
+/// Parses an endpoint URL. A `path` that begins with `?` extends the URL's query, and any other non-empty one
+/// replaces the URL's path, never its host. For HTTPS, also returns
+/// the name that the certificate must match.
 pub(super) fn parse_endpoint(
     url: &str,
     path: &str,
@@ -80,13 +81,19 @@ pub(super) fn parse_endpoint(
     if port == 0 {
         return Err(invalid("must not use port 0"));
     }
-    let url_path = uri.path_and_query().map_or("/", |path| path.as_str());
+    let (url_path, url_query) = (uri.path(), uri.query().filter(|query| !query.is_empty()));
+    let path = match (path.strip_prefix('?'), url_query) {
+        (Some(query), Some(url_query)) => format!("{url_path}?{url_query}&{query}"),
+        (Some(query), None) => format!("{url_path}?{query}"),
+        (None, Some(url_query)) if path.is_empty() => format!("{url_path}?{url_query}"),
+        (None, _) => if path.is_empty() { url_path } else { path }.to_owned(),
+    };
     let tls_name = secure.then(|| name.clone());
     let destination = FetchDestination {
         tls: None,
         host: FetchPeer::Name(name, port),
         authority: authority.as_str().to_owned(),
-        path: if path.is_empty() { url_path } else { path }.to_owned(),
+        path,
         max_body,
         allows_host_header: false,
     };

@@ -15,6 +15,8 @@ fn path_does_not_change_the_endpoint_host() {
         ok("h:8080", "/nacos/serverlist?a=b", false)
     );
     assert_eq!(destination("https://h", "/other"), ok("h", "/other", true));
+    assert_eq!(destination("https://h/send?token=a", "?sign=b"), ok("h", "/send?token=a&sign=b", true));
+    assert_eq!(destination("https://h", "?sign=b"), ok("h", "/?sign=b", true));
     assert!(destination("ftp://h/", "").is_err());
     assert!(destination("http://user:pw@h/", "").is_err());
     assert!(destination("/only/path", "").is_err());

@@ -2,7 +2,7 @@
 
 use super::destination::{FetchPeer, MAX_CHECK_BODY_BYTES};
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
-use crate::bindings::since_v0_1_4::fetch::{FetchError, Response};
+use crate::bindings::since_v0_1_5::fetch::{FetchError, Response, SecureError};
 use crate::net::connection::connect_tcp;
 use crate::net::dns::{self, DnsError};
 use crate::net::resolver::{ResolveError, resolve};
@@ -15,6 +15,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use muster_base::self_connections;
+use rustls::pki_types::CertificateDer;
 use std::error::Error;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -83,23 +84,25 @@ pub(super) async fn exchange_plain(
     send_request(connect_for(&addresses, &mut request).await?, request, max_body, None).await
 }
 
+/// Returns the response and, with TLS, the server's certificate.
 pub(super) async fn exchange(
     tls: Option<TlsHandshake>,
     host: FetchPeer,
     mut request: OutgoingRequest,
     max_body: Option<usize>,
-) -> FetchResult {
+) -> Result<(Response, Option<CertificateDer<'static>>), SecureError> {
     let addresses = match host {
         FetchPeer::Addresses(addresses) => addresses,
         FetchPeer::Name(name, port) => resolve_system(&name, port).await?,
     };
     let stream = connect_for(&addresses, &mut request).await?;
     match tls {
-        None => send_request(stream, request, max_body, None).await,
+        None => Ok((send_request(stream, request, max_body, None).await?, None)),
         Some(handshake) => {
             let stream =
                 handshake.connect(stream).await.map_err(|reason| FetchError::Tls(one_line(&reason, 256)))?;
-            send_request(stream, request, max_body, Some(&handshake)).await
+            let certificate = tls::peer_certificate(&stream).cloned();
+            Ok((send_request(stream, request, max_body, Some(&handshake)).await?, certificate))
         }
     }
 }
@@ -181,7 +184,7 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
 }
 
 fn connect_error(error: io::Error) -> FetchError {
-    use crate::bindings::since_v0_1_4::dial::DialError;
+    use crate::bindings::since_v0_1_5::dial::DialError;
     match crate::imports::dial::dial_error(error) {
         DialError::Refused => FetchError::Refused,
         DialError::TimedOut => FetchError::TimedOut,

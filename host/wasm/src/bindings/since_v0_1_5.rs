@@ -1,12 +1,12 @@
-//! Bindings for `muster:plugin@0.1.4`: four worlds that share one set of types. Wasmtime also links
+//! Bindings for `muster:plugin@0.1.5`: five worlds that share one set of types. Wasmtime also links
 //! components of every older 0.1 version against them.
 
 #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "generated code")]
 
-/// The `health-check` world. Defines `types`, `host`, `tls`, `dial` and `fetch`.
+/// The `health-check` world. Defines `types`, `host`, `tls`, `dial`, `udp` and `fetch`.
 pub mod health_check {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.4",
+        path: "../../wit/since_v0.1.5",
         world: "muster:plugin/health-check",
         imports: {
             "muster:plugin/host": trappable,
@@ -18,6 +18,7 @@ pub mod health_check {
         with: {
             "muster:plugin/dial.connection": crate::net::connection::TargetConnection,
             "muster:plugin/tls.wishes": crate::net::tls::GuestTlsOptions,
+            "muster:plugin/udp.socket": crate::net::datagram::TargetSocket,
         },
     });
 }
@@ -25,7 +26,7 @@ pub mod health_check {
 /// The `health-probe` world. Defines `question`.
 pub mod health_probe {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.4",
+        path: "../../wit/since_v0.1.5",
         world: "muster:plugin/health-probe",
         imports: { "muster:plugin/question": trappable, default: async | trappable },
         exports: { default: async },
@@ -34,6 +35,7 @@ pub mod health_probe {
             "muster:plugin/types": super::health_check::muster::plugin::types,
             "muster:plugin/host": super::health_check::muster::plugin::host,
             "muster:plugin/dial": super::health_check::muster::plugin::dial,
+            "muster:plugin/udp": super::health_check::muster::plugin::udp,
             "muster:plugin/tls": super::health_check::muster::plugin::tls,
             "muster:plugin/fetch": super::health_check::muster::plugin::fetch,
         },
@@ -43,7 +45,7 @@ pub mod health_probe {
 /// The `member-lookup` world. Defines `files` and `names`.
 pub mod member_lookup {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.4",
+        path: "../../wit/since_v0.1.5",
         world: "muster:plugin/member-lookup",
         imports: { default: async | trappable },
         exports: { default: async },
@@ -60,7 +62,7 @@ pub mod member_lookup {
 /// The `push-filter` world. Defines `candidates`.
 pub mod push_filter {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.4",
+        path: "../../wit/since_v0.1.5",
         world: "muster:plugin/push-filter",
         imports: { default: trappable },
         exports: { default: async },
@@ -74,7 +76,24 @@ pub mod push_filter {
     });
 }
 
-pub use health_check::muster::plugin::{dial, fetch, host, tls, types};
+/// The `event-hook` world.
+pub mod event_hook {
+    wasmtime::component::bindgen!({
+        path: "../../wit/since_v0.1.5",
+        world: "muster:plugin/event-hook",
+        imports: { default: async | trappable },
+        exports: { default: async },
+        ownership: Borrowing { duplicate_if_necessary: true },
+        with: {
+            "muster:plugin/types": super::health_check::muster::plugin::types,
+            "muster:plugin/host": super::health_check::muster::plugin::host,
+            "muster:plugin/tls": super::health_check::muster::plugin::tls,
+            "muster:plugin/fetch": super::health_check::muster::plugin::fetch,
+        },
+    });
+}
+
+pub use health_check::muster::plugin::{dial, fetch, host, tls, types, udp};
 pub use health_probe::muster::plugin::question;
 pub use member_lookup::muster::plugin::{files, names};
 pub use push_filter::muster::plugin::candidates;

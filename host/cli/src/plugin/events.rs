@@ -1,0 +1,29 @@
+//! Events for trying an event hook.
+
+use super::{Failure, usage};
+use muster_wasm::HookEvent;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+/// Returns `count` events that a reader can tell are tests.
+pub(super) fn samples(count: usize) -> Arc<[HookEvent]> {
+    let time_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+    let event = |number| HookEvent {
+        id: format!("test-{time_ms}-{number}"),
+        kind: "test".into(),
+        time_ms,
+        summary: "a test event from `muster plugin`".into(),
+        fields: vec![("service".into(), "plugin-run".into())],
+    };
+    (1..=count).map(event).collect()
+}
+
+/// Reads a JSON array of events.
+pub(super) fn read(file: &Path) -> Result<Arc<[HookEvent]>, Failure> {
+    let invalid = |error: &dyn std::fmt::Display| usage(format!("{}: {error}", file.display()));
+    let text = std::fs::read_to_string(file).map_err(|error| invalid(&error))?;
+    let events: Vec<HookEvent> =
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| invalid(&error))?;
+    Ok(events.into())
+}
