@@ -1,0 +1,102 @@
+import { api, button, Config, editor } from './support/configs';
+import { confirm, expect, expectAccessible, MARKUP, row, test, unique } from './support/fixtures';
+
+test('search finds a line in any namespace', async ({ page }) => {
+  const word = unique('needle');
+  const config = await new Config(page).publish(`a: 1\nurl: <b>${word}</b>\n`);
+  await page.goto('#/configs');
+  await page.getByLabel('Search names and contents').fill(word);
+  await expect(row(page, config.namespace)).toContainText(`2 url: <b>${word}</b>`);
+  await page.getByLabel('Search names and contents').fill(`${word}-not`);
+  await expect(page.getByText('Nothing matches')).toBeVisible();
+});
+
+test('configurations are cloned, compared, exported, deleted and imported, each after a preview', async ({ page }) => {
+  const [source, target] = [unique('source'), unique('target')];
+  await new Config(page, source, 'a.yaml').publish('a: source\n');
+  await new Config(page, source, 'b.yaml').publish('b: 1\n');
+  const existing = await new Config(page, target, 'a.yaml').publish('a: target\n');
+  const cloned = new Config(page, target, 'b.yaml');
+  const dialog = page.getByRole('dialog');
+  await page.goto(`#/configs?ns=${source}`);
+  await page.getByRole('checkbox', { name: 'Select all' }).check();
+  await button(page, 'Clone').click();
+  await dialog.getByLabel('Into namespace').selectOption(target);
+  await button(dialog, 'Preview').click();
+  await expect(dialog.getByRole('listitem')).toHaveText([/b.yaml.*Create/, /a.yaml.*Skip/]);
+  expect(await cloned.content()).toBeNull();
+  await confirm(page, `Publish 1 configuration in ${target}`);
+  expect([await existing.content(), await cloned.content()]).toEqual(['a: target\n', 'b: 1\n']);
+
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Export').click()]);
+  await page.goto(`#/configs/compare?ns=${source}`);
+  await page.getByLabel('Compare with').selectOption(target);
+  await expect(row(page, '.yaml')).toHaveText([/a.yaml.*Different/]);
+  await page.getByRole('link', { name: 'a.yaml' }).click();
+  await expect(editor(page)).toContainText('a: target');
+
+  await page.goto(`#/configs?ns=${target}`);
+  await page.getByRole('checkbox', { name: 'Select b.yaml' }).check();
+  await button(page, 'Delete').click();
+  await confirm(page, 'Delete 1 configuration');
+  await expect(row(page, 'b.yaml')).toBeHidden();
+  await button(page, 'Import').click();
+  await dialog.getByLabel('ZIP archive').setInputFiles(await download.path());
+  await button(dialog, 'Preview').click();
+  await expect(dialog.getByRole('listitem')).toHaveText([/b.yaml.*Create/, /a.yaml.*Skip/]);
+  await dialog.getByLabel('If one exists already').selectOption('OVERWRITE');
+  await button(dialog, 'Preview').click();
+  await expect(dialog.getByRole('listitem')).toHaveText([/a.yaml.*Overwrite/, /b.yaml.*Create/]);
+  await expectAccessible(page);
+  await confirm(page, `Publish 2 configurations in ${target}`);
+  expect([await existing.content(), await cloned.content()]).toEqual(['a: source\n', 'b: 1\n']);
+});
+
+test('a namespace is created, edited, and deleted once it is empty', async ({ page }) => {
+  const id = unique('team');
+  const dialog = page.getByRole('dialog');
+  async function choose(action: string): Promise<void> {
+    await button(page, `Actions for ${id}`).click();
+    await button(page, action).click();
+  }
+  await page.goto(`#/namespaces?q=${id}`);
+  await button(page, 'Create namespace').click();
+  await dialog.getByLabel('Name', { exact: true }).fill('Team');
+  await dialog.getByLabel('ID').fill(id);
+  await confirm(page, 'Create namespace');
+  const config = await new Config(page, id).publish('a: 1');
+  await choose('Edit');
+  await dialog.getByLabel('Description').fill(MARKUP);
+  await confirm(page, 'Save');
+  await expect(row(page, id)).toContainText(MARKUP);
+  await choose('Delete');
+  await expect(dialog).toContainText('It still has 1 configuration');
+  await button(dialog, 'Cancel').click();
+  await api(page, 'DELETE', 'admin/cs/config', config.key);
+  await page.reload();
+  await choose('Delete');
+  await confirm(page, `Delete ${id}`);
+  await expect(page.getByText('Nothing matches')).toBeVisible();
+});
+
+test('activity is filtered by object, user and time, and an entry links to its object', async ({ page }) => {
+  const config = await new Config(page, unique('audited'), `${unique('audited')}.yaml`).publish('a: 1');
+  await page.goto('#/activity');
+  await page.getByLabel('Filter by name').fill(config.name);
+  await page.getByRole('combobox', { name: 'Kind' }).selectOption('config');
+  await expect(row(page, '.yaml')).toHaveText([/Published/]);
+  await page.getByRole('combobox', { name: 'When' }).selectOption('Last hour');
+  for (const [label, value] of [
+    ['Who', 'nobody'],
+    ['Until time', '2020-01-01T00:00'],
+  ] as const) {
+    await page.getByLabel(label, { exact: true }).fill(value);
+    await expect(page.getByText('Nothing matches')).toBeVisible();
+    await page.getByLabel(label, { exact: true }).clear();
+    await expect(row(page, config.name)).toBeVisible();
+  }
+  await page.getByRole('link', { name: config.name }).click();
+  await expect(page.getByText('md5', { exact: true })).toBeVisible();
+  await page.getByRole('link', { name: 'Open', exact: true }).click();
+  await expect(editor(page)).toContainText('a: 1');
+});
