@@ -1,8 +1,9 @@
 // Line-based comparison and three-way merge.
-import { Chunk } from '@codemirror/merge';
-import { Text } from '@codemirror/state';
+import { diff } from '@codemirror/merge';
 import { withEndingOf, withLineFeeds } from './lines';
-import { DIFF_LIMITS } from './mount';
+
+/** Bounds the time that a comparison takes. Beyond it, the differences are coarser but still complete. */
+export const DIFF_LIMITS = { scanLimit: 20_000, timeout: 200 };
 
 /** Replaces the lines `from..to` of the base, counted from 0. */
 interface Edit {
@@ -15,14 +16,18 @@ function split(content: string): string[] {
   return withLineFeeds(content).split('\n');
 }
 
+/** Characters from here on are surrogates, which the comparison treats in pairs. */
+const MAX_DISTINCT_LINES = 0xd800;
+
 function edits(base: string[], changed: string[]): Edit[] {
-  // A common last line makes every chunk end at the start of a line.
-  const [a, b] = [Text.of([...base, '\0']), Text.of([...changed, '\0'])];
-  const index = (doc: Text, offset: number): number => doc.lineAt(Math.min(offset, doc.length)).number - 1;
-  return Chunk.build(a, b, DIFF_LIMITS).map(({ fromA, toA, fromB, toB }) => ({
-    from: index(a, fromA),
-    to: index(a, toA),
-    lines: changed.slice(index(b, fromB), index(b, toB)),
+  // The comparison works on characters, so each distinct line becomes one.
+  const codes = new Map([...new Set([...base, ...changed])].map((line, index) => [line, String.fromCharCode(index)]));
+  if (codes.size > MAX_DISTINCT_LINES) return [{ from: 0, to: base.length, lines: changed }];
+  const encode = (lines: string[]): string => lines.map((line) => codes.get(line)).join('');
+  return diff(encode(base), encode(changed), DIFF_LIMITS).map(({ fromA, toA, fromB, toB }) => ({
+    from: fromA,
+    to: toA,
+    lines: changed.slice(fromB, toB),
   }));
 }
 

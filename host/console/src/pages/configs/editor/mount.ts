@@ -13,6 +13,7 @@ import {
 import type { ConfigType } from '../model';
 import { editorPhrases, text } from '../text';
 import { LANGUAGES } from './languages';
+import { DIFF_LIMITS } from './merge';
 import { problemDisplay } from './problem';
 import { editorRoot, theme } from './theme';
 
@@ -33,8 +34,6 @@ export interface Mounted {
   destroy(): void;
 }
 
-/** Bounds the time that a comparison takes. Beyond it, the differences are coarser but still complete. */
-export const DIFF_LIMITS = { scanLimit: 20_000, timeout: 200 };
 const DIFF = { collapseUnchanged: { margin: 3, minSize: 6 }, diffConfig: DIFF_LIMITS, gutter: true };
 
 /** Chromium copies inline styles when it replaces a selection itself, which violates the content security policy. */
