@@ -1,0 +1,74 @@
+import { Ban, Check, FastForward, Undo2 } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { call } from '../../api/client';
+import { usePermission } from '../../api/session';
+import { Button } from '../../ui/Button';
+import { Dialog } from '../../ui/Dialog';
+import { Menu } from '../../ui/Menu';
+import { activeVersion, candidateVersion, type Plugin, versionName } from './plugin';
+import { t } from './text';
+
+interface Command {
+  label: string;
+  consequence: string;
+  send: () => Promise<unknown>;
+}
+
+export function PluginActions({ plugin }: { plugin: Plugin }): JSX.Element {
+  const [open, setOpen] = useState<Command>();
+  const missing = usePermission('write', 'plugins', plugin.name);
+  const id = { name: plugin.name, kind: plugin.kind };
+  const candidate = candidateVersion(plugin);
+  const version = versionName(candidate);
+  const isQuarantined = activeVersion(plugin)?.state === 'quarantined';
+  const offer = (
+    label: string,
+    consequence: string,
+    send: Command['send'],
+  ): { missing?: string; onClick: () => void } => ({
+    missing,
+    onClick: () => setOpen({ label, consequence, send }),
+  });
+  const accept = offer(t.accept, t.acceptText(version), () => call('post', '/v3/admin/muster/plugins/accept', id));
+  const activate = offer(t.activate, t.activateText(version), () =>
+    call('post', '/v3/admin/muster/plugins/rollout', { ...id, to: 'active' }),
+  );
+  const rollBack = offer(t.rollBack, candidate ? t.discardText(version) : t.restoreText, () =>
+    call('post', '/v3/admin/muster/plugins/rollback', id),
+  );
+  const [toggle, consequence] = isQuarantined ? [t.release, t.releaseText] : [t.quarantine, t.quarantineText];
+  const quarantine = offer(toggle, consequence, () =>
+    call('post', '/v3/admin/muster/plugins/quarantine', { ...id, on: !isQuarantined }),
+  );
+  return (
+    <>
+      {(candidate || plugin.hasPrevious) && (
+        <Button icon={Undo2} {...rollBack}>
+          {t.rollBack}…
+        </Button>
+      )}
+      {candidate && (
+        <Button icon={FastForward} {...activate}>
+          {t.activate}…
+        </Button>
+      )}
+      {candidate?.state === 'paused' && (
+        <Button variant="primary" icon={Check} {...accept}>
+          {t.accept}…
+        </Button>
+      )}
+      <Menu items={[{ label: `${toggle}…`, icon: Ban, ...quarantine }]} />
+      {open && (
+        <Dialog
+          title={`${plugin.name}: ${open.label}`}
+          confirm={open.label}
+          onSubmit={open.send}
+          onClose={() => setOpen(undefined)}
+        >
+          <p>{open.consequence}</p>
+        </Dialog>
+      )}
+    </>
+  );
+}
