@@ -61,8 +61,8 @@ export function followEvents(): () => void {
     hasGap = true;
     if (disconnectedSince.value === undefined) {
       disconnectedSince.set(Date.now());
-      // The stream also ends with the login.
-      void invalidate(/\/session$/);
+      // These show whether the node is gone or the login has ended.
+      void invalidate(/\/(session|overview)$/);
     }
     schedule(connect, RECONNECT_DELAY);
   }

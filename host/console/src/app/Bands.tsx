@@ -10,11 +10,13 @@ import { pageTitles, t } from './text';
 /** Reports a lost connection or quorum above every page. */
 export function Bands(): JSX.Element {
   const lostAt = useStore(disconnectedSince);
-  const problem = useOverview().data?.problems.find((problem) => problem.code === 'no-quorum');
+  const overview = useOverview();
+  const problem = overview.data?.problems.find((problem) => problem.code === 'no-quorum');
   const since = problem?.since ? time(problem.since) : undefined;
   return (
     <div class="bands">
-      {lostAt !== undefined && <Notice tone="warning">{t.noConnection(preciseTime(lostAt))}</Notice>}
+      {/* If only the stream is lost, polling keeps the data fresh. */}
+      {lostAt !== undefined && overview.error && <Notice tone="warning">{t.noConnection(preciseTime(lostAt))}</Notice>}
       {problem && (
         <Notice tone="bad">
           {t.noQuorum(since, problem.quorum.up, problem.quorum.voters, problem.quorum.needed)}{' '}

@@ -19,7 +19,7 @@ export interface TopBarProps {
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', timeZoneName: 'shortOffset' });
 
 function Clock(): JSX.Element {
-  return <small class="muted not-on-phone">{clock.format(useNow(5000)).replace('GMT', 'UTC')}</small>;
+  return <small class="muted not-on-phone">{clock.format(useNow(5000)).replace(/GMT(\+0$)?/, 'UTC')}</small>;
 }
 
 export function TopBar({ title, crumbs = [], namespaced }: TopBarProps): JSX.Element {

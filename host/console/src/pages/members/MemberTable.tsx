@@ -74,7 +74,12 @@ export function MemberTable({ cluster, selected }: { cluster: Schemas['Members']
               ),
           },
           { id: 'checks', title: t.checks, width: 68, numeric: true, cell: ({ details }) => number(details?.checks) },
-          { id: 'version', title: t.version, width: 76, cell: ({ version }) => version ?? UNKNOWN },
+          {
+            id: 'version',
+            title: t.version,
+            width: 76,
+            cell: ({ version }) => version?.replace(/^muster-/, '') ?? UNKNOWN,
+          },
           { id: 'heard', title: t.lastHeard, width: 104, cell: (member) => trouble(member, lastHeard(member)) },
           {
             id: 'strip',

@@ -1,12 +1,13 @@
 import type { JSX } from 'preact';
 import { useApi } from '../../api/query';
+import { usePermission } from '../../api/session';
 import { Strip } from '../../health/Strip';
 import { causes, health } from '../../health/text';
 import { address, dotted, preciseTime } from '../../lib/format';
-import { href } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
 import { Step, Timeline } from '../../ui/Timeline';
+import { ActivityList } from '../activity/ActivityList';
 import type { ServiceProps } from './service';
 import { t } from './text';
 
@@ -19,32 +20,39 @@ const STATES = {
 
 export function HistoryTab({ id }: ServiceProps): JSX.Element {
   const query = useApi('/v3/admin/muster/history/instances', { ...id, limit: 0 });
-  const auditLog = href('activity', { ns: id.namespaceId, q: id.serviceName });
+  const readsAudit = !usePermission('read', 'audit');
   return (
-    <Card title={t.healthChanges} aside={<a href={auditLog}>{t.auditLog}</a>}>
-      <Async query={query}>
-        {({ service, window, transitions }) => (
-          <>
-            <Strip strip={service} window={window} transitions={transitions} />
-            {transitions.length === 0 && <p class="muted">{t.noChanges}</p>}
-            <Timeline>
-              {transitions.map(({ at, state, ip, port = 0, ...change }) => (
-                <Step
-                  key={`${at} ${ip} ${port} ${state}`}
-                  tone={STATES[state][0]}
-                  title={dotted(ip ? address(ip, port) : id.serviceName, STATES[state][1])}
-                  aside={preciseTime(at)}
-                >
-                  {dotted(
-                    state !== 'healthy' && (change.message || causes[change.cause]),
-                    t.healthyOf(change.healthy, change.total),
-                  )}
-                </Step>
-              ))}
-            </Timeline>
-          </>
-        )}
-      </Async>
-    </Card>
+    <>
+      {readsAudit && (
+        <Card flush title={t.auditLog}>
+          <ActivityList kind="service" namespaceId={id.namespaceId} groupName={id.groupName} name={id.serviceName} />
+        </Card>
+      )}
+      <Card title={t.healthChanges}>
+        <Async query={query}>
+          {({ service, window, transitions }) => (
+            <>
+              <Strip strip={service} window={window} transitions={transitions} />
+              {transitions.length === 0 && <p class="muted">{t.noChanges}</p>}
+              <Timeline>
+                {transitions.map(({ at, state, ip, port = 0, ...change }) => (
+                  <Step
+                    key={`${at} ${ip} ${port} ${state}`}
+                    tone={STATES[state][0]}
+                    title={dotted(ip ? address(ip, port) : id.serviceName, STATES[state][1])}
+                    aside={preciseTime(at)}
+                  >
+                    {dotted(
+                      state !== 'healthy' && (change.message || causes[change.cause]),
+                      t.healthyOf(change.healthy, change.total),
+                    )}
+                  </Step>
+                ))}
+              </Timeline>
+            </>
+          )}
+        </Async>
+      </Card>
+    </>
   );
 }

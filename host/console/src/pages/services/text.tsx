@@ -102,6 +102,6 @@ export const t = {
   received: tr('Instances that it receives', '它拿到的实例'),
   withheld: tr('Instances that it does not receive', '它拿不到的实例'),
   healthChanges: tr('Health changes, last 24 hours', '最近 24 小时的健康变化'),
-  auditLog: tr('Changes in the audit log', '查看操作记录'),
+  auditLog: tr('Changes in the audit log', '操作记录'),
   noChanges: tr('This member has recorded no change.', '本节点没有记录到变化。'),
 };

@@ -6,11 +6,12 @@ import { Button } from '../../../ui/Button';
 import { ErrorNotice } from '../../../ui/ErrorState';
 import { Checkbox, Field } from '../../../ui/Field';
 import { Notice } from '../../../ui/Notice';
+import { Summary } from '../../../ui/Summary';
 import { toast } from '../../../ui/Toasts';
 import { MetadataField, metadataJson } from '../MetadataField';
 import { type ServiceProps, useWritePermission } from '../service';
 import { t as serviceText } from '../text';
-import type { CheckType } from './checkTypes';
+import type { CheckType, Setting } from './checkTypes';
 import { SettingField } from './SettingField';
 import { TestCheck } from './TestCheck';
 import { t } from './text';
@@ -53,6 +54,10 @@ export function CheckForm({ id, detail, types, ...props }: Props): JSX.Element {
     setErrors([]);
     toast(serviceText.saved);
   }
+  const usesTls = !['false', 'off', 'disabled'].includes(
+    values.tls || (plugin?.settings.find(({ key }) => key === 'tls')?.default ?? ''),
+  );
+  const isRelevant = ({ key }: Setting): boolean => usesTls || !key.startsWith('tls-') || !!values[key];
   const names = [...new Set([...types.map(({ name }) => name), cluster.healthChecker.type, 'NONE'])];
   const instances = detail.instances.filter(({ clusterName }) => clusterName === cluster.name);
   return (
@@ -62,13 +67,13 @@ export function CheckForm({ id, detail, types, ...props }: Props): JSX.Element {
         <Field
           label={t.type}
           name="type"
-          hint={plugin?.summary}
+          hint={plugin && <Summary text={plugin.summary} />}
           value={type}
           onInput={setType}
           choices={names.map((id) => ({ id, label: id === 'NONE' ? t.noCheck : id }))}
         />
         <div class="columns">
-          {plugin?.settings.map((setting) => (
+          {plugin?.settings.filter(isRelevant).map((setting) => (
             <SettingField
               key={`${type} ${setting.key}`}
               setting={setting}

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import { Field } from '../../../ui/Field';
+import { Summary } from '../../../ui/Summary';
 import type { Setting } from './checkTypes';
 import { t } from './text';
 
@@ -17,7 +18,7 @@ export function SettingField({ setting: { key, kind, required, summary, ...setti
     label: key,
     name: `setting-${key}`,
     required,
-    hint: summary,
+    hint: <Summary text={summary} />,
     placeholder: setting.default ?? '',
   };
   const options =
@@ -33,9 +34,7 @@ export function SettingField({ setting: { key, kind, required, summary, ...setti
   }
   if (typeof kind === 'object' && 'integer' in kind)
     return <Field {...shared} type="number" min={kind.integer.from} max={kind.integer.to} />;
-  if (kind === 'secret') return <Field {...shared} hint={`${summary} ${t.secretHint}`} />;
+  if (kind === 'secret') return <Field {...shared} placeholder="secret:NAME" />;
   // A text field would drop the line breaks of a certificate or a request body.
-  return (
-    <Field {...shared} type={state.value.includes('\n') || /^(body|send|.*-ca|ca)$/.test(key) ? 'textarea' : 'text'} />
-  );
+  return <Field {...shared} type={state.value.includes('\n') || /^(body|send)$/.test(key) ? 'textarea' : 'text'} />;
 }

@@ -10,7 +10,6 @@ export const t = {
     (value: string) => `Default${value && ` (${value})`}`,
     (value) => `默认${value && `（${value}）`}`,
   ),
-  secretHint: tr('Write secret:NAME to use a secret of the node.', '填写 secret:NAME 可使用节点上的密钥。'),
   notChecked: tr(
     'These instances are ephemeral, and are not checked until you save a check.',
     '这些是临时实例，保存健康检查之后才会被检查。',

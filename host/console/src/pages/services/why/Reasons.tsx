@@ -9,11 +9,11 @@ import { t } from './text';
 
 type Explanation = Schemas['InstanceExplanation'];
 
-function CheckSteps({ probe, profile, judgedBy, time }: Explanation): JSX.Element {
+function CheckSteps({ healthy, probe, profile, judgedBy, time }: Explanation): JSX.Element {
   if (!probe) return <Step tone="warning" title={t.probeUnknown} />;
   const { last, damping } = probe;
   if (!last) return <Step tone="muted" title={t.notRunYet} />;
-  const isReached = probe.failures >= profile.fall.value || last.outcome === 'failed-now';
+  const isReached = !healthy && !damping.held;
   return (
     <>
       <Step tone={outcomeTone(last.outcome)} title={t.lastCheck(outcomes[last.outcome])} aside={ago(last.time, time)}>
@@ -22,11 +22,7 @@ function CheckSteps({ probe, profile, judgedBy, time }: Explanation): JSX.Elemen
         </div>
         {last.outcome === 'inconclusive' && t.inconclusive} {judgedBy && t.checkedBy(judgedBy)}
       </Step>
-      <Step
-        tone={isReached ? 'bad' : 'muted'}
-        title={isReached ? t.thresholdReached : t.thresholdNotReached}
-        aside={profile.fall.source}
-      >
+      <Step tone={isReached ? 'bad' : 'muted'} title={isReached ? t.thresholdReached : t.thresholdNotReached}>
         {t.thresholds(profile.fall.value, profile.rise.value)}
       </Step>
       {judgedBy && profile.secondOpinions.value > 0 && (

@@ -23,8 +23,9 @@ import { t } from './text';
 
 function summary({ cause }: Instance, probe: Schemas['ProbeState'] | null | undefined): string | undefined {
   if (cause && cause.kind !== 'check') return causes[cause.kind];
-  if (probe?.failures) return t.failures(probe.failures, cause?.since ? preciseTime(cause.since) : '');
-  return probe?.passes ? t.passes(probe.passes) : undefined;
+  const [run] = probe?.history ?? [];
+  if (run?.outcome.startsWith('failed')) return t.failures(run.count, preciseTime(run.since));
+  return run?.outcome === 'passed' ? t.passes(run.count) : undefined;
 }
 
 export function WhyPanel({

@@ -1,1 +1,0 @@
-import{i,n,r,t}from"./index-BzXhKOff.js";function e(){return i(n,{title:r.api,children:i(t,{title:r.api})})}export{e as default};

@@ -1,1 +1,0 @@
-import{i,n,r,t}from"./index-BzXhKOff.js";function e(){return i(n,{title:r.clients,children:i(t,{title:r.clients})})}export{e as default};

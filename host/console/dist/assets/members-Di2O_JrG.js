@@ -1,1 +1,0 @@
-import{i,n,r,t}from"./index-BzXhKOff.js";function e(){return i(n,{title:r.members,children:i(t,{title:r.members})})}export{e as default};

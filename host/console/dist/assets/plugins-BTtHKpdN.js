@@ -1,1 +1,0 @@
-import{i,n,r,t}from"./index-BzXhKOff.js";function e(){return i(n,{title:r.plugins,children:i(t,{title:r.plugins})})}export{e as default};
