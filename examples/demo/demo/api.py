@@ -28,7 +28,9 @@ class Api:
         all_headers = {"Content-Type": "application/x-www-form-urlencoded", "accessToken": self.token, **(headers or {})}
         connection = http.client.HTTPConnection(self.host, self.port, timeout=60, source_address=(self.source, 0))
         try:
-            connection.request(method, f"/nacos{path}" + ("" if has_body else f"?{form}"), form if has_body else None, all_headers)
+            connection.request(
+                method, f"/nacos{path}" + ("" if has_body else f"?{form}"), form if has_body else None, all_headers
+            )
             response = connection.getresponse()
             body = response.read().decode()
         except (OSError, http.client.HTTPException) as error:

@@ -1,9 +1,6 @@
-"""One simulated instance: a health endpoint, and what a Nacos 1.x client does."""
+"""One simulated instance: a health endpoint, its registration and subscriptions, and its configuration."""
 
-import gzip
 import hashlib
-import json
-import socket
 import threading
 import time
 from collections.abc import Callable
@@ -13,6 +10,7 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 
 from .api import Api, ApiError
+from .grpc import Connection
 from .shop import CONFIGS, WRONG_PORT, Service
 
 
@@ -21,7 +19,7 @@ def repeat(step: Callable[[], object], pause: float) -> None:
 
     def loop() -> None:
         while True:
-            with suppress(ApiError):
+            with suppress(ApiError, OSError):
                 step()
             time.sleep(pause)
 
@@ -42,21 +40,17 @@ class Application:
         self.service, self.address = service, address
         self.identity = {"namespaceId": service.namespace, "serviceName": service.name, "clusterName": cluster}
         self.identity |= {"ip": address[0], "port": str(address[1])}
-        self.headers = {"User-Agent": "Nacos-Java-Client:v1.4.8", "Client-AppName": service.name, "app": service.name}
+        self.headers = {"User-Agent": "Nacos-Java-Client:v2.5.1", "Client-AppName": service.name}
         self.metadata = {"version": "2.14.0", "zone": cluster[-1]}
         self.config = ""
         self.is_restarting = False
 
     def start(self) -> None:
-        is_ephemeral = self.service.check is None
-        if not is_ephemeral:
+        if self.service.check:
             self.serve_health()
-        registration = {**self.identity, "ephemeral": is_ephemeral, "metadata": self.metadata}
-        self.api.request("POST", "/v1/ns/instance", registration, self.headers)
-        if is_ephemeral:
-            repeat(lambda: self.api.request("PUT", "/v1/ns/instance/beat", self.identity, self.headers), 5)
-        if self.service.uses:
-            self.subscribe()
+            self.api.call("POST", "/v3/admin/ns/instance", **self.identity, ephemeral=False, metadata=self.metadata)
+        if self.service.uses or not self.service.check:
+            repeat(self.stay_connected, 1)
         if any(config[:2] == (self.service.namespace, f"{self.service.name}.yaml") for config in CONFIGS):
             repeat(self.follow_config, 0.5)
 
@@ -74,23 +68,19 @@ class Application:
 
         threading.Thread(target=Server(self.address, Handler).serve_forever, args=(30,), daemon=True).start()
 
-    def subscribe(self) -> None:
-        pushes = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        pushes.bind((self.address[0], 0))
-        subscriber = {"clientIP": self.address[0], "udpPort": pushes.getsockname()[1], "app": self.service.name}
-
-        def poll() -> None:
+    def stay_connected(self) -> None:
+        """Registers and subscribes. Repeating that keeps the connection alive."""
+        connection = Connection(self.api, self.service.name)
+        scope = {"namespace": self.service.namespace, "groupName": "DEFAULT_GROUP"}
+        instance = {**self.identity, "port": self.address[1], "metadata": self.metadata}
+        while True:
+            time.sleep(1)
+            if not self.service.check:
+                registration = {"serviceName": self.service.name, "type": "registerInstance", "instance": instance}
+                connection.request("InstanceRequest", scope | registration)
             for name in self.service.uses:
-                query = {"namespaceId": self.service.namespace, "serviceName": name, **subscriber}
-                self.api.request("GET", "/v1/ns/instance/list", query, self.headers)
-
-        def acknowledge() -> None:
-            packet, sender = pushes.recvfrom(65536)
-            push = json.loads(gzip.decompress(packet) if packet.startswith(b"\x1f\x8b") else packet)
-            pushes.sendto(json.dumps({"type": "push-ack", "lastRefTime": push["lastRefTime"], "data": ""}).encode(), sender)
-
-        repeat(poll, 8)
-        repeat(acknowledge, 0)
+                connection.request("SubscribeServiceRequest", {**scope, "serviceName": name, "subscribe": True})
+            time.sleep(9)
 
     def follow_config(self) -> None:
         key = {"dataId": f"{self.service.name}.yaml", "group": "DEFAULT_GROUP", "tenant": self.service.namespace}

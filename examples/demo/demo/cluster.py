@@ -17,6 +17,7 @@ bind = "{host}:{port}"
 
 [health]
 targets = ["loopback"]
+second-opinions = 2
 
 [lookup]
 type = "file"

@@ -8,7 +8,7 @@ class Service:
     name: str
     # instances in zone-a and in zone-b
     sizes: tuple[int, int]
-    # HTTP or TCP; without one, the instances are ephemeral and send heartbeats
+    # HTTP or TCP; without one, the instances are ephemeral, and register over gRPC
     check: str | None = None
     # the services that it subscribes to
     uses: tuple[str, ...] = ()
