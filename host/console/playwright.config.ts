@@ -18,7 +18,7 @@ export default defineConfig({
   // All tests share one demo cluster: first those that look at it, then those that add to it, then those that break it.
   projects: [
     { name: 'views', testMatch: 'views.spec.ts', fullyParallel: true },
-    { name: 'actions', testIgnore: ['views.spec.ts', 'outage.spec.ts', '*.bench.ts'], dependencies: ['views'] },
+    { name: 'actions', testIgnore: ['views.spec.ts', 'outage.spec.ts'], dependencies: ['views'] },
     { name: 'outage', testMatch: 'outage.spec.ts', dependencies: ['actions'] },
   ],
 });

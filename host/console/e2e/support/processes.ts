@@ -1,6 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -11,15 +10,8 @@ export const MUSTER: string = process.env.MUSTER_BIN ?? join(TARGET, 'debug/must
 export interface Started {
   /** Everything printed before the process was ready. */
   output: string;
+  pid: number;
   stop(): Promise<void>;
-}
-
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 async function stop(child: ChildProcess): Promise<void> {
@@ -39,7 +31,7 @@ export function start(
   return new Promise((resolve, reject) => {
     const read = (chunk: Buffer): void => {
       output += chunk;
-      if (ready.test(output)) resolve({ output, stop: () => stop(child) });
+      if (ready.test(output)) resolve({ output, pid: child.pid ?? 0, stop: () => stop(child) });
     };
     child.stdout.on('data', read);
     child.stderr.on('data', read);
