@@ -87,7 +87,10 @@ def python() -> None:
     run("ruff", "check", "--config", LINT / "ruff.toml", *files)
     run("ruff", "format", "--check", "--config", LINT / "ruff.toml", *files)
     sources = [name for name in files if not is_test(name)]
-    run("mypy", "--strict", "--scripts-are-modules", "--cache-dir=/dev/null", *sources)
+    # Scripts in different directories have the same name, which mypy rejects within one run.
+    for directory in sorted({Path(name).parts[0] for name in sources}):
+        group = [name for name in sources if Path(name).parts[0] == directory]
+        run("mypy", "--strict", "--scripts-are-modules", "--cache-dir=/dev/null", *group)
 
 
 def shell() -> None:
@@ -95,8 +98,11 @@ def shell() -> None:
 
 
 def typescript() -> None:
-    """Lints TypeScript files, and type-checks the sources: by their tsconfig.json, or on their own."""
-    files = new_files((".ts", ".tsx", ".mts"))
+    """Lints TypeScript files, and type-checks the sources: by their tsconfig.json, or on their own.
+
+    The console has its own linter and compiler, which the suite `console` runs.
+    """
+    files = [name for name in new_files((".ts", ".tsx", ".mts")) if not name.startswith("host/console/")]
     if not files:
         print("no TypeScript files", flush=True)
         return
@@ -104,6 +110,7 @@ def typescript() -> None:
     tools = LINT / "node_modules" / ".bin"
     run(tools / "eslint", "--max-warnings=0", "--config", LINT / "eslint.config.mjs", *files)
     projects = [Path(name).parent for name in source_files() if Path(name).name == "tsconfig.json"]
+    projects.remove(Path("host/console"))
     for project in projects:
         if (ROOT / project / "package-lock.json").exists():
             run("npm", "ci", "--no-audit", "--no-fund", "--silent", cwd=ROOT / project)

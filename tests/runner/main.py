@@ -3,8 +3,10 @@
 import argparse
 import time
 from collections.abc import Sequence
+from functools import partial
 
 from . import programs, suites
+from .background import Background
 from .commands import CheckError, run
 from .programs import Program, Totals
 from .suites import Step, Suite
@@ -18,31 +20,41 @@ Installs what the chosen suites need, builds, and runs them. Each test runs once
 
 
 def main() -> int:
-    chosen = parse_arguments()
+    chosen, only_install = parse_arguments()
+    tools = list(dict.fromkeys(tool for suite in chosen for tool in suite.tools))
     began = time.monotonic()
-    totals, failed = Totals(), []
+    totals, results, background = Totals(), [], Background()
     try:
         announce("install", began)
-        run("tests/install", "base", *dict.fromkeys(tool for suite in chosen for tool in suite.tools))
+        run("tests/install", "base", *tools)
+        if only_install:
+            return 0
         built: list[Program] = []
         if any(suite.needs_build for suite in chosen):
             announce("build", began)
             built = programs.build()
             programs.require_matches(built, suites.all_patterns())
         for suite in chosen:
+            for step in suite.background:
+                background.submit(suite.name, partial(run_step, step))
+        for suite in chosen:
             announce(suite.name, began)
-            result = run_suite(suite, built)
-            totals.add(result)
-            failed += [suite.name] if result.failed else []
+            results.append((suite.name, run_suite(suite, built, background)))
+        results += background.results()
     except CheckError as error:
         print(f"FAILED {error}", flush=True)
         totals.failed += 1
+    finally:
+        background.cancel()
+    for _, result in results:
+        totals.add(result)
+    failed = dict.fromkeys(name for name, result in results if result.failed)
     announce(f"FAILED: tests/run {' '.join(failed)}" if failed else "finished", began)
     print(totals)
     return 1 if totals.failed else 0
 
 
-def parse_arguments() -> list[Suite]:
+def parse_arguments() -> tuple[list[Suite], bool]:
     tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.ON_REQUEST}
     listing = "\n\n".join(
         f"{tier} suites:\n" + "\n".join(f"  {suite.name:12}{suite.summary}" for suite in members)
@@ -52,13 +64,15 @@ def parse_arguments() -> list[Suite]:
         prog="tests/run", description=DESCRIPTION, epilog=listing, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite, `default` or `extended`")
+    parser.add_argument("--install", action="store_true", help="only install what the suites need")
     known = {suite.name: [suite] for members in tiers.values() for suite in members}
     known |= {"default": suites.DEFAULT, "extended": suites.EXTENDED}
-    names = parser.parse_args().names or ["default"]
+    arguments = parser.parse_args()
+    names = arguments.names or ["default"]
     for name in names:
         if name not in known:
             parser.error(f"unknown suite {name!r}; choose from {', '.join(known)}")
-    return list(dict.fromkeys(suite for name in names for suite in known[name]))
+    return list(dict.fromkeys(suite for name in names for suite in known[name])), arguments.install
 
 
 def announce(title: str, began: float) -> None:
@@ -66,12 +80,14 @@ def announce(title: str, began: float) -> None:
     print(f"\n==> [{minutes:2}:{seconds:02}] {title}", flush=True)
 
 
-def run_suite(suite: Suite, built: Sequence[Program]) -> Totals:
+def run_suite(suite: Suite, built: Sequence[Program], background: Background) -> Totals:
     totals = Totals()
     for step in suite.before:
         totals.add(run_step(step))
     for program in built:
         tests = suites.select(suite, program)
+        if tests and program.name in suites.AFTER_BACKGROUND:
+            background.wait()
         heavy = set(program.matching(suites.CPU_HEAVY))
         label = f"{suite.name} {program.name}"
         if light := [test for test in tests if test not in heavy]:

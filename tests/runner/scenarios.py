@@ -16,6 +16,10 @@ def compatibility_matrix() -> None:
     run("tests/matrix", "--check")
 
 
+def example_probes() -> None:
+    run("examples/probes/build", env={"CARGO_TARGET_DIR": str(TARGET)})
+
+
 def drill_table() -> None:
     run("tests/drills")
 

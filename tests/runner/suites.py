@@ -7,7 +7,7 @@ can be left out.
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from . import checks, programs, scenarios
+from . import checks, console, programs, scenarios
 from .programs import Program, Totals
 
 Step = Callable[[], Totals | None]
@@ -26,6 +26,8 @@ class Suite:
     remaining_tests: tuple[str, ...] = ()
     before: tuple[Step, ...] = ()
     after: tuple[Step, ...] = ()
+    # steps without a deadline, which run beside the tests of all suites
+    background: tuple[Step, ...] = ()
     needs_build: bool = True
 
 
@@ -38,7 +40,7 @@ DEFAULT = [
     Suite(
         "lint",
         "rustfmt, clippy, rustdoc, frozen interfaces, module cycles, coverage of Nacos's behaviour",
-        before=(
+        background=(
             checks.rustfmt,
             checks.clippy,
             checks.rustdoc,
@@ -55,7 +57,7 @@ DEFAULT = [
         "each crate's tests: properties, simulations, kills of the store, plugins in the real host, fuzz targets",
         tools=("mariadb",),
         remaining_tests=("muster*",),
-        after=(programs.run_doc_tests,),
+        background=(programs.run_doc_tests,),
     ),
     Suite(
         "node",
@@ -76,7 +78,7 @@ EXTENDED = [
         "checks",
         "licences and sources of crates; Python, shell and TypeScript linters; alert rules; links in the docs",
         tools=("linters",),
-        before=(checks.dependencies, checks.python, checks.shell, checks.typescript, checks.alert_rules, checks.links),
+        background=(checks.dependencies, checks.python, checks.shell, checks.typescript, checks.alert_rules, checks.links),
         needs_build=False,
     ),
     Suite(
@@ -115,7 +117,20 @@ EXTENDED = [
         tools=("postgresql", "redis", "dnsmasq", "nginx", "python-3"),
         tests=("servers::*",),
     ),
-    Suite("languages", "plugins in Rust, C, Go, JavaScript and Python", tools=("toolchains",), tests=("probes::*",)),
+    Suite(
+        "console",
+        "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
+        tools=("console",),
+        background=(console.console_sources, console.console_assets),
+        after=(console.browser_tests,),
+    ),
+    Suite(
+        "languages",
+        "plugins in Rust, C, Go, JavaScript and Python",
+        tools=("toolchains",),
+        tests=("probes::*",),
+        background=(scenarios.example_probes,),
+    ),
     Suite(
         "authoring",
         "the plugin tutorial and templates; shipping plugins through a real OCI registry",
@@ -140,6 +155,9 @@ ON_REQUEST = [
         after=(scenarios.rolling_upgrade,),
     ),
 ]
+
+# These programs run cargo or the examples' build scripts, whose directories the background steps use too.
+AFTER_BACKGROUND = ("probes", "readme", "tutorial")
 
 # Tests that mostly wait run many at a time.
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}

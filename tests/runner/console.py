@@ -1,0 +1,40 @@
+"""Checks and tests of the web console."""
+
+import filecmp
+import json
+import tempfile
+from pathlib import Path
+
+from .commands import MUSTER, ROOT, TARGET, CheckError, run
+from .programs import Totals
+
+CONSOLE = ROOT / "host" / "console"
+
+
+def console_sources() -> None:
+    """Generates the API types from the OpenAPI document, and runs Biome and tsc."""
+    run("npm", "run", "--silent", "check", cwd=CONSOLE)
+
+
+def files(directory: Path) -> set[Path]:
+    return {path.relative_to(directory) for path in directory.rglob("*") if path.is_file()}
+
+
+def console_assets() -> None:
+    """Checks that the committed assets are what the sources build to."""
+    committed = CONSOLE / "dist"
+    with tempfile.TemporaryDirectory() as directory:
+        run("npm", "run", "--silent", "build", "--", "--logLevel=error", f"--outDir={directory}", cwd=CONSOLE)
+        built = Path(directory)
+        if files(built) != files(committed) or not all(
+            filecmp.cmp(built / name, committed / name, False) for name in files(built)
+        ):
+            raise CheckError("host/console/dist is outdated: run `npm run build` in host/console, and commit the result")
+
+
+def browser_tests() -> Totals:
+    report = TARGET / "test-logs" / "console.json"
+    env = {"MUSTER_BIN": str(MUSTER), "CARGO_TARGET_DIR": str(TARGET), "PLAYWRIGHT_JSON_OUTPUT_FILE": str(report)}
+    run("npm", "test", "--silent", "--", "--reporter=list,json", env=env, cwd=CONSOLE)
+    counts = json.loads(report.read_text())["stats"]
+    return Totals(passed=counts["expected"], skipped=counts["skipped"])
