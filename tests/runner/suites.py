@@ -167,6 +167,7 @@ DEFAULT_THREADS = 2
 CPU_HEAVY = (
     "cli::host_limits::the_plugin_pool_fits*",
     "clients::drills::*",
+    "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
     "conformance::*::failed_logins_are_throttled",
     "conformance::*::*limited_to_ten_mebibytes",

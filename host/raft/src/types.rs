@@ -60,6 +60,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("Turned" | "SetLabels" | "SetQuota") => 4,
         Some("AppendPast") => 5,
         Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
+        Some("PluginReview") => 7,
         _ => 0,
     }
 }
@@ -222,6 +223,11 @@ mod tests {
             Command::EnableHistoryAppend,
             upload,
             Command::TrimHistory(Vec::new()),
+            Command::PluginReview {
+                kind: muster_core::plugin::PluginKind::HealthCheck,
+                name: "ping".into(),
+                op: muster_core::rollout::PluginOp::Accept { serial: 1 },
+            },
         ] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), command.level());
         }

@@ -3,9 +3,11 @@
 //! Concurrency limits and queueing are decided by the naming loop. Failures that are not the target's fault
 //! (a missing, broken or rejected plugin, an unreadable secret) are inconclusive.
 
+mod trial;
+
 use crate::check_failures::CheckFailures;
 use crate::naming::{NamingHandle, Proposal};
-use crate::rollout::{ActiveTrials, ProbeRoute, TrialCall, VersionTrial};
+use crate::rollout::{ActiveTrials, TrialCall};
 use crate::secrets::{SecretGrants, SecretStore};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -26,8 +28,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use trial::{ObservedProbe, Trial};
 
 /// Maximum number of cached resolved settings. When it is reached, the cache is cleared.
 const MAX_CACHED_SETTINGS: usize = 1_024;
@@ -141,7 +144,7 @@ pub(crate) struct ProbeRunner {
 /// A probe that is ready to run.
 struct PendingProbe {
     report: BoxFuture<'static, (TargetId, ProbeReport)>,
-    /// A shadow call, which the report does not wait for.
+    /// Shadow calls and recording, which the report does not wait for.
     shadow: Option<BoxFuture<'static, ()>>,
 }
 
@@ -200,22 +203,20 @@ impl ProbeRunner {
             Ok(active) => active,
             Err(report) => return PendingProbe::finished(job.id, report),
         };
-        let Some(trial) = self.context.trials.get(&job.checker.kind) else {
+        let Some((samples, trial)) = self.context.trials.get(&job.checker.kind) else {
             return PendingProbe::active_only(active, job);
         };
-        // A missing secret was already reported, during validation or for the active version.
-        let secrets = &self.context.secrets;
-        let resolved = resolve(&mut self.trial_settings, secrets, &trial.descriptor, &job.checker);
-        let Ok(settings) = resolved else { return PendingProbe::active_only(active, job) };
-        let other = CheckVersion { check: trial.check.clone(), settings, targets: active.targets.clone() };
-        let is_disabled = active.check.is_disabled();
-        match trial.route(&job.target, is_disabled, || self.context.plugins.has_spare_capacity()) {
-            ProbeRoute::Active => PendingProbe::timed(active, trial, job),
-            ProbeRoute::Shadow(permit) => PendingProbe::shadowed(active, other, trial, permit, job),
-            ProbeRoute::Canary => PendingProbe::with_fallback(other, active, trial, job),
-            ProbeRoute::Probation => PendingProbe::with_fallback(active, other, trial, job),
-            ProbeRoute::Watched(permit) => PendingProbe::watched(active, other, trial, permit, job),
-        }
+        let trial = trial.and_then(|state| {
+            // A missing secret was already reported, during validation or for the active version.
+            let secrets = &self.context.secrets;
+            let settings =
+                resolve(&mut self.trial_settings, secrets, &state.descriptor, &job.checker).ok()?;
+            let other =
+                CheckVersion { check: state.check.clone(), settings, targets: active.targets.clone() };
+            let route = state.route(&job.target, || self.context.plugins.has_spare_capacity());
+            Some(Trial { state, other, route })
+        });
+        ObservedProbe { job, active, samples, trial }.start()
     }
 }
 
@@ -258,116 +259,6 @@ impl PendingProbe {
     fn active_only(active: CheckVersion, job: ProbeJob) -> Self {
         Self::new(job.id, async move { active.check(&job.target, job.timeout).await.report() })
     }
-
-    /// Runs the active version and records its latency as the baseline for the candidate.
-    fn timed(active: CheckVersion, trial: Arc<VersionTrial>, job: ProbeJob) -> Self {
-        Self::new(job.id, async move {
-            let result = active.check(&job.target, job.timeout).await;
-            if let Some(call) = result.call() {
-                trial.record_active_latency(&call);
-            }
-            result.report()
-        })
-    }
-
-    /// Runs the candidate concurrently with the active version. The report does not wait for it.
-    fn shadowed(
-        active: CheckVersion,
-        candidate: CheckVersion,
-        trial: Arc<VersionTrial>,
-        permit: OwnedSemaphorePermit,
-        job: ProbeJob,
-    ) -> Self {
-        let (sender, receiver) = oneshot::channel();
-        let job = Arc::new(job);
-        let shadow_job = job.clone();
-        let shadow = async move {
-            let _permit = permit;
-            let result = candidate.check(&shadow_job.target, shadow_job.timeout).await;
-            if result.has_passed()
-                && trial.needs_fault_test()
-                && let Ok(call) = candidate.build_call(&shadow_job.target, shadow_job.timeout).await
-            {
-                trial.run_fault_test(call).await;
-            }
-            // Without the active version's result there is nothing to compare.
-            let active: Option<CheckAttempt> = receiver.await.ok();
-            if let Some(call) = result.call() {
-                trial.record_probe(
-                    &shadow_job.target,
-                    &call,
-                    active.as_ref().and_then(CheckAttempt::call).as_ref(),
-                );
-            }
-        };
-        let run = Self::new(job.id, async move {
-            let result = active.check(&job.target, job.timeout).await;
-            // The candidate may have been rolled back.
-            let _ = sender.send(result.clone());
-            result.report()
-        });
-        let shadow = AssertUnwindSafe(shadow).catch_unwind().map(drop);
-        Self { shadow: Some(Box::pin(shadow)), ..run }
-    }
-
-    /// Reports the new version's verdict, and runs the previous version concurrently for comparison.
-    fn watched(
-        active: CheckVersion,
-        previous: CheckVersion,
-        trial: Arc<VersionTrial>,
-        permit: OwnedSemaphorePermit,
-        job: ProbeJob,
-    ) -> Self {
-        let (sender, receiver) = oneshot::channel();
-        let (shadow_job, shadow) = ((job.target.clone(), job.timeout), (previous.clone(), trial.clone()));
-        let shadow = async move {
-            let _permit = permit;
-            let ((previous, trial), (target, timeout)) = (shadow, shadow_job);
-            let result = previous.check(&target, timeout).await;
-            // If the new version failed, the report calls the previous version itself and counts it there.
-            let active: Option<CheckAttempt> = receiver.await.ok();
-            if let (Some(active), Some(previous)) =
-                (active.as_ref().and_then(CheckAttempt::call), result.call())
-            {
-                trial.record_probation_probe(&target, &active, &previous);
-            }
-        };
-        let run = Self::new(job.id, async move {
-            let candidate_result = active.check(&job.target, job.timeout).await;
-            let Some(call) = candidate_result.call() else { return candidate_result.report() };
-            if trial.is_sufficient(&call) {
-                // The shadow call may have been dropped.
-                let _ = sender.send(candidate_result.clone());
-                return candidate_result.report();
-            }
-            let result = previous.check(&job.target, job.timeout).await;
-            trial.record_probe(&job.target, &call, result.call().as_ref());
-            result.report()
-        });
-        let shadow = AssertUnwindSafe(shadow).catch_unwind().map(drop);
-        Self { shadow: Some(Box::pin(shadow)), ..run }
-    }
-
-    /// Runs the candidate. If its verdict does not count on its own, runs the other version with a fresh
-    /// timeout.
-    fn with_fallback(
-        candidate: CheckVersion,
-        other: CheckVersion,
-        trial: Arc<VersionTrial>,
-        job: ProbeJob,
-    ) -> Self {
-        Self::new(job.id, async move {
-            let candidate_result = candidate.check(&job.target, job.timeout).await;
-            let Some(call) = candidate_result.call() else { return candidate_result.report() };
-            if trial.is_sufficient(&call) {
-                trial.record_probe(&job.target, &call, None);
-                return candidate_result.report();
-            }
-            let result = other.check(&job.target, job.timeout).await;
-            trial.record_probe(&job.target, &call, result.call().as_ref());
-            result.report()
-        })
-    }
 }
 
 /// Turns a panic in a host function into an inconclusive report. It says nothing about the target and must
@@ -387,16 +278,10 @@ enum CheckAttempt {
 }
 
 impl CheckAttempt {
-    fn has_passed(&self) -> bool {
-        matches!(self, Self::Called(Ok(Verdict { outcome: Outcome::Passed, .. }), _))
-    }
-
     fn call(&self) -> Option<TrialCall<'_>> {
         match self {
             Self::Unresolved(..) => None,
-            Self::Called(result, elapsed) => {
-                Some(TrialCall { result: result.as_ref().map(|verdict| verdict.outcome), elapsed: *elapsed })
-            }
+            Self::Called(result, elapsed) => Some(TrialCall { result: result.as_ref(), elapsed: *elapsed }),
         }
     }
 

@@ -3,10 +3,14 @@
 use crate::comparison::VersionTrial;
 use crate::history::{HistoryEvent, RolloutHistory};
 use crate::package::VersionOrigin;
+use crate::samples::ProbeSamples;
 use crate::status::{CandidateView, RollbackRecord};
 use muster_core::Millis;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, Promotion, Rollout, RolloutStage, RolloutStats};
+use muster_core::rollout::{
+    Comparison, Difference, PluginDigests, PluginOp, Review, Rollout, RolloutDecisions, RolloutStage,
+    RolloutStats, merge_differences,
+};
 use muster_wasm::{PluginCounters, PluginVersion};
 use std::sync::Arc;
 
@@ -22,8 +26,11 @@ pub(crate) struct PluginRollouts {
     /// Rolled-back versions, without duplicates, most recent last.
     rolled_back: Vec<RollbackRecord>,
     pub(crate) history: RolloutHistory,
-    /// Serial and reason of a version rejected on this node. Proposed until the withdrawal is committed.
-    pub(crate) refused: Option<(u64, String)>,
+    /// Serial of a version rejected on this node, and the operation that withdraws it. Proposed until it is
+    /// committed.
+    pub(crate) refused: Option<(u64, PluginOp)>,
+    /// Time before which a pause is not proposed again, because an older member cannot apply it.
+    pub(crate) pause_retry_at: Millis,
     /// Serial of a version that the cluster activated but this node cannot use.
     pub(crate) missed: Option<u64>,
     /// Whether the candidate was ready on every live member at the last check.
@@ -70,8 +77,13 @@ pub(crate) struct LocalCandidate {
     pub(crate) digests: PluginDigests,
     pub(crate) origin: VersionOrigin,
     pub(crate) scope: RolloutScope,
-    /// The stage to which an operator has promoted it.
-    pub(crate) promotion: Promotion,
+    pub(crate) decisions: RolloutDecisions,
+    /// The differences found on this node or reported by other members.
+    pub(crate) differences: Vec<Difference>,
+    /// Number of cases in the latest comparison, and how many of them differed.
+    pub(crate) tests: (u64, u64),
+    /// `None` unless it is a health check.
+    pub(crate) samples: Option<Arc<ProbeSamples>>,
     /// Whether no reachable member has its files.
     pub(crate) files_missing: bool,
     pub(crate) rollout: Rollout,
@@ -92,25 +104,44 @@ impl LocalCandidate {
 
     /// Returns the statistics of the current stage.
     pub(crate) fn stats(&self) -> RolloutStats {
-        match (&self.trial, &self.version) {
+        let calls = match (&self.trial, &self.version) {
             (Some(trial), _) => trial.stats(),
             (None, Some(version)) if self.rollout.stage() == RolloutStage::Probation => {
                 let info = version.info();
                 stats_since(info.kind, &self.baseline, &info.counters)
             }
             _ => RolloutStats::default(),
-        }
+        };
+        let is_unused_here = self.samples.as_ref().is_some_and(|samples| !samples.is_used());
+        RolloutStats { test_cases: self.tests.0, test_differences: self.tests.1, is_unused_here, ..calls }
+    }
+
+    pub(crate) fn set_comparison(&mut self, comparison: &Comparison) {
+        self.tests = (comparison.cases, comparison.differences.len() as u64);
+        merge_differences(&mut self.differences, &comparison.differences);
+    }
+
+    /// Adopts the stored differences and the operator's decision.
+    pub(crate) fn set_review(&mut self, review: &Review) {
+        self.decisions.paused |= review.is_paused();
+        self.decisions.accepted |= review.accepted;
+        merge_differences(&mut self.differences, &review.differences);
+    }
+
+    pub(crate) fn version_name(&self) -> Option<String> {
+        self.version.as_ref().map(|version| version.descriptor().version.clone())
     }
 
     pub(crate) fn view(&self) -> CandidateView {
-        CandidateView::new(
-            self.digests.clone(),
-            self.rollout.clone(),
-            self.stats(),
-            self.version.clone(),
-            self.trial.clone(),
-            self.files_missing,
-        )
+        CandidateView {
+            digests: self.digests.clone(),
+            rollout: self.rollout.clone(),
+            stats: self.stats(),
+            differences: self.differences.clone(),
+            is_accepted: self.decisions.accepts_differences(),
+            version: self.version.clone(),
+            files_missing: self.files_missing,
+        }
     }
 }
 

@@ -1,69 +1,75 @@
-//! Trials compare a candidate with another version on real probes: routing and statistics. Every probe reads
-//! them without a lock.
+//! Trials compare a candidate with another version on real probes: routing and statistics. Every probe finds
+//! its trial without a lock.
 
-use arc_swap::{ArcSwap, Guard};
-use muster_core::plugin::{Descriptor, Outcome, Target};
+use crate::samples::ProbeSamples;
+use crate::validation::inconclusive;
+use arc_swap::ArcSwap;
+use muster_core::plugin::{Descriptor, Target, Verdict};
 use muster_core::rollout::{
-    RolloutStage, RolloutStats, VerdictTrust, in_share, verdict_trust, verdicts_agree,
+    Difference, RolloutLimits, RolloutStage, RolloutStats, merge_differences, share_position, verdicts_agree,
 };
-use muster_wasm::{CheckCall, HealthCheck, PluginError, PluginMeter};
+use muster_wasm::{HealthCheck, PluginError, PluginMeter};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 /// Maximum number of concurrent shadow calls per candidate. Further ones are skipped.
 const MAX_SHADOW_CALLS: usize = 64;
+/// Maximum number of targets that get extra comparisons at the same time.
+const MAX_CATCHING_UP: usize = 4;
 
-/// The running trials, by plugin name.
+/// The samples of a health check, and its trial if one is running.
+type ObservedCheck = (Arc<ProbeSamples>, Option<Arc<VersionTrial>>);
+
+/// The health checks that can be upgraded, by name.
 #[derive(Clone, Debug, Default)]
-pub struct ActiveTrials(Arc<ArcSwap<BTreeMap<String, Arc<VersionTrial>>>>);
+pub struct ActiveTrials(Arc<ArcSwap<BTreeMap<String, ObservedCheck>>>);
 
 impl ActiveTrials {
-    /// Returns the trial of the plugin `name`. Usually there is none.
-    pub fn get(&self, name: &str) -> Option<Arc<VersionTrial>> {
-        let all: Guard<_> = self.0.load();
-        if all.is_empty() { None } else { all.get(name).cloned() }
+    /// Returns the samples and the trial of the plugin `name`, or `None` if it cannot be upgraded.
+    pub fn get(&self, name: &str) -> Option<ObservedCheck> {
+        self.0.load().get(name).cloned()
     }
 
-    pub(crate) fn set(&self, name: &str, trial: Option<Arc<VersionTrial>>) {
+    /// Returns the samples of a plugin, and starts collecting them if necessary.
+    pub(crate) fn samples(&self, name: &str) -> Arc<ProbeSamples> {
+        self.get(name).map_or_else(|| self.set(name, None), |(samples, _)| samples)
+    }
+
+    /// Sets the trial of a plugin and returns its samples. Only the rollout task writes.
+    pub(crate) fn set(&self, name: &str, trial: Option<Arc<VersionTrial>>) -> Arc<ProbeSamples> {
         let mut all = BTreeMap::clone(&self.0.load());
-        match trial {
-            Some(trial) => drop(all.insert(name.to_owned(), trial)),
-            None => drop(all.remove(name)),
-        }
+        let entry = all.entry(name.to_owned()).or_default();
+        entry.1 = trial;
+        let samples = entry.0.clone();
         self.0.store(Arc::new(all));
+        samples
     }
 }
 
-/// The candidate's role in one probe.
+/// The inactive version's role in one probe.
 pub enum ProbeRoute {
     /// It is not called.
     Active,
-    /// It runs alongside the active version.
+    /// It runs alongside the active version, and is only compared.
     Shadow(OwnedSemaphorePermit),
-    /// It decides the verdict.
+    /// Its verdict is used if it has the same effect as the active version's.
     Canary,
-    /// It is the active version and decides the verdict.
-    Probation,
-    /// Like `Probation`, with the previous version running alongside.
-    Watched(OwnedSemaphorePermit),
 }
 
 /// The parts of a call that are counted.
+#[derive(Clone, Copy)]
 pub struct TrialCall<'a> {
-    /// The outcome, or the fault of the plugin.
-    pub result: Result<Outcome, &'a PluginError>,
+    /// The verdict, or the fault of the plugin.
+    pub result: Result<&'a Verdict, &'a PluginError>,
     /// The duration of the call.
     pub elapsed: Duration,
 }
 
 impl TrialCall<'_> {
-    fn outcome(&self) -> Option<Outcome> {
-        self.result.ok()
-    }
-
     /// Returns whether the version failed on this target. Overload, an operator's quarantine and shutdown do
     /// not count.
     fn has_failed(&self) -> bool {
@@ -89,7 +95,11 @@ pub struct VersionTrial {
     /// The descriptor of that version.
     pub descriptor: Arc<Descriptor>,
     stage: RolloutStage,
-    shadow_share: u64,
+    limits: RolloutLimits,
+    started: Instant,
+    /// The position of the first target that was probed in canary. It is in the share, however small that is.
+    first_canary: OnceLock<u64>,
+    catching_up: Semaphore,
     probes: AtomicU64,
     shadows: Arc<Semaphore>,
     verdicts: AtomicU64,
@@ -101,11 +111,7 @@ pub struct VersionTrial {
     latency: PluginMeter,
     active_latency: PluginMeter,
     example: OnceLock<String>,
-    /// Whether a fault-injection test is running.
-    injecting_faults: AtomicBool,
-    has_passed: AtomicBool,
-    fault_test_passed: AtomicBool,
-    fault_test_failed: AtomicBool,
+    differences: Mutex<Vec<Difference>>,
 }
 
 impl std::fmt::Debug for VersionTrial {
@@ -118,13 +124,16 @@ impl std::fmt::Debug for VersionTrial {
 }
 
 impl VersionTrial {
-    pub(crate) fn new(check: HealthCheck, stage: RolloutStage, shadow_share: u16) -> Self {
+    pub(crate) fn new(check: HealthCheck, stage: RolloutStage, limits: RolloutLimits) -> Self {
         let zero = || AtomicU64::new(0);
         Self {
             descriptor: check.descriptor(),
             check,
             stage,
-            shadow_share: shadow_share.into(),
+            limits,
+            started: Instant::now(),
+            first_canary: OnceLock::new(),
+            catching_up: Semaphore::new(MAX_CATCHING_UP),
             probes: zero(),
             shadows: Arc::new(Semaphore::new(MAX_SHADOW_CALLS)),
             verdicts: zero(),
@@ -136,145 +145,123 @@ impl VersionTrial {
             latency: PluginMeter::default(),
             active_latency: PluginMeter::default(),
             example: OnceLock::new(),
-            injecting_faults: AtomicBool::new(false),
-            has_passed: AtomicBool::new(false),
-            fault_test_passed: AtomicBool::new(false),
-            fault_test_failed: AtomicBool::new(false),
+            differences: Mutex::default(),
         }
     }
 
-    /// Returns the candidate's role in the next probe of `target`.
-    ///
-    /// `is_disabled`: an operator has quarantined the plugin, so it must cause no health transitions.
-    /// `has_capacity`: whether shadow calls may start.
-    pub fn route(&self, target: &Target, is_disabled: bool, has_capacity: impl Fn() -> bool) -> ProbeRoute {
-        let acquire = || self.shadows.clone().try_acquire_owned().ok().filter(|_| has_capacity());
-        let shadow = || acquire().map_or(ProbeRoute::Active, ProbeRoute::Shadow);
-        match self.stage {
-            RolloutStage::Shadow if self.should_sample() => shadow(),
-            RolloutStage::Canary { share } if in_share(target, share) && is_disabled => shadow(),
-            RolloutStage::Canary { share } if in_share(target, share) => ProbeRoute::Canary,
-            RolloutStage::Probation if self.should_sample() => {
-                acquire().map_or(ProbeRoute::Probation, ProbeRoute::Watched)
-            }
-            RolloutStage::Probation => ProbeRoute::Probation,
-            _ => ProbeRoute::Active,
-        }
+    /// Returns the inactive version's role in the next probe of `target`. `has_capacity`: whether shadow calls
+    /// may start.
+    pub fn route(&self, target: &Target, has_capacity: impl Fn() -> bool) -> ProbeRoute {
+        let is_sampled = match self.stage {
+            RolloutStage::Canary if self.is_in_canary(target) => return ProbeRoute::Canary,
+            RolloutStage::Canary => self.is_behind(),
+            _ => self.limits.shadow_share > 0 && (self.should_sample() || self.is_behind()),
+        };
+        let permit = (is_sampled && has_capacity()).then(|| self.shadows.clone().try_acquire_owned().ok());
+        permit.flatten().map_or(ProbeRoute::Active, ProbeRoute::Shadow)
     }
 
-    /// Samples the shadow share evenly across probes, and over time across all targets.
+    fn is_in_canary(&self, target: &Target) -> bool {
+        let position = share_position(target);
+        position < u64::from(self.limits.canary_share)
+            || position == *self.first_canary.get_or_init(|| position)
+    }
+
+    /// Samples the shadow share evenly. Steps of the golden ratio have no period, so no target is always
+    /// skipped.
     fn should_sample(&self) -> bool {
-        let nth = self.probes.fetch_add(1, Ordering::Relaxed) % 1_000_000;
-        nth * self.shadow_share / 1000 != (nth + 1) * self.shadow_share / 1000
+        let position = self.probes.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        position / (u64::MAX / 1000 + 1) < u64::from(self.limits.shadow_share)
     }
 
-    /// Returns whether the other version need not be called. An operator's quarantine also covers the
-    /// previous version.
-    pub fn is_sufficient(&self, candidate: &TrialCall<'_>) -> bool {
-        let is_disabled = matches!(candidate.result, Err(PluginError::Disabled { .. }));
-        is_disabled || verdict_trust(self.stage, candidate.outcome()) == VerdictTrust::Trusted
+    /// Returns whether shadow or canary has fewer runs than it needs to end on time. The runs are spread over
+    /// three quarters of the stage, which leaves room for the interval between probes.
+    pub fn is_behind(&self) -> bool {
+        let done = match self.stage {
+            RolloutStage::Shadow => {
+                self.agreed.load(Ordering::Relaxed) + self.disagreed.load(Ordering::Relaxed)
+            }
+            RolloutStage::Canary => self.verdicts.load(Ordering::Relaxed),
+            _ => return false,
+        };
+        let (runs, time) = self.limits.requirements(self.stage);
+        let due = u128::from(runs) * self.started.elapsed().as_millis() * 4 / u128::from(time.0.max(1)) / 3;
+        done < runs && u128::from(done) < due
     }
 
-    /// Records the candidate's call and, unless its verdict was sufficient, that of the other version.
+    /// Returns a permit for extra comparisons, unless enough are running.
+    pub fn catch_up_permit(&self) -> Option<SemaphorePermit<'_>> {
+        self.catching_up.try_acquire().ok()
+    }
+
+    /// Returns whether the previous version must stand in for this call of the active one. An operator's
+    /// quarantine covers both.
+    pub fn needs_fallback(&self, active: &TrialCall<'_>) -> bool {
+        self.stage == RolloutStage::Probation
+            && active.result.is_err_and(|error| !matches!(error, PluginError::Disabled { .. }))
+    }
+
+    /// Records the calls of one probe. Returns whether the versions agree, or `None` if they cannot be compared.
     ///
     /// If both fail, the target or its settings are at fault. This keeps one service that breaks every
     /// version from blocking a rollout.
-    pub fn record_probe(&self, target: &Target, candidate: &TrialCall<'_>, other: Option<&TrialCall<'_>>) {
-        self.count(candidate, other);
-        // During probation the previous version is called only after a failure, so there is nothing to
-        // compare.
-        if let Some(active) = other.filter(|_| self.stage != RolloutStage::Probation) {
-            self.compare(target, candidate, active);
-        }
-    }
-
-    /// Records a probe during probation, with the previous version's concurrent call.
-    pub fn record_probation_probe(
+    pub fn record(
         &self,
         target: &Target,
-        candidate: &TrialCall<'_>,
-        previous: &TrialCall<'_>,
-    ) {
-        self.count(candidate, Some(previous));
-        self.compare(target, candidate, previous);
-    }
-
-    /// Returns whether the fault-injection test is still outstanding.
-    pub fn needs_fault_test(&self) -> bool {
-        !self.fault_test_passed.load(Ordering::Relaxed) && !self.fault_test_failed.load(Ordering::Relaxed)
-    }
-
-    /// Repeats a passed probe with injected faults to check that the candidate detects them. Runs once.
-    pub async fn run_fault_test(&self, call: CheckCall) {
-        if self.injecting_faults.swap(true, Ordering::AcqRel) {
-            return;
-        }
-        let (address, port) = (call.target.address.clone(), call.target.port);
-        match self.check.test_injected_faults(call).await {
-            Ok(was_healthy) => self.fault_test_passed.store(was_healthy, Ordering::Relaxed),
-            Err(failure) => {
-                let _ = self.example.set(format!("{address}:{port}: {failure}"));
-                self.fault_test_failed.store(true, Ordering::Relaxed);
+        active: Option<TrialCall<'_>>,
+        other: Option<TrialCall<'_>>,
+    ) -> Option<bool> {
+        let is_active = self.stage == RolloutStage::Probation;
+        let (candidate, baseline) = if is_active { (active?, other) } else { (other?, active) };
+        self.count(&candidate, baseline.as_ref());
+        let baseline = baseline?;
+        let expected = baseline.result.ok()?;
+        let difference = match candidate.result {
+            Ok(verdict) if verdicts_agree(verdict.outcome, expected.outcome) => {
+                // Different verdicts take different time, which is no malfunction.
+                self.latency.record_call(candidate.elapsed);
+                self.active_latency.record_call(baseline.elapsed);
+                self.agreed.fetch_add(1, Ordering::Relaxed);
+                return Some(true);
             }
-        }
-        self.injecting_faults.store(false, Ordering::Release);
+            Ok(verdict) => Difference::health(target, false, expected, verdict),
+            Err(error @ PluginError::EndpointTimedOut { .. }) if !is_active => {
+                Difference::health(target, false, expected, &inconclusive(error))
+            }
+            Err(_) => return None,
+        };
+        merge_differences(
+            &mut self.differences.lock().unwrap_or_else(PoisonError::into_inner),
+            &[difference],
+        );
+        self.disagreed.fetch_add(1, Ordering::Release);
+        Some(false)
     }
 
     fn count(&self, candidate: &TrialCall<'_>, other: Option<&TrialCall<'_>>) {
-        let increment = |counter: &AtomicU64| {
-            counter.fetch_add(1, Ordering::Relaxed);
-        };
-        match candidate.result {
-            Ok(outcome) => {
-                self.has_passed.fetch_or(outcome == Outcome::Passed, Ordering::Relaxed);
-                self.latency.record_call(candidate.elapsed);
-                increment(&self.verdicts);
-            }
-            Err(error) if !is_version_fault(error) || other.is_some_and(TrialCall::has_failed) => {}
+        let counter = match candidate.result {
+            Ok(_) => &self.verdicts,
+            Err(error) if !is_version_fault(error) || other.is_some_and(TrialCall::has_failed) => return,
             Err(error) => {
-                increment(match error {
+                let _ = self.example.set(error.to_string());
+                match error {
                     PluginError::Trap { .. } => &self.traps,
                     PluginError::Deadline { .. } | PluginError::Cpu { .. } => &self.timeouts,
                     _ => &self.faults,
-                });
-                let _ = self.example.set(error.to_string());
+                }
             }
-        }
+        };
+        counter.fetch_add(1, Ordering::Release);
     }
 
-    fn compare(&self, target: &Target, candidate: &TrialCall<'_>, active: &TrialCall<'_>) {
-        let increment = |counter: &AtomicU64| {
-            counter.fetch_add(1, Ordering::Relaxed);
-        };
-        self.record_active_latency(active);
-        let agree = match candidate.result {
-            Err(PluginError::EndpointTimedOut { .. }) => active.result.is_ok().then_some(false),
-            _ => verdicts_agree(candidate.outcome(), active.outcome()),
-        };
-        match agree {
-            Some(true) => increment(&self.agreed),
-            Some(false) => {
-                increment(&self.disagreed);
-                let label = |outcome: Option<Outcome>| outcome.map_or("nothing", Outcome::as_str);
-                let (new, old) = (label(candidate.outcome()), label(active.outcome()));
-                let (address, port) = (&target.address, target.port);
-                let role = if self.stage == RolloutStage::Probation { "former" } else { "active" };
-                let _ = self.example.set(format!("{address}:{port}: {new}, the {role} version says {old}"));
-            }
-            None => {}
-        }
-    }
-
-    /// Records the active version's latency as the baseline for the candidate.
-    pub fn record_active_latency(&self, active: &TrialCall<'_>) {
-        if active.result.is_ok() {
-            self.active_latency.record_call(active.elapsed);
-        }
+    /// Adds the instances on which the versions have disagreed to `all`.
+    pub(crate) fn collect_differences(&self, all: &mut Vec<Difference>) {
+        merge_differences(all, &self.differences.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     /// Returns the statistics so far.
     pub(crate) fn stats(&self) -> RolloutStats {
-        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let load = |counter: &AtomicU64| counter.load(Ordering::Acquire);
         RolloutStats {
             responses: load(&self.verdicts),
             agreed: load(&self.agreed),
@@ -282,14 +269,13 @@ impl VersionTrial {
             traps: load(&self.traps),
             timeouts: load(&self.timeouts),
             faults: load(&self.faults),
-            missed_fault: self.fault_test_failed.load(Ordering::Relaxed),
-            fault_injection_pending: self.has_passed.load(Ordering::Relaxed) && self.needs_fault_test(),
             p99_us: self.latency.snapshot().p99_us,
             active_p99_us: self.active_latency.snapshot().p99_us,
+            ..RolloutStats::default()
         }
     }
 
-    /// Returns the first failure or disagreement.
+    /// Returns the first failure.
     pub(crate) fn example(&self) -> Option<&str> {
         self.example.get().map(String::as_str)
     }

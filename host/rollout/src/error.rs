@@ -97,10 +97,7 @@ impl From<RolloutError> for ApiError {
             RolloutError::Unknown { .. } => Self::not_found(codes::RESOURCE_NOT_FOUND, error.to_string()),
             RolloutError::Ambiguous { .. }
             | RolloutError::NoCandidate { .. }
-            | RolloutError::NotPromotable {
-                source: PromoteError::NotValidated | PromoteError::AlreadyActive | PromoteError::RolledBack,
-                ..
-            }
+            | RolloutError::NotPromotable { .. }
             | RolloutError::NoPrevious { .. }
             | RolloutError::AlreadyActive { .. }
             | RolloutError::NotTrusted { .. }

@@ -34,6 +34,8 @@ pub enum RolloutRequest {
         /// Skip the remaining stages.
         to_active: bool,
     },
+    /// Accept the differences of the candidate.
+    Accept,
     /// Withdraw the candidate, or restore the previous version.
     RollBack,
     /// Quarantine the plugin, or release it.

@@ -11,6 +11,7 @@ use muster_core::audit::AuditActor;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage, RolloutStats};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ pub(crate) const HISTORY_FILE: &str = "stories.json";
 const MAX_VERSIONS: usize = 12;
 /// Maximum number of entries per version. The oldest is dropped, except the first, which records how the
 /// version arrived.
-const MAX_ENTRIES: usize = 16;
+const MAX_ENTRIES: usize = 24;
 /// Maximum length of a reason, which may contain plugin output.
 const MAX_REASON_CHARS: usize = 2_000;
 
@@ -41,13 +42,13 @@ pub(crate) enum HistoryEvent {
     /// Activated by the cluster while this node was offline.
     CaughtUp,
     /// An operator requested this action.
-    Requested(AuditActor, &'static str),
-    /// Passed validation; whether that included simulated failing targets.
-    Validated(bool),
-    /// Entered a stage, with the statistics of the previous one.
-    Entered(RolloutStage, RolloutStats),
-    /// The canary share was increased because it contained no probed target.
-    Widened(u16),
+    Requested(AuditActor, OperatorAction),
+    /// Passed validation, with the number of cases on which it was compared with the active version.
+    Validated(u64),
+    Shadow,
+    /// Entered canary with this share in permille, and the statistics of the previous stage.
+    Canary(u16, RolloutStats),
+    Paused,
     /// Ready on this node.
     Ready,
     /// Activated, replacing the given version.
@@ -62,12 +63,43 @@ pub(crate) enum HistoryEvent {
     Restored,
 }
 
+/// An operator's command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OperatorAction {
+    Promote,
+    Activate,
+    Accept,
+    RollBack,
+    Quarantine,
+    Release,
+}
+
+impl OperatorAction {
+    /// Returns its code and its description.
+    const fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Promote => ("promoted", "promoted to the next stage"),
+            Self::Activate => ("activation-requested", "activation without further tests requested"),
+            Self::Accept => ("accepted", "differences accepted"),
+            Self::RollBack => ("rollback-requested", "rollback requested"),
+            Self::Quarantine => ("quarantined", "quarantined"),
+            Self::Release => ("released", "released from quarantine"),
+        }
+    }
+}
+
 /// A formatted event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct HistoryEntry {
     /// Wall-clock time.
     at: Millis,
     text: String,
+    /// Identifies the event. Empty in entries of older releases.
+    #[serde(default)]
+    code: String,
+    /// The values in the text.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    values: Value,
     /// The member that reported the reason. Displayed with its current address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<u64>,
@@ -106,10 +138,14 @@ impl RolloutHistory {
             version: None,
             entries: Vec::new(),
         });
-        if history.entries.len() == MAX_ENTRIES {
+        if history.entries.len() >= MAX_ENTRIES {
             history.entries.remove(1);
         }
-        history.entries.push(HistoryEntry::new(date, event));
+        // A request is recorded once it has succeeded, by which time its effects may be there.
+        let is_request = matches!(event, HistoryEvent::Requested(..));
+        let later =
+            history.entries.iter().skip(1).rev().take_while(|entry| is_request && entry.at >= date).count();
+        history.entries.insert(history.entries.len() - later, HistoryEntry::new(date, event));
         versions.push(history);
         if versions.len() > MAX_VERSIONS {
             versions.remove(0);
@@ -132,66 +168,118 @@ impl RolloutHistory {
 }
 
 impl VersionHistory {
-    /// Returns the time and text of each entry. `member` maps a member id to its name.
-    pub(crate) fn lines(&self, member: impl Fn(u64) -> String) -> impl Iterator<Item = (Millis, String)> {
-        self.entries.iter().map(move |entry| {
-            let prefix = entry.member.map(|id| format!("member {}: ", member(id))).unwrap_or_default();
-            (entry.at, format!("{}{prefix}{}", entry.text, entry.reason))
-        })
+    /// Returns the entries for the API. `member` maps a member id to its name.
+    pub(crate) fn to_json(&self, member: impl Fn(u64) -> String) -> Value {
+        let entry = |entry: &HistoryEntry| {
+            let member = entry.member.map(&member);
+            let prefix = member.as_ref().map(|name| format!("member {name}: ")).unwrap_or_default();
+            let mut values = entry.values.as_object().cloned().unwrap_or_default();
+            values.extend(member.map(|name| ("member".to_owned(), name.into())));
+            if !entry.reason.is_empty() {
+                values.insert("message".into(), entry.reason.as_str().into());
+            }
+            json!({
+                "time": entry.at,
+                "text": format!("{}{prefix}{}", entry.text, entry.reason),
+                "code": if entry.code.is_empty() { "text" } else { &entry.code },
+                "values": values,
+            })
+        };
+        self.entries.iter().map(entry).collect()
     }
 }
 
 impl HistoryEntry {
     fn new(at: Millis, event: HistoryEvent) -> Self {
-        let entry = |text: String| Self { at, text, member: None, reason: String::new() };
-        entry(match event {
-            HistoryEvent::Installed(by) => format!("installed {}", describe_actor(&by)),
-            HistoryEvent::Found => "found in plugins.directory".into(),
-            HistoryEvent::Loaded => "activated at startup, from plugins.directory".into(),
-            HistoryEvent::Switched => "activated by a lookup switch, from plugins.directory".into(),
-            HistoryEvent::Replicated => "installed through another member".into(),
-            HistoryEvent::CaughtUp => "activated by the other members while this one was offline".into(),
-            HistoryEvent::Requested(by, action) => format!("{action} {}", describe_actor(&by)),
-            HistoryEvent::Validated(true) => "validated: detected all simulated failures".into(),
-            HistoryEvent::Validated(false) => "validated: accepts all settings in use".into(),
-            HistoryEvent::Entered(RolloutStage::Shadow, _) => {
-                "shadow: runs alongside the active version, which decides".into()
+        let entry = |code: &str, values: Value, text: &str| Self {
+            at,
+            text: text.to_owned(),
+            code: code.to_owned(),
+            values,
+            member: None,
+            reason: String::new(),
+        };
+        let plain = |code: &str, text: &str| entry(code, Value::Null, text);
+        let by = |(code, action): (&str, &str), actor: &AuditActor| {
+            let values = json!({ "user": actor.name.as_deref(), "from": &*actor.from });
+            entry(code, values, &format!("{action} {}", describe_actor(actor)))
+        };
+        match event {
+            HistoryEvent::Installed(actor) => by(("installed", "installed"), &actor),
+            HistoryEvent::Found => plain("found", "found in plugins.directory"),
+            HistoryEvent::Loaded => plain("loaded", "activated at startup, from plugins.directory"),
+            HistoryEvent::Switched => {
+                plain("switched", "activated by a lookup switch, from plugins.directory")
             }
-            HistoryEvent::Entered(RolloutStage::Canary { share }, stats) => {
-                format!(
-                    "canary: {}decides for {} % of the targets",
-                    describe_comparison(stats),
-                    f64::from(share) / 10.0
+            HistoryEvent::Replicated => plain("replicated", "installed through another member"),
+            HistoryEvent::CaughtUp => {
+                plain("caught-up", "activated by the other members while this one was offline")
+            }
+            HistoryEvent::Requested(actor, action) => by(action.names(), &actor),
+            HistoryEvent::Validated(cases) => {
+                let tests =
+                    if cases == 0 { String::new() } else { format!("; compared on {cases} test cases") };
+                entry(
+                    "validated",
+                    json!({ "cases": cases }),
+                    &format!("validated: accepts all settings in use{tests}"),
                 )
             }
-            HistoryEvent::Entered(stage, _) => stage.as_str().into(),
-            HistoryEvent::Widened(share) => {
-                format!(
-                    "canary: no target in its share was probed; now decides for {} % of the targets",
-                    f64::from(share) / 10.0
+            HistoryEvent::Shadow => {
+                plain("shadow", "shadow: runs alongside the active version, which decides")
+            }
+            HistoryEvent::Canary(share, stats) => {
+                let share = f64::from(share) / 10.0;
+                let values =
+                    json!({ "share": share / 100.0, "agreed": stats.agreed, "disagreed": stats.disagreed });
+                let comparison = describe_comparison(stats);
+                entry(
+                    "canary",
+                    values,
+                    &format!("canary: {comparison}checks {share} % of the targets, at least one"),
                 )
             }
-            HistoryEvent::Ready => "ready on this member; activates once ready on all".into(),
-            HistoryEvent::Activated(Some(previous)) => format!("active, replacing {previous}"),
-            HistoryEvent::Activated(None) => "active, the first version".into(),
-            HistoryEvent::ProbationPassed => "passed probation".into(),
+            HistoryEvent::Paused => plain("paused", "paused: differs from the active version"),
+            HistoryEvent::Ready => plain("ready", "ready on this member; activates once ready on all"),
+            HistoryEvent::Activated(Some(previous)) => {
+                entry("activated", json!({ "version": previous }), &format!("active, replacing {previous}"))
+            }
+            HistoryEvent::Activated(None) => plain("activated", "active, the first version"),
+            HistoryEvent::ProbationPassed => plain("probation-passed", "passed probation"),
             HistoryEvent::Failed(stage, reason, example) => {
+                let values = json!({ "stage": stage.as_str(), "reason": reason.as_str() });
                 let example = example.map(|text| format!(" ({text})")).unwrap_or_default();
-                let (member, reason_text) = match reason {
-                    RollbackReason::Member { node, reason: reason_text } => (Some(node), reason_text),
+                let (member, reason) = match reason {
+                    RollbackReason::Member { node, reason } => (Some(node), reason),
                     other => (None, other.to_string()),
                 };
-                let text = format!("rolled back in {}: ", stage.as_str());
-                return Self {
-                    at,
-                    text,
+                let reason = (reason + &example).chars().take(MAX_REASON_CHARS).collect();
+                Self {
                     member,
-                    reason: (reason_text + &example).chars().take(MAX_REASON_CHARS).collect(),
-                };
+                    reason,
+                    ..entry("rolled-back", values, &format!("rolled back {}: ", describe_stage(stage)))
+                }
             }
-            HistoryEvent::Replaced(by) => format!("replaced by {by}"),
-            HistoryEvent::Restored => "active again".into(),
-        })
+            HistoryEvent::Replaced(by) => {
+                entry("replaced", json!({ "version": by }), &format!("replaced by {by}"))
+            }
+            HistoryEvent::Restored => plain("restored", "active again"),
+        }
+    }
+}
+
+/// Returns a phrase that completes "rolled back".
+const fn describe_stage(stage: RolloutStage) -> &'static str {
+    match stage {
+        RolloutStage::Received => "during verification",
+        RolloutStage::Verified => "during compilation",
+        RolloutStage::Compiled | RolloutStage::Validated => "during validation",
+        RolloutStage::Shadow => "in shadow",
+        RolloutStage::Canary => "in canary",
+        RolloutStage::Paused => "while paused",
+        RolloutStage::Ready => "while waiting for activation",
+        RolloutStage::Probation => "during probation",
+        RolloutStage::Active => "after activation",
     }
 }
 
@@ -281,7 +369,8 @@ mod tests {
     fn entry_texts(history: &RolloutHistory, name: &str) -> Vec<String> {
         let all = history.all();
         let history = all.iter().find(|item| item.digests == version(name)).unwrap();
-        history.lines(|id| format!("10.0.0.{id}:8848")).map(|(_, text)| text).collect()
+        let entries = history.to_json(|id| format!("10.0.0.{id}:8848"));
+        entries.as_array().unwrap().iter().map(|entry| entry["text"].as_str().unwrap().to_owned()).collect()
     }
 
     #[test]
@@ -295,9 +384,9 @@ mod tests {
             reason: "trapped in 1 of 3 calls (x.py, line 3: NameError)".into(),
         };
         for event in [
-            HistoryEvent::Validated(true),
-            HistoryEvent::Entered(RolloutStage::Shadow, RolloutStats::default()),
-            HistoryEvent::Entered(RolloutStage::Canary { share: 55 }, stats),
+            HistoryEvent::Validated(7),
+            HistoryEvent::Shadow,
+            HistoryEvent::Canary(55, stats),
             HistoryEvent::Activated(Some(version_label(Some("1.0.0"), None))),
             HistoryEvent::Failed(RolloutStage::Probation, reason, None),
         ] {
@@ -307,11 +396,11 @@ mod tests {
             entry_texts(&history, "one"),
             [
                 "installed by dana at 10.0.0.9",
-                "validated: detected all simulated failures",
+                "validated: accepts all settings in use; compared on 7 test cases",
                 "shadow: runs alongside the active version, which decides",
-                "canary: disagreed with the active version 1 of 21 times; decides for 5.5 % of the targets",
+                "canary: disagreed with the active version 1 of 21 times; checks 5.5 % of the targets, at least one",
                 "active, replacing 1.0.0 (bundled)",
-                "rolled back in probation: member 10.0.0.2:8848: trapped in 1 of 3 calls (x.py, line 3: NameError)",
+                "rolled back during probation: member 10.0.0.2:8848: trapped in 1 of 3 calls (x.py, line 3: NameError)",
             ]
         );
         history.begin(&version("one"), Millis(3), HistoryEvent::Found);

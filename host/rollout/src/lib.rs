@@ -16,7 +16,8 @@
 //!   backups.
 //! - `desired_state`: the replicated state of each plugin.
 //! - `registry`: the interface to the service registry.
-//! - `preparation`, `validation`: fetch, compile and validate a candidate.
+//! - `samples`: recorded probes, on which a health check's next version is tested.
+//! - `preparation`, `validation`: fetch, compile and validate a candidate, and compare it with the active version.
 //! - `candidate`, `comparison`: the state of a candidate, and its shadow and canary calls.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
 //! - `history`, `status`, `report`: the status shown to operators, and its JSON form.
@@ -35,6 +36,7 @@ pub mod plugins;
 mod preparation;
 mod registry;
 mod report;
+mod samples;
 mod selection;
 mod status;
 mod task;
@@ -48,7 +50,8 @@ pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
 pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
 pub use package::PluginPackage;
 pub use registry::RolloutRegistry;
-pub use report::{PLUGIN_VERSIONS, VersionReporter, VersionsRequest, retry_in};
+pub use report::{PLUGIN_VERSIONS, VersionReporter, VersionsRequest, retry_in, setting_json};
+pub use samples::{ProbeSample, ProbeSamples, SampleKey};
 pub use selection::{PluginSelection, SkippedFile};
 pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 pub use task::RolloutContext;

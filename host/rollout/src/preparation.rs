@@ -4,10 +4,10 @@ use crate::file_transfer::{FetchError, fetch};
 use crate::package::{PluginPackage, VersionOrigin, verify};
 use crate::plugins::{PluginIdentity, PluginStoreError};
 use crate::registry::RolloutRegistry;
-use crate::validation::{PluginUsers, validate_health_check, validate_lookup};
+use crate::validation::PluginUsers;
 use crate::version_store::PluginStore;
 use muster_cluster::MemberLinks;
-use muster_core::rollout::PluginDigests;
+use muster_core::rollout::{Comparison, PluginDigests};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_trust::TrustPolicy;
 use muster_wasm::{PluginHost, PluginVersion};
@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// Delay before retrying to fetch files that no member had.
 const FETCH_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Interval between the comparisons of a filter or lookup on probation.
+const RECOMPARE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A long-running step in preparing a candidate.
 pub(crate) enum PreparationStep {
@@ -25,6 +27,10 @@ pub(crate) enum PreparationStep {
     Compile(Arc<PluginPackage>),
     /// The candidate, the active version and the plugin's users.
     Validate(PluginVersion, Option<PluginVersion>, PluginUsers),
+    /// Only validates the settings, for a version that the cluster has activated already.
+    CatchUp(PluginVersion, PluginUsers),
+    /// Compares a filter or lookup on probation with the previous version, after a delay.
+    Recompare(PluginVersion, PluginVersion, PluginUsers),
 }
 
 impl PreparationStep {
@@ -61,10 +67,16 @@ impl PreparationStep {
             }
             Self::Validate(version, active, users) => {
                 users.validate_settings(&version, &secrets).await?;
-                users.validate_filter(&version, active.as_ref(), &secrets, registry).await?;
-                validate_lookup(&version, active.as_ref()).await?;
-                validate_health_check(&version).await?;
-                Ok(StepOutput::Validated(users.has_instances))
+                let comparison = users.compare(&version, active.as_ref(), &secrets, registry).await?;
+                Ok(StepOutput::Validated(users.has_instances && active.is_some(), comparison))
+            }
+            Self::CatchUp(version, users) => {
+                users.validate_settings(&version, &secrets).await?;
+                Ok(StepOutput::Validated(false, Comparison::default()))
+            }
+            Self::Recompare(version, previous, users) => {
+                tokio::time::sleep(RECOMPARE_INTERVAL).await;
+                Ok(StepOutput::Recompared(users.compare(&version, Some(&previous), &secrets, registry).await))
             }
         }
     }
@@ -102,8 +114,9 @@ pub(crate) enum StepOutput {
     Fetched(Option<Arc<PluginPackage>>),
     Verified(Arc<PluginPackage>),
     Compiled(PluginVersion),
-    /// Whether the plugin checks any instances.
-    Validated(bool),
+    /// Whether the candidate can be compared on real targets, and the result of its tests.
+    Validated(bool, Comparison),
+    Recompared(Result<Comparison, String>),
 }
 
 /// Logs the error and returns a message for other members, without the local path.

@@ -3,13 +3,14 @@
 use crate::RolloutHandle;
 use crate::history::{VersionHistory, describe_reason};
 use crate::status::{CandidateView, MembersView, RollbackRecord, RolloutView};
+use crate::version_store::signing_statement;
 use arc_swap::ArcSwap;
 use muster_base::clock::Clock;
 use muster_base::member::Member;
 use muster_cluster::RequestKind;
-use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, RolloutStage};
-use muster_wasm::{PluginHost, PluginInfo, PluginState};
+use muster_core::plugin::{PluginKind, SettingKind, SettingSpec};
+use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage};
+use muster_wasm::{PluginHost, PluginInfo, PluginManifest, PluginState, PluginVersion};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -51,7 +52,7 @@ impl VersionReporter {
         Self { plugins, rollouts, members, clock }
     }
 
-    /// Returns the `versions`, `rollout`, `failed`, `hasPrevious` and `previous` fields of one plugin.
+    /// Returns the fields that describe the versions and the rollout of one plugin.
     pub fn plugin_status(&self, info: &PluginInfo) -> Map<String, Value> {
         self.status_fields(Some(info), find_view(&self.rollouts.views(), info.kind, &info.name))
     }
@@ -79,21 +80,32 @@ impl VersionReporter {
         let mut versions: Vec<Value> = info
             .map(|info| {
                 let state = if info.state == PluginState::Ready { "active" } else { "quarantined" };
-                version(state, view.and_then(|view| view.active.as_ref()), Some(info))
+                let manifest = self.plugins.active(info.kind, &info.name).map(|active| active.manifest());
+                version(state, view.and_then(|view| view.active.as_ref()), Some(info), manifest.as_ref())
             })
             .into_iter()
             .collect();
         if let Some(candidate) = candidate.filter(|item| item.rollout.stage() != RolloutStage::Probation) {
             let state = match candidate.rollout.stage() {
-                RolloutStage::Shadow => "shadow",
-                RolloutStage::Canary { .. } => "canary",
+                stage @ (RolloutStage::Shadow | RolloutStage::Canary | RolloutStage::Paused) => {
+                    stage.as_str()
+                }
+                stage if stage.is_preparing() => "preparing",
                 _ => "ready",
             };
-            versions.push(version(state, Some(&candidate.digests), candidate.info().as_ref()));
+            let manifest = candidate.version.as_ref().map(PluginVersion::manifest);
+            versions.push(version(
+                state,
+                Some(&candidate.digests),
+                candidate.info().as_ref(),
+                manifest.as_ref(),
+            ));
         }
         let rolled_back = view.map(|view| view.rolled_back.as_slice()).unwrap_or_default();
         for record in rolled_back.iter().rev() {
-            let mut item = version("failed", Some(&record.digests), None);
+            let is_withdrawn = matches!(record.reason, RollbackReason::Operator | RollbackReason::Replaced);
+            let state = if is_withdrawn { "withdrawn" } else { "failed" };
+            let mut item = version(state, Some(&record.digests), None, None);
             (item["version"], item["failed"]) = (record.version.clone().into(), self.failure_json(record));
             versions.push(item);
         }
@@ -110,7 +122,13 @@ impl VersionReporter {
         }
         let name = view.map(|view| view.name.as_str()).unwrap_or_default();
         let members = view.and_then(|view| view.members.as_ref()).map(|members| self.member_names(members));
+        let samples = info
+            .filter(|info| info.kind == PluginKind::HealthCheck)
+            .and_then(|info| self.rollouts.trials().get(&info.name));
+        let samples = samples.map(|(samples, _)| samples.all()).unwrap_or_default();
+        let recorded = samples.iter().map(|sample| json!({ "outcome": sample.outcome, "code": sample.code }));
         let fields = json!({
+            "recorded": recorded.collect::<Vec<_>>(),
             "versions": versions,
             "former": past_versions,
             "rollout": candidate.map(|candidate| self.rollout_json(name, candidate, members.as_ref())),
@@ -130,17 +148,37 @@ impl VersionReporter {
         candidate: &CandidateView,
         members: Option<&MemberReadiness>,
     ) -> Value {
-        let (stage, stats) = (candidate.rollout.stage(), candidate.current_stats());
+        let (stage, stats) = (candidate.rollout.stage(), candidate.stats);
+        let (limits, now) = (candidate.rollout.limits(), self.clock.now());
         let share = match stage {
-            RolloutStage::Shadow => Some(candidate.rollout.limits().shadow_share),
-            RolloutStage::Canary { share } => Some(share),
+            RolloutStage::Shadow => Some(limits.shadow_share),
+            RolloutStage::Canary => Some(limits.canary_share),
             _ => None,
         };
+        let (runs, time) = limits.requirements(stage);
+        let progress =
+            share.map(|_| json!({ "runs": stats.progress(stage), "neededRuns": runs, "neededMillis": time }));
+        let (waiting, waits_for) =
+            candidate.waits_for(name, members.map_or(&[], |members| &members.waiting), now).unzip();
+        let fraction = |permille: u16| f64::from(permille) / 1000.0;
         json!({
             "stage": stage.as_str(),
             "since": self.clock.date_of(candidate.rollout.entered_at()),
             "sha256": candidate.digests.component,
-            "share": share.map(|share| f64::from(share) / 1000.0),
+            "share": share.map(fraction),
+            "progress": progress,
+            "remainingMillis": candidate.remaining(now),
+            "hasTrial": candidate.rollout.has_trial(),
+            "limits": {
+                "mismatches": fraction(limits.max_mismatches),
+                "faults": fraction(limits.max_faults),
+                "slowdown": limits.max_slowdown,
+                "canaryShare": fraction(limits.canary_share),
+                "probationMillis": limits.probation,
+            },
+            "tests": { "cases": stats.test_cases, "differences": stats.test_differences },
+            "differences": candidate.differences,
+            "accepted": candidate.is_accepted,
             "answers": stats.responses,
             "agreed": stats.agreed,
             "disagreed": stats.disagreed,
@@ -149,20 +187,26 @@ impl VersionReporter {
             "faults": stats.faults,
             "p99Micros": stats.p99_us,
             "activeP99Micros": stats.active_p99_us,
-            "quiet": candidate.rollout.is_stalled(),
-            "waitsFor": candidate.waits_for(name, members.map(|members| &*members.waiting)),
+            "quiet": candidate.rollout.is_stalled(now),
+            "waitsFor": waits_for,
+            "waiting": waiting,
             "members": members.map(|members| json!({ "ready": members.ready, "waiting": members.waiting })),
         })
     }
 
     fn failure_json(&self, record: &RollbackRecord) -> Value {
+        let message = describe_reason(&record.reason, |id| self.member_name(id));
+        // Another member's reason arrives as text.
+        let approve =
+            Some(signing_statement(&record.digests).digest()).filter(|digest| message.contains(digest));
         json!({
             "sha256": record.digests.component,
             "manifestSha256": record.digests.manifest,
             "version": record.version,
             "stage": record.stage.as_str(),
             "reason": record.reason.as_str(),
-            "message": describe_reason(&record.reason, |id| self.member_name(id)),
+            "message": message,
+            "approve": approve,
             "example": record.example,
             "time": self.clock.date_of(record.at),
         })
@@ -170,8 +214,7 @@ impl VersionReporter {
 
     /// Returns the rollout history of a version.
     fn history_json(&self, history: &VersionHistory) -> Value {
-        let lines = history.lines(|id| self.member_name(id));
-        lines.map(|(at, text)| json!({ "time": at, "text": text })).collect()
+        history.to_json(|id| self.member_name(id))
     }
 
     /// Describes a version that is not active, not a candidate, and was not rolled back since startup.
@@ -213,8 +256,13 @@ fn find_view<'a>(views: &'a [RolloutView], kind: PluginKind, name: &str) -> Opti
     views.iter().find(|view| view.kind == kind && view.name == name)
 }
 
-/// Describes a version. `state` is ready, shadow, canary, active, quarantined or failed.
-fn version(state: &str, digests: Option<&PluginDigests>, info: Option<&PluginInfo>) -> Value {
+/// Describes a version.
+fn version(
+    state: &str,
+    digests: Option<&PluginDigests>,
+    info: Option<&PluginInfo>,
+    manifest: Option<&PluginManifest>,
+) -> Value {
     let counters = info.map(|info| &info.counters);
     json!({
         "state": state,
@@ -229,6 +277,52 @@ fn version(state: &str, digests: Option<&PluginDigests>, info: Option<&PluginInf
         "p99Micros": counters.map(|counters| counters.p99_us),
         "cpuMillis": counters.map(|counters| counters.cpu_ms),
         "memoryBytes": counters.map(|counters| counters.memory),
+        "summary": info.map(|info| &info.descriptor.summary),
+        "settings": info.map(|info| info.descriptor.settings.iter().map(setting_json).collect::<Vec<_>>()),
+        "permissions": info.zip(manifest).map(|(info, manifest)| permissions(info, manifest)),
+    })
+}
+
+/// Lists what a version requests, one entry per item, so that two versions can be compared as sets.
+fn permissions(info: &PluginInfo, manifest: &PluginManifest) -> Vec<Value> {
+    let (grants, limits) = (&manifest.grants, &manifest.limits);
+    let mut all = Vec::new();
+    let mut add = |code: &str, value: Value| all.push(json!({ "code": code, "value": value }));
+    for (code, _) in
+        [("dial", grants.dial), ("wasi-sockets", grants.wasi_sockets)].iter().filter(|flag| flag.1)
+    {
+        add(code, Value::Null);
+    }
+    grants.hosts.iter().for_each(|host| add("host", host.to_string().into()));
+    for (code, values) in [("fetch", &grants.fetch), ("file", &grants.files), ("name", &grants.names)] {
+        values.iter().for_each(|value| add(code, value.as_str().into()));
+    }
+    for key in info.descriptor.secrets() {
+        let is_sealed = grants.sealed_secrets.iter().any(|sealed| sealed == key);
+        add(if is_sealed { "sealed-secret" } else { "secret" }, key.into());
+    }
+    add("memory", limits.memory.into());
+    add("traffic", limits.traffic.into());
+    add("connections", limits.connections.into());
+    limits.cpu.iter().for_each(|cpu| add("cpu", (cpu.as_secs_f64() * 1000.0).into()));
+    all
+}
+
+/// Describes one setting of a plugin.
+pub fn setting_json(spec: &SettingSpec) -> Value {
+    let kind = match &spec.kind {
+        SettingKind::Text => json!("text"),
+        SettingKind::Integer(low, high) => json!({ "integer": { "from": low, "to": high } }),
+        SettingKind::Boolean => json!("boolean"),
+        SettingKind::Choice(choices) => json!({ "choice": choices }),
+        SettingKind::Secret => json!("secret"),
+    };
+    json!({
+        "key": spec.key,
+        "kind": kind,
+        "required": spec.required,
+        "default": spec.default,
+        "summary": spec.summary,
     })
 }
 

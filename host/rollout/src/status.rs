@@ -1,10 +1,9 @@
 //! Rollout status of a plugin, as shown to operators.
 
-use crate::comparison::VersionTrial;
 use crate::history::{HistoryEvent, VersionHistory};
 use muster_core::Millis;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, RollbackReason, Rollout, RolloutStage, RolloutStats};
+use muster_core::rollout::{Difference, PluginDigests, RollbackReason, Rollout, RolloutStage, RolloutStats};
 use muster_wasm::{PluginInfo, PluginVersion};
 use std::sync::Arc;
 
@@ -51,9 +50,12 @@ pub struct CandidateView {
     pub rollout: Rollout,
     /// Statistics of the current stage.
     pub stats: RolloutStats,
-    version: Option<PluginVersion>,
-    trial: Option<Arc<VersionTrial>>,
-    files_missing: bool,
+    /// What would change if it became active.
+    pub differences: Vec<Difference>,
+    /// Whether an operator has accepted its differences.
+    pub is_accepted: bool,
+    pub(crate) version: Option<PluginVersion>,
+    pub(crate) files_missing: bool,
 }
 
 /// A version that was rolled back.
@@ -67,75 +69,70 @@ pub struct RollbackRecord {
     pub stage: RolloutStage,
     /// The cause.
     pub reason: RollbackReason,
-    /// The first failed or disagreeing call.
+    /// The first failed call, or the first difference.
     pub example: Option<String>,
     /// Time of the rollback.
     pub at: Millis,
 }
 
 impl CandidateView {
-    pub(crate) fn new(
-        digests: PluginDigests,
-        rollout: Rollout,
-        stats: RolloutStats,
-        version: Option<PluginVersion>,
-        trial: Option<Arc<VersionTrial>>,
-        files_missing: bool,
-    ) -> Self {
-        Self { digests, rollout, stats, version, trial, files_missing }
-    }
-
     /// Returns the candidate's description and counters, or `None` before it is compiled.
     pub fn info(&self) -> Option<PluginInfo> {
         self.version.as_ref().map(PluginVersion::info)
     }
 
-    /// Returns up-to-date statistics of the current stage.
-    pub fn current_stats(&self) -> RolloutStats {
-        self.trial.as_ref().map_or(self.stats, |trial| trial.stats())
+    /// Returns the least time until the candidate can become active, or until its probation ends.
+    pub(crate) fn remaining(&self, now: Millis) -> Option<Millis> {
+        let (limits, stage) = (self.rollout.limits(), self.rollout.stage());
+        let left = limits.requirements(stage).1.0.saturating_sub(now.since(self.rollout.entered_at()).0);
+        match stage {
+            RolloutStage::Shadow => Some(Millis(left.saturating_add(limits.canary_time.0))),
+            RolloutStage::Canary | RolloutStage::Probation => Some(Millis(left)),
+            _ => None,
+        }
     }
 
-    /// Describes what the candidate is waiting for, if anything. `members` are those that are not ready.
-    pub fn waits_for(&self, name: &str, members: Option<&[String]>) -> Option<String> {
-        if self.files_missing {
-            return Some("its files: no reachable member has them".to_owned());
-        }
-        let limits = self.rollout.limits();
-        let stats = self.current_stats();
-        let (count, runs, subject, time) = match self.rollout.stage() {
-            RolloutStage::Shadow if stats.responses > 0 && stats.compared() == 0 => {
-                return Some(with_override_hint("a verdict of the active version to compare with", name));
+    /// Returns what the candidate is waiting for, as a code and as text. `members` are those that are not ready.
+    pub(crate) fn waits_for(
+        &self,
+        name: &str,
+        members: &[String],
+        now: Millis,
+    ) -> Option<(&'static str, String)> {
+        let hint =
+            |subject: &str| format!("{subject}; `muster plugin rollout {name} --to active` does not wait");
+        let stage = self.rollout.stage();
+        let (runs, time) = self.rollout.limits().requirements(stage);
+        let (count, seconds) = (self.stats.progress(stage), time.0.div_ceil(1000));
+        Some(match stage {
+            _ if self.files_missing => ("files", "its files, which no reachable member has".to_owned()),
+            RolloutStage::Paused => {
+                ("decision", format!("a decision: `muster plugin accept {name}` continues"))
             }
-            RolloutStage::Shadow => (stats.compared(), limits.shadow_runs, "comparisons", limits.shadow_time),
-            RolloutStage::Canary { .. } => {
-                (stats.responses, limits.canary_runs, "answers", limits.canary_time)
+            RolloutStage::Shadow if self.stats.responses > 0 && count == 0 => {
+                ("active-verdict", hint("a verdict of the active version to compare with"))
             }
-            RolloutStage::Ready => return Some(waiting_for_members(name, members)),
+            RolloutStage::Shadow | RolloutStage::Canary => {
+                let unit = if stage == RolloutStage::Shadow { "comparisons" } else { "checks" };
+                let runs = format!("{} of {runs} {unit}, at least {seconds} s", count.min(runs));
+                if self.rollout.is_stalled(now) {
+                    ("probes", hint(&format!("{runs}, but no target is being checked")))
+                } else {
+                    ("runs", runs)
+                }
+            }
+            RolloutStage::Ready if !members.is_empty() => {
+                ("members", format!("member {}", members.join(", ")))
+            }
+            RolloutStage::Ready if self.rollout.ready() == Some(false) => {
+                ("probes", hint("a check that both versions complete, on any member"))
+            }
             RolloutStage::Probation => {
-                return Some(format!("the end of probation ({} s)", limits.probation.0 / 1000));
+                ("probation", format!("the end of probation, which lasts {seconds} s"))
             }
             _ => return None,
-        };
-        let waited_for = format!("{count} of {runs} {subject}, at least {} s", time.0 / 1000);
-        Some(if self.rollout.is_stalled() {
-            let stall_timeout = limits.stall_timeout.0 / 1000;
-            with_override_hint(&format!("{waited_for}; stalled for {stall_timeout} s"), name)
-        } else {
-            waited_for
         })
     }
-}
-
-/// Describes what a candidate that is ready on this node is waiting for.
-fn waiting_for_members(name: &str, waiting: Option<&[String]>) -> String {
-    match waiting {
-        Some(waiting) if !waiting.is_empty() => format!("member {}", waiting.join(", ")),
-        _ => with_override_hint("a probe that both versions complete, on any member", name),
-    }
-}
-
-fn with_override_hint(subject: &str, name: &str) -> String {
-    format!("{subject}: `muster plugin rollout {name} --to active` switches without waiting")
 }
 
 impl From<&RollbackRecord> for HistoryEvent {

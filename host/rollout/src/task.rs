@@ -19,6 +19,7 @@ use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_cluster::MemberLinks;
 use muster_core::audit::AuditActor;
+use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, RolloutLimits};
 use muster_raft::Store;
 use muster_settings::plugin_secrets::SecretStore;
@@ -96,6 +97,8 @@ impl RolloutHandle {
             let mut ticks = tokio::time::interval(SCAN_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             task.resume().await;
+            let mut observations = tokio::time::interval(OBSERVE_INTERVAL);
+            observations.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 let (host, secrets) = (task.context.plugins.clone(), task.context.secrets.clone());
                 steps.extend(
@@ -113,7 +116,7 @@ impl RolloutHandle {
                     Some(finished_proposals) = finished_proposals.next() => task.finish_proposal(finished_proposals).await,
                     Some(command) = commands.recv() => task.handle_command(command).await,
                     () = desired.changed() => task.reconcile_all().await,
-                    () = tokio::time::sleep(OBSERVE_INTERVAL), if needs_observation => task.observe().await,
+                    _ = observations.tick(), if needs_observation => task.observe().await,
                     _ = ticks.tick(), if task.watcher.is_some() => task.scan_directory().await,
                     () = stop.cancelled() => return Ok(()),
                 }
@@ -204,7 +207,7 @@ impl RolloutTask {
     fn needs_observation(&self) -> bool {
         self.plugins.values().any(|plugin| {
             let is_observed = |item: &LocalCandidate| {
-                item.cluster_serial().is_some() || item.rollout.stage().is_monitored()
+                item.cluster_serial().is_some() || !item.rollout.stage().is_preparing()
             };
             plugin.refused.is_some() || plugin.candidate.as_ref().is_some_and(is_observed)
         })
@@ -224,9 +227,20 @@ impl RolloutTask {
         }
     }
 
+    /// Makes probes collect samples for every health check that is likely to get a new version.
+    fn record_upgradable_checks(&self) {
+        let installed =
+            self.store.all().filter(|(_, entry)| entry.active.is_some()).map(|(identity, _)| identity);
+        let replaceable = self.bundled.iter().filter(|_| self.replace_bundled);
+        for (_, name) in installed.chain(replaceable).filter(|(kind, _)| *kind == PluginKind::HealthCheck) {
+            self.shared.0.trials.samples(name);
+        }
+    }
+
     pub(crate) fn publish(&self) {
         let mut all: BTreeSet<&PluginIdentity> = self.plugins.keys().collect();
         all.extend(self.store.all().map(|(identity, _)| identity));
+        self.record_upgradable_checks();
         let voter_set = self.voter_set();
         let empty = PluginRollouts::default();
         let view = |identity: &PluginIdentity| {
@@ -249,6 +263,7 @@ impl RolloutTask {
     }
 }
 
+mod announce;
 pub(crate) mod cluster;
 pub(crate) mod commands;
 mod directory;

@@ -1,25 +1,27 @@
 //! Validates a candidate against the plugin's current users and their settings.
 
+mod checks;
+mod lists;
+
+pub(crate) use checks::inconclusive;
+#[cfg(test)]
+pub(crate) use checks::simulated_target;
+
 use crate::registry::RolloutRegistry;
+use crate::samples::ProbeSample;
 use muster_core::health::ServiceScope;
-use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::naming::ServiceSnapshot;
-use muster_core::plugin::{LookupResponse, PluginKind, Settings, Target};
+use muster_core::plugin::{PluginKind, Settings};
+use muster_core::rollout::Comparison;
 use muster_core::service::CheckerSettings;
 use muster_settings as settings;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
-use muster_wasm::{CheckCall, PluginVersion};
+use muster_wasm::PluginVersion;
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Maximum number of service lists per binding on which a filter candidate is tested.
 const MAX_SAMPLE_LISTS: usize = 3;
-/// Maximum number of members listed in an error.
-const MAX_MEMBERS_IN_ERROR: usize = 3;
-/// Timeout for one simulated failing target.
-const FAULT_TEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The distinct settings that a plugin is used with, each with one of its users.
 #[derive(Default)]
@@ -27,6 +29,8 @@ pub(crate) struct PluginUsers {
     settings: BTreeMap<Settings, String>,
     /// Whether the plugin checks any instances.
     pub(crate) has_instances: bool,
+    /// Recorded probes of a health check.
+    pub(crate) samples: Vec<Arc<ProbeSample>>,
     /// Sample lists that a filter applies to, with its settings.
     lists: Vec<(Settings, Arc<ServiceSnapshot>)>,
 }
@@ -83,29 +87,31 @@ impl PluginUsers {
         users
     }
 
-    /// Rejects a filter version that selects no instances where the active one selects some.
-    pub(crate) async fn validate_filter(
+    /// Gives the candidate and the active version the same inputs.
+    ///
+    /// # Errors
+    /// Returns a description if the candidate malfunctions.
+    pub(crate) async fn compare(
         &self,
-        version: &PluginVersion,
+        candidate: &PluginVersion,
         active: Option<&PluginVersion>,
         secrets: &SecretStore,
         registry: &dyn RolloutRegistry,
-    ) -> Result<(), String> {
-        let Some(active) = active else { return Ok(()) };
-        for (settings, snapshot) in &self.lists {
-            let resolve = |of: &PluginVersion| secrets.resolve(&of.descriptor(), settings).map(Arc::new).ok();
-            let (Some(new), Some(old)) = (resolve(version), resolve(active)) else { continue };
-            let selected = registry.count_selected(version, snapshot, &new).await;
-            let before = registry.count_selected(active, snapshot, &old).await;
-            if let (Some(0), Some(before @ 1..)) = (selected, before) {
-                return Err(format!(
-                    "it selects none of the {} instances of {}, but the active version selects {before}",
-                    snapshot.instances.len(),
-                    snapshot.key
-                ));
-            }
+    ) -> Result<Comparison, String> {
+        if let Some(check) = candidate.health_check() {
+            let active = active.and_then(PluginVersion::health_check);
+            return match active.filter(|active| active.is_replayable() && check.is_replayable()) {
+                Some(active) => checks::compare_checks(&check, &active, &self.samples, secrets).await,
+                None => checks::test_alone(&check).await.map(|()| Comparison::default()),
+            };
         }
-        Ok(())
+        match (candidate.manifest().plugin.kind, active) {
+            (PluginKind::PushFilter, Some(active)) => {
+                lists::compare_filters(candidate, active, self, secrets, registry).await
+            }
+            (PluginKind::MemberLookup, Some(active)) => lists::compare_lookups(candidate, active).await,
+            _ => Ok(Comparison::default()),
+        }
     }
 
     /// Rejects a version that does not accept all settings in use.
@@ -137,63 +143,6 @@ impl PluginUsers {
         }
         Ok(())
     }
-}
-
-/// Rejects a lookup version that finds none of the members that the active one finds. Both get the same call,
-/// and the results are not applied.
-pub(crate) async fn validate_lookup(
-    version: &PluginVersion,
-    active: Option<&PluginVersion>,
-) -> Result<(), String> {
-    let Some((before, after)) =
-        active.and_then(PluginVersion::repeat_last_lookup).zip(version.repeat_last_lookup())
-    else {
-        return Ok(());
-    };
-    // If the source is unavailable, there is nothing to compare with.
-    let Ok(LookupResponse::Changed { members: before, .. }) = before.await else { return Ok(()) };
-    if before.is_empty() {
-        return Ok(());
-    }
-    let found = match after.await {
-        Ok(LookupResponse::Changed { members, .. }) => members,
-        Ok(LookupResponse::Unchanged(_)) => Vec::new(),
-        Err(error) => return Err(format!("it fails where the active version finds members: {error}")),
-    };
-    if found.iter().any(|item| before.iter().any(|other| item.address == other.address)) {
-        return Ok(());
-    }
-    let count = before.len();
-    if found.is_empty() {
-        return Err(format!("it finds no members, but the active version finds {count}"));
-    }
-    let found: Vec<&str> =
-        found.iter().take(MAX_MEMBERS_IN_ERROR).map(|item| item.address.as_str()).collect();
-    Err(format!(
-        "it finds {}, but none of the {count} members that the active version finds",
-        found.join(", ")
-    ))
-}
-
-/// Rejects a health check that reports simulated failing targets as healthy. Uses default settings, so that
-/// no service can block a rollout with its own.
-pub(crate) async fn validate_health_check(version: &PluginVersion) -> Result<(), String> {
-    let Some(check) = version.health_check() else { return Ok(()) };
-    let settings = version.descriptor().with_samples(Settings::new(), "made-up");
-    // No connection is made: the host simulates the target.
-    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    let target = Target {
-        address: address.ip().to_string(),
-        port: address.port(),
-        namespace: PUBLIC.into(),
-        group: DEFAULT_GROUP.into(),
-        service: "made-up".into(),
-        cluster: DEFAULT_CLUSTER.into(),
-        metadata: Vec::new(),
-    };
-    let (target, settings) = (Arc::new(target), Arc::new(settings));
-    let call = CheckCall { target, address, settings, deadline: FAULT_TEST_TIMEOUT, trace: false };
-    check.test_synthetic_faults(call).await.map_err(|failure| failure.to_string())
 }
 
 /// Visits the checker configured for each cluster, and the default checker if an unconfigured cluster has

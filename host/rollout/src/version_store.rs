@@ -8,7 +8,7 @@ use crate::plugins::{PluginIdentity, PluginStoreError};
 use bytes::Bytes;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::PluginDigests;
+use muster_core::rollout::{PluginDigests, Review};
 use muster_trust::{self as trust, PackageStatement, sha256};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +68,9 @@ pub(crate) struct PluginEntry {
     #[serde(default)]
     #[serde(rename = "calledOff")]
     pub(crate) disabled: bool,
+    /// The differences of a candidate that is rolled out locally. Those of other candidates are replicated.
+    #[serde(default, skip_serializing_if = "Review::is_empty")]
+    pub(crate) review: Review,
 }
 
 impl PluginEntry {
@@ -85,6 +88,7 @@ impl PluginEntry {
             directory_file: None,
             retry: false,
             disabled: false,
+            review: Review::default(),
         }
     }
 
@@ -93,6 +97,11 @@ impl PluginEntry {
         self.candidate.take_if(|candidate| *candidate == file);
         (self.origin, self.retry) = (VersionOrigin::Directory, false);
         (self.active, self.directory_file) = (Some(file.clone()), Some(file));
+    }
+
+    /// Forgets the candidate, which has become active or was rolled back.
+    pub(crate) fn clear_candidate(&mut self) {
+        (self.candidate, self.approved, self.review) = (None, None, Review::default());
     }
 
     pub(crate) fn digests(&self) -> impl Iterator<Item = &PluginDigests> {

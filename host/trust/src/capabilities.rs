@@ -105,6 +105,13 @@ pub fn differences(old: &Capabilities<'_>, new: &Capabilities<'_>) -> Vec<Capabi
     list.0
 }
 
+/// Formats a limit in the largest unit that divides it.
+pub fn format_size(bytes: u64) -> String {
+    let units = [(30, "GiB"), (20, "MiB"), (10, "KiB")];
+    let unit = units.into_iter().find(|(shift, _)| bytes > 0 && bytes.trailing_zeros() >= *shift);
+    unit.map_or_else(|| format!("{bytes} bytes"), |(shift, unit)| format!("{} {unit}", bytes >> shift))
+}
+
 #[derive(Default)]
 struct DifferenceList(Vec<CapabilityDifference>);
 
@@ -223,7 +230,7 @@ impl DifferenceList {
         let kind = new.plugin.kind;
         let ManifestLimits { memory, deadline, cpu, in_flight, connections, traffic } = &new.limits;
         let before = &old.limits;
-        let bytes = |count: &u64| format!("{count} bytes");
+        let bytes = |count: &u64| format_size(*count);
         self.limit("limits.memory", &before.memory, memory, bytes);
         self.limit("limits.traffic", &before.traffic, traffic, bytes);
         self.limit("limits.in-flight", &before.in_flight, in_flight, u32::to_string);
@@ -450,7 +457,7 @@ mod tests {
                 "+ instances.mode = \"reuse\": state persists across calls",
                 "+ setting user: required",
                 "+ setting password: a secret",
-                "- limits.memory = 16777216 bytes, was 33554432 bytes",
+                "- limits.memory = 16 MiB, was 32 MiB",
                 "- limits.connections = 4, was 8",
                 "~ built for muster:plugin@0.1.1, was @0.1.0",
                 "~ imports wasi:clocks/wall-clock",

@@ -21,6 +21,7 @@ mod statement;
 
 pub use capabilities::{
     Capabilities, CapabilityChange, CapabilityDifference, NotApproved, check_upgrade, differences,
+    format_size,
 };
 pub use key::{KeyFileError, SigningKey};
 pub use muster_base::trust::{KeyError, PublicKey, TrustKey, UnsignedPolicy};

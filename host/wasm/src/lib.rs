@@ -47,7 +47,7 @@ pub use input::requests::{
     CheckCall, FilterCall, HookCall, HookEvent, LookupCall, LookupFiles, LookupNames, ThisNode,
 };
 pub use kinds::event_hook::{Delivery, EventHook};
-pub use kinds::health_check::{CheckRun, FaultInjectionError, HealthCheck};
+pub use kinds::health_check::{CheckRun, FaultInjectionError, HealthCheck, RecordedProbe};
 pub use kinds::member_lookup::MemberLookup;
 pub use kinds::push_filter::PushFilter;
 pub use muster_core::host_rule::{HostRule, InvalidHostRule, effective_hosts};

@@ -19,4 +19,5 @@ mod monitoring;
 mod operators;
 mod plugin_restarts;
 mod plugins;
+mod rollouts;
 mod snapshots;

@@ -50,7 +50,7 @@ fn config(dir: &Path) -> Config {
         config = config.set("health", key, value);
     }
     for (key, value) in
-        [("first-delay", "100ms"), ("first-spread", "500ms"), ("max-interval", "1s"), ("timeout", "2s")]
+        [("first-delay", "100ms"), ("first-spread", "500ms"), ("max-interval", "1s"), ("timeout", "30s")]
     {
         config = config.text("health", key, value);
     }
@@ -179,17 +179,13 @@ fn wait_checked_by(node: &Node, version: &str) {
 }
 
 #[test]
-fn faulty_or_disagreeing_candidates_roll_back_without_health_transitions() {
+fn faulty_candidates_roll_back_and_disagreeing_ones_pause_without_health_transitions() {
     let (dir, upload_dir) = (plugin_dir("connects"), TempDir::new().expect("a temporary directory"));
     let (node, target) = (node(dir.path()), healthy_target());
     populate(&node, &target);
     let before = active_digest(&node);
     let watcher = HealthWatcher::start(&node);
-    for (version, reason) in [
-        ("subtly_wrong:breaks", "trap"),
-        ("subtly_wrong:hangs", "mismatch"),
-        ("subtly_wrong:loops", "deadline"),
-    ] {
+    for (version, reason) in [("subtly_wrong:breaks", "trap"), ("subtly_wrong:loops", "deadline")] {
         let file = write_guest(upload_dir.path(), version);
         let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
         assert!(!succeeded && output.contains("rolled back in shadow"), "{version}: {output}");
@@ -197,14 +193,15 @@ fn faulty_or_disagreeing_candidates_roll_back_without_health_transitions() {
         assert_eq!((&all["failed"]["reason"], &all["rollout"]), (&reason.into(), &Value::Null), "{all}");
         assert_eq!(active_digest(&node), before, "{version}");
     }
-    // Rejected before it probes any instance.
+    // Paused by simulated failures, although all targets are healthy.
     let file = write_guest(upload_dir.path(), "does_nothing");
     let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
-    assert!(!succeeded && output.contains("it passes a target that refuses connections"), "{output}");
+    assert!(!succeeded && output.contains("a target that refuses connections would be healthy"), "{output}");
+    assert_eq!(active_digest(&node), before);
     // Rejected before any probe: its name differs from its manifest.
     let file = write_guest(upload_dir.path(), "lies_about_name");
     let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
-    assert!(!succeeded && output.contains("rolled back in verified"), "{output}");
+    assert!(!succeeded && output.contains("rolled back during compilation"), "{output}");
     assert!(node.metric("muster_plugin_versions_rolled_back_total{reason=\"trap\"}") == 1.0);
     watcher.assert_no_flips();
 }
@@ -228,9 +225,11 @@ fn slow_candidate_is_rolled_back() {
 
 /// A failing verdict of the canary is confirmed with the active version.
 #[test]
-fn disagreeing_canary_rolls_back_without_health_transitions() {
+fn disagreeing_canary_pauses_without_health_transitions() {
     let (dir, upload_dir) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
     let mut config = config(dir.path()).text("plugins.rollout", "stall-timeout", "120s");
+    // The candidate fails by timing out.
+    config = config.text("health", "timeout", "4s");
     // The shadow stage samples nothing.
     for (key, value) in [("shadow-share", "0.0"), ("canary-share", "1.0")] {
         config = config.set("plugins.rollout", key, value);
@@ -250,8 +249,8 @@ fn disagreeing_canary_rolls_back_without_health_transitions() {
     assert_eq!(metric(&node, "quarantined", "candidate", ""), 0.0, "it has a series of its own");
     let (succeeded, output) = plugin(&node, &["rollout", "guest"]);
     assert!(succeeded, "{output}");
-    wait("/failed/reason", "mismatch");
-    assert_eq!((&versions(&node)["failed"]["stage"], active_digest(&node)), (&"canary".into(), before));
+    wait("/rollout/stage", "paused");
+    assert_eq!(active_digest(&node), before);
     watcher.assert_no_flips();
 }
 
@@ -339,7 +338,10 @@ fn candidate_that_rejects_current_settings_is_rolled_back() {
     let file = write_guest(upload_dir.path(), "counts_calls");
     let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
     let reason = format!("DEFAULT_GROUP@@{SERVICE} are not accepted: setting 'password'");
-    assert!(!succeeded && output.contains("rolled back in compiled") && output.contains(&reason), "{output}");
+    assert!(
+        !succeeded && output.contains("rolled back during validation") && output.contains(&reason),
+        "{output}"
+    );
     assert!(!output.contains("of the service"), "{output}");
     assert_eq!(active_digest(&node), before);
 }

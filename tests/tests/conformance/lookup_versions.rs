@@ -7,7 +7,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 #[test]
-fn candidate_that_loses_members_is_rolled_back_before_use() {
+fn candidate_that_loses_members_is_stopped_before_use() {
     let dir = TempDir::with_prefix("muster-lookups-").expect("a temporary directory");
     let write_guest = |variant: &str| {
         std::fs::write(dir.path().join("guest.wasm"), component(&format!("names_members:{variant}")))
@@ -22,8 +22,8 @@ fn candidate_that_loses_members_is_rolled_back_before_use() {
     let versions = || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
     let first = versions()[0]["versions"][0]["sha256"].clone();
     for (variant, reason) in [
-        ("nobody", "it finds no members, but the active version finds 1"),
-        ("others", "it finds 127.0.0.77, but none of the 1 members"),
+        ("nobody", r#""added":{"count":0"#),
+        ("others", "127.0.0.77"),
         ("breaks", "it fails where the active version finds members"),
     ] {
         write_guest(variant);

@@ -306,19 +306,13 @@ fn rollout_history_includes_the_source_line_of_a_trap() {
     for history in [install_output, status] {
         let has_entry =
             |text: &str| history.lines().any(|line| line.contains(" UTC  ") && line.contains(text));
-        for text in [
-            "installed by an anonymous user at 127.0.0.1",
-            "validated: detected all simulated failures",
-            "shadow: runs alongside",
-        ] {
-            assert!(has_entry(text), "no {text:?} in {output}");
-        }
-        assert!(
-            success && has_entry("rolled back in shadow: trapped in ") && has_entry(&location),
-            "no {location} in {output}"
-        );
+        assert!(has_entry("installed by an anonymous user at 127.0.0.1"), "{output}");
+        // It crashes on a recorded probe, or in shadow if none has been recorded yet.
+        let has_crashed = has_entry("rolled back during validation: it crashes")
+            || has_entry("rolled back in shadow: trapped in ");
+        assert!(success && has_crashed && has_entry(&location), "no {location} in {output}");
     }
-    assert!(status.contains("failed ") && status.contains("  0.2.0"), "{status}");
+    assert!(status.contains("  rolled back  ") && status.contains("  0.2.0"), "{status}");
 }
 
 /// Probes early and often, so that a bad version is detected within seconds.

@@ -204,7 +204,13 @@ fn grants_json(manifest: &PluginManifest) -> Value {
 fn limits(manifest: &PluginManifest) -> Vec<String> {
     let limits = limits_json(manifest);
     let set = limits.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
-    set.map(|(key, value)| format!("{key} = {value}")).collect()
+    let line = |(key, value): (&String, &Value)| match value.as_u64() {
+        Some(bytes) if matches!(key.as_str(), "memory" | "traffic") => {
+            format!("{key} = {}", muster_trust::format_size(bytes))
+        }
+        _ => format!("{key} = {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)),
+    };
+    set.map(line).collect()
 }
 
 fn limits_json(manifest: &PluginManifest) -> Value {

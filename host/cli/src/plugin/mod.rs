@@ -20,6 +20,7 @@ mod project;
 mod run;
 mod ship;
 mod sign;
+mod version_text;
 mod versions;
 mod wit;
 
@@ -113,6 +114,8 @@ pub(super) enum Command {
     Bench(bench::BenchArgs),
     /// Install a new version on a running node and start its rollout
     Install(versions::InstallArgs),
+    /// Accept the differences of a paused candidate, so that its rollout continues
+    Accept(versions::PluginNameArgs),
     /// Promote the candidate to its next stage, or directly to active
     Rollout(versions::PromoteArgs),
     /// Abort the rollout, or revert to the previous version
@@ -171,6 +174,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Fuzz(fuzz) => fuzz::run(&fuzz),
         Command::Bench(bench) => bench::run(&bench),
         Command::Install(install) => versions::install(&install),
+        Command::Accept(plugin) => versions::accept(&plugin),
         Command::Rollout(promote) => versions::promote(&promote),
         Command::Rollback(plugin) => versions::rollback(&plugin),
         Command::Quarantine(quarantine) => versions::quarantine(&quarantine),

@@ -313,6 +313,15 @@ pub enum Command {
         #[serde(rename = "act")]
         op: PluginOp,
     },
+    /// Like [`Command::Plugin`], for the operations that require command level 7.
+    PluginReview {
+        /// Plugin kind.
+        kind: PluginKind,
+        /// Plugin name.
+        name: String,
+        /// The operation.
+        op: PluginOp,
+    },
     /// Changes a configuration.
     Config(Box<ConfigEdit>),
     /// Changes a configuration with an operation that requires command level 2.
@@ -376,7 +385,7 @@ impl Command {
     /// have level 0.
     pub const fn level(&self) -> u32 {
         match self {
-            Self::Plugin { kind: PluginKind::EventHook, .. } => 7,
+            Self::Plugin { kind: PluginKind::EventHook, .. } | Self::PluginReview { .. } => 7,
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
             Self::EnableHistoryAppend => 5,
             Self::AuditedHealth(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
@@ -511,7 +520,9 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             naming::edit_metadata(rows, service, metadata_ids, edit)?
         }
         Command::SetSwitch { entry, value } => naming::set_switch(rows, entry, value)?,
-        Command::Plugin { kind, name, op } => naming::update_plugin(rows, (*kind, name), op)?,
+        Command::Plugin { kind, name, op } | Command::PluginReview { kind, name, op } => {
+            naming::update_plugin(rows, (*kind, name), op)?
+        }
         Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
         Command::Config(edit) | Command::ConfigV2(edit) | Command::ChunkedConfig(edit) => {
             return config::edit(rows, edit);

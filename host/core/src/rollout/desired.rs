@@ -3,6 +3,8 @@
 //! An operation identifies its version by serial and is ignored if that version is gone, so duplicate, late
 //! and concurrent proposals are safe.
 
+use super::difference::{Difference, Review, merge_differences};
+use super::reason::RollbackReason;
 use crate::health::ServiceScope;
 use crate::plugin::Settings;
 use crate::time::Millis;
@@ -51,6 +53,10 @@ pub struct DesiredPlugin {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "bound")]
     pub bindings: Vec<FilterBinding>,
+    /// Differences of the most recently installed version. Empty until every member supports the operations
+    /// for which [`PluginOp::is_review`] holds, so older releases apply all other operations identically.
+    #[serde(skip_serializing_if = "Review::is_empty")]
+    pub review: Review,
 }
 
 /// Binds a push filter to services on all members, like `[[filter]]` in a node's settings.
@@ -188,6 +194,23 @@ pub enum PluginOp {
         /// Target stage.
         to: Promotion,
     },
+    /// Reports differences, which pauses the candidate unless they are accepted. If the version is active
+    /// already, the previous one is restored and this one becomes the candidate again.
+    Pause {
+        /// Serial of the version.
+        serial: u64,
+        /// The member that found the differences.
+        node: u64,
+        /// The differences.
+        differences: Vec<Difference>,
+        /// Package digest of the version. What it requests was approved before it ran.
+        approved: String,
+    },
+    /// Accepts the differences of a version at an operator's request.
+    Accept {
+        /// Serial of the version.
+        serial: u64,
+    },
     /// Activates the candidate. Proposed by the leader ([`may_activate`]).
     Activate {
         /// Serial of the candidate.
@@ -223,6 +246,13 @@ pub enum PluginOp {
     Unbind(ServiceScope),
 }
 
+impl PluginOp {
+    /// Returns whether this is one of the operations that need command level 7.
+    pub const fn is_review(&self) -> bool {
+        matches!(self, Self::Pause { .. } | Self::Accept { .. })
+    }
+}
+
 /// Returns the row after applying `op`, or `None` if it is unchanged.
 pub fn apply_op(row: Option<&DesiredPlugin>, op: &PluginOp) -> Option<DesiredPlugin> {
     let mut new = row.cloned().unwrap_or_default();
@@ -240,6 +270,7 @@ impl DesiredPlugin {
         match op {
             PluginOp::Install { version, approved, replaces } => {
                 self.serial += 1;
+                self.review = Review::default();
                 self.candidate = Some(CandidateVersion {
                     serial: self.serial,
                     version: version.clone(),
@@ -257,11 +288,19 @@ impl DesiredPlugin {
             PluginOp::Promote { serial, to } => {
                 if let Some(candidate) = self.candidate_mut(*serial) {
                     candidate.promotion = candidate.promotion.max(*to);
+                    self.review.accepted |= *to == Promotion::Active && self.review.is_paused();
                 }
             }
+            PluginOp::Pause { serial, node, differences, approved } => {
+                self.pause(*serial, *node, differences, approved);
+            }
+            PluginOp::Accept { serial } => self.review.accepted |= *serial == self.serial,
             PluginOp::Activate { serial } => self.activate(*serial),
             PluginOp::RollBack { serial, by, reason } => {
                 if let Some((version, was_active)) = self.roll_back(*serial) {
+                    if *serial == self.serial {
+                        self.review = Review::default();
+                    }
                     let (serial, by, reason) = (*serial, *by, reason.clone());
                     self.rolled_back = Some(RolledBackVersion { serial, version, by, reason, was_active });
                 }
@@ -285,8 +324,33 @@ impl DesiredPlugin {
         }
     }
 
+    fn pause(&mut self, serial: u64, node: u64, differences: &[Difference], approved: &str) {
+        let is_promoted = self.candidate.as_ref().is_some_and(|item| item.promotion == Promotion::Active);
+        if serial != self.serial || is_promoted || (self.review.accepted && self.candidate.is_none()) {
+            return;
+        }
+        if self.candidate.is_none() {
+            let Some(version) =
+                self.active.clone().filter(|_| self.active_serial == serial && self.has_previous)
+            else {
+                return;
+            };
+            let reason = RollbackReason::Mismatch.to_string();
+            self.apply(&PluginOp::RollBack { serial, by: Some(node), reason });
+            self.apply(&PluginOp::Install { version, approved: Some(approved.to_owned()), replaces: true });
+        }
+        merge_differences(&mut self.review.differences, differences);
+        if let Some(candidate) = self.candidate.as_mut().filter(|_| self.review.is_paused()) {
+            // Every member continues from the pause.
+            candidate.ready.clear();
+        }
+    }
+
     fn activate(&mut self, serial: u64) {
-        let Some(candidate) = self.candidate.take_if(|candidate| candidate.serial == serial) else { return };
+        let may_activate =
+            |candidate: &mut CandidateVersion| candidate.serial == serial && !self.review.is_paused();
+        let Some(candidate) = self.candidate.take_if(may_activate) else { return };
+        self.review.differences.clear();
         self.has_previous = self.active.is_some() || candidate.replaces;
         self.previous = self.active.replace(candidate.version);
         (self.active_serial, self.disabled) = (serial, false);
@@ -372,6 +436,54 @@ mod tests {
             assert_eq!(apply_op(Some(&row), &late), None, "{late:?}");
         }
         assert_eq!(row.candidate.map(|candidate| candidate.version), Some(version("two")));
+    }
+
+    fn pause(serial: u64) -> PluginOp {
+        let differences = Difference::lookup(&BTreeSet::new(), &BTreeSet::from(["127.0.0.2:1".to_owned()]));
+        PluginOp::Pause {
+            serial,
+            node: 2,
+            differences: Vec::from_iter(differences),
+            approved: "digest".into(),
+        }
+    }
+
+    #[test]
+    fn paused_candidate_activates_only_after_a_decision() {
+        let activate = PluginOp::Activate { serial: 1 };
+        let paused = after(&[install("one"), pause(1)]);
+        assert_eq!((apply_op(Some(&paused), &activate), apply_op(Some(&paused), &pause(1))), (None, None));
+        for decision in
+            [PluginOp::Accept { serial: 1 }, PluginOp::Promote { serial: 1, to: Promotion::Active }]
+        {
+            let row = after(&[install("one"), pause(1), decision, pause(1), activate.clone()]);
+            assert_eq!(row.active, Some(version("one")));
+            assert_eq!(apply_op(Some(&row), &pause(1)), None, "the decision holds through probation");
+            assert!(
+                apply_op(Some(&row), &install("two")).unwrap().review.is_empty(),
+                "for this version only"
+            );
+        }
+    }
+
+    #[test]
+    fn pause_on_probation_restores_the_previous_version() {
+        let activate = |serial| PluginOp::Activate { serial };
+        let row = after(&[install("one"), activate(1), install("two"), activate(2), pause(2)]);
+        let candidate = row.candidate.clone().unwrap();
+        assert_eq!(
+            (&row.active, candidate.version, candidate.serial),
+            (&Some(version("one")), version("two"), 3)
+        );
+        assert!(row.review.is_paused() && candidate.approved.is_some());
+        assert_eq!(apply_op(Some(&row), &pause(2)), None, "proposed again by a second member");
+    }
+
+    #[test]
+    fn operations_of_older_releases_write_no_review() {
+        let promote = PluginOp::Promote { serial: 1, to: Promotion::Active };
+        let ops = [install("one"), promote, PluginOp::Activate { serial: 1 }, roll_back(1)];
+        assert!((0..=ops.len()).all(|count| after(&ops[..count]).review.is_empty()));
     }
 
     #[test]

@@ -5,6 +5,9 @@ use crate::time::Millis;
 
 /// Minimum number of calls for a meaningful p99.
 const MIN_LATENCY_SAMPLES: u64 = 100;
+/// Maximum number of test cases to which the tolerance applies. Their differences are never a matter of
+/// timing, so a single one exceeds the default tolerance however many cases there are.
+const MAX_TOLERATED_CASES: u64 = 40;
 
 /// Thresholds that a candidate must meet. Shares are in permille.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +18,7 @@ pub struct RolloutLimits {
     pub shadow_runs: u64,
     /// Minimum duration of shadow.
     pub shadow_time: Millis,
-    /// Initial share of targets in canary.
+    /// Share of targets in canary.
     pub canary_share: u16,
     /// Minimum number of verdicts in canary.
     pub canary_runs: u64,
@@ -29,7 +32,7 @@ pub struct RolloutLimits {
     pub max_slowdown: u16,
     /// Latency increase that is always allowed, because small differences are noise.
     pub latency_slack: Millis,
-    /// Time without progress after which the rollout is reported as stalled or the canary share grows.
+    /// Time without progress after which the rollout is reported as stalled.
     pub stall_timeout: Millis,
     /// Period after activation in which a failing version is rolled back automatically.
     pub probation: Millis,
@@ -55,21 +58,26 @@ impl Default for RolloutLimits {
 }
 
 impl RolloutLimits {
-    /// Returns the first violated limit.
-    pub(super) fn violation(&self, stage: RolloutStage, stats: &RolloutStats) -> Option<RollbackReason> {
-        let min_runs = match stage {
-            RolloutStage::Canary { .. } => self.canary_runs,
-            _ => self.shadow_runs,
-        };
-        let missed_fault = || stats.missed_fault.then_some(RollbackReason::MissedFault);
-        self.fault_violation(stats, min_runs)
-            .or_else(missed_fault)
-            .or_else(|| {
-                let compared = stats.compared();
-                let is_exceeded = exceeds_share(stats.disagreed, compared.max(min_runs), self.max_mismatches);
-                is_exceeded.then_some(RollbackReason::Mismatch { disagreed: stats.disagreed, compared })
-            })
-            .or_else(|| self.latency_violation(stats))
+    /// Returns the minimum number of runs and the minimum duration of a stage.
+    pub const fn requirements(&self, stage: RolloutStage) -> (u64, Millis) {
+        match stage {
+            RolloutStage::Canary => (self.canary_runs, self.canary_time),
+            RolloutStage::Probation => (self.shadow_runs, self.probation),
+            _ => (self.shadow_runs, self.shadow_time),
+        }
+    }
+
+    /// Returns the reason for rolling the candidate back without asking, if there is one.
+    pub(super) fn malfunction(&self, stage: RolloutStage, stats: &RolloutStats) -> Option<RollbackReason> {
+        self.fault_violation(stats, self.requirements(stage).0).or_else(|| self.latency_violation(stats))
+    }
+
+    /// Returns whether the differences exceed the tolerance.
+    pub(super) fn differs(&self, stage: RolloutStage, stats: &RolloutStats) -> bool {
+        let compared = stats.compared().max(self.requirements(stage).0);
+        let cases = stats.test_cases.min(MAX_TOLERATED_CASES);
+        exceeds_share(stats.disagreed, compared, self.max_mismatches)
+            || exceeds_share(stats.test_differences.min(cases), cases, self.max_mismatches)
     }
 
     fn fault_violation(&self, stats: &RolloutStats, min_runs: u64) -> Option<RollbackReason> {
@@ -89,7 +97,7 @@ impl RolloutLimits {
         let RolloutStats { p99_us, active_p99_us, .. } = *stats;
         let max = active_p99_us.saturating_mul(self.max_slowdown.into());
         let max = max.max(active_p99_us.saturating_add(self.latency_slack.0.saturating_mul(1000)));
-        let has_enough_samples = stats.responses >= MIN_LATENCY_SAMPLES && active_p99_us > 0;
+        let has_enough_samples = stats.agreed >= MIN_LATENCY_SAMPLES && active_p99_us > 0;
         (has_enough_samples && p99_us > max).then_some(RollbackReason::Latency { p99_us, active_p99_us })
     }
 }

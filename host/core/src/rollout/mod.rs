@@ -1,12 +1,12 @@
 //! State machine for the staged rollout of a plugin version.
 //!
-//! It takes statistics and the time and returns decisions; the caller loads, calls and counts. A candidate
-//! goes through verified → compiled → validated → shadow → canary → active. In shadow it runs alongside the
-//! active version, and its verdicts are only compared. In canary it checks a share of the targets, but its
-//! failures apply only if the active version agrees. A faulty candidate is thus detected before it can change
-//! an instance's health.
+//! It takes statistics, outside decisions and the time, and returns the next step; the caller loads, calls and
+//! counts. A candidate goes through verified → compiled → validated → shadow → canary → ready → probation →
+//! active. One that malfunctions is rolled back. One that merely differs from the active version may be a fix,
+//! so it is paused until an operator decides.
 
 mod desired;
+mod difference;
 mod limits;
 mod reason;
 mod verdict;
@@ -15,9 +15,12 @@ pub use desired::{
     CandidateVersion, ClusterGrants, DesiredPlugin, FilterBinding, MAX_BINDINGS, MAX_GRANTS, PluginDigests,
     PluginOp, Promotion, RolledBackVersion, apply_op, may_activate,
 };
+pub use difference::{
+    AddressList, Comparison, Difference, MAX_DIFFERENCES, Review, VerdictSummary, merge_differences,
+};
 pub use limits::RolloutLimits;
 pub use reason::RollbackReason;
-pub use verdict::{VerdictEffect, VerdictTrust, in_share, verdict_trust, verdicts_agree};
+pub use verdict::{VerdictEffect, share_position, verdicts_agree};
 
 use crate::time::Millis;
 
@@ -34,19 +37,16 @@ pub enum RolloutStage {
     Validated,
     /// It runs alongside the active version; its verdicts are only compared.
     Shadow,
-    /// It checks a share of the targets.
-    Canary {
-        /// Share of targets in permille.
-        share: u16,
-    },
+    /// Its verdicts are used for a share of the targets, where the active version agrees.
+    Canary,
+    /// It differs from the active version, and stays in shadow until an operator decides.
+    Paused,
     /// It passed locally and is waiting for the other members.
     Ready,
     /// It is active, but is rolled back automatically if it fails.
     Probation,
     /// It is the active version.
     Active,
-    /// It was rolled back.
-    RolledBack,
 }
 
 impl RolloutStage {
@@ -58,36 +58,18 @@ impl RolloutStage {
             Self::Compiled => "compiled",
             Self::Validated => "validated",
             Self::Shadow => "shadow",
-            Self::Canary { .. } => "canary",
+            Self::Canary => "canary",
+            Self::Paused => "paused",
             Self::Ready => "ready",
             Self::Probation => "probation",
             Self::Active => "active",
-            Self::RolledBack => "rolled-back",
         }
     }
 
-    /// Returns whether the candidate is called and its statistics are evaluated in this stage.
-    pub const fn is_monitored(self) -> bool {
-        matches!(self, Self::Shadow | Self::Canary { .. } | Self::Ready | Self::Probation)
+    /// Returns whether the candidate has yet to be validated.
+    pub const fn is_preparing(self) -> bool {
+        matches!(self, Self::Received | Self::Verified | Self::Compiled)
     }
-}
-
-/// How a candidate is tested.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TrialMode {
-    /// A health check in use: shadow, then canary.
-    OnTargets,
-    /// Nothing to compare: another kind of plugin, or an unused health check.
-    None,
-}
-
-/// Determines which nodes must approve an activation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RolloutMode {
-    /// Only this node.
-    Standalone,
-    /// All members.
-    Cluster,
 }
 
 /// Statistics of the current stage. Excludes calls for which both versions failed.
@@ -105,14 +87,16 @@ pub struct RolloutStats {
     pub timeouts: u64,
     /// Calls that failed for another reason attributable to the candidate.
     pub faults: u64,
-    /// The candidate passed a target despite an injected fault.
-    pub missed_fault: bool,
-    /// The candidate passed targets, but has not been tested with an injected fault yet.
-    pub fault_injection_pending: bool,
-    /// The candidate's p99 latency in microseconds.
+    /// The candidate's p99 latency in microseconds, over the comparisons that agreed.
     pub p99_us: u64,
-    /// The active version's p99 latency over the same period.
+    /// The active version's p99 latency over the same comparisons.
     pub active_p99_us: u64,
+    /// Cases in the latest [`Comparison`].
+    pub test_cases: u64,
+    /// How many of them differed.
+    pub test_differences: u64,
+    /// Whether this node has never probed a target with the plugin.
+    pub is_unused_here: bool,
 }
 
 impl RolloutStats {
@@ -130,23 +114,40 @@ impl RolloutStats {
     pub const fn compared(&self) -> u64 {
         self.agreed + self.disagreed
     }
+
+    /// Returns the count that `stage` needs to complete.
+    pub const fn progress(&self, stage: RolloutStage) -> u64 {
+        if matches!(stage, RolloutStage::Canary) { self.responses } else { self.compared() }
+    }
+}
+
+/// What operators and the other members have decided about a candidate.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RolloutDecisions {
+    /// The stage to which an operator has promoted it.
+    pub promotion: Promotion,
+    /// Some member has found that it differs.
+    pub paused: bool,
+    /// An operator has accepted its differences.
+    pub accepted: bool,
+    /// It is to become the active version.
+    pub activated: bool,
+}
+
+impl RolloutDecisions {
+    /// Returns whether differences no longer matter. Promotion to the active version implies that.
+    pub fn accepts_differences(self) -> bool {
+        self.accepted || self.promotion == Promotion::Active
+    }
 }
 
 /// The next step for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RolloutDecision {
-    /// Do nothing.
-    Stay,
-    /// Enter this stage and reset the statistics.
+pub enum RolloutStep {
+    /// The candidate has entered this stage.
     Enter(RolloutStage),
-    /// Report the candidate as ready; the cluster decides on activation.
-    Ready,
-    /// Activate the candidate and keep the previous version.
-    Activate,
     /// Discard the candidate, restoring the previous version if it was already active.
     RollBack(RollbackReason),
-    /// End probation. The previous version is kept only for a manual rollback.
-    Finalize,
 }
 
 /// Why a candidate cannot be promoted.
@@ -158,54 +159,37 @@ pub enum PromoteError {
     /// It is active.
     #[error("it is the active version already")]
     AlreadyActive,
-    /// It was rolled back.
-    #[error("it was rolled back; install it again")]
-    RolledBack,
+    /// It waits for a decision.
+    #[error(
+        "it is paused; review its differences with `muster plugin status`, then run `muster plugin accept`"
+    )]
+    Paused,
 }
 
 /// The rollout of one candidate.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rollout {
     limits: RolloutLimits,
-    mode: RolloutMode,
-    trial: TrialMode,
-    /// Whether it became ready through actual calls or an operator's promotion.
-    exercised: bool,
     stage: RolloutStage,
-    previous_stage: RolloutStage,
     entered_at: Millis,
+    /// Whether it goes through shadow and canary.
+    has_trial: bool,
+    /// Whether it became ready through actual calls or an operator's decision.
+    exercised: bool,
     /// Time and count of the latest progress.
     last_progress: (Millis, u64),
-    stalled: bool,
-    reason: Option<RollbackReason>,
 }
 
 impl Rollout {
     /// Starts the rollout of a newly received candidate.
-    pub fn new(now: Millis, limits: RolloutLimits, mode: RolloutMode) -> Self {
+    pub const fn new(now: Millis, limits: RolloutLimits) -> Self {
         let stage = RolloutStage::Received;
-        Self {
-            limits,
-            mode,
-            trial: TrialMode::None,
-            exercised: false,
-            stage,
-            previous_stage: stage,
-            entered_at: now,
-            last_progress: (now, 0),
-            stalled: false,
-            reason: None,
-        }
+        Self { limits, stage, entered_at: now, has_trial: false, exercised: false, last_progress: (now, 0) }
     }
 
-    /// Returns the current stage.
+    /// Returns the current stage. After a rollback, this is the stage that failed.
     pub const fn stage(&self) -> RolloutStage {
         self.stage
-    }
-
-    /// Returns the previous stage. After a rollback, this is the stage that failed.
-    pub const fn previous_stage(&self) -> RolloutStage {
-        self.previous_stage
     }
 
     /// Returns when the current stage began.
@@ -213,14 +197,20 @@ impl Rollout {
         self.entered_at
     }
 
-    /// Returns the reason for the rollback, if any.
-    pub const fn reason(&self) -> Option<&RollbackReason> {
-        self.reason.as_ref()
+    /// Returns the thresholds of this rollout.
+    pub const fn limits(&self) -> &RolloutLimits {
+        &self.limits
     }
 
-    /// Returns whether the rollout is stalled for lack of probes.
-    pub const fn is_stalled(&self) -> bool {
-        self.stalled
+    /// Returns whether the candidate goes through shadow and canary.
+    pub const fn has_trial(&self) -> bool {
+        self.has_trial
+    }
+
+    /// Returns whether shadow or canary is stalled for lack of probes.
+    pub fn is_stalled(&self, now: Millis) -> bool {
+        matches!(self.stage, RolloutStage::Shadow | RolloutStage::Canary)
+            && now.since(self.last_progress.0) >= self.limits.stall_timeout
     }
 
     /// Returns `Some` if the candidate is ready on this node, with whether it was exercised.
@@ -228,157 +218,85 @@ impl Rollout {
         (self.stage == RolloutStage::Ready).then_some(self.exercised)
     }
 
-    /// Returns the thresholds of this rollout.
-    pub const fn limits(&self) -> &RolloutLimits {
-        &self.limits
-    }
-
     /// Records a completed preparation step: `Verified` or `Compiled`.
-    pub fn prepared(&mut self, now: Millis, step: RolloutStage) {
+    pub const fn prepared(&mut self, now: Millis, step: RolloutStage) {
         self.enter(now, step);
     }
 
-    /// Records that the candidate accepts all settings in use. With nothing to compare, it becomes active or
-    /// ready immediately.
-    pub fn validated(&mut self, now: Millis, trial: TrialMode) -> RolloutDecision {
-        self.trial = trial;
-        match trial {
-            TrialMode::OnTargets => self.advance(now, RolloutStage::Shadow),
-            TrialMode::None => self.pass(now, true),
-        }
+    /// Records that the candidate accepts all settings in use. `has_trial`: it is a health check with targets
+    /// and an active version to compare with.
+    pub const fn validated(&mut self, now: Millis, has_trial: bool) {
+        self.has_trial = has_trial;
+        self.enter(now, RolloutStage::Validated);
     }
 
-    /// Rolls back after a failed preparation step.
-    pub fn reject(&mut self, now: Millis, reason: String) -> RolloutDecision {
-        self.roll_back(now, RollbackReason::Rejected(reason))
-    }
-
-    /// Evaluates the statistics of the current stage.
-    pub fn observe(&mut self, now: Millis, stats: &RolloutStats) -> RolloutDecision {
-        if !self.stage.is_monitored() {
-            return RolloutDecision::Stay;
-        }
-        if let Some(reason) = self.limits.violation(self.stage, stats) {
-            return self.roll_back(now, reason);
-        }
-        let progress = match self.stage {
-            // Only verdicts compared with the active version count as progress.
-            RolloutStage::Shadow | RolloutStage::Ready => stats.compared(),
-            _ => stats.runs(),
-        };
-        if progress > self.last_progress.1 {
-            (self.last_progress, self.stalled) = ((now, progress), false);
-        }
-        let has_elapsed = |time: Millis| now.since(self.entered_at) >= time;
-        match self.stage {
-            RolloutStage::Shadow
-                if progress >= self.limits.shadow_runs
-                    && has_elapsed(self.limits.shadow_time)
-                    && !stats.fault_injection_pending =>
-            {
-                self.advance(now, RolloutStage::Canary { share: self.limits.canary_share })
-            }
-            RolloutStage::Canary { .. }
-                if stats.responses >= self.limits.canary_runs && has_elapsed(self.limits.canary_time) =>
-            {
-                self.pass(now, true)
-            }
-            RolloutStage::Probation if has_elapsed(self.limits.probation) => {
-                self.enter(now, RolloutStage::Active);
-                RolloutDecision::Finalize
-            }
-            RolloutStage::Shadow | RolloutStage::Canary { .. } => self.check_stall(now),
-            // It has targets after all, so test it as on any other member.
-            RolloutStage::Ready if !self.exercised && progress > 0 => self.advance(now, RolloutStage::Shadow),
-            _ => RolloutDecision::Stay,
-        }
-    }
-
-    /// Activates a ready candidate once all members have approved it.
-    pub fn on_cluster_ready(&mut self, now: Millis) -> RolloutDecision {
-        match self.stage {
-            RolloutStage::Ready => self.activate(now),
-            _ => RolloutDecision::Stay,
-        }
-    }
-
-    /// Advances to the next stage, or past canary, at an operator's request.
+    /// Returns the promotion that advances the candidate by one stage, or with `to_active` past all.
     ///
     /// # Errors
-    /// Returns [`PromoteError`], and changes nothing, if the current stage cannot be skipped.
-    pub fn promote(&mut self, now: Millis, skip_canary: bool) -> Result<RolloutDecision, PromoteError> {
+    /// Returns [`PromoteError`] if the current stage cannot be skipped.
+    pub const fn promotion(&self, to_active: bool) -> Result<Promotion, PromoteError> {
         match self.stage {
-            RolloutStage::Shadow if !skip_canary => {
-                Ok(self.advance(now, RolloutStage::Canary { share: self.limits.canary_share }))
-            }
-            RolloutStage::Shadow | RolloutStage::Canary { .. } | RolloutStage::Ready => {
-                Ok(self.pass(now, true))
-            }
+            stage if stage.is_preparing() => Err(PromoteError::NotValidated),
             RolloutStage::Probation | RolloutStage::Active => Err(PromoteError::AlreadyActive),
-            RolloutStage::RolledBack => Err(PromoteError::RolledBack),
-            RolloutStage::Received
-            | RolloutStage::Verified
-            | RolloutStage::Compiled
-            | RolloutStage::Validated => Err(PromoteError::NotValidated),
+            RolloutStage::Paused if !to_active => Err(PromoteError::Paused),
+            RolloutStage::Validated | RolloutStage::Shadow if !to_active => Ok(Promotion::Canary),
+            _ => Ok(Promotion::Active),
         }
     }
 
-    /// Rolls back at an operator's request.
-    pub fn cancel(&mut self, now: Millis) -> RolloutDecision {
-        self.roll_back(now, RollbackReason::Operator)
-    }
-
-    /// Handles a lack of progress. A canary without targets gets a larger share, and a member without targets
-    /// defers to the others; otherwise the rollout is marked as stalled. Time alone never activates a
-    /// version.
-    fn check_stall(&mut self, now: Millis) -> RolloutDecision {
-        if now.since(self.last_progress.0) < self.limits.stall_timeout {
-            return RolloutDecision::Stay;
+    /// Takes at most one step. Time alone never activates a version.
+    pub fn advance(
+        &mut self,
+        now: Millis,
+        stats: &RolloutStats,
+        decisions: RolloutDecisions,
+    ) -> Option<RolloutStep> {
+        use RolloutStage::{Active, Canary, Paused, Probation, Ready, Shadow, Validated};
+        if self.stage.is_preparing() || self.stage == Active {
+            return None;
         }
-        match self.stage {
-            RolloutStage::Canary { share } if self.last_progress.1 == 0 && share < 1000 => {
-                self.advance(now, RolloutStage::Canary { share: share.saturating_mul(3).clamp(1, 1000) })
-            }
-            stage if self.last_progress.1 == 0 && self.mode == RolloutMode::Cluster => {
-                self.pass(now, stage != RolloutStage::Shadow)
-            }
-            _ => {
-                self.stalled = true;
-                RolloutDecision::Stay
-            }
+        if let Some(reason) = self.limits.malfunction(self.stage, stats) {
+            return Some(RolloutStep::RollBack(reason));
         }
-    }
-
-    fn pass(&mut self, now: Millis, exercised: bool) -> RolloutDecision {
-        match self.mode {
-            RolloutMode::Standalone => self.activate(now),
-            RolloutMode::Cluster => {
-                self.enter(now, RolloutStage::Ready);
-                self.exercised = exercised;
-                RolloutDecision::Ready
-            }
+        let progress = stats.progress(self.stage);
+        if progress > self.last_progress.1 {
+            self.last_progress = (now, progress);
         }
+        let (runs, time) = self.limits.requirements(self.stage);
+        let has_elapsed = now.since(self.entered_at) >= time;
+        let is_complete = has_elapsed && progress >= runs;
+        let is_idle = progress == 0 && (self.is_stalled(now) || (has_elapsed && stats.is_unused_here));
+        let is_accepted = decisions.accepts_differences();
+        let is_promoted = decisions.promotion == Promotion::Active;
+        let differs = !is_accepted && (decisions.paused || self.limits.differs(self.stage, stats));
+        let next = match self.stage {
+            // The caller restores the previous version, and makes this one a paused candidate.
+            Probation if differs => return Some(RolloutStep::RollBack(RollbackReason::Mismatch)),
+            Probation if has_elapsed => Active,
+            Probation => return None,
+            _ if decisions.activated => Probation,
+            Paused if !is_accepted => return None,
+            _ if differs => Paused,
+            Ready if self.exercised => return None,
+            _ if is_promoted || !self.has_trial => Ready,
+            // It has targets after all, so test it as on any other member.
+            Ready if progress > 0 => Shadow,
+            Ready if is_accepted => Ready,
+            Validated => Shadow,
+            Paused => Canary,
+            Shadow if is_complete || decisions.promotion == Promotion::Canary => Canary,
+            Canary if is_complete => Ready,
+            // A member without targets defers to the others.
+            Shadow | Canary if is_idle => Ready,
+            _ => return None,
+        };
+        self.exercised = self.stage != Shadow || is_accepted;
+        self.enter(now, next);
+        Some(RolloutStep::Enter(next))
     }
 
-    fn activate(&mut self, now: Millis) -> RolloutDecision {
-        self.enter(now, RolloutStage::Probation);
-        RolloutDecision::Activate
-    }
-
-    fn advance(&mut self, now: Millis, stage: RolloutStage) -> RolloutDecision {
-        self.enter(now, stage);
-        RolloutDecision::Enter(stage)
-    }
-
-    fn roll_back(&mut self, now: Millis, reason: RollbackReason) -> RolloutDecision {
-        self.enter(now, RolloutStage::RolledBack);
-        self.reason = Some(reason.clone());
-        RolloutDecision::RollBack(reason)
-    }
-
-    fn enter(&mut self, now: Millis, stage: RolloutStage) {
-        self.previous_stage = std::mem::replace(&mut self.stage, stage);
-        (self.entered_at, self.last_progress, self.stalled) = (now, (now, 0), false);
+    const fn enter(&mut self, now: Millis, stage: RolloutStage) {
+        (self.stage, self.entered_at, self.last_progress) = (stage, now, (now, 0));
     }
 }
 

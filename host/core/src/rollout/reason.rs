@@ -30,19 +30,11 @@ pub enum RollbackReason {
         /// Total calls.
         runs: u64,
     },
-    /// It disagreed with the active version.
-    #[error("disagreed with the active version on {disagreed} of {compared} targets")]
-    Mismatch {
-        /// Number of mismatches.
-        disagreed: u64,
-        /// Total comparisons.
-        compared: u64,
-    },
-    /// It passed a target despite an injected fault.
-    #[error("passed a target that had an injected fault")]
-    MissedFault,
+    /// It differed from the previous version during probation, and is paused again.
+    #[error("its results differ from those of the previous version")]
+    Mismatch,
     /// It is slow.
-    #[error("p99 latency was {p99_us} us, against {active_p99_us} us for the active version")]
+    #[error("p99 latency was {} ms, against {} ms for the active version", p99_us.div_ceil(1000), active_p99_us.div_ceil(1000))]
     Latency {
         /// The candidate's p99 latency in microseconds.
         p99_us: u64,
@@ -66,7 +58,7 @@ pub enum RollbackReason {
 }
 
 impl RollbackReason {
-    /// All metric label values.
+    /// All metric label values. `fooled` is no longer counted, but its series remains.
     pub const LABELS: [&'static str; 10] = [
         "refused", "trap", "deadline", "fault", "mismatch", "latency", "operator", "replaced", "member",
         "fooled",
@@ -79,12 +71,11 @@ impl RollbackReason {
             Self::Traps { .. } => 1,
             Self::Timeouts { .. } => 2,
             Self::Faults { .. } => 3,
-            Self::Mismatch { .. } => 4,
+            Self::Mismatch => 4,
             Self::Latency { .. } => 5,
             Self::Operator => 6,
             Self::Replaced => 7,
             Self::Member { .. } => 8,
-            Self::MissedFault => 9,
         };
         Self::LABELS[index]
     }

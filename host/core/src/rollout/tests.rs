@@ -1,5 +1,8 @@
+use super::RolloutStage::{Active, Canary, Paused, Probation, Ready, Shadow};
 use super::*;
-use crate::plugin::{Outcome, Target};
+use crate::ids::ServiceKey;
+use crate::plugin::{Outcome, Target, Verdict};
+use std::collections::BTreeSet;
 
 const LIMITS: fn() -> RolloutLimits = || RolloutLimits {
     shadow_runs: 10,
@@ -12,79 +15,68 @@ const LIMITS: fn() -> RolloutLimits = || RolloutLimits {
     ..RolloutLimits::default()
 };
 
-fn in_shadow() -> Rollout {
-    let mut rollout = Rollout::new(Millis(0), LIMITS(), RolloutMode::Standalone);
-    rollout.prepared(Millis(0), RolloutStage::Verified);
-    rollout.prepared(Millis(0), RolloutStage::Compiled);
-    assert_eq!(
-        rollout.validated(Millis(0), TrialMode::OnTargets),
-        RolloutDecision::Enter(RolloutStage::Shadow)
-    );
+const NONE: RolloutDecisions =
+    RolloutDecisions { promotion: Promotion::None, paused: false, accepted: false, activated: false };
+const ACCEPTED: RolloutDecisions = RolloutDecisions { accepted: true, ..NONE };
+const PROMOTED: RolloutDecisions = RolloutDecisions { promotion: Promotion::Active, ..NONE };
+const ACTIVATED: RolloutDecisions = RolloutDecisions { activated: true, ..NONE };
+
+#[allow(clippy::unnecessary_wraps, reason = "compared with the result of `advance`")]
+fn enter(stage: RolloutStage) -> Option<RolloutStep> {
+    Some(RolloutStep::Enter(stage))
+}
+
+fn validated(has_trial: bool) -> Rollout {
+    let mut rollout = Rollout::new(Millis(0), LIMITS());
+    rollout.validated(Millis(0), has_trial);
     rollout
 }
 
-fn in_canary() -> Rollout {
-    let mut rollout = in_shadow();
-    let entered = rollout.observe(Millis(1_000), &good(10));
-    assert_eq!(entered, RolloutDecision::Enter(RolloutStage::Canary { share: 100 }));
-    rollout
+/// Returns a rollout that entered `stage` at time 0.
+fn in_stage(stage: RolloutStage) -> Rollout {
+    Rollout { stage, exercised: true, ..validated(true) }
 }
 
 fn good(responses: u64) -> RolloutStats {
     RolloutStats { responses, agreed: responses, p99_us: 900, active_p99_us: 900, ..RolloutStats::default() }
 }
 
-#[test]
-fn a_good_candidate_goes_through_all_stages() {
-    let mut rollout = in_shadow();
-    assert_eq!(
-        rollout.observe(Millis(999), &good(50)),
-        RolloutDecision::Stay,
-        "shadow has a minimum duration"
-    );
-    assert_eq!(
-        rollout.observe(Millis(1_000), &good(9)),
-        RolloutDecision::Stay,
-        "and a minimum number of runs"
-    );
-    let share = LIMITS().canary_share;
-    assert_eq!(
-        rollout.observe(Millis(1_100), &good(10)),
-        RolloutDecision::Enter(RolloutStage::Canary { share })
-    );
-    assert_eq!(rollout.observe(Millis(1_200), &good(99)), RolloutDecision::Stay);
-    assert_eq!(rollout.observe(Millis(2_100), &good(10)), RolloutDecision::Activate);
-    assert_eq!(rollout.stage(), RolloutStage::Probation);
-    assert_eq!(rollout.observe(Millis(12_099), &good(500)), RolloutDecision::Stay);
-    assert_eq!(rollout.observe(Millis(12_100), &good(500)), RolloutDecision::Finalize);
-    assert_eq!(rollout.stage(), RolloutStage::Active);
+fn differing(disagreed: u64, agreed: u64) -> RolloutStats {
+    RolloutStats { responses: disagreed + agreed, disagreed, ..good(agreed) }
 }
 
 #[test]
-fn first_fault_rolls_back_in_every_stage() {
+fn a_good_candidate_goes_through_all_stages() {
+    let mut rollout = validated(true);
+    for (now, runs, decisions, step) in [
+        (0, 0, NONE, enter(Shadow)),
+        (999, 50, NONE, None),
+        (1_000, 9, NONE, None),
+        (1_100, 10, NONE, enter(Canary)),
+        (1_200, 99, NONE, None),
+        (2_100, 10, NONE, enter(Ready)),
+        (99_000, 10, NONE, None),
+        (99_000, 10, ACTIVATED, enter(Probation)),
+        (108_999, 500, ACTIVATED, None),
+        (109_000, 500, ACTIVATED, enter(Active)),
+        (200_000, 500, ACTIVATED, None),
+    ] {
+        assert_eq!(rollout.advance(Millis(now), &good(runs), decisions), step, "at {now}");
+    }
+}
+
+#[test]
+fn first_malfunction_rolls_back_in_every_stage_whatever_was_accepted() {
     let stats = |traps, timeouts, faults| RolloutStats { traps, timeouts, faults, ..good(5) };
-    let cases = [
+    for (stats, reason) in [
         (stats(1, 0, 0), RollbackReason::Traps { traps: 1, runs: 6 }),
         (stats(0, 1, 0), RollbackReason::Timeouts { timeouts: 1, runs: 6 }),
         (stats(0, 0, 1), RollbackReason::Faults { faults: 1, runs: 6 }),
         (stats(1, 1, 1), RollbackReason::Traps { traps: 1, runs: 8 }),
-    ];
-    for (stats, reason) in cases {
-        let probation = || {
-            let mut rollout = in_canary();
-            assert_eq!(rollout.promote(Millis(1_001), true), Ok(RolloutDecision::Activate));
-            rollout
-        };
-        for mut rollout in [in_shadow(), in_canary(), probation()] {
-            let stage = rollout.stage();
-            assert_eq!(rollout.observe(Millis(1_100), &stats), RolloutDecision::RollBack(reason.clone()));
-            assert_eq!((rollout.stage(), rollout.reason()), (RolloutStage::RolledBack, Some(&reason)));
-            assert_eq!(rollout.previous_stage(), stage);
-            assert_eq!(
-                rollout.observe(Millis(9_000), &good(100)),
-                RolloutDecision::Stay,
-                "a rollback is final"
-            );
+    ] {
+        for stage in [Shadow, Canary, Paused, Ready, Probation] {
+            let step = in_stage(stage).advance(Millis(1), &stats, ACCEPTED);
+            assert_eq!(step, Some(RolloutStep::RollBack(reason.clone())), "{stage:?}");
         }
     }
 }
@@ -92,166 +84,139 @@ fn first_fault_rolls_back_in_every_stage() {
 #[test]
 fn some_faults_may_be_allowed() {
     let limits = RolloutLimits { max_faults: 100, ..LIMITS() };
-    let faulty = |faults, responses| RolloutStats { faults, ..good(responses) };
-    assert_eq!(limits.violation(RolloutStage::Shadow, &faulty(1, 0)), None, "one of at least ten");
-    assert_eq!(
-        limits.violation(RolloutStage::Shadow, &faulty(2, 8)),
-        Some(RollbackReason::Faults { faults: 2, runs: 10 })
-    );
-}
-
-#[test]
-fn mismatches_roll_back_only_above_the_limit() {
-    let differ = |disagreed, agreed| RolloutStats {
-        responses: disagreed + agreed,
-        disagreed,
-        agreed,
-        ..RolloutStats::default()
-    };
-    let mut rollout = in_shadow();
-    assert_eq!(
-        rollout.observe(Millis(10), &differ(1, 0)),
-        RolloutDecision::Stay,
-        "a target may have changed"
-    );
-    assert_eq!(
-        rollout.observe(Millis(20), &differ(2, 3)),
-        RolloutDecision::RollBack(RollbackReason::Mismatch { disagreed: 2, compared: 5 })
-    );
-    let mut rollout = in_shadow();
-    assert_eq!(
-        rollout.observe(Millis(1_000), &differ(10, 90)),
-        RolloutDecision::Enter(RolloutStage::Canary { share: 100 })
-    );
-    let mut rollout = in_canary();
-    assert!(matches!(rollout.observe(Millis(1_010), &differ(2, 0)), RolloutDecision::RollBack(_)));
+    let malfunction =
+        |faults, responses| limits.malfunction(Shadow, &RolloutStats { faults, ..good(responses) });
+    assert_eq!(malfunction(1, 0), None, "one of at least ten");
+    assert_eq!(malfunction(2, 8), Some(RollbackReason::Faults { faults: 2, runs: 10 }));
 }
 
 #[test]
 fn slow_candidate_is_rolled_back_given_enough_samples() {
-    let slow = |responses, p99_us, active_p99_us| RolloutStats { p99_us, active_p99_us, ..good(responses) };
-    let limits = LIMITS();
-    let violation = |stats: &RolloutStats| limits.violation(RolloutStage::Shadow, stats);
-    assert_eq!(violation(&slow(99, 900_000, 1_000)), None, "too few calls");
-    assert_eq!(violation(&slow(100, 100_000, 1_000)), None, "within the slack");
-    assert_eq!(violation(&slow(100, 300_000, 100_000)), None, "three times is allowed");
-    assert_eq!(
-        violation(&slow(100, 300_001, 100_000)),
-        Some(RollbackReason::Latency { p99_us: 300_001, active_p99_us: 100_000 })
-    );
+    let slow = |responses, p99_us, active_p99_us| {
+        LIMITS().malfunction(Shadow, &RolloutStats { p99_us, active_p99_us, ..good(responses) })
+    };
+    assert_eq!(slow(99, 900_000, 1_000), None, "too few calls");
+    assert_eq!(slow(100, 100_000, 1_000), None, "within the slack");
+    assert_eq!(slow(100, 300_000, 100_000), None, "three times is allowed");
+    let reason = slow(100, 300_001, 100_000).unwrap();
+    assert_eq!(reason.to_string(), "p99 latency was 301 ms, against 100 ms for the active version");
 }
 
 #[test]
-fn idle_candidate_stalls_instead_of_being_promoted() {
-    let mut rollout = in_shadow();
-    assert_eq!(rollout.observe(Millis(4_999), &RolloutStats::default()), RolloutDecision::Stay);
-    assert!(!rollout.is_stalled());
-    assert_eq!(rollout.observe(Millis(5_000), &RolloutStats::default()), RolloutDecision::Stay);
-    assert!(rollout.is_stalled());
-    assert_eq!(rollout.observe(Millis(86_400_000), &RolloutStats::default()), RolloutDecision::Stay);
-    assert_eq!(rollout.stage(), RolloutStage::Shadow);
-    assert_eq!(rollout.observe(Millis(86_400_001), &good(1)), RolloutDecision::Stay);
-    assert!(!rollout.is_stalled(), "a run ends the stall");
-    assert_eq!(rollout.observe(Millis(86_406_000), &good(1)), RolloutDecision::Stay);
-    assert!(rollout.is_stalled(), "it stalls again without further runs");
-}
-
-#[test]
-fn uncompared_verdicts_are_not_progress() {
-    let uncompared = RolloutStats { responses: 1_000, ..RolloutStats::default() };
-    let mut rollout = in_shadow();
-    for now in [1_000, 5_000, 86_400_000] {
-        assert_eq!(rollout.observe(Millis(now), &uncompared), RolloutDecision::Stay);
+fn differences_above_the_tolerance_pause() {
+    for stage in [Shadow, Canary, Ready] {
+        let mut rollout = in_stage(stage);
+        assert_eq!(rollout.advance(Millis(10), &differing(1, 0), NONE), None, "a target may have changed");
+        assert_eq!(rollout.advance(Millis(20), &differing(2, 3), NONE), enter(Paused));
+        assert_eq!(
+            rollout.advance(Millis(86_400_000), &good(10_000), NONE),
+            None,
+            "only an operator ends it"
+        );
+        assert_eq!(
+            in_stage(stage).advance(Millis(1), &good(1), RolloutDecisions { paused: true, ..NONE }),
+            enter(Paused)
+        );
     }
-    assert!(rollout.is_stalled() && rollout.stage() == RolloutStage::Shadow);
-    assert_eq!(
-        rollout.promote(Millis(86_400_001), true),
-        Ok(RolloutDecision::Activate),
-        "promoted by an operator"
-    );
-    let mut rollout = clustered();
-    assert_eq!(rollout.observe(Millis(5_000), &uncompared), RolloutDecision::Ready);
-    assert_eq!(rollout.observe(Millis(6_000), &uncompared), RolloutDecision::Stay);
-    assert_eq!(rollout.ready(), Some(false), "the other members must exercise it");
+    assert_eq!(in_stage(Shadow).advance(Millis(1_000), &differing(10, 90), NONE), enter(Canary));
+    let step = in_stage(Probation).advance(Millis(1), &differing(2, 0), ACTIVATED);
+    assert_eq!(step, Some(RolloutStep::RollBack(RollbackReason::Mismatch)));
 }
 
 #[test]
-fn canary_without_targets_grows_but_is_not_activated() {
-    let mut rollout = in_canary();
-    let mut shares = Vec::new();
-    for now in (2_000..100_000).step_by(500) {
-        match rollout.observe(Millis(now), &RolloutStats::default()) {
-            RolloutDecision::Enter(RolloutStage::Canary { share }) => shares.push(share),
-            decision => assert_eq!(decision, RolloutDecision::Stay),
+fn one_differing_test_case_pauses_by_default() {
+    let stats = RolloutStats { test_cases: 10_000, test_differences: 1, ..RolloutStats::default() };
+    assert!(RolloutLimits::default().differs(Shadow, &stats));
+    let tolerant = RolloutLimits { max_mismatches: 1000, ..LIMITS() };
+    assert!(!tolerant.differs(Shadow, &RolloutStats { test_differences: 50, ..stats }));
+    for has_trial in [true, false] {
+        let stats = RolloutStats { test_cases: 5, ..stats };
+        assert_eq!(validated(has_trial).advance(Millis(1), &stats, NONE), enter(Paused));
+    }
+}
+
+#[test]
+fn accepted_differences_hold_through_probation() {
+    let stats = RolloutStats { test_cases: 1, test_differences: 1, ..differing(50, 0) };
+    for (decision, expected) in
+        [(ACCEPTED, &[Canary, Ready, Probation, Active][..]), (PROMOTED, &[Ready, Probation, Active])]
+    {
+        let mut rollout = in_stage(Paused);
+        for (nth, stage) in (1..).zip(expected) {
+            let decisions =
+                RolloutDecisions { paused: true, activated: rollout.ready() == Some(true), ..decision };
+            assert_eq!(rollout.advance(Millis(nth * 10_000), &stats, decisions), enter(*stage));
         }
     }
-    assert_eq!(shares, [300, 900, 1000]);
-    assert!(rollout.is_stalled() && rollout.stage() == RolloutStage::Canary { share: 1000 });
 }
 
 #[test]
-fn operator_can_promote_and_roll_back() {
-    let mut rollout = in_shadow();
-    let canary = RolloutStage::Canary { share: 100 };
-    assert_eq!(rollout.promote(Millis(5), false), Ok(RolloutDecision::Enter(canary)));
-    assert_eq!(rollout.promote(Millis(6), false), Ok(RolloutDecision::Activate));
-    assert_eq!(rollout.promote(Millis(7), true), Err(PromoteError::AlreadyActive));
-    assert_eq!(rollout.cancel(Millis(8)), RolloutDecision::RollBack(RollbackReason::Operator));
-    assert_eq!(rollout.promote(Millis(9), true), Err(PromoteError::RolledBack));
-    assert_eq!(in_shadow().promote(Millis(5), true), Ok(RolloutDecision::Activate));
+fn time_alone_activates_nothing() {
+    let uncompared = RolloutStats { responses: 1_000, ..RolloutStats::default() };
+    let mut rollout = in_stage(Shadow);
+    assert_eq!(rollout.advance(Millis(4_999), &uncompared, NONE), None);
+    assert_eq!(rollout.advance(Millis(5_000), &uncompared, NONE), enter(Ready));
+    assert_eq!(rollout.advance(Millis(86_400_000), &uncompared, NONE), None);
+    assert_eq!(rollout.ready(), Some(false), "another member must exercise it");
     assert_eq!(
-        Rollout::new(Millis(0), LIMITS(), RolloutMode::Standalone).promote(Millis(1), true),
-        Err(PromoteError::NotValidated)
+        rollout.clone().advance(Millis(86_400_001), &good(1), NONE),
+        enter(Shadow),
+        "it has a target now"
     );
-}
-
-#[test]
-fn unused_plugin_goes_directly_to_probation() {
-    let mut rollout = Rollout::new(Millis(0), LIMITS(), RolloutMode::Standalone);
-    assert_eq!(rollout.validated(Millis(3), TrialMode::None), RolloutDecision::Activate);
-    let trapped = RolloutStats { traps: 1, ..RolloutStats::default() };
-    assert!(matches!(
-        rollout.observe(Millis(9), &trapped),
-        RolloutDecision::RollBack(RollbackReason::Traps { .. })
-    ));
-}
-
-#[test]
-fn rejected_candidate_reports_the_reason() {
-    let mut rollout = Rollout::new(Millis(0), LIMITS(), RolloutMode::Standalone);
-    let reason = RollbackReason::Rejected("no such import".into());
-    assert_eq!(rollout.reject(Millis(1), "no such import".into()), RolloutDecision::RollBack(reason.clone()));
-    assert_eq!((reason.as_str(), reason.to_string().as_str()), ("refused", "no such import"));
-}
-
-const ALL: [Option<Outcome>; 6] = [
-    None,
-    Some(Outcome::Passed),
-    Some(Outcome::Warning),
-    Some(Outcome::Failed),
-    Some(Outcome::FailedNow),
-    Some(Outcome::Inconclusive),
-];
-
-#[test]
-fn canary_failures_need_the_active_version() {
-    for candidate in ALL {
-        let up = matches!(candidate, Some(Outcome::Passed | Outcome::Warning));
-        let is_trusted = |stage| verdict_trust(stage, candidate) == VerdictTrust::Trusted;
-        assert_eq!(is_trusted(RolloutStage::Canary { share: 100 }), up, "{candidate:?}");
-        assert_eq!(is_trusted(RolloutStage::Probation), candidate.is_some(), "{candidate:?}");
+    for decision in [ACCEPTED, PROMOTED] {
+        let mut rollout = rollout.clone();
+        assert_eq!(rollout.advance(Millis(86_400_001), &uncompared, decision), enter(Ready));
+        assert_eq!(
+            (rollout.advance(Millis(86_400_001), &uncompared, decision), rollout.ready()),
+            (None, Some(true))
+        );
     }
 }
 
 #[test]
-fn verdicts_are_compared_by_effect_and_faults_are_skipped() {
-    for outcome in ALL {
-        assert_eq!((verdicts_agree(outcome, None), verdicts_agree(None, outcome)), (None, None));
-        assert_eq!(verdicts_agree(outcome, outcome), outcome.map(|_| true));
+fn too_few_probes_stall_the_rollout() {
+    let mut rollout = in_stage(Shadow);
+    assert_eq!(rollout.advance(Millis(1_000), &good(1), NONE), None);
+    assert_eq!(rollout.advance(Millis(86_400_000), &good(1), NONE), None);
+    assert!(!rollout.is_stalled(Millis(5_999)) && rollout.is_stalled(Millis(6_000)));
+}
+
+#[test]
+fn member_without_targets_delays_nobody() {
+    let (mut rollout, unused) =
+        (in_stage(Shadow), RolloutStats { is_unused_here: true, ..RolloutStats::default() });
+    assert_eq!(rollout.advance(Millis(999), &unused, NONE), None);
+    assert_eq!((rollout.advance(Millis(1_000), &unused, NONE), rollout.ready()), (enter(Ready), Some(false)));
+}
+
+#[test]
+fn candidate_without_a_trial_is_ready_at_once() {
+    let mut rollout = validated(false);
+    assert_eq!((rollout.advance(Millis(3), &good(0), NONE), rollout.ready()), (enter(Ready), Some(true)));
+}
+
+#[test]
+fn operator_can_promote_a_validated_candidate() {
+    let mut preparing = Rollout::new(Millis(0), LIMITS());
+    assert_eq!(preparing.promotion(true), Err(PromoteError::NotValidated));
+    assert_eq!(
+        preparing.advance(Millis(1), &good(0), RolloutDecisions { activated: true, ..PROMOTED }),
+        None
+    );
+    let next = [Shadow, Canary, Paused, Probation].map(|stage| in_stage(stage).promotion(false));
+    let refused = [PromoteError::Paused, PromoteError::AlreadyActive];
+    assert_eq!(next, [Ok(Promotion::Canary), Ok(Promotion::Active), Err(refused[0]), Err(refused[1])]);
+    assert_eq!(in_stage(Paused).promotion(true), Ok(Promotion::Active));
+    let to_canary = RolloutDecisions { promotion: Promotion::Canary, ..NONE };
+    assert_eq!(in_stage(Shadow).advance(Millis(1), &good(0), to_canary), enter(Canary));
+}
+
+#[test]
+fn verdicts_are_compared_by_effect() {
+    assert!(verdicts_agree(Outcome::Passed, Outcome::Warning));
+    for other in [Outcome::Passed, Outcome::FailedNow, Outcome::Inconclusive] {
+        assert!(!verdicts_agree(Outcome::Failed, other));
     }
-    assert_eq!(verdicts_agree(Some(Outcome::Passed), Some(Outcome::Warning)), Some(true));
-    assert_eq!(verdicts_agree(Some(Outcome::Failed), Some(Outcome::FailedNow)), Some(false));
-    assert_eq!(verdicts_agree(Some(Outcome::Passed), Some(Outcome::Inconclusive)), Some(false));
 }
 
 fn target(nth: u16) -> Target {
@@ -267,93 +232,50 @@ fn target(nth: u16) -> Target {
 }
 
 #[test]
-fn target_shares_are_proportional_and_nested() {
-    for share in [10_u16, 100, 300, 900] {
-        let count = (0..10_000).filter(|nth| in_share(&target(*nth), share)).count();
+fn target_shares_are_proportional() {
+    for share in [10_u16, 100, 300, 900, 1000] {
+        let count = (0..10_000).filter(|nth| share_position(&target(*nth)) < u64::from(share)).count();
         let expected = usize::from(share) * 10;
         assert!(count.abs_diff(expected) < 40 + expected / 10, "{count} of 10000 for {share}");
     }
-    assert!((0..10_000).all(|nth| !in_share(&target(nth), 100) || in_share(&target(nth), 300)));
-    assert!((0..10_000).all(|nth| in_share(&target(nth), 1000) && !in_share(&target(nth), 0)));
 }
 
-/// Targets that pass the active version stay healthy, whatever the candidate returns.
-#[test]
-fn canary_cannot_cause_a_health_transition() {
-    for candidate in ALL {
-        let mut rollout = in_canary();
-        let mut stats = RolloutStats::default();
-        for now in 0..1_000 {
-            let active = Some(Outcome::Passed);
-            let used = match verdict_trust(rollout.stage(), candidate) {
-                VerdictTrust::Trusted => candidate,
-                VerdictTrust::NeedsFallback => active,
-            };
-            assert_eq!(used.map(VerdictEffect::from), Some(VerdictEffect::Up));
-            match candidate {
-                None => stats.traps += 1,
-                Some(_) => stats.responses += 1,
-            }
-            if verdict_trust(rollout.stage(), candidate) == VerdictTrust::NeedsFallback {
-                match verdicts_agree(candidate, active) {
-                    Some(true) => stats.agreed += 1,
-                    Some(false) => stats.disagreed += 1,
-                    None => {}
-                }
-            }
-            if !matches!(rollout.observe(Millis(1_000 + now * 10), &stats), RolloutDecision::Stay) {
-                break;
-            }
-        }
-        let up = matches!(candidate, Some(Outcome::Passed | Outcome::Warning));
-        assert_eq!(rollout.stage() == RolloutStage::Probation, up, "{candidate:?}: {:?}", rollout.stage());
-        assert_eq!(rollout.stage() == RolloutStage::RolledBack, !up, "{candidate:?}");
-    }
-}
-
-/// Returns a validated candidate on a cluster member.
-fn clustered() -> Rollout {
-    let mut rollout = Rollout::new(Millis(0), LIMITS(), RolloutMode::Cluster);
-    rollout.prepared(Millis(0), RolloutStage::Compiled);
-    rollout.validated(Millis(0), TrialMode::OnTargets);
-    rollout
+fn health(nth: u16, recorded: bool) -> Difference {
+    let active = Verdict::from_host(Outcome::Passed, "up", "");
+    Difference::health(
+        &target(nth),
+        recorded,
+        &active,
+        &Verdict::from_host(Outcome::Failed, "role", "a replica"),
+    )
 }
 
 #[test]
-fn ready_candidate_waits_for_other_members() {
-    let mut rollout = clustered();
-    assert_eq!(rollout.on_cluster_ready(Millis(500)), RolloutDecision::Stay, "it is not ready here");
-    rollout.observe(Millis(1_000), &good(10));
-    assert_eq!(rollout.observe(Millis(2_000), &good(10)), RolloutDecision::Ready);
-    assert_eq!((rollout.stage(), rollout.ready()), (RolloutStage::Ready, Some(true)));
-    assert_eq!(rollout.observe(Millis(99_000), &good(10)), RolloutDecision::Stay, "however long it takes");
-    assert_eq!(rollout.on_cluster_ready(Millis(99_000)), RolloutDecision::Activate);
-    assert_eq!(rollout.stage(), RolloutStage::Probation);
+fn differences_are_unique_per_subject_and_bounded() {
+    let mut all = vec![health(0, true)];
+    assert!(merge_differences(&mut all, &[health(0, false)]), "a live verdict replaces a recorded one");
+    assert!(!merge_differences(&mut all, &[health(0, true), health(0, false)]));
+    let many: Vec<_> = (0..500).map(|nth| health(nth, false)).collect();
+    assert!(merge_differences(&mut all, &many) && !merge_differences(&mut all, &many));
+    assert_eq!(all, many[..MAX_DIFFERENCES]);
 }
 
 #[test]
-fn ready_candidate_that_traps_is_rolled_back() {
-    let mut rollout = clustered();
-    rollout.promote(Millis(1), true).unwrap();
-    let broken = RolloutStats { traps: 1, ..good(5) };
-    assert!(matches!(
-        rollout.observe(Millis(2), &broken),
-        RolloutDecision::RollBack(RollbackReason::Traps { .. })
-    ));
-}
-
-#[test]
-fn member_without_targets_defers_to_the_others() {
-    let mut rollout = clustered();
-    assert_eq!(rollout.observe(Millis(4_999), &RolloutStats::default()), RolloutDecision::Stay);
-    assert_eq!(rollout.observe(Millis(5_000), &RolloutStats::default()), RolloutDecision::Ready);
-    assert_eq!(rollout.ready(), Some(false), "it has not been exercised");
-    let mut busy = rollout.clone();
+fn differences_say_what_would_change() {
     assert_eq!(
-        busy.observe(Millis(6_000), &good(1)),
-        RolloutDecision::Enter(RolloutStage::Shadow),
-        "it has a target after all"
+        health(1, false).to_string(),
+        "10.0.0.1:80 of public#DEFAULT_GROUP@@web would be unhealthy \
+         (active version: passed, up; new version: failed, a replica)"
     );
-    assert_eq!(rollout.promote(Millis(5_001), true), Ok(RolloutDecision::Ready));
-    assert_eq!(rollout.ready(), Some(true), "promoted by an operator");
+    let set = |ports: std::ops::Range<u16>| ports.map(|port| format!("h:{port}")).collect::<BTreeSet<_>>();
+    assert_eq!(Difference::lookup(&set(1..3), &set(1..3)), None);
+    let lookup = Difference::lookup(&set(1..3), &set(2..4)).unwrap();
+    assert_eq!(lookup.to_string(), "the member list would add h:3 and drop h:1");
+    let filter =
+        Difference::filter(&ServiceKey::new("n", "g", "s"), "10.0.0.7".into(), &set(10..22), &set(0..0));
+    let text = filter.unwrap().to_string();
+    assert!(
+        text.starts_with("subscriber 10.0.0.7 of n#g@@s would lose h:10, ")
+            && text.ends_with("h:19 and 2 more")
+    );
 }

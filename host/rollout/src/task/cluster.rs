@@ -9,27 +9,30 @@ use crate::plugins::PluginIdentity;
 use crate::registry::RolloutRegistry;
 use crate::status::MembersView;
 use crate::task::RolloutTask;
-use crate::task::rollback::failure_record;
+use crate::task::recording::RequestEntry;
+use crate::version_store::signing_statement;
 use muster_core::Millis;
 use muster_core::audit::AuditActor;
 use muster_core::persist::Command;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     CandidateVersion, DesiredPlugin, PluginDigests, PluginOp, Promotion, RollbackReason, RolledBackVersion,
-    RolloutDecision, RolloutStage, may_activate,
+    RolloutStage, may_activate, merge_differences,
 };
 use muster_raft::{AuditContext, ProposeError, RaftRole, Store};
 use std::collections::BTreeSet;
 
 /// The actor recorded in the audit log for automatic rollout steps.
 const SYSTEM_ACTOR: &str = "plugin rollout";
+/// Delay before a pause that an older member could not apply is proposed again.
+const PAUSE_RETRY_DELAY: Millis = Millis::from_secs(5);
 
 /// An action to propose through Raft.
 pub(crate) struct RolloutProposal {
     pub(crate) identity: PluginIdentity,
     pub(crate) action: PluginOp,
-    /// The operator waiting for the result, if any.
-    pub(crate) reply: Option<ReplySender>,
+    /// The operator waiting for the result, if any, and what the history records on success.
+    pub(crate) reply: Option<(ReplySender, Option<RequestEntry>)>,
 }
 
 /// A proposal and its result.
@@ -47,9 +50,8 @@ impl RolloutProposal {
         registry: &dyn RolloutRegistry,
         date: Millis,
     ) -> FinishedProposal {
-        let (kind, name) = self.identity.clone();
         let is_change = !matches!(self.action, PluginOp::Ready { .. });
-        let write = store.execute(Command::Plugin { kind, name, op: self.action.clone() });
+        let write = self.write(store);
         let result = if self.reply.is_none() && is_change {
             let actor = AuditActor { name: Some(SYSTEM_ACTOR.into()), from: "".into() };
             AuditContext::new(actor, date).scope(write).await
@@ -59,6 +61,32 @@ impl RolloutProposal {
         // Wait until the change is visible in the desired state. Fails only during shutdown.
         registry.sync().await;
         FinishedProposal { proposal: self, result }
+    }
+
+    /// Commits the action. While a member runs a release without reviews, commits the closest one it knows.
+    async fn write(&self, store: &Store) -> Result<(), ProposeError> {
+        let execute = async |op: PluginOp| {
+            let (kind, name) = self.identity.clone();
+            let command = if op.is_review() {
+                Command::PluginReview { kind, name, op }
+            } else {
+                Command::Plugin { kind, name, op }
+            };
+            store.execute::<()>(command).await
+        };
+        if let PluginOp::Promote { serial, to: Promotion::Active } = self.action {
+            // Unlike the promotion, this is still stored during probation.
+            match execute(PluginOp::Accept { serial }).await {
+                Ok(()) | Err(ProposeError::Unstorable { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        match (execute(self.action.clone()).await, &self.action) {
+            (Err(ProposeError::Unstorable { .. }), &PluginOp::Accept { serial }) => {
+                execute(PluginOp::Promote { serial, to: Promotion::Active }).await
+            }
+            (result, _) => result,
+        }
     }
 }
 
@@ -109,7 +137,12 @@ impl RolloutTask {
     /// Handles the result of a proposal.
     pub(crate) async fn finish_proposal(&mut self, FinishedProposal { proposal, result }: FinishedProposal) {
         let RolloutProposal { identity, action, reply } = proposal;
+        let (reply, entry) = reply.unzip();
+        self.record_request(&identity, entry.flatten().filter(|_| result.is_ok()));
         self.proposing.remove(&identity);
+        if let (Err(ProposeError::Unstorable { .. }), PluginOp::Pause { .. }) = (&result, &action) {
+            self.handle_unsupported_pause(&identity, &action);
+        }
         self.reconcile(&identity).await;
         self.publish();
         match (reply, result) {
@@ -127,14 +160,29 @@ impl RolloutTask {
         }
     }
 
+    /// Handles a pause that an older member cannot apply. This member then holds the candidate back by not
+    /// reporting it ready. If it is too late for that, the version is rolled back, as that member would do.
+    fn handle_unsupported_pause(&mut self, identity: &PluginIdentity, pause: &PluginOp) {
+        let (&PluginOp::Pause { serial, node, .. }, Some(row)) = (pause, self.context.desired.get(identity))
+        else {
+            return;
+        };
+        let plugin = self.plugins.entry(identity.clone()).or_default();
+        plugin.pause_retry_at = self.context.clock.now() + PAUSE_RETRY_DELAY;
+        if row.candidate.as_ref().is_none_or(|candidate| candidate.ready.contains_key(&node)) {
+            let reason = format!("{}; upgrade all members to accept that", RollbackReason::Mismatch);
+            plugin.refused = Some((serial, PluginOp::RollBack { serial, by: Some(node), reason }));
+        }
+    }
+
     // Local results.
 
     /// Proposes the local results that are not committed yet.
     pub(crate) fn propose_updates(&mut self) {
-        let voter_set = self.voter_set();
+        let (voter_set, now) = (self.voter_set(), self.context.clock.now());
         for (identity, row) in self.context.desired.all().iter() {
             let Some(plugin) = self.plugins.get_mut(identity) else { continue };
-            if let Some(action) = next_proposal(plugin, row, &voter_set)
+            if let Some(action) = next_proposal(plugin, row, &voter_set, now)
                 && self.proposing.insert(identity.clone())
             {
                 self.proposals.push(RolloutProposal { identity: identity.clone(), action, reply: None });
@@ -175,7 +223,17 @@ impl RolloutTask {
         let Some(row) = self.context.desired.get(identity) else { return };
         if let Some(plugin) = self.plugins.get_mut(identity) {
             let is_final = |serial: u64| !can_withdraw(&row, serial);
-            plugin.refused.take_if(|(serial, _)| is_final(*serial));
+            // A pause is ignored once the version is accepted or has a successor.
+            let is_void =
+                |serial: u64, op: &PluginOp| op.is_review() && (row.review.accepted || row.serial != serial);
+            plugin.refused.take_if(|(serial, op)| is_final(*serial) || is_void(*serial, op));
+        }
+        if let Some(candidate) = &row.candidate {
+            // A version that is taken off probation keeps its files.
+            let entry = self.store.entry(identity, VersionOrigin::Installed);
+            if entry.active.as_ref() == Some(&candidate.version) {
+                entry.proposed = Some(candidate.version.clone());
+            }
         }
         self.reconcile_disabled(identity, row.disabled).await;
         self.reconcile_active(identity, &row).await;
@@ -228,7 +286,8 @@ impl RolloutTask {
 
     /// Activates, as soon as possible, a version that the cluster has activated.
     async fn catch_up(&mut self, identity: &PluginIdentity, desired: &PluginDigests, serial: u64) {
-        let now = self.context.clock.now();
+        let is_accepted =
+            self.context.desired.get(identity).is_some_and(|row| row.serial == serial && row.review.accepted);
         let candidate = self
             .candidate(identity)
             .filter(|item| item.digests == *desired && item.scope != RolloutScope::Local);
@@ -245,35 +304,24 @@ impl RolloutTask {
             }
             return;
         };
-        if matches!(candidate.rollout.stage(), RolloutStage::Shadow | RolloutStage::Canary { .. }) {
-            // The other members did not wait for this one.
-            let _ = candidate.rollout.promote(now, true);
-        }
-        let decision = candidate.rollout.on_cluster_ready(now);
-        if decision == RolloutDecision::Stay {
+        // The other members may not have waited for this one.
+        let is_late = candidate.rollout.stage().is_preparing();
+        if is_late || candidate.scope != RolloutScope::Cluster(serial) {
             candidate.scope = RolloutScope::CatchUp(serial);
         }
-        self.apply_decision(identity, decision).await;
+        candidate.decisions.activated = true;
+        candidate.decisions.accepted |= is_accepted;
+        self.advance(identity).await;
     }
 
     /// Handles the withdrawal of the active version.
     async fn withdraw_active(&mut self, identity: &PluginIdentity, withdrawn: Option<&RolledBackVersion>) {
-        let Some(plugin) = self.plugins.get_mut(identity) else {
-            return self.roll_back_active(identity).await;
-        };
-        let on_probation =
-            |item: &mut crate::candidate::LocalCandidate| item.rollout.stage() == RolloutStage::Probation;
-        if let Some(mut candidate) = plugin.candidate.take_if(on_probation) {
-            candidate.rollout.cancel(self.context.clock.now());
-            if let Some(withdrawn) = withdrawn {
-                plugin.record_rollback(
-                    self.context.clock.date(),
-                    failure_record(&candidate, withdrawal_reason(withdrawn)),
-                );
-            }
-            self.end_trial(identity);
+        if self.candidate(identity).is_some_and(|item| item.rollout.stage() == RolloutStage::Probation) {
+            self.abort_candidate(identity, withdrawn.map_or(RollbackReason::Operator, withdrawal_reason))
+                .await;
+        } else {
+            self.roll_back_active(identity).await;
         }
-        self.roll_back_active(identity).await;
     }
 
     async fn roll_back_active(&mut self, identity: &PluginIdentity) {
@@ -286,11 +334,19 @@ impl RolloutTask {
     }
 
     async fn reconcile_candidate(&mut self, identity: &PluginIdentity, row: &DesiredPlugin) {
+        if let Some(candidate) =
+            self.candidate(identity).filter(|item| item.scope == RolloutScope::Cluster(row.serial))
+        {
+            candidate.set_review(&row.review);
+        }
         let local = self.candidate(identity).and_then(|candidate| candidate.cluster_serial());
         match &row.candidate {
             Some(desired_candidate) if self.refused_serial(identity) == Some(desired_candidate.serial) => {}
             Some(desired_candidate) if local == Some(desired_candidate.serial) => {
-                self.reconcile_promotion(identity, desired_candidate.promotion).await
+                if let Some(candidate) = self.candidate(identity) {
+                    candidate.decisions.promotion = desired_candidate.promotion;
+                }
+                self.advance(identity).await;
             }
             Some(desired_candidate) => self.start_candidate(identity, desired_candidate).await,
             None => {
@@ -324,42 +380,31 @@ impl RolloutTask {
         );
         self.fetch(identity);
     }
-
-    async fn reconcile_promotion(&mut self, identity: &PluginIdentity, to: Promotion) {
-        let now = self.context.clock.now();
-        let Some(candidate) = self.candidate(identity).filter(|candidate| candidate.promotion < to) else {
-            return;
-        };
-        let decision = match (to, candidate.rollout.stage()) {
-            (Promotion::Canary, RolloutStage::Shadow) => candidate.rollout.promote(now, false),
-            (Promotion::Active, RolloutStage::Shadow | RolloutStage::Canary { .. } | RolloutStage::Ready) => {
-                candidate.rollout.promote(now, true)
-            }
-            (Promotion::Canary, RolloutStage::Canary { .. } | RolloutStage::Ready) => {
-                Ok(RolloutDecision::Stay)
-            }
-            // Reconciled again after validation.
-            _ => return,
-        };
-        candidate.promotion = to;
-        self.apply_decision(identity, decision.unwrap_or(RolloutDecision::Stay)).await;
-    }
 }
 
 /// Returns the next action to propose for this plugin, if any.
-fn next_proposal(plugin: &mut PluginRollouts, row: &DesiredPlugin, voter_set: &VoterSet) -> Option<PluginOp> {
-    if let Some((serial, reason)) = &plugin.refused {
-        let (serial, reason) = (*serial, reason.clone());
-        return can_withdraw(row, serial).then_some(PluginOp::RollBack {
-            serial,
-            by: Some(voter_set.node),
-            reason,
-        });
+fn next_proposal(
+    plugin: &mut PluginRollouts,
+    row: &DesiredPlugin,
+    voter_set: &VoterSet,
+    now: Millis,
+) -> Option<PluginOp> {
+    if let Some((serial, withdrawal)) = &plugin.refused {
+        return can_withdraw(row, *serial).then(|| withdrawal.clone());
     }
     let desired_candidate = row.candidate.as_ref()?;
     let candidate =
         plugin.candidate.as_ref().filter(|item| item.cluster_serial() == Some(desired_candidate.serial))?;
     let serial = desired_candidate.serial;
+    if candidate.rollout.stage() == RolloutStage::Paused {
+        let has_news = merge_differences(&mut row.review.differences.clone(), &candidate.differences);
+        return (has_news && now >= plugin.pause_retry_at).then(|| PluginOp::Pause {
+            serial,
+            node: voter_set.node,
+            differences: candidate.differences.clone(),
+            approved: signing_statement(&candidate.digests).digest(),
+        });
+    }
     if let Some(exercised) = candidate.rollout.ready()
         && desired_candidate.ready.get(&voter_set.node) != Some(&exercised)
     {

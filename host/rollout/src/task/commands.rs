@@ -1,5 +1,6 @@
 //! Operator commands of the rollout task.
 
+use crate::candidate::RolloutScope;
 use crate::handle::RolloutCommand;
 use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin, check_trust};
@@ -7,9 +8,7 @@ use crate::plugins::PluginIdentity;
 use crate::task::RolloutTask;
 use crate::task::cluster::RolloutProposal;
 use crate::{RolloutError, RolloutRequest};
-use muster_core::rollout::{
-    PluginDigests, PluginOp, Promotion, RollbackReason, RolloutDecision, RolloutStage,
-};
+use muster_core::rollout::{PluginDigests, PluginOp, Review, RollbackReason, RolloutStage};
 
 impl RolloutTask {
     /// Handles a command. Replies immediately, or once its action has been committed through Raft.
@@ -17,7 +16,7 @@ impl RolloutTask {
         &mut self,
         RolloutCommand { identity, request, actor, reply }: RolloutCommand,
     ) {
-        self.record_request(&identity, &request, actor);
+        let entry = self.request_entry(&identity, &request, actor);
         let action = match request {
             RolloutRequest::Install { package, approved } if self.is_local_file(&identity, &package) => {
                 self.install_local(&identity, *package, approved).await.map(|()| None)
@@ -25,17 +24,26 @@ impl RolloutTask {
             RolloutRequest::Install { package, approved } => {
                 self.prepare_install(&identity, *package, approved).await.map(Some)
             }
-            RolloutRequest::Promote { to_active } => self.promote(&identity, to_active).await,
+            RolloutRequest::Promote { to_active } => self.promote(&identity, to_active),
+            RolloutRequest::Accept => self.accept(&identity),
             RolloutRequest::RollBack => self.roll_back(&identity).await,
             RolloutRequest::SetDisabled(disabled) => self.set_disabled(&identity, disabled).map(Some),
             RolloutRequest::Adopt(package) => self.adopt(&identity, &package).await.map(|()| None),
         };
+        if matches!(action, Ok(None)) {
+            self.record_request(&identity, entry.clone());
+            self.advance(&identity).await;
+            self.save().await;
+        }
+        let entry = entry.filter(|_| matches!(action, Ok(Some(_))));
         // Each loop iteration drains the proposals, so one that is queued now came from this command, and the
         // reply waits for it.
         let action =
             action.map(|action| action.or_else(|| self.proposals.pop().map(|proposal| proposal.action)));
         match action {
-            Ok(Some(action)) => self.proposals.push(RolloutProposal { identity, action, reply: Some(reply) }),
+            Ok(Some(action)) => {
+                self.proposals.push(RolloutProposal { identity, action, reply: Some((reply, entry)) })
+            }
             other => {
                 self.publish();
                 // The caller may have gone.
@@ -105,7 +113,7 @@ impl RolloutTask {
         }
         let version = self.store(&package).await?;
         let entry = self.store.entry(identity, VersionOrigin::Directory);
-        (entry.candidate, entry.approved) = (Some(version), approved);
+        (entry.candidate, entry.approved, entry.review) = (Some(version), approved, Review::default());
         self.save().await;
         self.begin_local(identity.clone(), package);
         Ok(())
@@ -128,29 +136,33 @@ impl RolloutTask {
         Ok(())
     }
 
-    async fn promote(
+    fn promote(
         &mut self,
         identity: &PluginIdentity,
         to_active: bool,
     ) -> Result<Option<PluginOp>, RolloutError> {
-        let now = self.context.clock.now();
         let name = || identity.1.clone();
         let candidate = self.candidate(identity).ok_or_else(|| RolloutError::NoCandidate { name: name() })?;
-        // Work on a copy: in a cluster rollout, this member only determines which action to propose.
-        let mut rollout = candidate.rollout.clone();
-        let decision = rollout.promote(now, to_active);
-        let decision = decision.map_err(|source| RolloutError::NotPromotable { name: name(), source })?;
+        let to = candidate.rollout.promotion(to_active);
+        let to = to.map_err(|source| RolloutError::NotPromotable { name: name(), source })?;
         tracing::info!(plugin = identity.1, to_active, "operator promoted the candidate");
         if let Some(serial) = candidate.cluster_serial() {
-            let to = if matches!(decision, RolloutDecision::Enter(_)) {
-                Promotion::Canary
-            } else {
-                Promotion::Active
-            };
             return Ok(Some(PluginOp::Promote { serial, to }));
         }
-        candidate.rollout = rollout;
-        self.apply_decision(identity, decision).await;
+        candidate.decisions.promotion = to;
+        Ok(None)
+    }
+
+    fn accept(&mut self, identity: &PluginIdentity) -> Result<Option<PluginOp>, RolloutError> {
+        let candidate =
+            self.candidate(identity).ok_or_else(|| RolloutError::NoCandidate { name: identity.1.clone() })?;
+        tracing::info!(plugin = identity.1, "operator accepted the differences of the candidate");
+        if let RolloutScope::Cluster(serial) = candidate.scope {
+            return Ok(Some(PluginOp::Accept { serial }));
+        }
+        candidate.decisions.accepted = true;
+        let entry = self.store.entry(identity, VersionOrigin::Directory);
+        entry.review.accepted = entry.candidate.is_some();
         Ok(None)
     }
 

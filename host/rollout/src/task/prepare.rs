@@ -3,12 +3,14 @@
 use super::RolloutTask;
 use crate::RolloutError;
 use crate::candidate::{LocalCandidate, RolloutScope};
+use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginIdentity;
 use crate::preparation::{FinishedStep, PendingStep, PreparationStep, StepOutput};
 use crate::validation::PluginUsers;
 use crate::version_store::signing_statement;
-use muster_core::rollout::{PluginDigests, Promotion, Rollout, RolloutMode, RolloutStage, TrialMode};
+use muster_core::plugin::PluginKind;
+use muster_core::rollout::{PluginDigests, Review, RollbackReason, Rollout, RolloutDecisions, RolloutStage};
 use muster_trust::{self as trust, Capabilities, NotApproved};
 use muster_wasm::{PluginInfo, PluginManifest, PluginVersion};
 use std::sync::Arc;
@@ -33,23 +35,36 @@ impl RolloutTask {
         self.serial += 1;
         // End the trial of a version on probation, which this one replaces.
         self.end_trial(identity);
-        let mode = if scope == RolloutScope::Local { RolloutMode::Standalone } else { RolloutMode::Cluster };
-        let candidate = LocalCandidate {
+        let review = match scope {
+            RolloutScope::Local => self.store.get(identity).map(|entry| entry.review.clone()),
+            RolloutScope::Cluster(_) => self.context.desired.get(identity).map(|row| row.review.clone()),
+            RolloutScope::CatchUp(_) => None,
+        };
+        let review: Review = review.unwrap_or_default();
+        let is_check = identity.0 == PluginKind::HealthCheck;
+        let mut candidate = LocalCandidate {
             serial: self.serial,
             digests,
             origin,
             scope,
-            promotion: Promotion::None,
+            decisions: RolloutDecisions::default(),
+            differences: Vec::new(),
+            tests: (0, 0),
+            samples: is_check.then(|| self.shared.0.trials.samples(&identity.1)),
             files_missing: false,
-            rollout: Rollout::new(self.context.clock.now(), self.limits.clone(), mode),
+            rollout: Rollout::new(self.context.clock.now(), self.limits.clone()),
             version: None,
             trial: None,
             baseline: muster_wasm::PluginCounters::default(),
         };
+        candidate.set_review(&review);
         tracing::info!(plugin = identity.1, sha256 = candidate.digests.component, "rollout started");
         let (date, arrival) = (self.context.clock.date(), self.arrival_event(&candidate.digests, scope));
         let plugin = self.plugins.entry(identity.clone()).or_default();
-        plugin.history.begin(&candidate.digests, date, arrival);
+        // A version that has a review is being resumed.
+        if review.is_empty() || !plugin.history.contains(&candidate.digests) {
+            plugin.history.begin(&candidate.digests, date, arrival);
+        }
         plugin.clear_rollback(&candidate.digests);
         plugin.candidate = Some(candidate);
     }
@@ -69,63 +84,72 @@ impl RolloutTask {
 
     pub(super) async fn finish_step(&mut self, FinishedStep { identity, serial, result }: FinishedStep) {
         let now = self.context.clock.now();
-        let is_first = self.active(&identity).is_none();
         let is_reserved = self.is_reserved(&identity);
         let Some(candidate) = self.candidate(&identity).filter(|candidate| candidate.serial == serial) else {
             return;
         };
-        let is_catching_up = matches!(candidate.scope, RolloutScope::CatchUp(_));
-        let decision = match result {
-            Err(message) => candidate.rollout.reject(now, message),
+        let next = match result {
+            Err(message) => Err(message),
             // The member that received the version may have different settings.
             Ok(StepOutput::Fetched(_)) if is_reserved => {
-                candidate.rollout.reject(now, RolloutError::Bundled { name: identity.1.clone() }.to_string())
+                Err(RolloutError::Bundled { name: identity.1.clone() }.to_string())
             }
             Ok(StepOutput::Fetched(None)) => {
                 candidate.files_missing = true;
-                self.fetch(&identity);
-                return;
+                return self.fetch(&identity);
             }
             Ok(StepOutput::Fetched(Some(package))) => {
                 candidate.files_missing = false;
                 let (trust, store) = (self.trust.clone(), self.store.clone());
-                self.queue_step(
-                    identity,
-                    PreparationStep::Verify(package, trust, VersionOrigin::Installed, Some(store)),
-                );
-                return;
+                Ok(Some(PreparationStep::Verify(package, trust, VersionOrigin::Installed, Some(store))))
             }
             Ok(StepOutput::Verified(package)) => {
                 candidate.rollout.prepared(now, RolloutStage::Verified);
-                self.queue_step(identity, PreparationStep::Compile(package));
-                return;
+                Ok(Some(PreparationStep::Compile(package)))
             }
             Ok(StepOutput::Compiled(version)) => {
                 candidate.rollout.prepared(now, RolloutStage::Compiled);
                 candidate.version = Some(version.clone());
-                let digests = candidate.digests.clone();
-                // A version that the cluster activated was approved at installation.
-                let approval =
-                    if is_catching_up { Ok(()) } else { self.check_upgrade(&identity, &version, &digests) };
-                match (approval, self.candidate(&identity)) {
-                    (Err(refused), Some(candidate)) => candidate.rollout.reject(now, refused.to_string()),
-                    _ => {
-                        let users = self.users(&identity);
-                        let active = self.active(&identity);
-                        self.queue_step(identity, PreparationStep::Validate(version, active, users));
-                        return;
-                    }
+                let (digests, scope) = (candidate.digests.clone(), candidate.scope);
+                let users = self.users(&identity);
+                if matches!(scope, RolloutScope::CatchUp(_)) {
+                    // It was approved at installation, and compared by the other members.
+                    Ok(Some(PreparationStep::CatchUp(version, users)))
+                } else {
+                    let approval = self.check_upgrade(&identity, &version, &digests);
+                    let step = PreparationStep::Validate(version, self.active(&identity), users);
+                    approval.map(|()| Some(step)).map_err(|refused| refused.to_string())
                 }
             }
-            Ok(StepOutput::Validated(is_in_use)) => {
-                candidate.rollout.prepared(now, RolloutStage::Validated);
-                let needs_trial = is_in_use && !is_first && !is_catching_up;
-                let tried = if needs_trial { TrialMode::OnTargets } else { TrialMode::None };
-                candidate.rollout.validated(now, tried)
+            Ok(StepOutput::Validated(has_trial, comparison)) => {
+                candidate.rollout.validated(now, has_trial);
+                candidate.set_comparison(&comparison);
+                self.record(&identity, HistoryEvent::Validated(comparison.cases));
+                Ok(None)
             }
+            Ok(StepOutput::Recompared(_)) if candidate.decisions.accepts_differences() => Ok(None),
+            Ok(StepOutput::Recompared(result)) => result
+                .map(|comparison| candidate.set_comparison(&comparison))
+                .map(|()| self.recompare(&identity)),
         };
-        self.apply_decision(&identity, decision).await;
+        match next {
+            Ok(Some(step)) => return self.queue_step(identity, step),
+            Ok(None) => self.advance(&identity).await,
+            Err(message) => self.fail(&identity, RollbackReason::Rejected(message)).await,
+        }
         self.reconcile(&identity).await;
+    }
+
+    /// Returns the step that compares a filter or lookup on probation with the previous version. A health
+    /// check is compared on its probes instead.
+    pub(super) fn recompare(&self, identity: &PluginIdentity) -> Option<PreparationStep> {
+        let plugin = self.plugins.get(identity).filter(|_| identity.0 != PluginKind::HealthCheck)?;
+        let candidate = plugin.candidate.as_ref().filter(|item| !item.decisions.accepts_differences())?;
+        Some(PreparationStep::Recompare(
+            candidate.version.clone()?,
+            plugin.previous.clone()?,
+            self.users(identity),
+        ))
     }
 
     /// Checks that a version requests no more than the active one, unless an operator approved it.
@@ -146,7 +170,12 @@ impl RolloutTask {
     fn users(&self, identity: &PluginIdentity) -> PluginUsers {
         let cluster_filters = self.context.registry.cluster_filters();
         let filters: Vec<_> = self.filters.iter().cloned().chain(cluster_filters).collect();
-        PluginUsers::collect(identity.0, &identity.1, &*self.context.registry, &filters, &self.lookup)
+        let mut users =
+            PluginUsers::collect(identity.0, &identity.1, &*self.context.registry, &filters, &self.lookup);
+        if identity.0 == PluginKind::HealthCheck {
+            users.samples = self.shared.0.trials.samples(&identity.1).all();
+        }
+        users
     }
 }
 

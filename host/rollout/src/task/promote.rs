@@ -1,13 +1,13 @@
 //! Moves a candidate through shadow, canary and probation, and makes it the active version.
 
 use super::RolloutTask;
+use super::announce::Milestone;
 use super::cluster::RolloutProposal;
-use super::rollback::failure_record;
 use crate::candidate::RolloutScope;
 use crate::comparison::VersionTrial;
 use crate::plugins::PluginIdentity;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginOp, RolloutDecision, RolloutStage};
+use muster_core::rollout::{PluginOp, RolloutStage, RolloutStep, merge_differences};
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,66 +15,94 @@ use std::sync::atomic::Ordering;
 impl RolloutTask {
     /// Advances all candidates based on their statistics.
     pub(super) async fn observe(&mut self) {
-        let now = self.context.clock.now();
-        let mut decisions = Vec::new();
-        for (identity, plugin) in &mut self.plugins {
-            if let Some(candidate) = &mut plugin.candidate {
-                let stats = candidate.stats();
-                decisions.push((identity.clone(), candidate.rollout.observe(now, &stats)));
-            }
-        }
-        for (identity, decision) in decisions {
-            self.apply_decision(&identity, decision).await;
+        let identities: Vec<PluginIdentity> = self.plugins.keys().cloned().collect();
+        for identity in &identities {
+            self.advance(identity).await;
         }
         self.propose_updates();
     }
 
-    pub(crate) async fn apply_decision(&mut self, identity: &PluginIdentity, decision: RolloutDecision) {
-        self.record_decision(identity, &decision);
-        match decision {
-            // Readiness is proposed at the next evaluation.
-            RolloutDecision::Stay | RolloutDecision::Ready => {}
-            RolloutDecision::Enter(stage) => self.enter_stage(identity, stage),
-            RolloutDecision::Activate => self.activate(identity).await,
-            RolloutDecision::Finalize => {
-                self.end_trial(identity);
-                if let Some(plugin) = self.plugins.get_mut(identity) {
-                    plugin.candidate = None;
-                    tracing::info!(plugin = identity.1, "new version passed probation");
-                    self.save().await;
-                }
+    /// Takes all steps that the candidate's statistics and the decisions about it allow.
+    pub(crate) async fn advance(&mut self, identity: &PluginIdentity) {
+        let now = self.context.clock.now();
+        while let Some(candidate) = self.candidate(identity) {
+            let (from, stats) = (candidate.rollout.stage(), candidate.stats());
+            if let Some(trial) = &candidate.trial {
+                trial.collect_differences(&mut candidate.differences);
             }
-            RolloutDecision::RollBack(reason) => {
-                let Some(candidate) = self.candidate(identity) else { return };
-                let scope = candidate.scope;
-                let failure = failure_record(candidate, reason);
-                let example = failure.example.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
-                let message = format!("{}{example}", failure.reason);
-                self.drop_candidate(identity, failure).await;
-                // A member that is catching up rolls back only locally: the others have accepted the version.
-                let Some(plugin) = self.plugins.get_mut(identity) else { return };
-                match scope {
-                    RolloutScope::Local => {}
-                    RolloutScope::Cluster(serial) => plugin.refused = Some((serial, message)),
-                    RolloutScope::CatchUp(serial) => plugin.missed = Some(serial),
+            let mut decisions = candidate.decisions;
+            match candidate.scope {
+                RolloutScope::Local => decisions.activated = candidate.rollout.ready() == Some(true),
+                RolloutScope::Cluster(_) => {}
+                RolloutScope::CatchUp(_) => (decisions.accepted, decisions.activated) = (true, true),
+            }
+            match candidate.rollout.advance(now, &stats, decisions) {
+                None => break,
+                Some(RolloutStep::RollBack(reason)) => return self.fail(identity, reason).await,
+                Some(RolloutStep::Enter(stage)) => {
+                    self.record_stage(identity, stage, stats);
+                    self.enter(identity, from, stage).await;
                 }
             }
         }
+        self.save_local_differences(identity).await;
     }
 
-    /// Enters the shadow or canary stage.
-    fn enter_stage(&mut self, identity: &PluginIdentity, stage: RolloutStage) {
-        let version = self.candidate(identity).and_then(|candidate| candidate.version.clone());
-        self.start_trial(identity, stage, version.as_ref());
-        tracing::info!(plugin = identity.1, stage = stage.as_str(), "candidate entered the next stage");
+    async fn enter(&mut self, identity: &PluginIdentity, from: RolloutStage, stage: RolloutStage) {
+        let Some(candidate) = self.candidate(identity) else { return };
+        let (version, has_trial) = (candidate.version.clone(), candidate.rollout.has_trial());
+        match stage {
+            RolloutStage::Shadow | RolloutStage::Canary => {
+                self.start_trial(identity, stage, version.as_ref());
+                tracing::info!(
+                    plugin = identity.1,
+                    stage = stage.as_str(),
+                    "candidate entered the next stage"
+                );
+            }
+            RolloutStage::Paused => {
+                let (name, sha256) = (candidate.version_name(), candidate.digests.component.clone());
+                let differences = &candidate.differences.clone();
+                // Shadow calls continue, to find the remaining differences and any malfunction.
+                if has_trial && from != RolloutStage::Shadow {
+                    self.start_trial(identity, stage, version.as_ref());
+                }
+                self.announce(
+                    identity,
+                    Milestone::Paused { version: name.as_deref(), sha256: &sha256, differences },
+                );
+                self.save().await;
+            }
+            RolloutStage::Probation => self.activate(identity).await,
+            RolloutStage::Active => {
+                self.end_trial(identity);
+                self.plugins.entry(identity.clone()).or_default().candidate = None;
+                tracing::info!(plugin = identity.1, "new version passed probation");
+                self.save().await;
+            }
+            // Readiness is proposed at the next evaluation.
+            _ => {}
+        }
+    }
+
+    /// Stores the differences of a paused local candidate, so that it is still paused after a restart.
+    async fn save_local_differences(&mut self, identity: &PluginIdentity) {
+        let Some(candidate) = self.plugins.get(identity).and_then(|plugin| plugin.candidate.as_ref()) else {
+            return;
+        };
+        if candidate.scope == RolloutScope::Local && candidate.rollout.stage() == RolloutStage::Paused {
+            let review = &mut self.store.entry(identity, candidate.origin).review;
+            if merge_differences(&mut review.differences, &candidate.differences) {
+                self.save().await;
+            }
+        }
     }
 
     /// Makes probes also call the inactive version, with fresh statistics. `other` is the candidate, or the
     /// previous version during probation.
     fn start_trial(&mut self, identity: &PluginIdentity, stage: RolloutStage, other: Option<&PluginVersion>) {
-        let shadow_share = self.limits.shadow_share;
         let Some(check) = other.and_then(PluginVersion::health_check) else { return };
-        let trial = Arc::new(VersionTrial::new(check, stage, shadow_share));
+        let trial = Arc::new(VersionTrial::new(check, stage, self.limits.clone()));
         if let Some(candidate) = self.candidate(identity) {
             candidate.trial = Some(trial.clone());
             self.shared.0.trials.set(&identity.1, Some(trial));
@@ -96,13 +124,16 @@ impl RolloutTask {
         entry.retry = false;
         entry.has_previous = previous.is_some();
         entry.previous = entry.active.replace(digests);
-        (entry.candidate, entry.approved) = (None, None);
+        entry.clear_candidate();
         self.plugins.entry(identity.clone()).or_default().previous = previous;
         self.shared.0.counts.activated.fetch_add(1, Ordering::Relaxed);
         self.save().await;
         let info = version.info();
-        let (version, sha256) = (info.version, info.inspection.sha256);
-        tracing::info!(plugin = identity.1, version, sha256, "new version is active");
+        let (version, sha256) = (Some(&*info.version), &*info.inspection.sha256);
+        self.announce(identity, Milestone::Activated { version, sha256 });
+        if let Some(step) = self.recompare(identity) {
+            self.queue_step(identity.clone(), step);
+        }
     }
 
     /// Activates `version` and returns the previous one.

@@ -3,11 +3,16 @@
 use super::RolloutTask;
 use crate::RolloutRequest;
 use crate::candidate::RolloutScope;
-use crate::history::{HISTORY_FILE, HistoryEvent, HistorySnapshot, StoredHistory, version_label};
+use crate::history::{
+    HISTORY_FILE, HistoryEvent, HistorySnapshot, OperatorAction, StoredHistory, version_label,
+};
 use crate::plugins::PluginIdentity;
+use muster_core::Millis;
 use muster_core::audit::AuditActor;
-use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, RolloutDecision, RolloutStage};
+use muster_core::rollout::{PluginDigests, RolloutStage, RolloutStats};
+
+/// An operator's request: the version that it concerns, its time and the event.
+pub(crate) type RequestEntry = (PluginDigests, Millis, HistoryEvent);
 
 impl RolloutTask {
     /// Returns a snapshot of all histories for saving.
@@ -20,35 +25,37 @@ impl RolloutTask {
         HistorySnapshot { path: self.history_directory.join(HISTORY_FILE), plugins: plugins.collect() }
     }
 
-    /// Records an operator's request before it is executed. An installation is recorded when its rollout
+    /// Returns what to record if an operator's request succeeds. An installation is recorded when its rollout
     /// starts.
-    pub(crate) fn record_request(
+    pub(crate) fn request_entry(
         &mut self,
         identity: &PluginIdentity,
         request: &RolloutRequest,
         actor: Option<AuditActor>,
-    ) {
-        let Some(actor) = actor else { return };
+    ) -> Option<RequestEntry> {
         let action = match request {
             RolloutRequest::Install { package, .. } => {
-                self.last_installed = Some((package.digests(), actor));
-                return;
+                self.last_installed = Some((package.digests(), actor?));
+                return None;
             }
-            RolloutRequest::Adopt(_) => return,
-            RolloutRequest::Promote { to_active: false } => "promoted to the next stage",
-            RolloutRequest::Promote { to_active: true } => "activated without waiting",
-            RolloutRequest::RollBack => "rollback requested",
-            RolloutRequest::SetDisabled(true) => "quarantined",
-            RolloutRequest::SetDisabled(false) => "released from quarantine",
+            RolloutRequest::Adopt(_) => return None,
+            RolloutRequest::Promote { to_active: false } => OperatorAction::Promote,
+            RolloutRequest::Promote { to_active: true } => OperatorAction::Activate,
+            RolloutRequest::Accept => OperatorAction::Accept,
+            RolloutRequest::RollBack => OperatorAction::RollBack,
+            RolloutRequest::SetDisabled(true) => OperatorAction::Quarantine,
+            RolloutRequest::SetDisabled(false) => OperatorAction::Release,
         };
-        let date = self.context.clock.date();
         let active = self.store.get(identity).and_then(|entry| entry.active.clone());
-        let Some(plugin) = self.plugins.get_mut(identity) else { return };
-        let candidate = plugin.candidate.as_ref().map(|candidate| candidate.digests.clone());
+        let candidate = self.candidate(identity).map(|candidate| candidate.digests.clone());
         let target =
             if matches!(request, RolloutRequest::SetDisabled(_)) { active } else { candidate.or(active) };
-        if let Some(digests) = target {
-            plugin.history.record(&digests, date, HistoryEvent::Requested(actor, action));
+        Some((target?, self.context.clock.date(), HistoryEvent::Requested(actor?, action)))
+    }
+
+    pub(crate) fn record_request(&mut self, identity: &PluginIdentity, entry: Option<RequestEntry>) {
+        if let Some((digests, date, event)) = entry {
+            self.plugins.entry(identity.clone()).or_default().history.record(&digests, date, event);
         }
     }
 
@@ -62,53 +69,47 @@ impl RolloutTask {
         }
     }
 
-    /// Records a decision before it is executed. Rollbacks are recorded by `record_rollback`.
-    pub(crate) fn record_decision(&mut self, identity: &PluginIdentity, decision: &RolloutDecision) {
-        if matches!(decision, RolloutDecision::Stay | RolloutDecision::RollBack(_)) {
-            return;
-        }
-        let date = self.context.clock.date();
-        let active = self.active(identity).map(|version| version.info().version);
-        let previous = self.store.get(identity).and_then(|entry| entry.active.clone());
-        let is_standalone = self.context.links.is_none();
+    /// Records an event of the candidate.
+    pub(crate) fn record(&mut self, identity: &PluginIdentity, event: HistoryEvent) {
         let Some(plugin) = self.plugins.get_mut(identity) else { return };
         let Some(candidate) = &plugin.candidate else { return };
-        let digests = candidate.digests.clone();
-        let previous_stage = candidate.rollout.previous_stage();
-        if previous_stage == RolloutStage::Validated {
-            plugin.history.record(
-                &digests,
-                date,
-                HistoryEvent::Validated(identity.0 == PluginKind::HealthCheck),
-            );
+        plugin.history.record(&candidate.digests, self.context.clock.date(), event);
+        if let Some(version) = candidate.version_name() {
+            plugin.history.set_version_name(&candidate.digests, version);
         }
-        let event = match decision {
-            RolloutDecision::Stay | RolloutDecision::RollBack(_) => return,
-            RolloutDecision::Ready if is_standalone => return,
-            RolloutDecision::Enter(RolloutStage::Canary { share })
-                if matches!(previous_stage, RolloutStage::Canary { .. }) =>
-            {
-                HistoryEvent::Widened(*share)
-            }
-            RolloutDecision::Enter(stage) => HistoryEvent::Entered(*stage, candidate.stats()),
-            RolloutDecision::Ready => HistoryEvent::Ready,
-            RolloutDecision::Finalize => HistoryEvent::ProbationPassed,
-            RolloutDecision::Activate => HistoryEvent::Activated(
-                active.as_deref().map(|version| version_label(Some(version), previous.as_ref())),
-            ),
+    }
+
+    /// Records that the candidate has entered `stage`, before that takes effect. `stats` are those of the
+    /// previous stage.
+    pub(crate) fn record_stage(
+        &mut self,
+        identity: &PluginIdentity,
+        stage: RolloutStage,
+        stats: RolloutStats,
+    ) {
+        let event = match stage {
+            RolloutStage::Shadow => HistoryEvent::Shadow,
+            RolloutStage::Canary => HistoryEvent::Canary(self.limits.canary_share, stats),
+            RolloutStage::Paused => HistoryEvent::Paused,
+            RolloutStage::Ready if self.context.links.is_some() => HistoryEvent::Ready,
+            RolloutStage::Probation => HistoryEvent::Activated(self.record_replacement(identity)),
+            RolloutStage::Active => HistoryEvent::ProbationPassed,
+            _ => return,
         };
-        let version = candidate.version.as_ref().map(|version| version.info().version);
-        if let (RolloutDecision::Activate, Some(previous)) = (decision, &previous) {
-            plugin.history.record(
-                previous,
-                date,
-                HistoryEvent::Replaced(version_label(version.as_deref(), Some(&digests))),
-            );
-            plugin.history.set_version_name(previous, active.unwrap_or_default());
+        self.record(identity, event);
+    }
+
+    /// Records that the candidate replaces the active version, and returns the label of that version.
+    fn record_replacement(&mut self, identity: &PluginIdentity) -> Option<String> {
+        let active = self.active(identity)?.info().version;
+        let digests = self.store.get(identity).and_then(|entry| entry.active.clone());
+        let label = version_label(Some(&active), digests.as_ref());
+        let plugin = self.plugins.get_mut(identity)?;
+        if let Some((digests, candidate)) = digests.zip(plugin.candidate.as_ref()) {
+            let by = version_label(candidate.version_name().as_deref(), Some(&candidate.digests));
+            plugin.history.record(&digests, self.context.clock.date(), HistoryEvent::Replaced(by));
+            plugin.history.set_version_name(&digests, active);
         }
-        plugin.history.record(&digests, date, event);
-        if let Some(version) = version {
-            plugin.history.set_version_name(&digests, version);
-        }
+        Some(label)
     }
 }

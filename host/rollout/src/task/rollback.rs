@@ -1,49 +1,93 @@
 //! Drops a failed candidate and restores the previous version.
 
 use super::RolloutTask;
+use super::announce::Milestone;
 use crate::RolloutError;
-use crate::candidate::LocalCandidate;
+use crate::candidate::{LocalCandidate, RolloutScope};
 use crate::history::HistoryEvent;
 use crate::package::{VersionOrigin, check_trust};
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::format_error_chain;
 use crate::status::RollbackRecord;
-use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage};
+use crate::version_store::signing_statement;
+use muster_core::Millis;
+use muster_core::rollout::{Difference, PluginDigests, PluginOp, Review, RollbackReason, RolloutStage};
 use muster_wasm::PluginVersion;
 use std::sync::atomic::Ordering;
 
 impl RolloutTask {
-    pub(crate) async fn abort_candidate(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
-        let now = self.context.clock.now();
+    /// Rolls back a candidate that has failed on this node, and arranges for the other members to follow. One
+    /// that has only turned out to differ during probation becomes a paused candidate.
+    pub(super) async fn fail(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
+        let (now, node) = (self.context.clock.now(), self.context.store.status().node_id);
         let Some(candidate) = self.candidate(identity) else { return };
-        candidate.rollout.cancel(now);
-        let failure = failure_record(candidate, reason);
-        self.drop_candidate(identity, failure).await;
+        let (scope, origin, digests) = (candidate.scope, candidate.origin, candidate.digests.clone());
+        let example = failure_record(candidate, reason.clone(), now).example;
+        let differences = (reason == RollbackReason::Mismatch).then(|| candidate.differences.clone());
+        if differences.is_some() {
+            // Keeps its files in the store.
+            self.store.entry(identity, origin).proposed = Some(digests.clone());
+        }
+        self.abort_candidate(identity, reason.clone()).await;
+        let approved = signing_statement(&digests).digest();
+        let plugin = self.plugins.entry(identity.clone()).or_default();
+        match (scope, differences) {
+            (RolloutScope::Local, None) => {}
+            (RolloutScope::Local, Some(differences)) => {
+                self.resume_paused(identity, digests, differences).await
+            }
+            (RolloutScope::Cluster(serial), None) => {
+                let reason =
+                    format!("{reason}{}", example.map(|text| format!(" ({text})")).unwrap_or_default());
+                plugin.refused = Some((serial, PluginOp::RollBack { serial, by: Some(node), reason }));
+            }
+            (RolloutScope::Cluster(serial), Some(differences)) => {
+                plugin.refused = Some((serial, PluginOp::Pause { serial, node, differences, approved }));
+            }
+            // The other members have accepted the version, so it is rolled back only here.
+            (RolloutScope::CatchUp(serial), _) => plugin.missed = Some(serial),
+        }
     }
 
-    pub(super) async fn drop_candidate(&mut self, identity: &PluginIdentity, failure: RollbackRecord) {
+    /// Makes a local version that was taken off probation the candidate again.
+    async fn resume_paused(
+        &mut self,
+        identity: &PluginIdentity,
+        digests: PluginDigests,
+        differences: Vec<Difference>,
+    ) {
+        let package = self.store.package(&digests);
+        let entry = self.store.entry(identity, VersionOrigin::Directory);
+        entry.proposed = None;
+        match package {
+            Ok(package) => {
+                entry.approved = Some(signing_statement(&digests).digest());
+                (entry.candidate, entry.review) = (Some(digests), Review { differences, accepted: false });
+                self.begin_local(identity.clone(), package);
+            }
+            Err(error) => {
+                tracing::error!(plugin = identity.1, %error, "failed to read the version; install it again");
+            }
+        }
+        self.save().await;
+    }
+
+    /// Drops the candidate on this node, restoring the previous version if it was on probation.
+    pub(crate) async fn abort_candidate(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
         self.end_trial(identity);
         let Some(candidate) = self.plugins.get_mut(identity).and_then(|plugin| plugin.candidate.take())
         else {
             return;
         };
+        let failure = failure_record(&candidate, reason, self.context.clock.now());
         let reason = failure.reason.clone();
         let index =
             muster_core::rollout::RollbackReason::LABELS.iter().position(|label| *label == reason.as_str());
         if let Some(count) = index.and_then(|index| self.shared.0.counts.rolled_back.get(index)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
-        tracing::warn!(
-            plugin = identity.1,
-            sha256 = candidate.digests.component,
-            reason = reason.as_str(),
-            example = failure.example,
-            "version rolled back: {reason}"
-        );
-        let (is_active, date) = (failure.stage == RolloutStage::Probation, self.context.clock.date());
-        if let Some(plugin) = self.plugins.get_mut(identity) {
-            plugin.record_rollback(date, failure);
-        }
+        let is_active = failure.stage == RolloutStage::Probation;
+        self.record_rollback(identity, failure);
         if is_active {
             if let Err(error) = self.restore_previous(identity).await {
                 tracing::error!(plugin = identity.1, %error, "failed to roll back; the version stays active");
@@ -58,7 +102,7 @@ impl RolloutTask {
         // validation needs instances that a freshly started node does not have yet.
         let never_ran = candidate.version.is_none() && matches!(reason, RollbackReason::Rejected(_));
         entry.retry |= never_ran && entry.directory_file.as_ref() == Some(&candidate.digests);
-        (entry.candidate, entry.approved) = (None, None);
+        entry.clear_candidate();
         self.save().await;
     }
 
@@ -97,18 +141,24 @@ impl RolloutTask {
         replaced: Option<PluginDigests>,
         version: Option<String>,
     ) {
-        let (now, date) = (self.context.clock.now(), self.context.clock.date());
         let plugin = self.plugins.entry(identity.clone()).or_default();
         let Some(digests) =
             replaced.filter(|replaced| plugin.rolled_back().iter().all(|item| item.digests != *replaced))
         else {
             return;
         };
-        let (stage, reason) = (RolloutStage::Active, RollbackReason::Operator);
-        plugin.record_rollback(
-            date,
-            RollbackRecord { digests, version, stage, reason, example: None, at: now },
-        );
+        let (stage, reason, at) = (RolloutStage::Active, RollbackReason::Operator, self.context.clock.now());
+        self.record_rollback(identity, RollbackRecord { digests, version, stage, reason, example: None, at });
+    }
+
+    fn record_rollback(&mut self, identity: &PluginIdentity, record: RollbackRecord) {
+        let (version, sha256, reason) =
+            (record.version.as_deref(), &*record.digests.component, &record.reason);
+        if let Some(example) = &record.example {
+            tracing::warn!(plugin = identity.1, sha256, example, "first offending call of the version");
+        }
+        self.announce(identity, Milestone::RolledBack { version, sha256, reason });
+        self.plugins.entry(identity.clone()).or_default().record_rollback(self.context.clock.date(), record);
     }
 
     /// Compiles a version that this process has not loaded yet.
@@ -136,14 +186,11 @@ impl RolloutTask {
     }
 }
 
-/// Builds the failure record for a candidate whose rollout has already ended.
-pub(crate) fn failure_record(candidate: &LocalCandidate, reason: RollbackReason) -> RollbackRecord {
-    RollbackRecord {
-        digests: candidate.digests.clone(),
-        version: candidate.version.as_ref().map(|version| version.info().version),
-        stage: candidate.rollout.previous_stage(),
-        reason,
-        example: candidate.trial.as_ref().and_then(|trial| trial.example().map(str::to_owned)),
-        at: candidate.rollout.entered_at(),
-    }
+fn failure_record(candidate: &LocalCandidate, reason: RollbackReason, at: Millis) -> RollbackRecord {
+    let example = match reason {
+        RollbackReason::Mismatch => candidate.differences.first().map(ToString::to_string),
+        _ => candidate.trial.as_ref().and_then(|trial| trial.example().map(str::to_owned)),
+    };
+    let (digests, version) = (candidate.digests.clone(), candidate.version_name());
+    RollbackRecord { digests, version, stage: candidate.rollout.stage(), reason, example, at }
 }

@@ -1,8 +1,10 @@
 //! Calls health-check plugins, using the core crate's types.
 
 mod fault_injection;
+mod recording;
 
 pub use fault_injection::FaultInjectionError;
+pub use recording::RecordedProbe;
 
 use crate::bindings::since_v0_1_5::health_check::exports::muster::plugin::checker;
 use crate::bindings::since_v0_1_5::health_probe::exports::muster::plugin::prober;

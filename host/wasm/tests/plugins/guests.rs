@@ -103,6 +103,21 @@ guests! {
             assert_eq!(verdict_message(run(&chaos, output(b'h').await, "").await.result), "hoards");
         }
     }
+    redis_like {
+        async fn recorded_probe_is_replayed_to_other_versions(stage) {
+            let version = async |variant: &str| {
+                let mut manifest = manifest();
+                manifest.plugin.name = "redis-a".into();
+                stage.load(&format!("redis_like:a{variant}"), manifest).await.unwrap();
+                stage.host.health_check("redis-a").unwrap()
+            };
+            let (outcome, probe) = version("fixed").await.record(call(closed().await, "")).await.unwrap();
+            assert_eq!(outcome, Outcome::Failed);
+            // The silent target is never contacted.
+            let verdict = version("refusal-unknown").await.replay(call(stage.silent, ""), &probe, 0).await;
+            assert_eq!(verdict.unwrap().unwrap().outcome, Outcome::Inconclusive);
+        }
+    }
     subtly_wrong {
         async fn is_caught_by_fault_injection(stage) {
             let greets = |mut stream| async move {
@@ -121,10 +136,6 @@ guests! {
                 let check = stage.check(&format!("subtly_wrong:{variant}")).await;
                 let actual = format!("{:?}", check.test_synthetic_faults(call(healthy, "")).await);
                 assert!(actual.starts_with(expected_prefix), "{variant}: {actual}");
-                let injected = check.test_injected_faults(call(healthy, "")).await;
-                // A guest that never contacts its target is caught only by the synthetic faults.
-                assert_eq!(injected == Ok(true), ["honest", "always"].contains(&variant), "{variant}: {injected:?}");
-                assert_ne!(injected, Ok(false), "{variant}: the target is healthy");
             }
         }
         async fn is_tested_against_a_refused_port_with_wasi_sockets(stage) {
@@ -141,8 +152,6 @@ guests! {
             let good = stage.host.health_check("good").unwrap();
             let started = Instant::now();
             assert_eq!(good.test_synthetic_faults(call(stage.silent, "")).await, Ok(()));
-            assert_eq!(good.test_injected_faults(call(stage.silent, "")).await, Ok(true));
-            assert_eq!(good.test_injected_faults(call(closed().await, "")).await, Ok(false));
             assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
         }
     }

@@ -6,11 +6,11 @@ use crate::http::error::ApiError;
 use crate::http::reply;
 use crate::http::router::{GET, HttpResult, HttpRoutes, POST, RouteHandler};
 use crate::rollout::{
-    PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, VersionsRequest, retry_in,
+    PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, VersionsRequest, retry_in, setting_json,
 };
 use bytes::Bytes;
 use muster_core::access::{ResourceKind, ResourceRef};
-use muster_core::plugin::{PluginKind, SettingKind, SettingSpec};
+use muster_core::plugin::PluginKind;
 use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
 use muster_trust as trust;
@@ -27,6 +27,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
     table.read(V3, GET, path("/versions"), async_handler!(versions));
     table.write(V3, POST, path("/install"), async_handler!(install));
     table.write(V3, POST, path("/rollout"), async_handler!(promote));
+    table.write(V3, POST, path("/accept"), async_handler!(submit, RolloutRequest::Accept));
     table.write(V3, POST, path("/rollback"), async_handler!(submit, RolloutRequest::RollBack));
     table.write(V3, POST, path("/quarantine"), async_handler!(quarantine));
 }
@@ -101,7 +102,7 @@ fn plugin(info: &PluginInfo) -> Value {
         "kind": info.kind.world(),
         "version": info.version,
         "summary": info.descriptor.summary,
-        "settings": info.descriptor.settings.iter().map(setting).collect::<Vec<_>>(),
+        "settings": info.descriptor.settings.iter().map(setting_json).collect::<Vec<_>>(),
         "inspection": info.inspection,
         "state": if info.state == PluginState::Ready { "ready" } else { "quarantined" },
         "calledOff": info.state == PluginState::Disabled,
@@ -110,23 +111,6 @@ fn plugin(info: &PluginInfo) -> Value {
         "faults": info.counters.faults,
         "p50Micros": info.counters.p50_us,
         "p99Micros": info.counters.p99_us,
-    })
-}
-
-fn setting(spec: &SettingSpec) -> Value {
-    let kind = match &spec.kind {
-        SettingKind::Text => json!("text"),
-        SettingKind::Integer(low, high) => json!({ "integer": { "from": low, "to": high } }),
-        SettingKind::Boolean => json!("boolean"),
-        SettingKind::Choice(choices) => json!({ "choice": choices }),
-        SettingKind::Secret => json!("secret"),
-    };
-    json!({
-        "key": spec.key,
-        "kind": kind,
-        "required": spec.required,
-        "default": spec.default,
-        "summary": spec.summary,
     })
 }
 

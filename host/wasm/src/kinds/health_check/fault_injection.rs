@@ -47,36 +47,10 @@ impl HealthCheck {
     /// # Errors
     /// Returns [`FaultInjectionError`] if the version passes a failing target or crashes.
     pub fn test_synthetic_faults(&self, call: CheckCall) -> BoxFuture<'_, Result<(), FaultInjectionError>> {
-        Box::pin(self.inject_faults(call, None))
+        Box::pin(self.inject_faults(call))
     }
 
-    /// Records a probe of a real target, then replays it with injected faults. Returns `false` if the target
-    /// was not healthy, so that nothing could be injected.
-    ///
-    /// # Errors
-    /// Returns [`FaultInjectionError`] if the version passes a failing target or crashes.
-    pub fn test_injected_faults(&self, call: CheckCall) -> BoxFuture<'_, Result<bool, FaultInjectionError>> {
-        Box::pin(async move {
-            let plugin = self.version.current();
-            if plugin.manifest.grants.wasi_sockets {
-                return Ok(true);
-            }
-            let (tape, name) = (TraceTape::record([], 0), plugin.name.clone());
-            let (recorder, live_call) = (tape.clone(), call.clone());
-            let live = async move { call_with_tape(&plugin, live_call, recorder, false).await.result };
-            let result = self.host.run(&name, live).await;
-            if !matches!(result, Ok(Ok(Verdict { outcome: Outcome::Passed, .. }))) {
-                return Ok(false);
-            }
-            self.inject_faults(call, Some(tape.finish(false).0)).await.map(|()| true)
-        })
-    }
-
-    async fn inject_faults(
-        &self,
-        call: CheckCall,
-        healthy: Option<Vec<TraceStep>>,
-    ) -> Result<(), FaultInjectionError> {
+    async fn inject_faults(&self, call: CheckCall) -> Result<(), FaultInjectionError> {
         let plugin = self.version.current();
         let name = plugin.name.clone();
         let result = self.host.run(&name, async move {
@@ -84,7 +58,7 @@ impl HealthCheck {
                 // Traffic on WASI sockets bypasses the host.
                 test_refused_port(&plugin, call).await
             } else {
-                inject_all_faults(&plugin, call, healthy.as_deref()).await
+                inject_all_faults(&plugin, call).await
             }
         });
         // A host that is shutting down activates nothing.
@@ -95,7 +69,6 @@ impl HealthCheck {
 async fn inject_all_faults(
     plugin: &LoadedPlugin<CheckWorld>,
     call: CheckCall,
-    healthy: Option<&[TraceStep]>,
 ) -> Result<(), FaultInjectionError> {
     let (started, mut rng) = (Instant::now(), StdRng::seed_from_u64(1));
     for round in 0..MAX_ROUNDS {
@@ -105,17 +78,7 @@ async fn inject_all_faults(
         for fault in TargetFault::ALL {
             // Nothing here blocks, so yield to other tasks on these threads.
             tokio::task::yield_now().await;
-            let steps = match healthy {
-                None => fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)),
-                Some(steps) if !fault.affects(steps) => continue,
-                Some(steps) => {
-                    // The verdict on the next target must not depend on this one.
-                    let _ = probe_with_steps(plugin, &call, steps.to_vec(), round).await;
-                    let mut steps = steps.to_vec();
-                    fault.inject(&mut steps, |bytes| rng.fill_bytes(bytes));
-                    steps
-                }
-            };
+            let steps = fault.synthetic_steps(|bytes| rng.fill_bytes(bytes));
             let (mut result, has_read) = probe_with_steps(plugin, &call, steps.clone(), round).await;
             if crash_reason(&result).is_some() {
                 // Retry in case the machine was busy.
