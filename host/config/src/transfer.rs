@@ -57,7 +57,7 @@ impl FromStr for ConflictPolicy {
 pub struct ImportSummary {
     /// Number of published configurations.
     pub imported: usize,
-    /// The configurations that a dry run would publish.
+    /// The configurations that passed validation and were to be published.
     pub planned: Vec<ConfigKey>,
     /// Configurations that were left unchanged or not processed.
     pub skipped: Vec<ConfigKey>,
@@ -160,9 +160,9 @@ impl ConfigService {
         if !problems.is_empty() {
             return Err(ImportError::Invalid(problems));
         }
+        outcome.planned = pending.iter().map(|(key, _)| key.clone()).collect();
         if dry_run {
             outcome.imported = pending.len();
-            outcome.planned = pending.into_iter().map(|(key, _)| key).collect();
             return Ok(outcome);
         }
         // No content has this MD5, so a concurrently created configuration is not overwritten.

@@ -116,8 +116,9 @@ fn report_response(
         group: key.group(),
         message: syntax_error.to_string(),
     });
+    let planned = if destination.dry_run { summary.planned.as_slice() } else { &[] };
     let (overwritten, created): (Vec<_>, Vec<_>) =
-        summary.planned.iter().cloned().partition(|key| call.app.configs.index().has_formal(key));
+        planned.iter().cloned().partition(|key| call.app.configs.index().has_formal(key));
     let report = ImportReport {
         create_data: reported_configs(&created),
         overwrite_data: reported_configs(&overwritten),
