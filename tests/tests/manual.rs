@@ -38,6 +38,7 @@ task_pages! {
     push_filters: "operations/push-filters.md",
     security: "operations/security.md",
     service_discovery: "applications/service-discovery.md",
+    services: "operations/services.md",
     troubleshooting: "operations/troubleshooting.md",
     upgrades: "operations/upgrades.md",
 }

@@ -28,6 +28,7 @@ pub(super) fn run(file: &Path) -> Result<u8, Failure> {
     }
     let mut errors = ValidationErrors::default();
     let secrets = errors.record(SecretStore::load(&settings.secrets));
+    let secrets = secrets.map(|secrets| secrets.with_grants(settings.plugins.granted_secrets()));
     errors.record(muster_server::node::grpc_tls(&settings));
     errors.record(muster_server::node::http_tls(&settings));
     errors.record(muster_server::node::rate_limits(&settings));
@@ -43,7 +44,7 @@ pub(super) fn run(file: &Path) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// Validates the plugins, then the filters and member lookup if the plugins and secrets loaded.
+/// Validates the plugins, then the named checks, filters and member lookup if the plugins and secrets loaded.
 async fn validate_plugins(
     file: &Path,
     settings: &Settings,
@@ -64,6 +65,7 @@ async fn validate_plugins(
     let granted = LookupGrants::from_components(&components, &settings.lookup.kind);
     let loaded = errors.record(plugins::load(&host, components).await);
     let Some((secrets, _)) = secrets.zip(loaded) else { return };
+    errors.record(muster_registry::named_checks::validate(settings, &host, &secrets).await);
     errors.record(PushFilters::load(&host, &secrets, &settings.filters, &settings.subscribers).await);
     errors.record(PluginSource::new(&host, &secrets, settings, granted, "127.0.0.1", 8848).await);
 }

@@ -9,6 +9,7 @@ mod explain;
 mod identity;
 mod log;
 mod lookup;
+mod naming;
 mod node_api;
 mod plugin;
 mod plugin_failures;
@@ -47,7 +48,7 @@ pub mod exit {
 
 const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
  \n\
- Environment:\n  MUSTER_CONFIG           settings file for serve\n  MUSTER_NAMESPACE        namespace for config\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
+ Environment:\n  MUSTER_CONFIG           settings file for serve\n  MUSTER_NAMESPACE        namespace for service, instance and config\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
 
 /// A Nacos-compatible service registry with WebAssembly health checks.
 #[derive(Debug, Parser)]
@@ -91,6 +92,22 @@ enum Command {
         #[command(subcommand)]
         command: explain::Command,
     },
+    /// List and watch services, and set their health checks
+    Service {
+        #[command(subcommand)]
+        command: naming::service::Command,
+    },
+    /// List, register, enable and disable instances
+    Instance {
+        #[command(subcommand)]
+        command: naming::instance::Command,
+    },
+    /// Make services, their checks and persistent instances match a file
+    ///
+    /// Validates the file and its checks, then makes the changes one by one and stops at the first that
+    /// fails. Applying a file again changes nothing. What the file omits stays as it is, unless you pass
+    /// --prune; services are never deleted.
+    Apply(naming::apply::ApplyArgs),
     /// Read, publish, search and roll back configurations
     Config {
         #[command(subcommand)]
@@ -199,6 +216,9 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::CheckConfig { file } => check_config::run(&file),
         Command::Status(status) => status::run(&status),
         Command::Explain { command } => explain::run(command),
+        Command::Service { command } => naming::service::run(&command),
+        Command::Instance { command } => naming::instance::run(&command),
+        Command::Apply(apply) => naming::apply::run(&apply),
         Command::Config { command } => config::run(command),
         Command::Login(login) => access::log_in(&login),
         Command::Logout(logout) => access::log_out(&logout),

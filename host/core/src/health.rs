@@ -1,11 +1,15 @@
 //! Health check parameters, their resolution from rules, and the effect of verdicts.
 
+use crate::config::WildcardPattern;
 use crate::damping::{self, FLAP_REUSE, FLAP_SUPPRESS};
 use crate::ids::ServiceKey;
+use crate::named_check::{CheckSource, NamedCheck, SelectedCheck};
 use crate::plugin::Outcome;
+use crate::service::ServiceMetadata;
 use crate::switches::{HealthParams, Switches};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Default timeout of a probe. Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 pub const CHECK_TIMEOUT: Millis = Millis(500);
@@ -17,6 +21,8 @@ pub const FIRST_CHECK_SPREAD: Millis = Millis(5_000);
 /// Parameters that one rule sets. Unset ones are inherited from less specific rules.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct CheckOverrides {
+    /// Name of the check to use unless one is set through the API.
+    pub check: Option<String>,
     /// Consecutive passes that make an instance healthy.
     pub rise: Option<u32>,
     /// Consecutive failures that make it unhealthy.
@@ -59,9 +65,13 @@ pub struct ServiceScope {
 }
 
 impl ServiceScope {
+    /// Matches the scope of a check rule, in which `*` is a wildcard.
     fn matches(&self, service: &ServiceKey, cluster: &str) -> bool {
         let matches = |expected: &Option<String>, actual: &str| {
-            expected.as_deref().is_none_or(|expected| expected == actual)
+            expected.as_deref().is_none_or(|expected| {
+                expected == actual
+                    || expected.contains('*') && WildcardPattern::wildcard(expected).matches(actual)
+            })
         };
         matches(&self.namespace, service.namespace())
             && matches(&self.group, service.group())
@@ -69,13 +79,15 @@ impl ServiceScope {
             && matches(&self.cluster, cluster)
     }
 
-    /// Ranks scopes: cluster over service over group over namespace over global.
-    fn specificity(&self) -> u8 {
-        let bit = |named: bool, bit: u8| u8::from(named) << bit;
-        bit(self.cluster.is_some(), 3)
-            | bit(self.service.is_some(), 2)
-            | bit(self.group.is_some(), 1)
-            | bit(self.namespace.is_some(), 0)
+    /// Ranks scopes: cluster over service over group over namespace over global; then exact names over
+    /// patterns, and longer patterns over shorter ones.
+    fn specificity(&self) -> ([bool; 4], [usize; 4]) {
+        let fields = [&self.cluster, &self.service, &self.group, &self.namespace];
+        let precision = |field: &Option<String>| match field {
+            Some(pattern) if pattern.contains('*') => pattern.replace('*', "").len(),
+            _ => usize::MAX,
+        };
+        (fields.map(Option::is_some), fields.map(precision))
     }
 
     /// Formats the scope for display: `settings: group=G service=s` or `settings: everywhere`.
@@ -108,9 +120,13 @@ pub struct CheckRule {
     pub overrides: CheckOverrides,
 }
 
-/// Health check rules, sorted by specificity.
+/// Health check rules, and the named checks that they bind.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct CheckRules(Vec<CheckRule>);
+pub struct CheckRules {
+    /// Sorted by specificity.
+    rules: Vec<CheckRule>,
+    checks: BTreeMap<String, NamedCheck>,
+}
 
 /// Resolved health check parameters of one service cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -168,7 +184,49 @@ impl CheckRules {
     /// Sorts `rules` by specificity. Among equally specific rules, the later one wins.
     pub fn new(mut rules: Vec<CheckRule>) -> Self {
         rules.sort_by_key(|rule| rule.scope.specificity());
-        Self(rules)
+        Self { rules, checks: BTreeMap::new() }
+    }
+
+    /// Sets the named checks.
+    #[must_use]
+    pub fn with_checks(self, checks: BTreeMap<String, NamedCheck>) -> Self {
+        Self { checks, ..self }
+    }
+
+    /// Returns the named checks.
+    pub fn checks(&self) -> &BTreeMap<String, NamedCheck> {
+        &self.checks
+    }
+
+    /// Returns the check of `cluster`: the `stored` one, else that of the most specific rule that binds one,
+    /// else the default.
+    pub fn select(
+        &self,
+        service: &ServiceKey,
+        cluster: &str,
+        stored: Option<&ServiceMetadata>,
+    ) -> SelectedCheck {
+        let bound = self.rules.iter().rev().find_map(|rule| {
+            let (name, check) = self.checks.get_key_value(rule.overrides.check.as_ref()?)?;
+            rule.scope.matches(service, cluster).then_some((name, check, &rule.scope))
+        });
+        let mut selected = match (stored.and_then(|stored| stored.clusters.get(cluster)), bound) {
+            (Some(settings), _) => SelectedCheck {
+                settings: settings.clone(),
+                source: CheckSource::Api { overrides: bound.map(|(name, ..)| name.clone()) },
+                ..SelectedCheck::default()
+            },
+            (None, Some((name, check, scope))) => SelectedCheck {
+                settings: check.settings.clone(),
+                source: CheckSource::Named { name: name.clone(), rule: scope.describe() },
+                facts: check.facts.clone(),
+            },
+            (None, None) => SelectedCheck::default(),
+        };
+        if let Some(stored) = stored {
+            selected.facts.add_from(&stored.metadata);
+        }
+        selected
     }
 
     /// Returns the parameters for `cluster` of `service` with checker `kind`.
@@ -191,7 +249,7 @@ impl CheckRules {
         kind: &str,
     ) -> (CheckProfile, Vec<ParamOrigin>) {
         let layers: Vec<&CheckRule> =
-            self.0.iter().rev().filter(|rule| rule.scope.matches(service, cluster)).collect();
+            self.rules.iter().rev().filter(|rule| rule.scope.matches(service, cluster)).collect();
         let mut origins = Vec::new();
         let params = interval_params(switches, kind);
         let from_switches = "switches";

@@ -1,5 +1,6 @@
 //! Service instances and the metadata keys that Nacos reserves.
 
+use crate::facts;
 use crate::ids::{self, ServiceKey};
 use crate::time::Millis;
 use arcstr::ArcStr;
@@ -139,6 +140,9 @@ pub struct Overlay {
     /// Merged over the published metadata. Can override keys but not remove them.
     #[serde(default, skip_serializing_if = "Metadata::is_empty")]
     pub metadata: Metadata,
+    /// Published facts of the instance's health check, by metadata key. Operators' updates keep them.
+    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+    pub facts: Metadata,
 }
 
 /// Overlay key for the result of an active check of an ephemeral instance, which overrides the client's
@@ -157,15 +161,16 @@ impl Overlay {
         self.metadata.get(KEY_CHECKED).is_some_and(|found| found == CHECK_FAILED)
     }
 
-    /// Returns `instance` with the overlay applied.
+    /// Returns `instance` with the overlay applied. Facts that a client or an operator set are left out.
     pub fn apply(&self, instance: &Instance) -> Instance {
         let mut merged = instance.clone();
         merged.healthy &= !self.is_failed();
         merged.enabled = self.enabled.unwrap_or(merged.enabled);
         merged.weight = self.weight.unwrap_or(merged.weight);
-        if !self.metadata.is_empty() {
+        if !self.metadata.is_empty() || !self.facts.is_empty() || facts::has_reserved(&instance.metadata) {
             let visible = self.metadata.iter().filter(|(key, _)| *key != KEY_CHECKED);
-            merged.metadata = instance.metadata.iter().chain(visible).collect();
+            let claimed = instance.metadata.iter().chain(visible).filter(|(key, _)| !facts::is_reserved(key));
+            merged.metadata = claimed.chain(self.facts.iter()).collect();
         }
         merged
     }

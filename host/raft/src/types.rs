@@ -59,6 +59,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("Access" | "Recorded") => 3,
         Some("Turned" | "SetLabels" | "SetQuota") => 4,
         Some("AppendPast") => 5,
+        Some("SetFacts" | "RemoveCluster") => 7,
         Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
         Some("PluginReview") => 7,
         _ => 0,
@@ -99,9 +100,9 @@ impl EncodedCommand {
     }
 
     /// Returns whether to fall back at once instead of waiting for member reports: a health transition is
-    /// then written without its log entry, and history in the older layout.
+    /// then written without its log entry, history in the older layout, and facts after a later check.
     pub(crate) fn is_urgent(&self) -> bool {
-        matches!(self.kind(), Some("Turned" | "AppendPast" | "TrimHistory"))
+        matches!(self.kind(), Some("Turned" | "AppendPast" | "TrimHistory" | "SetFacts"))
     }
 
     /// Returns the serialized name of the variant.
@@ -221,6 +222,11 @@ mod tests {
             audited,
             audited_health,
             Command::EnableHistoryAppend,
+            Command::SetFacts { service: muster_core::ServiceKey::new("", "", "s"), facts: [].into() },
+            Command::RemoveCluster {
+                service: muster_core::ServiceKey::new("", "", "s"),
+                cluster: "A".into(),
+            },
             upload,
             Command::TrimHistory(Vec::new()),
             Command::PluginReview {

@@ -12,6 +12,7 @@ mod json;
 pub mod last_known;
 pub mod lists;
 pub mod lookup;
+pub mod named_checks;
 pub mod naming;
 pub mod opinions;
 pub mod probe;

@@ -4,9 +4,13 @@ use super::reader::SectionReader;
 use super::tree::SettingValue;
 use super::values::FromSetting;
 use muster_core::Millis;
+use muster_core::facts::{self, FactSelection};
 use muster_core::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
+use muster_core::named_check::NamedCheck;
 use muster_core::naming::ProbeLimits;
+use muster_core::service::{CheckerSettings, ClusterSettings};
 use muster_core::targets::{TargetAllowList, TargetRule};
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -41,14 +45,13 @@ impl HealthSettings {
         let default = Self::default();
         let mut rules =
             vec![CheckRule { scope: ServiceScope::default(), overrides: read_overrides(section) }];
-        rules.extend(
-            section.list("rule", |section| CheckRule {
-                scope: scope(section),
-                overrides: read_overrides(section),
-            }),
-        );
+        let checks = section.tables("checks", read_named_check);
+        rules.extend(section.list("rule", |section| CheckRule {
+            scope: scope(section),
+            overrides: CheckOverrides { check: check_name(section, &checks), ..read_overrides(section) },
+        }));
         Self {
-            rules: CheckRules::new(rules),
+            rules: CheckRules::new(rules).with_checks(checks),
             targets: section.get("targets", default.targets),
             max_in_flight: section.get("max-in-flight", default.max_in_flight),
             max_in_flight_per_host: section.get("max-in-flight-per-host", default.max_in_flight_per_host),
@@ -97,6 +100,50 @@ fn scope(section: &mut SectionReader<'_>) -> ServiceScope {
     scope
 }
 
+/// Reads the `type`, `port` and `settings` of a check.
+pub(super) fn read_check(section: &mut SectionReader<'_>) -> ClusterSettings {
+    let kind = section.required("type").unwrap_or_default();
+    let port = section.optional_within("port", &(1..=u32::from(u16::MAX)));
+    let port = port.and_then(|port| u16::try_from(port).ok());
+    let settings =
+        section.free_form("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened()));
+    let checker = CheckerSettings { kind, settings: settings.collect() };
+    if checker.is_none() && !checker.settings.is_empty() {
+        section.problem("settings", "the type NONE has no settings");
+    } else if checker.settings.contains_key("type") {
+        section.problem("settings.type", "belongs beside settings, not in it");
+    }
+    let default = ClusterSettings::default();
+    let check_port = port.unwrap_or(default.check_port);
+    ClusterSettings { check_port, use_instance_port: port.is_none(), checker, ..default }
+}
+
+/// Reads a list of facts.
+pub(super) fn read_facts(section: &mut SectionReader<'_>, key: &'static str) -> Option<BTreeSet<String>> {
+    let names: BTreeSet<String> = section.optional(key)?;
+    if let Err(error) = facts::validate(names.iter().map(String::as_str)) {
+        section.problem(key, error.to_string());
+    }
+    Some(names)
+}
+
+fn read_named_check(section: &mut SectionReader<'_>) -> NamedCheck {
+    let settings = read_check(section);
+    let [metadata, metrics] = ["facts", "metrics"].map(|key| read_facts(section, key).unwrap_or_default());
+    NamedCheck { settings, facts: FactSelection { metadata, metrics } }
+}
+
+/// Reads the name of the check that a rule binds.
+fn check_name(section: &mut SectionReader<'_>, checks: &BTreeMap<String, NamedCheck>) -> Option<String> {
+    let name: String = section.optional("check")?;
+    if !checks.contains_key(&name) {
+        let known = checks.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let known = if known.is_empty() { "none" } else { &known };
+        section.problem("check", format!("[health.checks.{name}] is not defined; defined checks: {known}"));
+    }
+    Some(name)
+}
+
 const COUNT_RANGE: RangeInclusive<u32> = 1..=1000;
 const OPINIONS_RANGE: RangeInclusive<u32> = 0..=6;
 const INTERVAL_RANGE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3600);
@@ -107,6 +154,7 @@ const SHARE_RANGE: RangeInclusive<f64> = 0.0..=1.0;
 
 fn read_overrides(section: &mut SectionReader<'_>) -> CheckOverrides {
     let overrides = CheckOverrides {
+        check: None,
         rise: section.optional_within("rise", &COUNT_RANGE),
         fall: section.optional_within("fall", &COUNT_RANGE),
         min_interval: section.optional_within("min-interval", &INTERVAL_RANGE).map(millis),

@@ -8,6 +8,7 @@
 mod access;
 mod cluster;
 mod config;
+pub mod declaration;
 mod directives;
 mod grpc;
 mod health;
@@ -148,20 +149,22 @@ impl fmt::Display for SettingsProblems {
     }
 }
 
+/// Reads a file in UTF-8, or in UTF-16 with a byte-order mark.
+fn read_text(path: &Path) -> Result<String, SettingsError> {
+    let unreadable = |source| SettingsError::Unreadable { path: path.to_owned(), source };
+    let bytes = std::fs::read(path).map_err(unreadable)?;
+    String::from_utf8(decode_bom(&bytes).into_owned()).map_err(|_| {
+        unreadable(std::io::Error::new(std::io::ErrorKind::InvalidData, "not valid UTF-8; save it as UTF-8"))
+    })
+}
+
 impl Settings {
     /// Reads the file at `path` and applies the environment overrides.
     ///
     /// # Errors
     /// The file is unreadable or the settings are invalid.
     pub fn load(path: &Path) -> Result<Self, SettingsError> {
-        let unreadable = |source| SettingsError::Unreadable { path: path.to_owned(), source };
-        let bytes = std::fs::read(path).map_err(unreadable)?;
-        let text = String::from_utf8(decode_bom(&bytes).into_owned()).map_err(|_| {
-            unreadable(std::io::Error::new(
-                std::io::ErrorKind::InvalidData,
-                "not valid UTF-8; save it as UTF-8",
-            ))
-        })?;
+        let text = read_text(path)?;
         let mut settings = Self::parse(&path.display().to_string(), &text, environment())?;
         // The parent of a bare file name is empty and cannot be opened.
         let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());

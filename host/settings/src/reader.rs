@@ -58,6 +58,11 @@ impl<'a> SectionReader<'a> {
         }
     }
 
+    /// Returns where `key` is written, if it is set and has not been read yet.
+    pub(super) fn location_of(&self, key: &str) -> Option<SettingLocation> {
+        self.table.get(key).map(|entry| entry.location.clone())
+    }
+
     /// Returns the value of `key`, or `default`.
     pub(super) fn get<T: FromSetting>(&mut self, key: &'static str, default: T) -> T {
         self.optional(key).unwrap_or(default)
@@ -69,7 +74,7 @@ impl<'a> SectionReader<'a> {
         key: &'static str,
         bounds: &RangeInclusive<T>,
     ) -> Option<T> {
-        let location = self.table.get(key).map(|entry| entry.location.clone());
+        let location = self.location_of(key);
         let value: T = self.optional(key)?;
         if !bounds.contains(&value) {
             let (low, high) = (bounds.start().show(), bounds.end().show());

@@ -5,6 +5,7 @@ mod config_archives;
 mod distribution;
 mod escaping;
 mod host_limits;
+mod naming;
 mod signals;
 mod trust;
 mod user_errors;

@@ -9,6 +9,7 @@ mod corruption;
 mod dns_lookup;
 mod durable;
 mod ephemeral;
+mod facts;
 mod failover;
 mod identity;
 mod linearizability;

@@ -28,6 +28,11 @@ pub(crate) struct OutputArgs {
 }
 
 impl OutputArgs {
+    /// Returns whether neither JSON nor YAML was requested.
+    pub(crate) fn is_table(self) -> bool {
+        !self.json && matches!(self.output, Some(OutputFormat::Table) | None)
+    }
+
     /// Prints `value` as JSON or YAML. Returns `false` without printing if neither was requested.
     pub(crate) fn print(self, value: &Value) -> Result<bool, String> {
         match self.output {

@@ -1,6 +1,6 @@
 //! Text output of `muster explain instance`.
 
-use super::{display_value, format_duration, table};
+use super::{check_source, display_value, format_duration, table};
 use serde_json::Value;
 
 pub(super) fn as_text(data: &Value) -> String {
@@ -19,6 +19,10 @@ pub(super) fn as_text(data: &Value) -> String {
         row("protection", protection(&data["protection"])),
         row("checked", checked(data)),
     ];
+    if data["checkSource"].is_object() && !data["checker"].is_null() {
+        rows.push(row("source", check_source(&data["checkSource"])));
+    }
+    rows.extend(published_facts(data).map(|text| row("published", text)));
     let probe = &data["probe"];
     if probe.is_object() {
         rows.extend(verdicts(data));
@@ -38,6 +42,14 @@ pub(super) fn as_text(data: &Value) -> String {
 
 fn row(name: &str, text: String) -> Vec<String> {
     vec![name.to_owned(), text]
+}
+
+fn published_facts(data: &Value) -> Option<String> {
+    let facts = data["publishedFacts"].as_object().filter(|facts| !facts.is_empty())?;
+    let facts: Vec<_> =
+        facts.iter().map(|(name, value)| format!("{name}={}", display_value(value))).collect();
+    let stale = if data["factsStale"] == true { " (stale: the check is inconclusive)" } else { "" };
+    Some(format!("{}{stale}", facts.join(" ")))
 }
 
 fn health_label(healthy: &Value) -> &'static str {

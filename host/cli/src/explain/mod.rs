@@ -145,11 +145,23 @@ fn exit_code(data: &Value) -> Result<u8, Failure> {
 }
 
 /// Formats a JSON value for display.
-fn display_value(value: &Value) -> String {
+pub(super) fn display_value(value: &Value) -> String {
     match value {
         Value::Null => "none".into(),
         Value::String(text) => text.clone(),
         other => other.to_string(),
+    }
+}
+
+/// Describes where a check comes from.
+pub(super) fn check_source(source: &Value) -> String {
+    match (source["kind"].as_str(), source["overrides"].as_str()) {
+        (Some("api"), None) => "set through the API".into(),
+        (Some("api"), Some(name)) => format!("set through the API, overrides the named check {name}"),
+        (Some("named"), _) => {
+            format!("named check {} ({})", display_value(&source["name"]), display_value(&source["rule"]))
+        }
+        _ => "default".into(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Scheduling of health checks and handling of their results.
 //!
 //! Persistent instances are checked unless their service cluster disables it. Ephemeral instances are checked
-//! if their service cluster has its own checker; the result is an overlay on what the client registered.
+//! if their service cluster has a stored or named check; the result is an overlay on what the client registered.
 
 use super::probe::{DueAction, ProbeReport};
 use super::registry::Publication;
@@ -11,6 +11,7 @@ use crate::cluster::NodeId;
 use crate::health::{self, CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{CHECK_FAILED, Instance, KEY_CHECKED, Metadata, Overlay};
+use crate::named_check::SelectedCheck;
 use crate::persist::{HealthTransition, MetadataEdit};
 use crate::plugin::{Outcome, Target};
 use crate::service::{ClusterSettings, NO_CHECKER};
@@ -45,9 +46,9 @@ impl Naming {
         let Some(publication) = self.registry.publication(client, service) else { return };
         let (target, count) = (publication.target, publication.instances.len());
         let Some(instance) = publication.instances.first().cloned() else { return };
-        let clusters = self.registry.metadata.get(service).map(|metadata| &metadata.clusters);
-        let settings = clusters.and_then(|clusters| clusters.get(&*instance.cluster));
-        let needs_target = count == 1 && settings.is_some_and(|settings| !settings.checker.is_none());
+        let needs_target = count == 1
+            && self.may_have_check(service)
+            && self.select_check(service, &instance.cluster).covers_ephemeral();
         match target {
             None if needs_target => {
                 let id = self.add_target(now, client, service, &instance);
@@ -64,6 +65,7 @@ impl Naming {
                 }
                 if is_checked_here {
                     self.show_warning(service, &instance, None);
+                    self.withdraw_facts(service, &instance);
                     if !self.is_healthy(service, &instance) {
                         self.record_transition(service.clone(), &instance, true, "health check was disabled");
                     }
@@ -122,12 +124,15 @@ impl Naming {
         let is_disabled = !self.checks_enabled(&service) || check.checker.is_none();
         if is_disabled || !self.checks_here(id) {
             self.probes.clear_warning(id);
+            self.forget_facts(id);
             if check.checker.is_none() && self.checks_here(id) {
                 self.show_warning(&service, &instance, None);
+                self.withdraw_facts(&service, &instance);
             }
             // A warning that is shown, or that a running probe may return, still has to be cleared.
             let is_running = self.probes.get(id).is_some_and(|probe| probe.running);
-            if is_disabled && !is_running && !self.shows_warning(&service, &instance) {
+            let has_facts = check.checker.is_none() && !self.published_facts(&service, &instance).is_empty();
+            if is_disabled && !is_running && !has_facts && !self.shows_warning(&service, &instance) {
                 return self.park(id, service);
             }
             return self.schedule_next_probe(now, id, &check.profile);
@@ -180,13 +185,15 @@ impl Naming {
         }
         let transition =
             self.probes.finish(now, id, report, self.is_healthy(&service, &instance), &check.profile);
+        let mut is_healthy = self.is_healthy(&service, &instance);
         if let Some(healthy) = transition.filter(|_| self.checks_enabled(&service) && self.checks_here(id)) {
             let others = if healthy { Vec::new() } else { self.second_opinion_members(id, &check) };
             if others.is_empty() {
                 let address = instance.address();
                 tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
+                is_healthy = healthy;
                 self.record_transition(
-                    service,
+                    service.clone(),
                     &instance,
                     healthy,
                     format!("{} {}", verdict.code, verdict.message).trim(),
@@ -199,6 +206,9 @@ impl Naming {
                 let job = probe_job(id, &instance, &service, &check);
                 self.effects.push(Effect::RequestOpinions { job, members: others });
             }
+        }
+        if self.checks_here(id) && self.checks_enabled(&service) && !check.checker.is_none() {
+            self.update_facts(id, (&service, &instance), &check, is_healthy);
         }
         self.start_queued(now);
     }
@@ -224,19 +234,21 @@ impl Naming {
             && self.checks_here(id)
         {
             tracing::info!(%service, address, healthy = false, ?outcomes, "instance health changed, confirmed by other members");
+            let check = self.resolve_check(&service, &instance.cluster);
+            self.update_facts(id, (&service, &instance), &check, false);
             self.record_transition(service, &instance, false, "failure confirmed by other members");
         }
     }
 
     /// Returns the check parameters and the origin of each.
     pub fn explain_profile(&self, service: &ServiceKey, cluster: &str) -> (CheckProfile, Vec<ParamOrigin>) {
-        let settings = self.cluster_settings(service, cluster);
+        let settings = self.select_check(service, cluster).settings;
         self.options.rules.explain(&self.switches, service, cluster, &settings.checker.kind)
     }
 
     /// Returns whether health may be set manually, which requires the checker `NONE`.
     pub fn health_is_manual(&self, service: &ServiceKey, cluster: &str) -> bool {
-        self.cluster_settings(service, cluster).checker.kind == NO_CHECKER
+        self.select_check(service, cluster).settings.checker.kind == NO_CHECKER
     }
 
     /// Checks that a persistent instance at `host` is either not probed or an allowed target. Host names are
@@ -295,13 +307,13 @@ impl Naming {
         Some((instance, service))
     }
 
-    pub(super) fn cluster_settings(
-        &self,
-        service: &ServiceKey,
-        cluster: &str,
-    ) -> crate::service::ClusterSettings {
-        let stored = self.registry.metadata.get(service).and_then(|metadata| metadata.clusters.get(cluster));
-        stored.cloned().unwrap_or_default()
+    /// Returns `false` if it is certain that every cluster of the service has the default check.
+    pub(super) fn may_have_check(&self, service: &ServiceKey) -> bool {
+        !self.options.rules.checks().is_empty() || self.registry.metadata.contains_key(service)
+    }
+
+    pub(super) fn select_check(&self, service: &ServiceKey, cluster: &str) -> SelectedCheck {
+        self.options.rules.select(service, cluster, self.registry.metadata.get(service).map(Arc::as_ref))
     }
 
     /// Returns the check of a service cluster, cached until its settings or the switches change.
@@ -309,11 +321,11 @@ impl Naming {
         if let Some(check) = self.checks.get(service).and_then(|all| all.get(cluster)) {
             return check.clone();
         }
-        let settings = self.cluster_settings(service, cluster);
+        let SelectedCheck { settings, facts, .. } = self.select_check(service, cluster);
         let kind = &settings.checker.kind;
         let profile = self.options.rules.resolve(&self.switches, service, cluster, kind);
         let check =
-            Arc::new(ResolvedCheck { checker: Arc::new(settings.checker.clone()), settings, profile });
+            Arc::new(ResolvedCheck { checker: Arc::new(settings.checker.clone()), settings, profile, facts });
         self.checks.entry(service.clone()).or_default().insert(cluster.to_owned(), check.clone());
         check
     }

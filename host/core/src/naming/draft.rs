@@ -4,6 +4,7 @@
 //! change alone does not determine the result.
 
 use super::instances::InstanceList;
+use crate::facts;
 use crate::instance::{Instance, Overlay};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +14,11 @@ pub(super) type Overlays = BTreeMap<String, Overlay>;
 
 /// Returns `instance` with its overlay applied.
 pub(super) fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Arc<Instance> {
-    let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
-    overlay.map_or_else(|| instance.clone(), |overlay| Arc::new(overlay.apply(instance)))
+    match overlays.and_then(|all| all.get(&instance.metadata_id())) {
+        Some(overlay) => Arc::new(overlay.apply(instance)),
+        None if facts::has_reserved(&instance.metadata) => Arc::new(Overlay::default().apply(instance)),
+        None => instance.clone(),
+    }
 }
 
 /// The last published list with the changes since then.

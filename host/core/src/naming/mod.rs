@@ -9,6 +9,8 @@ mod distro;
 mod draft;
 mod effect;
 mod expire;
+mod facts;
+mod facts_state;
 mod history;
 mod hold;
 mod host_queue;
@@ -29,6 +31,8 @@ mod warnings;
 
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, Subscription, TargetId};
+pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
+pub use facts_state::FactValue;
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
 pub use instances::{InstanceList, Iter};
 pub use probe::{ProbeLimits, ProbeReport, ProbeState};
@@ -40,9 +44,10 @@ pub use snapshot::{
 pub use view::{HealthExplanation, NamingCounters, PublisherView};
 
 use crate::audit::ResourceChange;
+use crate::facts::FactSelection;
 use crate::health::{CheckProfile, CheckRules};
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
-use crate::instance::{Instance, KEY_ID_GENERATOR, KEY_WARNING, Overlay};
+use crate::instance::{Instance, KEY_ID_GENERATOR, KEY_WARNING, Metadata, Overlay};
 use crate::persist::{Command, HealthTransition, MetadataEdit, Row, RowChange, RowKey};
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::switches::Switches;
@@ -177,6 +182,7 @@ struct ResolvedCheck {
     settings: ClusterSettings,
     checker: Arc<CheckerSettings>,
     profile: CheckProfile,
+    facts: FactSelection,
 }
 
 /// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
@@ -198,6 +204,8 @@ pub struct Naming {
     pending_transitions: Vec<(HealthTransition, ResourceChange)>,
     /// Check results waiting to be proposed as overlays.
     findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<CheckFinding>>,
+    /// Facts waiting to be proposed, by `ip:port:cluster`.
+    pending_facts: BTreeMap<ServiceKey, BTreeMap<String, Metadata>>,
     effects: Vec<Effect>,
     /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
@@ -236,6 +244,7 @@ impl Naming {
             dirty: BTreeSet::new(),
             pending_transitions: Vec::new(),
             findings: BTreeMap::new(),
+            pending_facts: BTreeMap::new(),
             effects: Vec::new(),
             orphans: BTreeMap::new(),
             clean_at: None,
@@ -324,8 +333,7 @@ impl Naming {
                 previous.map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
             let publication = Publication { beat_due, target, usage, ..Publication::new(now, with_ids) };
             let heartbeat_state = self.registry.publish(now, client, service, true, publication);
-            // Without stored metadata no cluster has a checker.
-            if target.is_some() || self.registry.metadata.contains_key(service) {
+            if target.is_some() || self.may_have_check(service) {
                 self.sync_target(now, client, service);
             }
             self.mark_changed(now, service);
@@ -556,6 +564,11 @@ impl Naming {
         self.registry.services.contains_key(service)
     }
 
+    /// Returns whether a service was removed for being empty, but its stored metadata has not expired yet.
+    pub fn has_orphan_metadata(&self, service: &ServiceKey) -> bool {
+        !self.service_exists(service) && self.registry.metadata.contains_key(service)
+    }
+
     /// Returns whether a service is ephemeral, or `None` if it does not exist.
     pub fn is_ephemeral(&self, service: &ServiceKey) -> Option<bool> {
         self.registry.services.get(service).map(|entry| entry.ephemeral)
@@ -651,7 +664,7 @@ impl Naming {
         match row {
             Some(Row::Overlay(overlay)) => {
                 self.rearm_heartbeat_timer(&overlay, service, &id);
-                if overlay.metadata.get(KEY_WARNING).is_some() {
+                if overlay.metadata.get(KEY_WARNING).is_some() || !overlay.facts.is_empty() {
                     self.wake_all(now, Some(service));
                 }
                 self.registry.overlays.entry(service.clone()).or_default().insert(id, overlay);
@@ -859,6 +872,11 @@ impl Naming {
             self.refresh(now, &service);
         }
         self.suspect_replaced(now);
+        // Facts come first: the protection threshold may show an unhealthy primary as healthy.
+        for (service, facts) in std::mem::take(&mut self.pending_facts) {
+            let command = Command::SetFacts { service, facts };
+            self.effects.push(Effect::Propose { command, transitions: Vec::new() });
+        }
         if !self.pending_transitions.is_empty() {
             let (health_transitions, transitions) =
                 std::mem::take(&mut self.pending_transitions).into_iter().unzip();

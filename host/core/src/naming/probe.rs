@@ -4,6 +4,7 @@
 //! actual start, and the delay is measured.
 
 use super::effect::TargetId;
+use super::facts_state::FactState;
 use super::history::VerdictHistory;
 use super::host_queue::HostQueues;
 use super::warnings::WarningCounts;
@@ -61,6 +62,8 @@ pub(super) struct ProbeTarget {
     opinions_deadline: Option<Millis>,
     /// Conclusive verdicts without a warning that are needed to clear the last one.
     pub warning_countdown: u32,
+    /// `None` unless this node checks the target, and its facts are published or exported.
+    pub facts: Option<Box<FactState>>,
 }
 
 /// Maximum numbers of concurrent probes.
@@ -162,6 +165,7 @@ impl ProbeScheduler {
             waiting: false,
             opinions_deadline: None,
             warning_countdown: 0,
+            facts: None,
         };
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push((NonZeroU32::MIN, None));

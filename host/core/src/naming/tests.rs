@@ -11,6 +11,7 @@ use arcstr::ArcStr;
 
 mod denied_targets;
 mod ephemeral_checks;
+mod facts;
 mod flapping;
 mod last_known;
 mod parked;

@@ -6,6 +6,7 @@ use crate::cluster::NodeId;
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
+use crate::named_check::CheckSource;
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -69,6 +70,8 @@ pub struct HealthExplanation {
     pub instance: Arc<Instance>,
     /// The effective checker; `None` for an ephemeral instance that is not checked.
     pub checker: Option<String>,
+    /// Where the check comes from.
+    pub check_source: CheckSource,
     /// Parameters of the check.
     pub profile: CheckProfile,
     /// The origin of each parameter.
@@ -219,13 +222,15 @@ impl Naming {
         let instance =
             self.registry.with_overlay(service, publication.instances.iter().find(|i| has_address(i))?);
         let (profile, origins) = self.explain_profile(service, &instance.cluster);
-        let settings = self.cluster_settings(service, &instance.cluster);
+        let check = self.select_check(service, &instance.cluster);
         let (is_responsible, responsible) = match publication.target {
             Some(_) => (self.is_checking_member(client), self.checking_member(client)),
             None => (self.is_responsible_for(client), self.owner_of(client)),
         };
         Some(HealthExplanation {
-            checker: (!instance.ephemeral || publication.target.is_some()).then_some(settings.checker.kind),
+            checker: (!instance.ephemeral || publication.target.is_some())
+                .then_some(check.settings.checker.kind),
+            check_source: check.source,
             profile,
             origins,
             probe: publication.target.and_then(|id| self.probes.get(id)).map(|probe| probe.state.clone()),

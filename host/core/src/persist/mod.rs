@@ -265,7 +265,22 @@ pub enum Command {
         /// Its settings.
         settings: ClusterSettings,
     },
-    /// Replaces an overlay as a whole, or removes it.
+    /// Removes the settings of one cluster.
+    RemoveCluster {
+        /// The service.
+        service: ServiceKey,
+        /// The cluster.
+        cluster: String,
+    },
+    /// Replaces the published facts of instances. Its level keeps facts unpublished while an older member,
+    /// which would never update them, may take over a check.
+    SetFacts {
+        /// The service.
+        service: ServiceKey,
+        /// The facts by `ip:port:cluster`.
+        facts: BTreeMap<String, Metadata>,
+    },
+    /// Replaces an overlay except for its facts, or removes it.
     SetOverlay {
         /// The service.
         service: ServiceKey,
@@ -387,6 +402,7 @@ impl Command {
         match self {
             Self::Plugin { kind: PluginKind::EventHook, .. } | Self::PluginReview { .. } => 7,
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
+            Self::SetFacts { .. } | Self::RemoveCluster { .. } => 7,
             Self::EnableHistoryAppend => 5,
             Self::AuditedHealth(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
             Self::Access(_) | Self::Audited(_) => 3,
@@ -506,12 +522,10 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             row.clusters.insert(cluster.clone(), settings.clone());
             vec![put(RowKey::Service(service.clone()), Row::Service(row))]
         }
+        Command::RemoveCluster { service, cluster } => naming::remove_cluster(rows, service, cluster)?,
+        Command::SetFacts { service, facts } => naming::set_facts(rows, service, facts)?,
         Command::SetOverlay { service, metadata_id, overlay } => {
-            let key = RowKey::Overlay(service.clone(), metadata_id.clone());
-            match overlay {
-                Some(overlay) => vec![put(key, Row::Overlay(overlay.clone()))],
-                None => rows.get(&key)?.map(|_| remove(key)).into_iter().collect(),
-            }
+            naming::set_overlay(rows, (service, metadata_id), overlay.as_ref())?
         }
         Command::PatchOverlay { service, metadata_id, enabled, weight, metadata } => {
             naming::patch_overlay(rows, (service, metadata_id), *enabled, *weight, metadata.as_ref())?

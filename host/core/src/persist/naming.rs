@@ -49,6 +49,45 @@ pub(super) fn delete_service<R: Rows>(
     Ok((Reply::Done, row.into_iter().chain(rows.overlays_of(service)?).map(remove).collect()))
 }
 
+pub(super) fn remove_cluster<R: Rows>(
+    rows: &R,
+    service: &ServiceKey,
+    cluster: &str,
+) -> Result<Vec<RowChange>, R::Error> {
+    let mut row = service_row(rows, service, false)?;
+    let removed = row.clusters.remove(cluster);
+    Ok(removed.map(|_| put(RowKey::Service(service.clone()), Row::Service(row))).into_iter().collect())
+}
+
+pub(super) fn set_facts<R: Rows>(
+    rows: &R,
+    service: &ServiceKey,
+    facts: &BTreeMap<String, Metadata>,
+) -> Result<Vec<RowChange>, R::Error> {
+    let mut changes = Vec::new();
+    for (id, facts) in facts {
+        let (key, overlay) = overlay_row(rows, service, id)?;
+        if overlay.facts != *facts {
+            let overlay = Overlay { facts: facts.clone(), ..overlay };
+            let row = (overlay != Overlay::default()).then_some(Row::Overlay(overlay));
+            changes.push(RowChange { key, row });
+        }
+    }
+    Ok(changes)
+}
+
+pub(super) fn set_overlay<R: Rows>(
+    rows: &R,
+    (service, id): (&ServiceKey, &str),
+    overlay: Option<&Overlay>,
+) -> Result<Vec<RowChange>, R::Error> {
+    let (key, stored) = overlay_row(rows, service, id)?;
+    Ok(match overlay {
+        Some(overlay) => vec![put(key, Row::Overlay(Overlay { facts: stored.facts, ..overlay.clone() }))],
+        None => rows.get(&key)?.map(|_| remove(key)).into_iter().collect(),
+    })
+}
+
 pub(super) fn patch_overlay<R: Rows>(
     rows: &R,
     (service, id): (&ServiceKey, &str),

@@ -81,6 +81,8 @@ fn removes(command: &Command) -> bool {
                 | Command::DeleteService { .. }
                 | Command::TrimHistory(_)
                 | Command::SetHealth { .. }
+                | Command::SetFacts { .. }
+                | Command::RemoveCluster { .. }
                 | Command::SetSwitch { .. }
                 | Command::SetOverlay { overlay: None, .. }
                 | Command::SetLabels { labels: None, .. }

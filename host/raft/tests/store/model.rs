@@ -95,8 +95,8 @@ fn services() -> impl Strategy<Value = Command> {
 fn overlays() -> impl Strategy<Value = Command> {
     let overlay = (any::<Option<bool>>(), metadata()).prop_map(|(enabled, metadata)| Overlay {
         enabled,
-        weight: None,
         metadata,
+        ..Overlay::default()
     });
     let edit = prop_oneof![
         metadata().prop_map(MetadataEdit::Put),

@@ -135,7 +135,12 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::SetOverlay {
             service: orders(),
             metadata_id: id(),
-            overlay: Some(Overlay { enabled: Some(false), weight: Some(2.5), metadata: metadata() }),
+            overlay: Some(Overlay {
+                enabled: Some(false),
+                weight: Some(2.5),
+                metadata: metadata(),
+                ..Overlay::default()
+            }),
         },
         Command::PatchOverlay {
             service: orders(),
@@ -188,6 +193,8 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::SetQuota { scope: QuotaScope::Group("G".into()), quota: Some(QUOTA) },
         Command::SetQuota { scope: QuotaScope::Cluster, quota: Some(QUOTA) },
         Command::SetQuota { scope: QuotaScope::Cluster, quota: None },
+        Command::SetFacts { service: orders(), facts: [(id(), metadata())].into() },
+        Command::RemoveCluster { service: orders(), cluster: "WEST".into() },
         Command::EnableHistoryAppend,
         publish("a: 3", None),
         edit(ConfigOp::Remove { gray: None }),

@@ -301,7 +301,13 @@ impl NamingHandle {
             return Err(WriteError::Exists(grouped));
         }
         let key = service.clone();
-        self.step(move |naming, _| naming.check_service_quota(&key)).await??;
+        let check = move |naming: &mut Naming, _| {
+            naming.check_service_quota(&key).map(|()| naming.has_orphan_metadata(&key))
+        };
+        if self.step(check).await?? {
+            // Otherwise the service could be neither created nor updated until its metadata expires.
+            let _: DeleteOutcome = self.propose(Command::DeleteService { service: service.clone() }).await?;
+        }
         match self.propose(Command::CreateService { service, metadata }).await? {
             CreateOutcome::Exists => Err(WriteError::Exists(grouped)),
             CreateOutcome::Done => Ok(()),
@@ -365,6 +371,11 @@ impl NamingHandle {
         };
         self.step(check).await??;
         self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await
+    }
+
+    /// Removes the settings of a service cluster.
+    pub async fn remove_cluster(&self, service: ServiceKey, cluster: String) -> Result<(), WriteError> {
+        self.propose(Command::RemoveCluster { service, cluster }).await
     }
 
     /// Replaces an instance's overlay.

@@ -5,6 +5,7 @@ use super::sorted_keys::SortedKeys;
 use crate::encoded::EncodedLists;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
+use muster_core::health::CheckRules;
 use muster_core::ids::PassThroughHasher;
 use muster_core::naming::ServiceSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,7 @@ pub struct PublishedServices {
     services: DashMap<ServiceKey, Arc<PublishedService>, BuildHasherDefault<PassThroughHasher>>,
     namespaces: Mutex<BTreeMap<String, NamespaceIndex>>,
     change_count: AtomicU64,
+    check_rules: CheckRules,
 }
 
 /// The services of one namespace, sorted by group and name. Cheap to clone.
@@ -44,6 +46,16 @@ impl PublishedService {
 }
 
 impl PublishedServices {
+    /// Creates an empty set of services, whose checks follow `check_rules`.
+    pub fn new(check_rules: CheckRules) -> Self {
+        Self { check_rules, ..Self::default() }
+    }
+
+    /// Returns the rules that select the check of a service cluster.
+    pub fn check_rules(&self) -> &CheckRules {
+        &self.check_rules
+    }
+
     /// Returns the current snapshot of a service.
     pub fn get(&self, key: &ServiceKey) -> Option<Arc<PublishedService>> {
         self.services.get(key).map(|entry| entry.value().clone())

@@ -9,6 +9,7 @@ use muster_protocols::tls::TlsError;
 use muster_raft::{OpenError, ShutdownError};
 use muster_registry::filters::FilterError;
 use muster_registry::lookup::LookupError;
+use muster_registry::named_checks::InvalidNamedChecks;
 use muster_registry::plugins::PluginsError;
 use muster_registry::secrets::SecretError;
 use std::io;
@@ -44,6 +45,9 @@ pub enum StartError {
     /// A push filter cannot be used.
     #[error(transparent)]
     Filter(#[from] FilterError),
+    /// A named health check cannot be used.
+    #[error(transparent)]
+    NamedChecks(#[from] InvalidNamedChecks),
     /// The files for TLS cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -108,6 +112,7 @@ impl StartError {
         match self {
             Self::Secret(_)
             | Self::Filter(_)
+            | Self::NamedChecks(_)
             | Self::Plugins(_)
             | Self::Tls(_)
             | Self::ClusterSecret(_)

@@ -23,7 +23,7 @@ use muster_registry::plugins::PluginsError;
 use muster_registry::rollout::{self, PluginFiles, RolloutHandle, VersionReporter};
 use muster_registry::rollout_target::RolloutTarget;
 use muster_registry::udp::{UdpOptions, UdpPush};
-use muster_registry::{grpc, http, opinions, probe};
+use muster_registry::{grpc, http, named_checks, opinions, probe};
 use muster_wasm::PluginHost;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -66,7 +66,8 @@ pub(super) async fn start(
     let LoadedPlugins { host: plugins, granted, installed } = plugins;
     let filters = PushFilters::load(&plugins, secrets, &settings.filters, &settings.subscribers).await?;
     filters.report_failures(context.status.plugin_failures.clone(), clock.clone());
-    let published = Arc::new(PublishedServices::default());
+    named_checks::validate(settings, &plugins, secrets).await?;
+    let published = Arc::new(PublishedServices::new(settings.health.rules.clone()));
     let switches = Arc::<ArcSwap<Switches>>::default();
     let naming =
         NamingHandle::new(inbox.requests, store.clone(), Arc::clone(&published), Arc::clone(&switches));

@@ -2,7 +2,8 @@
 
 use super::*;
 
-const OVERLAY: Overlay = Overlay { enabled: None, weight: Some(7.0), metadata: Metadata::new() };
+const OVERLAY: Overlay =
+    Overlay { enabled: None, weight: Some(7.0), metadata: Metadata::new(), facts: Metadata::new() };
 
 /// Returns a node with these last-known instances of `web`.
 fn node_with_last_known(instances: Vec<Instance>) -> TestNode {

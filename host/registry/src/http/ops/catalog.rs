@@ -153,7 +153,12 @@ impl Serialize for ServiceList {
         let mut array = serializer.serialize_seq(None)?;
         for snapshot in self.snapshots() {
             if self.with_hosts {
-                let detail = service::detail_for(&self.principal, &self.plugins, snapshot);
+                let detail = service::detail_for(
+                    &self.principal,
+                    &self.plugins,
+                    self.published.check_rules(),
+                    snapshot,
+                );
                 let mut instances: Vec<_> = detail.snapshot.instances.iter().cloned().collect();
                 instances.sort_by(|a, b| a.cluster.cmp(&b.cluster));
                 array.serialize_element(&ServiceWithHosts::new(&detail, &instances))?;

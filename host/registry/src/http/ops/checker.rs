@@ -7,6 +7,7 @@ use super::checker_policy;
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, NO_CHECKER};
 use muster_wasm::PluginHost;
@@ -121,6 +122,20 @@ pub(crate) fn all(app: &NamingApi) -> Value {
 pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> Value {
     let descriptor = plugins.health_check(&checker.kind).map(|plugin| plugin.descriptor());
     render(checker, descriptor.as_deref())
+}
+
+/// Renders the check of a service cluster for a caller. The settings of a named check belong to the node's
+/// operator, so only its type is shown.
+pub(crate) fn selected_view(plugins: &PluginHost, check: &SelectedCheck, may_write: bool) -> Value {
+    let checker = &check.settings.checker;
+    if matches!(check.source, CheckSource::Named { .. }) {
+        return json!({ "type": checker.kind });
+    }
+    let mut view = redacted_view(plugins, checker);
+    if !may_write {
+        redact_request(plugins, &checker.kind, &mut view);
+    }
+    view
 }
 
 /// Redacts what a rendered checker sends, which often holds credentials: its request headers and privileged

@@ -16,8 +16,8 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
     let cluster = forms::cluster(call);
     let published = call.app.published().get(&service);
     let metadata = published.as_ref().and_then(|published| published.snapshot.metadata.as_ref());
-    let settings = metadata.and_then(|metadata| metadata.clusters.get(cluster));
-    if !settings.is_some_and(|settings| settings.checker.is_none()) {
+    let check = call.app.published().check_rules().select(&service, cluster, metadata.map(AsRef::as_ref));
+    if published.is_none() || !check.settings.checker.is_none() {
         let grouped = service.grouped();
         let text = format!("health check is still working, service: {grouped}, cluster: {cluster}");
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));

@@ -79,6 +79,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
         enabled: Some(instance.enabled),
         weight: Some(instance.weight),
         metadata: instance.metadata.clone(),
+        ..Overlay::default()
     };
     call.app.naming.set_overlay(service, instance.metadata_id(), overlay).await?;
     Ok(())

@@ -7,34 +7,40 @@ use crate::http::error::ApiError;
 use crate::http::forms::{self, ServiceForm};
 use crate::http::views::SelectorView;
 use muster_core::access::{Action, Principal};
+use muster_core::facts::{self, KEY_FACTS, KEY_METRICS};
+use muster_core::health::CheckRules;
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
-use muster_core::service::{ClusterSettings, ServiceMetadata};
+use muster_core::service::{CheckerSettings, ClusterSettings, ServiceMetadata};
 use muster_wasm::PluginHost;
 use serde_json::Value;
 use std::sync::Arc;
 
 /// Creates a service (N127–N129).
 pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> Result<(), ApiError> {
-    let (service, metadata) = split(form);
+    let (service, metadata) = split(form)?;
     call.app.naming.create_service(service, metadata).await?;
     Ok(())
 }
 
 /// Replaces a service's threshold, metadata and selector (N132, N133).
 pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> Result<(), ApiError> {
-    let (service, metadata) = split(form);
+    let (service, metadata) = split(form)?;
     call.app.naming.update_service(service, metadata).await?;
     Ok(())
 }
 
-fn split(form: ServiceForm) -> (ServiceKey, ServiceMetadata) {
+fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
     let ServiceForm { service, protect_threshold, metadata, selector, ephemeral } = form;
-    (
+    for key in [KEY_FACTS, KEY_METRICS] {
+        let names = facts::split(metadata.get(key).unwrap_or_default());
+        facts::validate(names).map_err(|error| ApiError::illegal(format!("metadata {key}: {error}")))?;
+    }
+    Ok((
         service,
         ServiceMetadata { ephemeral, protect_threshold, metadata, selector, ..ServiceMetadata::default() },
-    )
+    ))
 }
 
 /// Removes an empty service (N130, N131).
@@ -74,24 +80,22 @@ pub(crate) struct ClusterDetail {
 }
 
 pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> ServiceDetail {
-    detail_for(&call.principal, &call.app.plugins, snapshot)
+    detail_for(&call.principal, &call.app.plugins, call.app.published().check_rules(), snapshot)
 }
 
 /// Returns the details of a service, redacted for `principal`.
 pub(crate) fn detail_for(
     principal: &Principal,
     plugins: &PluginHost,
+    rules: &CheckRules,
     snapshot: Arc<ServiceSnapshot>,
 ) -> ServiceDetail {
     let may_write = principal.allows(Action::Write, &(&snapshot.key).into());
     let stored = snapshot.metadata.clone().unwrap_or_default();
     let clusters = snapshot.clusters().into_keys().map(|name| {
-        let settings = stored.clusters.get(name).cloned().unwrap_or_default();
-        let mut checker = checker::redacted_view(plugins, &settings.checker);
-        if !may_write {
-            checker::redact_request(plugins, &settings.checker.kind, &mut checker);
-        }
-        ClusterDetail { name: name.to_owned(), settings, checker }
+        let check = rules.select(&snapshot.key, name, Some(&stored));
+        let checker = checker::selected_view(plugins, &check, may_write);
+        ClusterDetail { name: name.to_owned(), settings: check.settings, checker }
     });
     ServiceDetail {
         clusters: clusters.collect(),
@@ -103,7 +107,7 @@ pub(crate) fn detail_for(
 }
 
 /// Widens a number without adding digits: 0.3 rather than 0.30000001192092896.
-fn decimal(number: f32) -> f64 {
+pub(crate) fn decimal(number: f32) -> f64 {
     number.to_string().parse().unwrap_or_else(|_| number.into())
 }
 
@@ -114,7 +118,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     let check_port: u16 = call.params.required_number("checkPort")?;
     call.params.required("useInstancePort4Check")?;
     let use_instance_port = call.params.flag("useInstancePort4Check", call.bool_syntax())?.unwrap_or(true);
-    let checker = call.params.required("healthChecker")?;
+    call.params.required("healthChecker")?;
     let metadata = forms::metadata(call.params.get("metadata"))?;
     let Some(published) = call.app.published().get(&service) else {
         let (group, name) = (service.group(), service.name());
@@ -122,10 +126,18 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));
     };
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
-    let checker = checker::parse(call, checker, stored.map(|stored| &stored.checker)).await?;
+    let checker = parse_checker(call, stored.map(|stored| &stored.checker)).await?;
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
     call.app.naming.update_cluster(service, cluster.to_owned(), settings).await?;
     Ok(())
+}
+
+/// Parses and validates the parameter `healthChecker`. `stored` is the current checker.
+pub(crate) async fn parse_checker(
+    call: &Call<'_>,
+    stored: Option<&CheckerSettings>,
+) -> Result<CheckerSettings, ApiError> {
+    checker::parse(call, call.params.required("healthChecker")?, stored).await
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ mod filters;
 mod grants;
 mod labels;
 mod plugins;
+mod service_state;
 
 use super::PluginApi;
 use super::error::ErrorFormat;
@@ -20,6 +21,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     client::routes(table);
     admin::routes(table);
     explain::routes(table);
+    service_state::routes(table);
 }
 
 /// Adds all routes of plugins.

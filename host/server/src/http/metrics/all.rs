@@ -43,6 +43,9 @@ metrics! { CURRENT:
     LATENESS = Histogram "muster_check_lateness_seconds" [] "Delay between a health check's due time and its start";
     DAMPED = Gauge "muster_health_damped" [] "Instances held unhealthy by flap damping";
     DAMPED_TOTAL = Counter "muster_health_damped_total" [] "Times that flap damping began to hold an instance unhealthy";
+    FACT = Gauge "muster_check_fact" ["namespace", "group", "service", "cluster", "address", "fact"] "A numeric fact in the last check of an instance, on the member that checks it";
+    FACT_INFO = Gauge "muster_check_fact_info" ["namespace", "group", "service", "cluster", "address", "fact", "value"] "Always 1: any other fact; after 16 different values, further ones are `other`";
+    FACTS_DROPPED = Gauge "muster_check_facts_dropped" [] "Facts left out of this scrape, beyond the limit of 10,000";
     WARNED = Gauge "muster_health_warnings" ["namespace", "group", "service"] "Instances whose check on this member passes with a warning; at most 1,000 services";
 
     // Raft and storage.

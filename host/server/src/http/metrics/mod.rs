@@ -15,7 +15,7 @@ use muster_base::machine::{self, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{LinkCounters, MemberLinks, MemberRoster};
 use muster_config::ConfigService;
-use muster_core::naming::{DistroCounters, NamingCounters};
+use muster_core::naming::{DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters};
 use muster_core::rollout::RolloutStage;
 use muster_protocols::async_handler;
 use muster_protocols::grpc::{self, GrpcCounters};
@@ -69,15 +69,17 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, MetricsApi>) {
 async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let mut scrape = Scrape::new(call.params.flag("former", call.bool_syntax())?.unwrap_or(true));
     let app = call.app;
-    let naming_counters = app.naming.step(|naming, _| (naming.counters(), naming.distro_counters()));
+    let naming_counters =
+        app.naming.step(|naming, _| (naming.counters(), naming.distro_counters(), naming.fact_samples()));
     let process = tokio::task::spawn_blocking(machine::process);
     let (naming_counters, process, durable) =
         tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), process, app.overview.durable());
     let naming_counters = naming_counters.ok().and_then(Result::ok);
     write_node(&mut scrape, &app.status, &durable);
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
-    if let Some((counters, distro)) = &naming_counters {
+    if let Some((counters, distro, facts)) = &naming_counters {
         write_registry(&mut scrape, counters);
+        write_facts(&mut scrape, facts);
         if let Some(distro) = distro {
             write_distro(&mut scrape, distro);
         }
@@ -136,6 +138,26 @@ fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
     for (service, count) in &counters.warned {
         warned.add(&[service.namespace(), service.group(), service.name()], count);
     }
+}
+
+fn write_facts(scrape: &mut Scrape, facts: &FactSamples) {
+    fn labels(series: &FactSeries) -> [&str; 6] {
+        let FactSeries { service, cluster, address, fact } = series;
+        [service.namespace(), service.group(), service.name(), cluster, address, fact]
+    }
+    let mut numbers = scrape.metric(&all::FACT);
+    for (series, value) in &facts.samples {
+        if let FactValue::Number(number) = value {
+            numbers.add(&labels(series), number);
+        }
+    }
+    let mut texts = scrape.metric(&all::FACT_INFO);
+    for (series, value) in &facts.samples {
+        if let FactValue::Text(text) = value {
+            texts.add(&[&labels(series)[..], &[text]].concat(), 1);
+        }
+    }
+    scrape.add_single(&all::FACTS_DROPPED, facts.dropped);
 }
 
 /// Adds a histogram in seconds, and in milliseconds under its former name.

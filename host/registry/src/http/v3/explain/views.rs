@@ -5,6 +5,7 @@ use crate::http::error::ApiError;
 use crate::lists::ListExplanation;
 use muster_base::clock::Clock;
 use muster_core::Instance;
+use muster_core::facts::{FACT_PREFIX, KEY_STALE};
 use muster_core::health::ParamOrigin;
 use muster_core::naming::{
     ExclusionStep, HealthExplanation, InstanceQuery, ProbeState, Protection, ServiceSnapshot, ThresholdCheck,
@@ -23,6 +24,10 @@ fn profile_view(found: &HealthExplanation) -> Result<Value, ApiError> {
 }
 
 pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Result<Value, ApiError> {
+    let metadata = &found.instance.metadata;
+    let facts = metadata
+        .iter()
+        .filter_map(|(key, value)| Some((key.strip_prefix(FACT_PREFIX)?.into(), value.into())));
     Ok(json!({
         "ip": found.instance.ip,
         "port": found.instance.port,
@@ -34,6 +39,9 @@ pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Result<
         "judgedHere": found.is_responsible,
         "judgedBy": null,
         "checker": found.checker,
+        "checkSource": found.check_source,
+        "publishedFacts": facts.collect::<Map<String, Value>>(),
+        "factsStale": metadata.get(KEY_STALE).is_some(),
         "profile": profile_view(found)?,
         "silentMillis": found.silent,
         "probe": found.probe.as_ref().map(|state| probe(state, found, clock)),
@@ -228,6 +236,7 @@ mod tests {
         let found = HealthExplanation {
             instance: Arc::new(Instance::new("10.0.0.5", 3306)),
             checker: Some("TCP".into()),
+            check_source: muster_core::named_check::CheckSource::Default,
             profile,
             origins,
             probe: None,

@@ -1,0 +1,230 @@
+//! `muster instance`: manages the instances of a service.
+
+use super::client::{
+    InstanceState, InstanceValues, Request, ServiceClient, ServiceState, format_address, format_pairs,
+};
+use super::scope::{ServiceArgs, pair};
+use crate::config::output::{OutputArgs, rows};
+use crate::explain::table;
+use crate::{Failure, eprint_line, exit, print_line, runtime};
+use muster_core::facts;
+use muster_core::ids::DEFAULT_CLUSTER;
+use muster_settings::declaration::parse_address;
+use serde_json::json;
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// List the instances of a service with their actual health, including disabled ones
+    List {
+        #[command(flatten)]
+        service: ServiceArgs,
+        /// List only this service cluster
+        #[arg(long, value_name = "NAME")]
+        cluster: Option<String>,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Show an instance; `muster explain instance` shows the reasons for its health
+    Show {
+        #[command(flatten)]
+        instance: InstanceArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Register an instance, or replace the one at its address
+    ///
+    /// The instance is persistent: it stays until it is deregistered, and the node checks its health. The
+    /// service is created if needed. Example: muster instance register orders 10.0.0.5:8080 -m zone=a
+    Register(RegisterArgs),
+    /// Remove an instance
+    Deregister(InstanceArgs),
+    /// Show an instance to consumers again
+    Enable(InstanceArgs),
+    /// Hide an instance from consumers; it stays registered and checked
+    Disable(InstanceArgs),
+}
+
+/// Selects an instance.
+#[derive(Debug, clap::Args)]
+pub(crate) struct InstanceArgs {
+    #[command(flatten)]
+    service: ServiceArgs,
+    /// Address of the instance
+    #[arg(value_name = "HOST:PORT", value_parser = address)]
+    address: (String, u16),
+    /// Service cluster [default: that of the instance at this address, or DEFAULT]
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RegisterArgs {
+    #[command(flatten)]
+    instance: InstanceArgs,
+    /// Load-balancing weight, 0 to 10000
+    #[arg(long, value_name = "NUMBER", default_value_t = 1.0)]
+    weight: f64,
+    /// Metadata; repeat for several keys
+    #[arg(long, short, value_name = "KEY=VALUE", value_parser = pair)]
+    metadata: Vec<(String, String)>,
+    /// Hide it from consumers until it is enabled
+    #[arg(long)]
+    disabled: bool,
+    /// Register an ephemeral instance, which expires after 30 s without heartbeats
+    #[arg(long)]
+    ephemeral: bool,
+}
+
+fn address(text: &str) -> Result<(String, u16), &'static str> {
+    parse_address(text).ok_or("expected HOST:PORT or [IPV6]:PORT")
+}
+
+pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
+    let result = runtime()?.block_on(async {
+        match command {
+            Command::List { service, cluster, output } => list(service, cluster.as_deref(), *output).await,
+            Command::Show { instance, output } => show(instance, *output).await,
+            Command::Register(arguments) => register(arguments).await,
+            Command::Deregister(instance) => deregister(instance).await,
+            Command::Enable(instance) => set_enabled(instance, true).await,
+            Command::Disable(instance) => set_enabled(instance, false).await,
+        }
+    });
+    result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
+}
+
+impl InstanceArgs {
+    fn label(&self) -> String {
+        format_address(&self.address.0, self.address.1)
+    }
+
+    fn matching<'a>(&self, state: &'a ServiceState) -> Vec<&'a InstanceState> {
+        let matches = |instance: &&InstanceState| {
+            (&instance.ip, instance.port) == (&self.address.0, self.address.1)
+                && self.cluster.as_ref().is_none_or(|cluster| *cluster == instance.cluster_name)
+        };
+        state.instances.iter().filter(matches).collect()
+    }
+
+    fn find<'a>(
+        &self,
+        client: &ServiceClient<'_>,
+        state: &'a ServiceState,
+    ) -> Result<&'a InstanceState, String> {
+        let (service, address) = (client.label(), self.label());
+        match self.matching(state)[..] {
+            [instance] => Ok(instance),
+            [] => Err(format!("service {service} has no instance {address}; see `muster instance list`")),
+            _ => Err(format!("{address} is in several clusters of {service}; choose one with --cluster")),
+        }
+    }
+}
+
+async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), String> {
+    let client = service.client();
+    let mut instances = client.existing(client.state().await?)?.instances;
+    instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
+    if !output.print(&json!(instances))? {
+        print_table(&instances);
+    }
+    Ok(())
+}
+
+const COLUMNS: [&str; 6] = ["ADDRESS", "CLUSTER", "HEALTH", "ENABLED", "WEIGHT", "METADATA"];
+
+fn cells(instance: &InstanceState) -> Vec<String> {
+    let InstanceValues { weight, enabled, metadata } = &instance.values;
+    vec![
+        instance.address(),
+        instance.cluster_name.clone(),
+        instance.health().into(),
+        if *enabled { "yes" } else { "no" }.into(),
+        weight.to_string(),
+        format_pairs(metadata),
+    ]
+}
+
+pub(super) fn print_table(instances: &[InstanceState]) {
+    rows(COLUMNS, instances.iter().map(cells));
+}
+
+async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), String> {
+    let client = arguments.service.client();
+    let state = client.existing(client.state().await?)?;
+    let instance = arguments.find(&client, &state)?;
+    if !output.print(&json!(instance))? {
+        let row = |(name, cell): (&&str, String)| vec![name.to_lowercase(), cell];
+        print_line(&table(&COLUMNS.iter().zip(cells(instance)).map(row).collect::<Vec<_>>()));
+    }
+    Ok(())
+}
+
+async fn register(arguments: &RegisterArgs) -> Result<(), String> {
+    let RegisterArgs { instance: target, weight, metadata, disabled, ephemeral } = arguments;
+    if let Some((key, _)) = metadata.iter().find(|(key, _)| facts::is_reserved(key)) {
+        return Err(format!(
+            "the metadata {key} is set by health checks; see `muster service update --facts`"
+        ));
+    }
+    let client = target.service.client();
+    let before = client.state().await?.unwrap_or_default();
+    let known =
+        before.instances.iter().find(|one| (&one.ip, one.port) == (&target.address.0, target.address.1));
+    let cluster = target.cluster.as_deref().or(known.map(|known| known.cluster_name.as_str()));
+    let instance = InstanceState {
+        ip: target.address.0.clone(),
+        port: target.address.1,
+        cluster_name: cluster.unwrap_or(DEFAULT_CLUSTER).to_owned(),
+        // Replacing a persistent instance must not revive it.
+        healthy: *ephemeral || known.is_none_or(|known| known.healthy),
+        values: InstanceValues {
+            weight: *weight,
+            enabled: !disabled,
+            metadata: metadata.iter().cloned().collect(),
+        },
+        registered: None,
+    };
+    client.send(&Request::register(&instance, *ephemeral)).await?;
+    client.server.print(&format!("registered {} in {}", target.label(), client.label()));
+
+    let after = client.state().await?.unwrap_or_default();
+    let is_overridden = |listed: &&InstanceState| {
+        (listed.values.weight, listed.values.enabled) != (*weight, !disabled)
+            || instance
+                .values
+                .metadata
+                .iter()
+                .any(|(key, value)| listed.values.metadata.get(key) != Some(value))
+    };
+    if target.matching(&after).iter().any(is_overridden) {
+        eprint_line(
+            "muster: an earlier update of this instance overrides some values; see `muster instance show`",
+        );
+    }
+    Ok(())
+}
+
+async fn deregister(arguments: &InstanceArgs) -> Result<(), String> {
+    let client = arguments.service.client();
+    let state = client.existing(client.state().await?)?;
+    let instance = arguments.find(&client, &state)?;
+    client.send(&Request::deregister(instance, state.ephemeral)).await?;
+    let (service, address) = (client.label(), arguments.label());
+    if !arguments.matching(&client.state().await?.unwrap_or_default()).is_empty() {
+        return Err(format!(
+            "{address} is still in {service}, because a running client registers it; stop the client, or use \
+             `muster instance disable`"
+        ));
+    }
+    client.server.print(&format!("deregistered {address} from {service}"));
+    Ok(())
+}
+
+async fn set_enabled(arguments: &InstanceArgs, enabled: bool) -> Result<(), String> {
+    let client = arguments.service.client();
+    let state = client.existing(client.state().await?)?;
+    client.send(&Request::patch(arguments.find(&client, &state)?, Some(enabled), None, None)).await?;
+    let done = if enabled { "enabled" } else { "disabled" };
+    client.server.print(&format!("{done} {} in {}", arguments.label(), client.label()));
+    Ok(())
+}

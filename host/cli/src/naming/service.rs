@@ -1,0 +1,287 @@
+//! `muster service`: manages services and their health checks.
+
+use super::client::{CheckState, Pairs, Request, ServiceState, format_pairs, or_dash};
+use super::scope::{NamingScopeArgs, ServiceArgs, pair};
+use super::watch::{self, WatchFormat};
+use crate::config::output::{OutputArgs, rows};
+use crate::explain::{check_source, display_value, table};
+use crate::{Failure, eprint_line, exit, print_line, runtime};
+use http::Method;
+use muster_core::config::WildcardPattern;
+use muster_core::facts::{self, KEY_FACTS, KEY_METRICS};
+use muster_core::ids::DEFAULT_CLUSTER;
+use muster_core::service::{CheckerSettings, ClusterSettings};
+use serde_json::{Value, json};
+
+/// Requested page size of the service list; the node may return less.
+const PAGE_SIZE: &str = "10000";
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// List services with their numbers of instances
+    List {
+        #[command(flatten)]
+        scope: NamingScopeArgs,
+        /// Names to list; * is a wildcard
+        #[arg(value_name = "PATTERN", default_value = "*")]
+        pattern: String,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Show a service with its checks and instances
+    Show {
+        #[command(flatten)]
+        service: ServiceArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Create a service
+    ///
+    /// As in Nacos, a service that has no instances for a minute is removed.
+    Create {
+        #[command(flatten)]
+        service: ServiceArgs,
+        /// Create it for ephemeral instances, which applications register
+        #[arg(long)]
+        ephemeral: bool,
+        #[command(flatten)]
+        changes: ServiceChanges,
+    },
+    /// Change the metadata, published facts or protection threshold of a service
+    ///
+    /// Everything else stays as it is. Example: muster service update orders-db --facts role
+    Update {
+        #[command(flatten)]
+        service: ServiceArgs,
+        #[command(flatten)]
+        changes: ServiceChanges,
+        /// Metadata key to remove; repeat for several keys
+        #[arg(long, value_name = "KEY")]
+        remove_metadata: Vec<String>,
+    },
+    /// Delete a service that has no instances
+    Delete(ServiceArgs),
+    /// Set the health check of a service cluster
+    ///
+    /// Replaces the whole check, and overrides a named check of the settings. `muster plugin inspect TYPE`
+    /// lists the settings of a type. Example: muster service check files HTTP path=/health
+    Check(CheckArgs),
+    /// Print the instances of a service, then every change
+    ///
+    /// Polls every second until it is interrupted, so it may miss a shorter change.
+    Watch {
+        #[command(flatten)]
+        service: ServiceArgs,
+        /// Output format; json prints one object per line
+        #[arg(long, short, value_enum, value_name = "FORMAT", default_value = "table")]
+        output: WatchFormat,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ServiceChanges {
+    /// Metadata to set; repeat for several keys
+    #[arg(long, short, value_name = "KEY=VALUE", value_parser = pair)]
+    metadata: Vec<(String, String)>,
+    /// Comma-separated facts of the check to publish as the instance metadata muster.fact.NAME; "" for none
+    #[arg(long, value_name = "NAMES", value_parser = fact_list)]
+    facts: Option<String>,
+    /// Comma-separated facts of the check to export as metrics; "" for none
+    #[arg(long, value_name = "NAMES", value_parser = fact_list)]
+    metrics: Option<String>,
+    /// Share of healthy instances, 0 to 1, at or below which all are shown as healthy
+    #[arg(long, value_name = "SHARE", value_parser = share)]
+    protect_threshold: Option<f64>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CheckArgs {
+    #[command(flatten)]
+    service: ServiceArgs,
+    /// Name of a plugin, such as TCP or HTTP, or NONE for no check
+    #[arg(value_name = "TYPE", required_unless_present = "reset")]
+    kind: Option<String>,
+    /// Settings of the plugin; write a password as secret:NAME
+    #[arg(value_name = "KEY=VALUE", value_parser = pair)]
+    settings: Vec<(String, String)>,
+    /// Service cluster
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_CLUSTER)]
+    cluster: String,
+    /// Port to check [default: the instance's]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    port: Option<u16>,
+    /// Remove the check that was set, so that the named check of the settings or the default applies
+    #[arg(long, conflicts_with_all = ["kind", "settings", "port"])]
+    reset: bool,
+}
+
+fn fact_list(text: &str) -> Result<String, facts::InvalidFacts> {
+    facts::validate(facts::split(text))?;
+    Ok(facts::split(text).collect::<Vec<_>>().join(","))
+}
+
+fn share(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|share| (0.0..=1.0).contains(share)).ok_or("expected a number from 0 to 1")
+}
+
+impl ServiceChanges {
+    fn apply(&self, state: &mut ServiceState) {
+        state.protect_threshold = self.protect_threshold.unwrap_or(state.protect_threshold);
+        state.metadata.extend(self.metadata.iter().cloned());
+        for (key, list) in [(KEY_FACTS, &self.facts), (KEY_METRICS, &self.metrics)] {
+            match list.as_deref() {
+                Some("") => drop(state.metadata.remove(key)),
+                Some(list) => drop(state.metadata.insert(key.into(), list.into())),
+                None => {}
+            }
+        }
+    }
+}
+
+pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
+    let result = runtime()?.block_on(async {
+        match command {
+            Command::List { scope, pattern, output } => list(scope, pattern, *output).await,
+            Command::Show { service, output } => show(service, *output).await,
+            Command::Create { service, ephemeral, changes } => create(service, *ephemeral, changes).await,
+            Command::Update { service, changes, remove_metadata } => {
+                update(service, changes, remove_metadata).await
+            }
+            Command::Delete(service) => delete(service).await,
+            Command::Check(arguments) => check(arguments).await,
+            Command::Watch { service, output } => watch::run(&service.client(), *output).await,
+        }
+    });
+    result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
+}
+
+async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), String> {
+    let mut items = Vec::new();
+    for page in 1_u64.. {
+        let fields =
+            [("namespaceId", &*scope.namespace), ("pageNo", &page.to_string()), ("pageSize", PAGE_SIZE)];
+        let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+        let mut response = scope.server.send_form(Method::GET, "/v3/admin/ns/service/list", form).await?;
+        if let Some(Value::Array(page_items)) = response.get_mut("pageItems") {
+            items.append(page_items);
+        }
+        if response["pagesAvailable"].as_u64().is_none_or(|pages| page >= pages) {
+            break;
+        }
+    }
+    let pattern = WildcardPattern::wildcard(pattern);
+    items.retain(|item| {
+        pattern.matches(item["name"].as_str().unwrap_or_default())
+            && scope.group.as_ref().is_none_or(|group| item["groupName"] == **group)
+    });
+    let to_row = |item: &Value| {
+        ["groupName", "name", "ipCount", "healthyInstanceCount"].map(|key| display_value(&item[key])).to_vec()
+    };
+    if !output.print(&json!(items))? {
+        rows(["GROUP", "NAME", "INSTANCES", "HEALTHY"], items.iter().map(to_row));
+    }
+    Ok(())
+}
+
+async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), String> {
+    let client = service.client();
+    let state = client.existing(client.state().await?)?;
+    if output.print(&json!(state))? {
+        return Ok(());
+    }
+    let summary = [
+        ("service", client.label()),
+        ("instances", if state.ephemeral { "ephemeral" } else { "persistent" }.into()),
+        ("protect-threshold", state.protect_threshold.to_string()),
+        ("metadata", format_pairs(&state.metadata)),
+    ];
+    print_line(&format!("{}\n", table(&summary.map(|(name, text)| vec![name.into(), text]))));
+    let checks = state.checks.iter().map(|check| check_cells(check, state.ephemeral));
+    rows(["CLUSTER", "CHECK", "PORT", "FACTS", "METRICS", "SOURCE", "SETTINGS"], checks);
+    print_line("");
+    super::instance::print_table(&state.instances);
+    Ok(())
+}
+
+fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
+    let settings = check.health_checker.as_object().into_iter().flatten();
+    let settings = settings.filter(|(key, value)| *key != "type" && !value.is_null() && **value != "");
+    let settings: Pairs = settings.map(|(key, value)| (key.clone(), display_value(value))).collect();
+    vec![
+        check.cluster_name.clone(),
+        if ephemeral && check.source["kind"] == "default" { "heartbeats" } else { check.kind() }.into(),
+        or_dash(check.port.map(|port| port.to_string()).unwrap_or_default()),
+        or_dash(check.facts.join(",")),
+        or_dash(check.metrics.join(",")),
+        check_source(&check.source),
+        format_pairs(&settings),
+    ]
+}
+
+async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges) -> Result<(), String> {
+    let (client, mut state) = (service.client(), ServiceState { ephemeral, ..ServiceState::default() });
+    changes.apply(&mut state);
+    client.send(&Request::save_service(&state, false)).await?;
+    client.server.print(&format!("created service {}", client.label()));
+    Ok(())
+}
+
+async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[String]) -> Result<(), String> {
+    let client = service.client();
+    let before = client.existing(client.current_state().await?)?;
+    let mut state = before.clone();
+    for key in removed {
+        state
+            .metadata
+            .remove(key)
+            .ok_or_else(|| format!("service {} has no metadata {key}", client.label()))?;
+    }
+    changes.apply(&mut state);
+    if (&state.metadata, state.protect_threshold) == (&before.metadata, before.protect_threshold) {
+        client.server.print(&format!("service {} is unchanged", client.label()));
+        return Ok(());
+    }
+    client.send(&Request::save_service(&state, true)).await?;
+    client.server.print(&format!("updated service {}", client.label()));
+    Ok(())
+}
+
+async fn delete(service: &ServiceArgs) -> Result<(), String> {
+    let client = service.client();
+    client.send(&Request::delete_service()).await?;
+    client.server.print(&format!("deleted service {}", client.label()));
+    Ok(())
+}
+
+async fn check(arguments: &CheckArgs) -> Result<(), String> {
+    let CheckArgs { service, kind, settings, cluster, port, reset: _ } = arguments;
+    let client = service.client();
+    let state = client.existing(client.current_state().await?)?;
+    let request = match kind {
+        Some(kind) => {
+            let default = ClusterSettings::default();
+            let check = ClusterSettings {
+                checker: CheckerSettings { kind: kind.clone(), settings: settings.iter().cloned().collect() },
+                check_port: port.unwrap_or(default.check_port),
+                use_instance_port: port.is_none(),
+                ..default
+            };
+            Request::set_check(&state, cluster, &check)
+        }
+        None => Request::remove_check(cluster),
+    };
+    client.send(&request).await?;
+    let state = client.existing(client.state().await?)?;
+    let check = state.check(cluster).filter(|check| check.source["kind"] != "default");
+    let check = check.map_or_else(
+        || "the default check".to_owned(),
+        |check| format!("the check {}: {}", check.kind(), check_source(&check.source)),
+    );
+    client.server.print(&format!("cluster {cluster} of {} has {check}", client.label()));
+    if !state.instances.is_empty() && state.instances.iter().all(|one| one.cluster_name != *cluster) {
+        eprint_line(&format!(
+            "muster: no instance is in cluster {cluster}; select another one with --cluster"
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,90 @@
+//! `muster service watch`: prints the changes of a service's instances.
+
+use super::client::{InstanceState, ServiceClient, format_pairs};
+use crate::config::output::print_raw;
+use crate::eprint_line;
+use muster_base::clock::Clock;
+use muster_base::date::format_utc;
+use muster_base::escape;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Output format of a stream of changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum WatchFormat {
+    Table,
+    Json,
+}
+
+/// Instances by address and service cluster.
+type Instances = BTreeMap<(String, String), InstanceState>;
+
+/// Prints the instances, then their changes. Returns only if the first request fails or the output is closed.
+pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Result<(), String> {
+    let clock = Clock::system();
+    let (mut known, mut is_connected) = (Instances::new(), true);
+    let mut response = Ok(client.state().await?);
+    if matches!(response, Ok(None)) {
+        eprint_line(&format!("muster: service {} does not exist yet; waiting for it", client.label()));
+    }
+    loop {
+        match response {
+            Ok(state) => {
+                if !std::mem::replace(&mut is_connected, true) {
+                    eprint_line("muster: connected again");
+                }
+                let instances = state.unwrap_or_default().instances.into_iter();
+                let current = instances.map(|one| ((one.address(), one.cluster_name.clone()), one)).collect();
+                for (change, instance) in changes(&known, &current) {
+                    let line = match format {
+                        WatchFormat::Json => {
+                            json!({ "time": clock.date(), "change": change, "instance": instance })
+                                .to_string()
+                        }
+                        WatchFormat::Table => {
+                            format!(
+                                "{}  {change:<7}  {}",
+                                format_utc(clock.date(), "%FT%TZ"),
+                                describe(instance)
+                            )
+                        }
+                    };
+                    print_raw(&format!("{}\n", escape::line(&line)))?;
+                }
+                known = current;
+            }
+            Err::<_, String>(reason) => {
+                if std::mem::take(&mut is_connected) {
+                    eprint_line(&format!("muster: {reason}; retrying"));
+                }
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        response = client.state().await;
+    }
+}
+
+fn changes<'a>(before: &'a Instances, after: &'a Instances) -> Vec<(&'static str, &'a InstanceState)> {
+    let removed = before.iter().filter(|(key, _)| !after.contains_key(*key)).map(|(_, one)| ("removed", one));
+    let others = after.iter().filter_map(|(key, instance)| match before.get(key) {
+        None => Some(("added", instance)),
+        Some(previous) => (previous != instance).then_some(("changed", instance)),
+    });
+    removed.chain(others).collect()
+}
+
+fn describe(instance: &InstanceState) -> String {
+    let values = &instance.values;
+    format!(
+        "{}  {}  {}  {}  weight {}  {}",
+        instance.address(),
+        instance.cluster_name,
+        instance.health(),
+        if values.enabled { "enabled" } else { "disabled" },
+        values.weight,
+        format_pairs(&values.metadata)
+    )
+}

@@ -1,0 +1,178 @@
+//! Publishes the facts of verdicts as instance metadata, and collects them for metrics.
+//!
+//! Only the checking member has the verdicts. It compares each with the replicated overlay and proposes the
+//! difference, so a lost write or a takeover is corrected by the next check.
+
+use super::facts_state::FactValue;
+use super::{Naming, ResolvedCheck, TargetId};
+use crate::facts::{self, FACT_PREFIX, KEY_ROLE, KEY_STALE, PRIMARY};
+use crate::ids::ServiceKey;
+use crate::instance::{Instance, Metadata};
+use crate::plugin::Outcome;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Maximum number of samples in [`FactSamples`].
+pub const MAX_FACT_SAMPLES: usize = 10_000;
+/// Maximum number of instances that are searched for another primary.
+const MAX_SEARCHED_INSTANCES: usize = 1_000;
+
+/// Identifies an exported fact.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FactSeries {
+    /// The service.
+    pub service: ServiceKey,
+    /// The service cluster.
+    pub cluster: String,
+    /// `ip:port`
+    pub address: String,
+    /// Name of the fact.
+    pub fact: String,
+}
+
+/// The exported facts of the instances that this node checks.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FactSamples {
+    /// At most [`MAX_FACT_SAMPLES`].
+    pub samples: BTreeMap<FactSeries, FactValue>,
+    /// Number of samples beyond that limit.
+    pub dropped: usize,
+}
+
+impl Naming {
+    /// Returns the instance's committed facts, by metadata key.
+    pub(super) fn published_facts(&self, service: &ServiceKey, instance: &Instance) -> Metadata {
+        let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&instance.metadata_id()));
+        overlay.map(|overlay| overlay.facts.clone()).unwrap_or_default()
+    }
+
+    /// Removes the published facts of an instance that is no longer checked.
+    pub(super) fn withdraw_facts(&mut self, service: &ServiceKey, instance: &Instance) {
+        if !self.published_facts(service, instance).is_empty() {
+            self.propose_facts(service, instance, Metadata::new());
+        }
+    }
+
+    /// Stops exporting the facts of a target.
+    pub(super) fn forget_facts(&mut self, id: TargetId) {
+        if let Some(probe) = self.probes.get_mut(id) {
+            probe.facts = None;
+        }
+    }
+
+    fn propose_facts(&mut self, service: &ServiceKey, instance: &Instance, facts: Metadata) {
+        self.pending_facts.entry(service.clone()).or_default().insert(instance.metadata_id(), facts);
+    }
+
+    /// Updates the published facts from the target's last verdict. `healthy` includes a transition that is
+    /// not committed yet.
+    pub(super) fn update_facts(
+        &mut self,
+        id: TargetId,
+        (service, instance): (&ServiceKey, &Instance),
+        check: &ResolvedCheck,
+        healthy: bool,
+    ) {
+        if check.facts.is_empty() {
+            self.forget_facts(id);
+            return self.withdraw_facts(service, instance);
+        }
+        let published = self.published_facts(service, instance);
+        let is_superseded = self.is_superseded_primary(service, &published);
+        let Some(probe) = self.probes.get_mut(id) else { return };
+        let Some((now, verdict)) = probe.state.last.clone() else { return };
+        let state = probe.facts.get_or_insert_default();
+
+        state.label_values.retain(|name, _| check.facts.metrics.contains(name));
+        for name in &check.facts.metrics {
+            if let Some(value) = facts::value(&verdict.facts, name).filter(|v| facts::number(v).is_none()) {
+                state.record_label_value(name, value);
+            }
+        }
+
+        let is_inconclusive = verdict.outcome == Outcome::Inconclusive;
+        state.inconclusive = if is_inconclusive { state.inconclusive.saturating_add(1) } else { 0 };
+        // A failure below the `fall` threshold changes neither the health nor the facts that it lacks.
+        let is_tolerated = healthy && matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow);
+        let mut limiters = std::mem::take(&mut state.limiters);
+        let mut next: Vec<(String, &str)> = Vec::new();
+        let mut is_stale = false;
+        for name in &check.facts.metadata {
+            let key = format!("{FACT_PREFIX}{name}");
+            let mut limiter = limiters.remove(&key).unwrap_or_default();
+            let current = published.get(&key);
+            let observed = facts::value(&verdict.facts, name).filter(|_| !is_inconclusive);
+            let value = if observed.is_none() && (is_inconclusive || is_tolerated) {
+                let kept = current.filter(|_| !(is_superseded && key == KEY_ROLE));
+                let is_unconfirmed =
+                    state.inconclusive >= check.profile.fall || published.get(KEY_STALE).is_some();
+                is_stale |= kept.is_some() && is_unconfirmed;
+                kept
+            } else {
+                limiter.next(now, current, observed)
+            };
+            next.extend(value.map(|value| (key.clone(), value)));
+            state.limiters.insert(key, limiter);
+        }
+        next.extend(is_stale.then(|| (KEY_STALE.to_owned(), "true")));
+        let next: Metadata = next.into_iter().collect();
+        if next != published {
+            self.propose_facts(service, instance, next);
+        }
+    }
+
+    /// Returns whether `published` names a stale primary while the service has a confirmed one. The stale
+    /// marker must be committed, so that two primaries whose plugin broke cannot yield to each other.
+    fn is_superseded_primary(&self, service: &ServiceKey, published: &Metadata) -> bool {
+        if published.get(KEY_STALE).is_none() || published.get(KEY_ROLE) != Some(PRIMARY) {
+            return false;
+        }
+        let is_confirmed_primary = |other: &Arc<Instance>| {
+            other.healthy
+                && other.metadata.get(KEY_ROLE) == Some(PRIMARY)
+                && other.metadata.get(KEY_STALE).is_none()
+        };
+        let snapshot = self.registry.services.get(service).and_then(|entry| entry.snapshot.as_ref());
+        snapshot
+            .is_some_and(|all| all.instances.iter().take(MAX_SEARCHED_INSTANCES).any(is_confirmed_primary))
+    }
+
+    /// Returns the exported facts in the last verdicts of the instances that this node checks.
+    pub fn fact_samples(&self) -> FactSamples {
+        let mut services: Vec<_> = self
+            .checks
+            .iter()
+            .filter(|(_, clusters)| clusters.values().any(|check| !check.facts.metrics.is_empty()))
+            .collect();
+        // The same samples are dropped in every scrape.
+        services.sort_unstable_by_key(|(service, _)| *service);
+        let mut all = FactSamples::default();
+        for (service, clusters) in services {
+            let Some(entry) = self.registry.services.get(service) else { continue };
+            for (client, publication) in entry.sorted() {
+                let Some(instance) = publication.instances.first() else { continue };
+                let Some(check) = clusters.get(&*instance.cluster) else { continue };
+                let Some(probe) = publication.target.and_then(|id| self.probes.get(id)) else { continue };
+                let (Some((_, verdict)), Some(state)) = (&probe.state.last, &probe.facts) else { continue };
+                if !self.is_checking_member(client) {
+                    continue;
+                }
+                for fact in &check.facts.metrics {
+                    let Some(value) = facts::value(&verdict.facts, fact) else { continue };
+                    if all.samples.len() >= MAX_FACT_SAMPLES {
+                        all.dropped += 1;
+                        continue;
+                    }
+                    let series = FactSeries {
+                        service: service.clone(),
+                        cluster: instance.cluster.to_string(),
+                        address: instance.address(),
+                        fact: fact.clone(),
+                    };
+                    all.samples.insert(series, state.exported(fact, value));
+                }
+            }
+        }
+        all
+    }
+}

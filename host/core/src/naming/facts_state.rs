@@ -1,0 +1,46 @@
+//! Per-target state of published and exported facts.
+
+use crate::facts::{self, ChangeLimiter};
+use std::collections::BTreeMap;
+
+/// Maximum number of label values that one fact of one target exports while it is checked here.
+const MAX_LABEL_VALUES: usize = 16;
+/// Exported instead of further values.
+const OTHER_VALUE: &str = "other";
+
+/// State of a target whose facts are published or exported.
+#[derive(Debug, Default)]
+pub(super) struct FactState {
+    /// By metadata key.
+    pub limiters: BTreeMap<String, ChangeLimiter>,
+    /// The values exported as labels so far, by fact.
+    pub label_values: BTreeMap<String, Vec<String>>,
+    /// Consecutive inconclusive verdicts.
+    pub inconclusive: u32,
+}
+
+impl FactState {
+    pub(super) fn record_label_value(&mut self, name: &str, value: &str) {
+        let known = self.label_values.entry(name.to_owned()).or_default();
+        if known.len() < MAX_LABEL_VALUES && !known.iter().any(|known| known == value) {
+            known.push(value.to_owned());
+        }
+    }
+
+    pub(super) fn exported(&self, name: &str, value: &str) -> FactValue {
+        if let Some(number) = facts::number(value) {
+            return FactValue::Number(number);
+        }
+        let is_known = self.label_values.get(name).is_some_and(|all| all.iter().any(|known| known == value));
+        FactValue::Text(if is_known { value } else { OTHER_VALUE }.to_owned())
+    }
+}
+
+/// The value of an exported fact.
+#[derive(Clone, Debug, PartialEq)]
+pub enum FactValue {
+    /// A sample value.
+    Number(f64),
+    /// A label value.
+    Text(String),
+}

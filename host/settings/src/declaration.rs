@@ -1,0 +1,260 @@
+//! The file of `muster apply`: services with their checks and persistent instances.
+
+use super::health::{read_check, read_facts};
+use super::reader::{ReadDiagnostics, SectionReader};
+use super::tree::{self, SettingTable, SettingValue};
+use super::{SettingsError, SettingsProblems};
+use muster_core::facts::{self, KEY_FACTS, KEY_METRICS};
+use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
+use muster_core::instance::Metadata;
+use muster_core::service::ClusterSettings;
+use muster_core::validate::{self, InvalidParam, MAX_WEIGHT};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv6Addr;
+use std::path::Path;
+
+/// A declared service. `None` leaves the current value.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DeclaredService {
+    /// Namespace, group and name.
+    pub key: ServiceKey,
+    /// Whether applications register its instances.
+    pub ephemeral: bool,
+    /// Protection threshold.
+    pub protect_threshold: Option<f64>,
+    /// Metadata, including the keys that select facts.
+    pub metadata: BTreeMap<String, String>,
+    /// Checks by service cluster.
+    pub checks: BTreeMap<String, ClusterSettings>,
+    /// Persistent instances.
+    pub instances: Vec<DeclaredInstance>,
+}
+
+/// A declared persistent instance. `None` leaves the current value.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DeclaredInstance {
+    /// IP address or host name.
+    pub host: String,
+    /// Port number.
+    pub port: u16,
+    /// Service cluster.
+    pub cluster: String,
+    /// Load-balancing weight.
+    pub weight: Option<f64>,
+    /// Whether consumers see it.
+    pub enabled: Option<bool>,
+    /// Metadata.
+    pub metadata: BTreeMap<String, String>,
+}
+
+/// Reads the declarations in the file at `path`.
+///
+/// # Errors
+/// The file is unreadable or invalid.
+pub fn load(path: &Path) -> Result<Vec<DeclaredService>, SettingsError> {
+    Ok(parse(&path.display().to_string(), &super::read_text(path)?)?)
+}
+
+/// Parses declarations. `file` is used only in errors.
+///
+/// # Errors
+/// Returns all errors found.
+pub fn parse(file: &str, text: &str) -> Result<Vec<DeclaredService>, SettingsProblems> {
+    let invalid = |problems| SettingsProblems { file: file.to_owned(), problems };
+    let table = tree::parse(text).map_err(|problem| invalid(vec![problem]))?;
+    let diagnostics = ReadDiagnostics::default();
+    let mut root = SectionReader::root(table, &diagnostics);
+    let namespace = name(&mut root, "namespace", validate::namespace).unwrap_or_else(|| PUBLIC.into());
+    let group = name(&mut root, "group", validate::group).unwrap_or_else(|| DEFAULT_GROUP.into());
+    let mut seen = BTreeSet::new();
+    let services = root.list("service", |section| {
+        let service = service(section, &namespace, &group)?;
+        if !seen.insert(service.key.clone()) {
+            section.problem("name", format!("{} is declared twice", service.key.name()));
+        }
+        Some(service)
+    });
+    if services.is_empty() {
+        root.problem("service", "the file declares no service; add a [[service]] table");
+    }
+    root.finish();
+    let mut problems = diagnostics.problems.into_inner();
+    problems.sort_by(|a, b| a.location.cmp(&b.location));
+    if problems.is_empty() { Ok(services.into_iter().flatten().collect()) } else { Err(invalid(problems)) }
+}
+
+/// Parses `HOST:PORT` or `[IPV6]:PORT`.
+pub fn parse_address(text: &str) -> Option<(String, u16)> {
+    let (host, port) = text.rsplit_once(':')?;
+    let port = port.parse().ok().filter(|port| *port > 0)?;
+    let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+    let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(host) => Some(host).filter(|host| host.parse::<Ipv6Addr>().is_ok()),
+        None => Some(host).filter(|host| !host.is_empty() && host.bytes().all(is_host_byte)),
+    };
+    host.filter(|host| validate::ip(host).is_ok()).map(|host| (host.to_owned(), port))
+}
+
+fn service(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> Option<DeclaredService> {
+    if section.location_of("name").is_none() {
+        section.problem("name", "is required");
+    }
+    let service = name(section, "name", validate::service);
+    let namespace = name(section, "namespace", validate::namespace).unwrap_or_else(|| namespace.into());
+    let group = name(section, "group", validate::group).unwrap_or_else(|| group.into());
+    let ephemeral = section.get("ephemeral", false);
+    let protect_threshold = section.optional_within("protect-threshold", &(0.0..=1.0));
+    let mut metadata = metadata(section);
+    for (setting, key) in [("facts", KEY_FACTS), ("metrics", KEY_METRICS)] {
+        let Some(names) = read_facts(section, setting) else { continue };
+        if metadata.insert(key.into(), Vec::from_iter(names).join(",")).is_some() {
+            section.problem(setting, format!("is also set as the metadata {key}"));
+        }
+    }
+    let mut checks = BTreeMap::new();
+    section.list("check", |section| {
+        let cluster = cluster(section);
+        if checks.insert(cluster.clone(), read_check(section)).is_some() {
+            section.problem("cluster", format!("cluster {cluster} already has a check"));
+        }
+    });
+    let mut addresses = BTreeSet::new();
+    let instances = section.list("instance", |section| {
+        let instance = instance(section)?;
+        if ephemeral {
+            section.problem("address", "an ephemeral service cannot have persistent instances");
+        } else if !addresses.insert((instance.host.clone(), instance.port)) {
+            section.problem("address", format!("{}:{} is declared twice", instance.host, instance.port));
+        }
+        Some(instance)
+    });
+    let instances = instances.into_iter().flatten().collect();
+    let key = ServiceKey::new(&namespace, &group, &service?);
+    Some(DeclaredService { key, ephemeral, protect_threshold, metadata, checks, instances })
+}
+
+fn instance(section: &mut SectionReader<'_>) -> Option<DeclaredInstance> {
+    let address: Option<String> = section.required("address");
+    let (cluster, metadata) = (cluster(section), metadata(section));
+    let weight = section.optional_within("weight", &(0.0..=MAX_WEIGHT));
+    let enabled = section.optional("enabled");
+    if let Some(key) = metadata.keys().find(|key| facts::is_reserved(key)) {
+        section.problem("metadata", format!("{key} is set by health checks; see the service's facts"));
+    }
+    if let Err(error) = validate::instance(&cluster, &metadata.iter().collect::<Metadata>()) {
+        section.problem("address", error.to_string());
+    }
+    let address = address?;
+    let Some((host, port)) = parse_address(&address) else {
+        section.problem("address", format!("must be HOST:PORT or [IPV6]:PORT, is {address:?}"));
+        return None;
+    };
+    Some(DeclaredInstance { host, port, cluster, weight, enabled, metadata })
+}
+
+fn cluster(section: &mut SectionReader<'_>) -> String {
+    let validate = |name: &str| match validate::clusters(name) {
+        Ok(()) if name.contains(',') => Err(InvalidParam::Characters { label: "cluster" }),
+        result => result,
+    };
+    name(section, "cluster", validate).unwrap_or_else(|| DEFAULT_CLUSTER.into())
+}
+
+type Validator = fn(&str) -> Result<(), InvalidParam>;
+
+/// Reads an optional name.
+fn name(section: &mut SectionReader<'_>, key: &'static str, validate: Validator) -> Option<String> {
+    let (location, text) = (section.location_of(key), section.optional::<String>(key)?);
+    let problem = match validate(&text) {
+        Ok(()) if !text.is_empty() => return Some(text),
+        Ok(()) => "must not be empty".into(),
+        Err(InvalidParam::TooLong { max, .. }) => format!("is longer than {max} characters"),
+        Err(_) => format!("{text:?} has characters that are not allowed"),
+    };
+    section.problem_at(&location?, key, problem);
+    None
+}
+
+fn metadata(section: &mut SectionReader<'_>) -> BTreeMap<String, String> {
+    let (table, mut all) = (section.free_form("metadata"), BTreeMap::new());
+    flatten(section, "", table, &mut all);
+    all
+}
+
+/// Joins nested keys with dots, since TOML reads `muster.warnings = true` as a table.
+fn flatten(
+    section: &SectionReader<'_>,
+    prefix: &str,
+    table: SettingTable,
+    all: &mut BTreeMap<String, String>,
+) {
+    for (key, entry) in table {
+        let key = format!("{prefix}{key}");
+        let problem =
+            |message: &str| section.problem_at(&entry.location, &format!("metadata.{key}"), message);
+        match entry.node {
+            SettingValue::Table(inner) => flatten(section, &format!("{key}."), inner, all),
+            // 1.10 would become "1.1".
+            SettingValue::Float(_) | SettingValue::List(_) => problem("must be a string; put it in quotes"),
+            value => {
+                if all.insert(key.clone(), value.flattened()).is_some() {
+                    problem("is set twice");
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = r#"group = "DB"
+[[service]]
+name = "orders"
+facts = ["role"]
+metadata = { muster.warnings = true, team = "shop" }
+[[service.check]]
+type = "HTTP"
+port = 9000
+settings = { path = "/up", tls = true }
+[[service.instance]]
+address = "[::1]:80"
+weight = 2
+"#;
+
+    #[test]
+    fn declarations_are_read() {
+        let [service] = &parse("f", FILE).unwrap()[..] else { panic!() };
+        assert_eq!(service.key, ServiceKey::new("public", "DB", "orders"));
+        assert_eq!(Vec::from_iter(service.metadata.keys()), ["muster.facts", "muster.warnings", "team"]);
+        let check = &service.checks["DEFAULT"];
+        assert_eq!((check.check_port, check.use_instance_port), (9000, false));
+        assert_eq!(check.checker.settings["tls"], "true");
+        let instance = &service.instances[0];
+        assert_eq!((&*instance.host, instance.weight, instance.enabled), ("::1", Some(2.0), None));
+    }
+
+    #[test]
+    fn errors_name_their_line() {
+        for (from, to, expected) in [
+            ("weight", "wieght", "f:12: service.instance.wieght: unknown key; did you mean"),
+            ("[::1]:80", "::1:80", "f:10: service.instance.address: must be HOST:PORT"),
+            ("[::1]:80", "http://a:80", "f:10: service.instance.address: must be HOST:PORT"),
+            ("\"shop\"", "1.10", "f:5: service.metadata.team: must be a string"),
+            ("\"role\"", "\"a b\"", "f:2: service.facts: \"a b\" is not the name of a fact"),
+            ("\"orders\"", "\"a b\"", "f:3: service.name: \"a b\" has characters"),
+            ("facts =", "ephemeral = true\nfacts =", "f:11: service.instance.address: an ephemeral service"),
+            (
+                "weight = 2",
+                "[[service.instance]]\naddress = '[::1]:80'",
+                "f:12: service.instance.address: ::1:80 is",
+            ),
+            ("weight = 2", "[[service]]\nname = 'orders'", "f:12: service.name: orders is declared twice"),
+            (FILE, "", "f: service: the file declares no service"),
+        ] {
+            let error = parse("f", &FILE.replace(from, to)).unwrap_err().to_string();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+}

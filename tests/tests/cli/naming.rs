@@ -1,0 +1,244 @@
+//! `muster service`, `muster instance` and `muster apply` against a running node.
+
+use super::{DEADLINE, check_config};
+use muster_tests::node::binary;
+use muster_tests::process::Process;
+use muster_tests::target::HttpTarget;
+use muster_tests::wait::ensure;
+use muster_tests::{Config, Node, encode, eventually};
+use serde_json::{Value, json};
+use std::process::Command;
+
+fn start(node: &Node, line: &str) -> Process {
+    let server = format!("http://127.0.0.1:{}/nacos", node.port());
+    let mut command = Command::new(binary());
+    command.args(line.split(' ')).args(["--server", &server]).current_dir(node.directory());
+    Process::start(&mut command, None)
+}
+
+/// Runs a command, asserts its exit code, and returns its output with single spaces.
+#[track_caller]
+fn exits(node: &Node, code: i32, line: &str) -> String {
+    let (status, output) = start(node, line).finish(DEADLINE);
+    assert_eq!(status.code(), Some(code), "{line}: {output}");
+    output.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn prints(node: &Node, code: i32, line: &str, expected: &str) {
+    let output = exits(node, code, line);
+    assert!(output.contains(expected), "{line}: no {expected:?} in\n{output}");
+}
+
+#[track_caller]
+fn json(node: &Node, line: &str) -> Value {
+    serde_json::from_str(&exits(node, 0, &format!("{line} -o json"))).expect("JSON")
+}
+
+/// Returns the instances that a consumer gets.
+fn hosts(node: &Node, service: &str) -> Value {
+    node.get(format!("/nacos/v1/ns/instance/list?serviceName={service}")).json()["hosts"].clone()
+}
+
+fn write(node: &Node, text: &str) {
+    std::fs::write(node.directory().join("services.toml"), text).expect("written");
+}
+
+/// Starts a node whose checks never run during a test.
+fn unchecked(config: Config) -> Node {
+    Node::with(config.text("health", "first-delay", "1h"))
+}
+
+#[test]
+fn services_and_instances_are_managed_and_watched() {
+    let node = unchecked(Config::new());
+    prints(&node, 1, "instance list web", "there is no service web");
+    let watch = start(&node, "service watch web");
+    let wait_for_change = |change: &str| {
+        eventually(DEADLINE, || ensure(watch.log.text().contains(change), || watch.log.text()));
+    };
+    exits(&node, 0, "service create web -m team=shop --protect-threshold 0.3");
+    exits(&node, 0, "instance register web 127.0.0.5:80 --weight 2 -m zone=a=1");
+    wait_for_change("added    127.0.0.5:80  DEFAULT  healthy  enabled  weight 2  zone=a=1");
+    assert_eq!(hosts(&node, "web")[0]["ephemeral"], false);
+    prints(&node, 0, "service list w*", "DEFAULT_GROUP web 1 1");
+    assert_eq!(json(&node, "service list x*"), json!([]));
+    assert_eq!(json(&node, "service list -g OTHER"), json!([]));
+
+    exits(&node, 0, "instance disable web 127.0.0.5:80");
+    wait_for_change("changed  127.0.0.5:80  DEFAULT  healthy  disabled");
+    assert_eq!(hosts(&node, "web"), json!([]));
+    prints(&node, 0, "instance list web", "127.0.0.5:80 DEFAULT healthy no 2 zone=a=1");
+    exits(&node, 0, "instance enable web 127.0.0.5:80");
+    assert_eq!(json(&node, "instance show web 127.0.0.5:80")["enabled"], true);
+    prints(&node, 1, "instance disable web 127.0.0.5:81", "has no instance 127.0.0.5:81");
+    prints(&node, 2, "instance show web 127.0.0.5", "HOST:PORT");
+
+    prints(&node, 1, "service check web HTPP", "known types");
+    prints(&node, 1, "service check web HTTP paht=/", "paht");
+    exits(&node, 0, "service check web HTTP path=/up --port 9000");
+    exits(&node, 0, "service update web --facts status");
+    prints(&node, 0, "service show web", "DEFAULT HTTP 9000 status - set through the API");
+    let shown = json(&node, "service show web");
+    assert_eq!(shown["metadata"], json!({"team": "shop", "muster.facts": "status"}));
+    assert_eq!(shown["protectThreshold"], 0.3);
+    node.put("/nacos/v1/ns/service?serviceName=web&protectThreshold=0&metadata=muster.facts%3Da%20b")
+        .has(400, "not the name of a fact");
+
+    prints(&node, 1, "service delete web", "not empty");
+    exits(&node, 0, "instance deregister web 127.0.0.5:80");
+    wait_for_change("removed  127.0.0.5:80");
+    exits(&node, 0, "service delete web");
+    assert_eq!(json(&node, "service list"), json!([]));
+}
+
+const SERVICES: &str = r#"
+[[service]]
+name = "db"
+protect-threshold = 0.3
+metadata = { team = "shop" }
+[[service.check]]
+type = "MYSQL"
+settings = { user = "probe", pwd = "Marked-Secret-1" }
+[[service.instance]]
+address = "127.0.0.5:3306"
+weight = 2
+metadata = { zone = "a" }
+[[service.instance]]
+address = "127.0.0.6:3306"
+"#;
+
+fn audit_log(node: &Node) -> Value {
+    node.get("/nacos/v3/admin/muster/audit").data()
+}
+
+#[test]
+fn apply_plans_converges_and_deletes_only_when_asked() {
+    let node = unchecked(Config::new());
+    write(&node, SERVICES);
+    prints(&node, 0, "apply services.toml --dry-run", "4 changes planned");
+    assert_eq!(json(&node, "service list"), json!([]));
+    let output = exits(&node, 0, "apply services.toml");
+    assert!(output.contains("4 changes made") && !output.contains("Marked-Secret"), "{output}");
+    assert_eq!(hosts(&node, "db")[0]["weight"], 2.0);
+    let log = audit_log(&node);
+    prints(&node, 0, "apply services.toml --prune", "no changes");
+    assert_eq!(audit_log(&node), log);
+
+    write(&node, &SERVICES.replace("Secret-1", "Secret-2"));
+    prints(&node, 0, "apply services.toml", "update check DEFAULT of db: settings\n1 change made");
+
+    // What the file does not declare stays; what it declares wins over an operator's update.
+    exits(&node, 0, "instance register db 127.0.0.7:3306 --cluster B");
+    exits(&node, 0, "service check db NONE --cluster B");
+    exits(&node, 0, "instance disable db 127.0.0.6:3306");
+    let update = "serviceName=db&ip=127.0.0.5&port=3306&ephemeral=false&weight=9";
+    node.put(format!("/nacos/v1/ns/instance?{update}&metadata={}", encode("zone=b,rack=1"))).ok();
+    write(&node, &SERVICES.replace("Secret-1", "Secret-2").replace("weight = 2", "weight = 3"));
+    prints(&node, 0, "apply services.toml", "weight 9 -> 3, zone b -> a\n1 change made");
+    prints(&node, 0, "apply services.toml", "no changes");
+    prints(
+        &node,
+        0,
+        "instance list db",
+        "yes 3 rack=1 zone=a\n127.0.0.6:3306 DEFAULT healthy no 1 -\n127.0.0.7",
+    );
+
+    let pruned = json(&node, "apply services.toml --prune");
+    let changes = pruned["changes"].as_array().expect("a list").iter();
+    let changes: Vec<_> = changes.map(|one| json!([one["action"], one["name"], one["status"]])).collect();
+    let expected =
+        [["update", "127.0.0.5:3306", "done"], ["delete", "127.0.0.7:3306", "done"], ["delete", "B", "done"]];
+    assert_eq!(json!(changes), json!(expected));
+    let left = hosts(&node, "db");
+    assert_eq!((&left[0]["metadata"], &left[1]), (&json!({"zone": "a"}), &Value::Null));
+}
+
+#[test]
+fn apply_reports_errors_and_partial_failures() {
+    let node = unchecked(Config::new().set("naming", "max-persistent-instances-per-namespace", "2"));
+    write(&node, &SERVICES.replace("weight", "wieght"));
+    prints(&node, 2, "apply services.toml", "services.toml:11: service.instance.wieght: unknown key");
+    write(&node, &format!("{SERVICES}[[service]]\nname = 'x'\n[[service.check]]\ntype = 'NOSUCH'"));
+    prints(&node, 1, "apply services.toml", "nothing was changed");
+    assert_eq!(json(&node, "service list"), json!([]));
+
+    let example = include_str!("../../../examples/services.toml");
+    write(&node, example);
+    prints(&node, 0, "apply services.toml", "6 changes made");
+    prints(&node, 0, "apply services.toml", "no changes");
+
+    write(&node, SERVICES);
+    let output = exits(&node, 1, "apply services.toml");
+    for part in
+        ["failed create instance 127.0.0.5:3306", "skipped create instance 127.0.0.6", "2 of 4 changes"]
+    {
+        assert!(output.contains(part), "{output}");
+    }
+    write(&node, "[[service]]\nname = 'cart'");
+    prints(&node, 1, "apply services.toml", "declare `ephemeral = true`");
+}
+
+#[test]
+fn service_can_be_created_while_the_metadata_of_its_predecessor_remains() {
+    let config = Config::new().text("naming", "empty-service-interval", "1s");
+    let node = unchecked(config.text("naming", "empty-service-expiry", "1s"));
+    exits(&node, 0, "service create web");
+    eventually(DEADLINE, || ensure(json(&node, "service list") == json!([]), || "still listed".into()));
+    exits(&node, 0, "service create web");
+}
+
+const NAMED_CHECK: &str = r#"
+[health.checks.web]
+type = "HTTP"
+facts = ["status"]
+settings = { path = "/named" }
+
+[[health.rule]]
+service = "web-*"
+check = "web"
+first-delay = "0s"
+first-spread = "0s"
+timeout = "20s"
+"#;
+
+#[test]
+fn named_check_applies_until_one_is_set_through_the_api() {
+    let (node, target) = (Node::with(Config::new().append(NAMED_CHECK)), HttpTarget::open(200));
+    let address = format!("127.0.0.1:{}", target.port);
+    let explain = format!("explain instance web-1 {address}");
+    let wait_for = |path: &str, metadata: Value| {
+        eventually(DEADLINE, || {
+            let (last, hosts) = (format!("{:?}", target.requests().last()), hosts(&node, "web-1"));
+            ensure(last.contains(path) && hosts[0]["metadata"] == metadata, || format!("{last} {hosts}"))
+        });
+    };
+    exits(&node, 0, &format!("instance register web-1 {address}"));
+    wait_for("/named", json!({"muster.fact.status": "200"}));
+    prints(&node, 0, &explain, "source named check web (settings: service=web-*)\npublished status=200");
+    let service = node.get("/nacos/v1/ns/service?serviceName=web-1").json();
+    assert_eq!(
+        service["clusters"][0]["healthChecker"],
+        json!({"type": "HTTP"}),
+        "its settings are not shown"
+    );
+
+    exits(&node, 0, "service check web-1 HTTP path=/own");
+    wait_for("/own", json!({}));
+    prints(&node, 0, &explain, "set through the API, overrides the named check web");
+    prints(&node, 0, "service check web-1 --reset", "named check web");
+    wait_for("/named", json!({"muster.fact.status": "200"}));
+}
+
+#[test]
+fn invalid_named_checks_are_refused() {
+    let (succeeded, output) = check_config(&NAMED_CHECK.replace("check = \"web\"", "check = \"wbe\""));
+    assert!(!succeeded && output.contains(":7: health.rule.check: [health.checks.wbe] is not"), "{output}");
+    let more =
+        "[health.checks.a]\ntype = 'NOSUCH'\n[health.checks.b]\ntype = 'HTTP'\nsettings.token = 'secret:t'";
+    let (succeeded, output) = check_config(&(NAMED_CHECK.replace("path", "paht") + more));
+    for problem in ["health.checks.a: unknown type", "health.checks.b: ", "health.checks.web: setting 'paht'"]
+    {
+        assert!(!succeeded && output.contains(problem), "{problem}: {output}");
+    }
+}
