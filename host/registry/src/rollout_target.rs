@@ -3,7 +3,7 @@
 use crate::filters::{FilterBinder, count_selected, covers, to_filter_settings};
 use crate::naming::PublishedServices;
 use futures_util::future::BoxFuture;
-use muster_core::health::ServiceScope;
+use muster_core::health::{CheckRules, ServiceScope};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::Settings;
 use muster_rollout::RolloutRegistry;
@@ -28,6 +28,10 @@ impl RolloutRegistry for RolloutTarget {
     fn services(&self, scope: &ServiceScope) -> Vec<Arc<ServiceSnapshot>> {
         let snapshots = self.published.all().into_iter().map(|service| service.snapshot.clone());
         snapshots.filter(|snapshot| covers(scope, &snapshot.key)).collect()
+    }
+
+    fn check_rules(&self) -> &CheckRules {
+        self.published.check_rules()
     }
 
     fn cluster_filters(&self) -> Vec<muster_settings::FilterSettings> {

@@ -2,7 +2,7 @@
 
 use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
-use muster_core::health::ServiceScope;
+use muster_core::health::{CheckRules, ServiceScope};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::Settings;
 use muster_wasm::PluginVersion;
@@ -15,6 +15,9 @@ pub trait RolloutRegistry: Send + Sync {
 
     /// Returns the current snapshots of the services in `scope`.
     fn services(&self, scope: &ServiceScope) -> Vec<Arc<ServiceSnapshot>>;
+
+    /// Returns the rules that select the check of a service cluster.
+    fn check_rules(&self) -> &CheckRules;
 
     /// Returns the valid filter bindings that were made through the API.
     fn cluster_filters(&self) -> Vec<muster_settings::FilterSettings>;

@@ -9,7 +9,7 @@ pub(crate) use checks::simulated_target;
 
 use crate::registry::RolloutRegistry;
 use crate::samples::ProbeSample;
-use muster_core::health::ServiceScope;
+use muster_core::health::{CheckRules, ServiceScope};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::Comparison;
@@ -69,10 +69,18 @@ impl PluginUsers {
     }
 
     fn collect_for_check(name: &str, registry: &dyn RolloutRegistry) -> Self {
-        let mut users = Self::default();
+        let (mut users, rules) = (Self::default(), registry.check_rules());
+        // Also unused ones: the node would not start with a version that rejects them.
+        for (check_name, check) in
+            rules.checks().iter().filter(|(_, check)| check.settings.checker.kind == name)
+        {
+            users
+                .settings
+                .insert(check.settings.checker.settings.clone(), format!("health.checks.{check_name}"));
+        }
         for service in registry.services(&ServiceScope::default()) {
             let snapshot = &*service;
-            if snapshot.ephemeral && snapshot.metadata.is_none() {
+            if snapshot.ephemeral && snapshot.metadata.is_none() && rules.checks().is_empty() {
                 continue;
             }
             let mut visit = |cluster: &str, checker: &CheckerSettings, has_instances: bool| {
@@ -82,7 +90,7 @@ impl PluginUsers {
                     users.has_instances |= has_instances;
                 }
             };
-            for_each_checker(snapshot, &mut visit);
+            for_each_checker(snapshot, rules, &mut visit);
         }
         users
     }
@@ -145,19 +153,20 @@ impl PluginUsers {
     }
 }
 
-/// Visits the checker configured for each cluster, and the default checker if an unconfigured cluster has
-/// instances.
-fn for_each_checker(snapshot: &ServiceSnapshot, visit: &mut impl FnMut(&str, &CheckerSettings, bool)) {
-    let clusters = snapshot.metadata.as_ref().map(|metadata| &metadata.clusters);
-    let has_instances = |name: &str| snapshot.instances.iter().any(|instance| &*instance.cluster == name);
-    for (name, settings) in clusters.into_iter().flatten() {
-        visit(name, &settings.checker, has_instances(name));
+/// Visits the check of each cluster that has stored settings or checked instances.
+fn for_each_checker(
+    snapshot: &ServiceSnapshot,
+    rules: &CheckRules,
+    visit: &mut impl FnMut(&str, &CheckerSettings, bool),
+) {
+    let (stored, populated) = (snapshot.metadata.as_deref(), snapshot.clusters());
+    for (name, settings) in stored.into_iter().flat_map(|stored| &stored.clusters) {
+        visit(name, &settings.checker, populated.contains_key(name.as_str()));
     }
-    let default = CheckerSettings::default();
-    let is_unconfigured = |name: &str| clusters.is_none_or(|clusters| !clusters.contains_key(name));
-    // Ephemeral instances are checked only where a check is configured.
-    let mut persistent = snapshot.instances.iter().filter(|_| !snapshot.ephemeral);
-    if let Some(instance) = persistent.find(|instance| is_unconfigured(&instance.cluster)) {
-        visit(&instance.cluster, &default, true);
+    for name in populated.into_keys() {
+        let check = rules.select(&snapshot.key, name, stored);
+        if !snapshot.ephemeral || check.covers_ephemeral() {
+            visit(name, &check.settings.checker, true);
+        }
     }
 }

@@ -301,6 +301,7 @@ mod tests {
             timeout: Duration::from_millis(200),
             network: "10.0.0.0/8".parse().ok(),
             labels: [("zone".to_owned(), "a".to_owned())].into(),
+            connection_labels: [].into(),
             result: FilterResult {
                 indices: Some([2].into()),
                 outcome: FilterOutcome::Fault {
