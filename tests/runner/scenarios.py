@@ -39,6 +39,7 @@ def rolling_upgrade() -> None:
         build = {"CARGO_TARGET_DIR": str(source / "target")}
         run("cargo", "build", "--locked", "--profile", "quick", cwd=source, env=build)
         shutil.copy(source / "target" / "quick" / "muster", source / "muster")
-    test = ["cargo", "test", "--locked", "--package", "muster-tests", "--test", "clients", "--test", "conformance", "--"]
-    names = ["drills::upgrade::", "overridden_plugins::"]
+    programs = ["--test", "clients", "--test", "conformance", "--test", "cluster"]
+    test = ["cargo", "test", "--locked", "--package", "muster-tests", *programs, "--"]
+    names = ["drills::upgrade::", "overridden_plugins::", "facts::"]
     run(*test, "--ignored", *names, env={"MUSTER_RELEASE_BIN": str(source / "muster")}, cwd=ROOT)
