@@ -17,6 +17,7 @@ pub mod maria;
 pub mod metrics;
 pub mod node;
 pub mod observe;
+pub mod openapi;
 pub mod ports;
 pub mod postgres;
 pub mod process;

@@ -27,7 +27,10 @@ pub fn start_with_auth(config: Config) -> Node {
 #[track_caller]
 pub fn bootstrap_admin(node: &Node) {
     let file = node.data().join("first-administrator.token");
-    let token = std::fs::read_to_string(file).expect("the bootstrap token file");
+    // A member writes the file only once it has loaded the users.
+    let read =
+        || std::fs::read_to_string(&file).map_err(|error| format!("the bootstrap token file: {error}"));
+    let token = crate::eventually(std::time::Duration::from_secs(30), read);
     let form = format!("password={}&bootstrapToken={}", encode(&admin_password()), token.trim());
     let reply = node.send(&Request::new("POST", "/nacos/v1/auth/users/admin").form(form));
     assert_eq!(reply.json()["username"], "nacos", "{}", reply.body);

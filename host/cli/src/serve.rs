@@ -48,7 +48,7 @@ async fn serve(
     let failed = |error: &dyn std::error::Error| Failure::new(exit::FAILED, error);
     let mut signals = Signals::new().map_err(|error| failed(&error))?;
     let started = tokio::select! {
-        started = Node::start(&settings) => started,
+        started = Node::start(&settings, muster_console::FILES) => started,
         () = signals.stop() => return Err(Failure::new(exit::FAILED, "received a stop signal before the node was ready")),
     };
     let node = started.map_err(|error| {

@@ -7,18 +7,14 @@ use super::plugin_failures::PluginFailuresReport;
 use super::{Failure, exit, print_line, runtime};
 use http::Method;
 use hyper::body::Bytes;
+use muster_server::{MAX_LAG_ENTRIES, MIN_FREE_BYTES};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PATH: &str = "/v3/admin/muster/status?scope=cluster";
-/// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
-/// snapshot transfer.
-const MAX_LAG_ENTRIES: u64 = 1_000;
 /// Maximum number of services with warnings to list.
 const MAX_LISTED_WARNINGS: usize = 20;
-/// Minimum free space for the data directory. A new snapshot is written before the old one is deleted.
-const MIN_FREE_BYTES: u64 = 1 << 30;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ClusterStatusArgs {
@@ -79,10 +75,18 @@ struct RaftReport {
     group: Option<String>,
     role: String,
     term: u64,
+    leader: Option<RaftMemberReport>,
     members: Vec<RaftMemberReport>,
     lag: BTreeMap<u64, u64>,
     quarantined: u64,
     corruption: Option<CorruptionReport>,
+}
+
+impl RaftReport {
+    /// Returns the role. Older releases report a leader that has lost its quorum as `leader`.
+    fn role(&self) -> &str {
+        if self.role == "leader" && self.leader.is_none() { "isolated" } else { &self.role }
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -159,13 +163,23 @@ fn findings(members: &[MemberReport]) -> Vec<StatusFinding> {
                 let reason = member.error.as_deref().unwrap_or("no response");
                 result.push(StatusFinding::new(
                     format!("{} is {}: {reason}", member.member, member.state),
-                    "check its log and start it, with its data directory if that still exists; if it \
-                     is permanently lost, remove it from the member list and run `muster raft remove`",
+                    advice_for_down_member(members),
                 ));
             }
         }
     }
     result
+}
+
+/// Suggests `muster raft remove` only if it can succeed, which takes a leader with a quorum.
+fn advice_for_down_member(members: &[MemberReport]) -> String {
+    let mut reports = members.iter().filter_map(|member| member.status.as_ref());
+    let otherwise = if reports.any(|report| report.raft.leader.is_some()) {
+        "if it is permanently lost, remove it from the member list and run `muster raft remove`"
+    } else {
+        "no member can be removed until there is a quorum again"
+    };
+    format!("check its log and start it, with its data directory if that still exists; {otherwise}")
 }
 
 /// Returns the problems of the Raft group.
@@ -191,7 +205,7 @@ fn group_findings(members: &[MemberReport]) -> Vec<StatusFinding> {
         StatusFinding::new(problem, advice_for_writes(reason))
     }));
     // The leader has the authoritative membership.
-    let Some((_, leader)) = reports().find(|(_, report)| report.raft.role == "leader") else {
+    let Some((_, leader)) = reports().find(|(_, report)| report.raft.role() == "leader") else {
         return findings;
     };
     let listed: BTreeSet<u64> = members.iter().filter_map(|member| member.id).collect();
@@ -303,7 +317,7 @@ const HEADERS: [&str; 12] = [
 
 fn as_text(members: &[MemberReport], findings: &[StatusFinding]) -> String {
     let lag = members.iter().filter_map(|member| member.status.as_ref());
-    let lag = lag.map(|report| &report.raft).find(|raft| raft.role == "leader").map(|raft| &raft.lag);
+    let lag = lag.map(|report| &report.raft).find(|raft| raft.role() == "leader").map(|raft| &raft.lag);
     let rows: Vec<[String; 12]> = std::iter::once(HEADERS.map(str::to_owned))
         .chain(members.iter().map(|member| row(member, lag)))
         .collect();
@@ -375,9 +389,12 @@ fn row(member: &MemberReport, lag: Option<&BTreeMap<u64, u64>>) -> [String; 12] 
         member.member.clone(),
         member.state.clone(),
         yes_or_no(|report| &report.ready),
-        report.map_or_else(none, |report| report.raft.role.clone()),
+        report.map_or_else(none, |report| report.raft.role().to_owned()),
         or_none(report.map(|report| report.raft.term)),
-        or_none(lag.and_then(|lag| lag.get(&member.id?).copied())),
+        // The lag of a member that is down says only that nothing was written since.
+        or_none(
+            lag.filter(|_| report.is_some() || member.older).and_then(|lag| lag.get(&member.id?).copied()),
+        ),
         yes_or_no(|report| &report.writes_possible),
         or_none(registry.map(|registry| registry.instances)),
         or_none(registry.map(|registry| registry.clients)),
@@ -416,7 +433,7 @@ mod tests {
                 "status": "UP", "ready": ok, "dataCurrent": ok, "writesPossible": ok,
                 "raft": {
                     "id": id, "group": "00ab", "role": role, "term": 4, "elections": 1, "lag": lag, "quarantined": 0,
-                    "members": [voter(1), voter(2), voter(3)], "lastLog": 12, "committed": 12,
+                    "leader": voter(1), "members": [voter(1), voter(2), voter(3)], "lastLog": 12, "committed": 12,
                 },
                 "disk": {"fileBytes": 1_600_000, "logBytes": 20_000, "freeBytes": 1_u64 << 40, "totalBytes": 1_u64 << 41},
                 "registry": {"services": 2, "instances": 60, "clients": 61, "subscriptions": 3},
@@ -463,6 +480,25 @@ mod tests {
         );
         assert!(lines[3].ends_with("1.5 MB  19.5 KB  muster-0.1.0"), "{text}");
         assert_eq!(lines[5], "The cluster is healthy.");
+    }
+
+    #[test]
+    fn a_leader_without_a_quorum_is_shown_as_isolated() {
+        let alone = member(1, |leader| leader["status"]["raft"]["leader"] = Value::Null);
+        let members: Vec<MemberReport> =
+            serde_json::from_value(json!([alone, member(2, mark_down), member(3, mark_down)])).unwrap();
+        let text = as_text(&members, &findings(&members));
+        assert!(text.contains("yes    isolated") && !text.contains("raft remove"), "{text}");
+    }
+
+    #[test]
+    fn a_member_that_is_down_has_no_lag_and_can_be_removed() {
+        let members = cluster(mark_down);
+        let text = as_text(&members, &findings(&members));
+        assert!(
+            text.contains("DOWN   -      -         -     -    -") && text.contains("raft remove"),
+            "{text}"
+        );
     }
 
     #[test]

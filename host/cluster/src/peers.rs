@@ -25,14 +25,37 @@ const MAX_CONCURRENT_QUERIES: usize = 16;
 pub struct MissingMember {
     /// Its address in the member list.
     pub member: String,
+    /// The kind of cause: `unreachable`, `older-release` or `incomplete`.
+    pub code: &'static str,
     /// The cause, for operators.
     pub reason: String,
 }
 
 impl MissingMember {
-    /// Records that `member` is missing because of `reason`.
+    /// Records that the response of `member` is incomplete because of `reason`.
     pub fn new(member: &str, reason: impl Display) -> Self {
-        Self { member: member.to_owned(), reason: reason.to_string() }
+        Self { member: member.to_owned(), code: "incomplete", reason: reason.to_string() }
+    }
+
+    /// Records that a request to `member` failed.
+    pub fn failed(member: &str, error: PeerRequestError) -> Self {
+        let code = match error {
+            PeerRequestError::NeverReached | PeerRequestError::NoResponse => "unreachable",
+            PeerRequestError::Unsupported => "older-release",
+        };
+        Self { code, ..Self::new(member, error) }
+    }
+
+    /// Returns whether the member runs a release that does not support the request.
+    pub fn is_older_release(&self) -> bool {
+        self.code == "older-release"
+    }
+
+    /// Sorts `missing` and keeps one entry per member, for a result that took several requests.
+    pub fn merge(mut missing: Vec<Self>) -> Vec<Self> {
+        missing.sort_by(|a, b| a.member.cmp(&b.member));
+        missing.dedup_by(|a, b| a.member == b.member);
+        missing
     }
 }
 
@@ -146,7 +169,7 @@ impl MemberClient {
         request: &impl Serialize,
     ) -> Result<A, MissingMember> {
         let _permit = self.permits.acquire().await;
-        self.send(id, kind, request).await.map_err(|error| MissingMember::new(&self.address_of(id), error))
+        self.send(id, kind, request).await.map_err(|error| MissingMember::failed(&self.address_of(id), error))
     }
 
     /// Sends a request to all other members at once. Each of them is either among the responses or missing.
@@ -161,7 +184,7 @@ impl MemberClient {
         let mut seen = BTreeSet::from([self.own_id]);
         members.retain(|member| member.id.is_none_or(|id| seen.insert(id)));
         let requests = members.into_iter().map(|member| async move {
-            let missing = |error| MissingMember::new(&member.address, error);
+            let missing = |error| MissingMember::failed(&member.address, error);
             let id = member.id.ok_or(PeerRequestError::NeverReached).map_err(missing)?;
             let value = self.send(id, kind, request).await.map_err(missing)?;
             Ok(PeerResponse { id, member: member.address, value })
@@ -174,6 +197,22 @@ impl MemberClient {
             }
         }
         aggregated
+    }
+
+    /// Like [`Self::request_all`], but also includes this node's own response, which is computed meanwhile.
+    pub async fn gather<A: DeserializeOwned>(
+        &self,
+        kind: RequestKind,
+        request: &impl Serialize,
+        own: impl Future<Output = Option<A>>,
+    ) -> Aggregated<Vec<PeerResponse<A>>> {
+        let (mut all, own) = tokio::join!(self.request_all(kind, request), own);
+        let member = self.roster.address();
+        match own {
+            Some(value) => all.value.insert(0, PeerResponse { id: self.own_id, member, value }),
+            None => all.missing.push(MissingMember::new(&member, "it is overloaded or shutting down")),
+        }
+        all
     }
 
     async fn send<A: DeserializeOwned>(

@@ -185,6 +185,11 @@ impl ConfigIndex {
         self.listeners.len()
     }
 
+    /// Returns the configurations that have listeners.
+    pub fn listened_keys(&self) -> Vec<ConfigKey> {
+        self.listeners.iter().map(|all| all.key().clone()).collect()
+    }
+
     /// Returns whether there are no configurations.
     pub fn is_empty(&self) -> bool {
         self.configs.is_empty()
@@ -313,7 +318,7 @@ impl ConfigIndex {
         predicate: impl Fn(&ConfigKey) -> bool,
     ) -> Vec<ListenerInfo> {
         // The map is locked for one configuration at a time, because clients register meanwhile.
-        let keys: Vec<ConfigKey> = self.listeners.iter().map(|all| all.key().clone()).collect();
+        let keys = self.listened_keys();
         let found = keys.iter().filter(|key| predicate(key)).flat_map(|key| {
             let (config, all) = (self.get(key), self.listeners.get(key));
             let at_ip = all.iter().flat_map(|all| all.values()).filter(|listener| listener.has_ip(ip));

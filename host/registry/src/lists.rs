@@ -57,6 +57,11 @@ impl ListBuilder {
         if is_served { Ok(()) } else { Err(NotCurrent(reason)) }
     }
 
+    /// Returns when the protection threshold applies.
+    pub(crate) const fn protection(&self) -> Protection {
+        self.protection
+    }
+
     /// Returns the query for the enabled instances of some service clusters.
     pub fn query<'a>(&self, clusters: &'a str, healthy_only: bool) -> InstanceQuery<'a> {
         InstanceQuery { clusters, healthy_only, enabled_only: true, protection: self.protection }

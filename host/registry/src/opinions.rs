@@ -9,6 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::Millis;
+use muster_core::naming::ProbeReport;
 use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
@@ -76,7 +77,7 @@ async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: O
     }
 }
 
-/// Probes targets for other members. Cheap to clone.
+/// Runs single probes, for other members and for operators who test a checker. Cheap to clone.
 #[derive(Clone)]
 pub struct SecondOpinionProber {
     plugins: PluginHost,
@@ -97,14 +98,29 @@ impl SecondOpinionProber {
         Self { plugins, secrets, targets, permits: Arc::new(Semaphore::new(MAX_INBOUND_PROBES)) }
     }
 
-    /// Runs the probe, unless the concurrency limit is reached.
+    /// Gives a second opinion. It is inconclusive if the concurrency limit is reached.
     pub async fn probe(&self, request: SecondOpinionRequest) -> Outcome {
-        let Ok(_capacity) = self.permits.try_acquire() else { return Outcome::Inconclusive };
-        let mut runner = ProbeRunner::new(self.plugins.clone(), self.secrets.clone(), self.targets.clone());
         let SecondOpinionRequest { target, checker, timeout } = request;
-        let report = runner.probe(target, Arc::new(checker), timeout);
+        let report = self.run(target, Arc::new(checker), timeout).await;
+        report.map_or(Outcome::Inconclusive, |report| report.verdict.outcome)
+    }
+
+    /// Runs one probe, or returns `None` if the concurrency limit is reached.
+    pub(crate) async fn run(
+        &self,
+        target: Arc<Target>,
+        checker: Arc<CheckerSettings>,
+        timeout: Millis,
+    ) -> Option<ProbeReport> {
+        // The probe outlives a caller that goes away, so it holds the permit itself.
+        let permit = self.permits.clone().try_acquire_owned().ok()?;
+        let mut runner = ProbeRunner::new(self.plugins.clone(), self.secrets.clone(), self.targets.clone());
+        let report = runner.probe(target, checker, timeout);
         // Like every probe, it runs on the guest threads.
-        let task = self.plugins.guest_runtime().spawn(report);
-        task.await.map_or(Outcome::Inconclusive, |report| report.verdict.outcome)
+        let task = self.plugins.guest_runtime().spawn(async move {
+            let _permit = permit;
+            report.await
+        });
+        task.await.ok()
     }
 }

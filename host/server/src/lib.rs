@@ -4,4 +4,8 @@ mod http;
 pub mod node;
 mod overview;
 pub mod permissions;
+mod survey;
 mod without_data;
+
+pub use http::ConsoleFiles;
+pub use survey::problem::{MAX_LAG_ENTRIES, MIN_FREE_BYTES};

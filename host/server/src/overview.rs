@@ -177,7 +177,7 @@ fn raft_json(durable: &RaftOverview, group: Option<String>, quarantined: u64) ->
     json!({
         "id": raft.node_id,
         "group": group,
-        "role": raft.role.as_str(),
+        "role": raft.role_name(),
         "term": raft.term,
         "elections": elections,
         "leader": raft.leader,

@@ -28,6 +28,7 @@ const NODE_ROUTES: &[&str] = &[
     "GET /v3/admin/core/state/readiness",
     "GET /v3/admin/muster/access/file",
     "GET /v3/admin/muster/access/rights",
+    "GET /v3/admin/muster/openapi.json",
     "GET /v3/console/health/liveness",
     "GET /v3/console/health/readiness",
     "GET /v3/console/server/state",

@@ -19,6 +19,8 @@ pub struct HttpSettings {
     pub bind: SocketAddr,
     /// Prefix of every path, starting with `/`; empty for none.
     pub context_path: String,
+    /// Whether the web console is served at the context path.
+    pub console: bool,
     /// Proxies that are trusted to report the client's address.
     pub proxies: TargetAllowList,
     /// Maximum size of a request body.
@@ -40,6 +42,7 @@ impl Default for HttpSettings {
         Self {
             bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 8848)),
             context_path: "/nacos".into(),
+            console: true,
             proxies: TargetAllowList::loopback(),
             max_body: ByteSize::mib(32),
             max_connections: NonZeroUsize::MIN.saturating_add(9_999),
@@ -57,6 +60,7 @@ impl HttpSettings {
         let mut settings = Self {
             bind: section.get("bind", default.bind),
             context_path: section.get("context-path", default.context_path),
+            console: section.get("console", default.console),
             proxies: section.get("proxies", default.proxies),
             max_body: section.within("max-body", default.max_body, &(ByteSize(1024)..=ByteSize::mib(1024))),
             max_connections: section.get("max-connections", default.max_connections),

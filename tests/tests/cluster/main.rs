@@ -18,6 +18,7 @@ mod lookup;
 mod members;
 mod monitoring;
 mod operators;
+mod overview;
 mod plugin_restarts;
 mod plugins;
 mod rollouts;

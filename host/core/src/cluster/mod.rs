@@ -13,6 +13,7 @@ pub mod members;
 pub mod message;
 pub mod outbox;
 pub mod owner;
+pub mod quorum;
 pub mod rebalance;
 pub mod record;
 pub mod version;

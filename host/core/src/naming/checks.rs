@@ -14,7 +14,7 @@ use crate::instance::{CHECK_FAILED, Instance, KEY_CHECKED, Metadata, Overlay};
 use crate::named_check::SelectedCheck;
 use crate::persist::{HealthTransition, MetadataEdit};
 use crate::plugin::{Outcome, Target};
-use crate::service::{ClusterSettings, NO_CHECKER};
+use crate::service::{CheckerSettings, ClusterSettings, NO_CHECKER};
 use crate::targets::TargetDenied;
 use crate::time::Millis;
 use std::sync::Arc;
@@ -316,6 +316,18 @@ impl Naming {
         self.options.rules.select(service, cluster, self.registry.metadata.get(service).map(Arc::as_ref))
     }
 
+    /// Returns the target, checker and timeout of the probe that `instance` would get if `settings` were saved.
+    pub fn unsaved_probe(
+        &self,
+        service: &ServiceKey,
+        instance: &Instance,
+        settings: ClusterSettings,
+    ) -> (Target, Arc<CheckerSettings>, Millis) {
+        let profile =
+            self.options.rules.resolve(&self.switches, service, &instance.cluster, &settings.checker.kind);
+        (probe_target(instance, service, &settings), Arc::new(settings.checker), profile.timeout)
+    }
+
     /// Returns the check of a service cluster, cached until its settings or the switches change.
     fn resolve_check(&mut self, service: &ServiceKey, cluster: &str) -> Arc<ResolvedCheck> {
         if let Some(check) = self.checks.get(service).and_then(|all| all.get(cluster)) {
@@ -331,25 +343,28 @@ impl Naming {
     }
 }
 
+fn probe_target(instance: &Instance, service: &ServiceKey, settings: &ClusterSettings) -> Target {
+    let uses_instance_port = settings.use_instance_port || settings.checker.kind == "MYSQL"; // N297
+    Target {
+        address: instance.ip.to_string(),
+        port: if uses_instance_port { instance.port } else { settings.check_port },
+        namespace: service.namespace().to_owned(),
+        group: service.group().to_owned(),
+        service: service.name().to_owned(),
+        cluster: instance.cluster.to_string(),
+        metadata: instance.metadata.to_vec(),
+    }
+}
+
 fn probe_job(
     id: TargetId,
     instance: &Instance,
     service: &ServiceKey,
     check: &ResolvedCheck,
 ) -> Box<ProbeJob> {
-    let uses_instance_port = check.settings.use_instance_port || check.checker.kind == "MYSQL"; // N297
-    let target = Target {
-        address: instance.ip.to_string(),
-        port: if uses_instance_port { instance.port } else { check.settings.check_port },
-        namespace: service.namespace().to_owned(),
-        group: service.group().to_owned(),
-        service: service.name().to_owned(),
-        cluster: instance.cluster.to_string(),
-        metadata: instance.metadata.to_vec(),
-    };
     Box::new(ProbeJob {
         id,
-        target: Arc::new(target),
+        target: Arc::new(probe_target(instance, service, &check.settings)),
         checker: check.checker.clone(),
         lateness: Millis(0),
         timeout: check.profile.timeout,

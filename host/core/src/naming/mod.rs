@@ -4,6 +4,8 @@
 //! [`Naming::take_effects`] before it responds, so a client reads its own write.
 
 mod admission;
+mod causes;
+mod census;
 mod checks;
 mod distro;
 mod draft;
@@ -24,11 +26,14 @@ mod quota;
 mod registry;
 mod service_set;
 mod snapshot;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod view;
 mod warnings;
 
+pub use causes::{CauseKind, InstanceCause};
+pub use census::ClientUsage;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, Subscription, TargetId};
 pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
@@ -41,6 +46,7 @@ pub use quota::{QuotaExceeded, Quotas};
 pub use snapshot::{
     ExclusionStep, InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot, ThresholdCheck,
 };
+pub use summary::{HealthSummary, ServiceStatus};
 pub use view::{HealthExplanation, NamingCounters, PublisherView};
 
 use crate::audit::ResourceChange;

@@ -131,20 +131,28 @@ impl ServiceSnapshot {
     /// Evaluates the protection threshold. Returns `None` without stored metadata (N111), without instances
     /// (N113), or if protection is off.
     fn threshold(&self, instances: &[Arc<Instance>], mode: Protection) -> Option<ThresholdCheck> {
+        self.threshold_for(instances.iter().filter(|i| i.healthy).count(), instances.len(), mode)
+    }
+
+    pub(super) fn threshold_for(
+        &self,
+        healthy: usize,
+        total: usize,
+        mode: Protection,
+    ) -> Option<ThresholdCheck> {
         let metadata = self.metadata.as_ref()?;
-        if instances.is_empty() || mode == Protection::Off {
+        if total == 0 || mode == Protection::Off {
             return None;
         }
         let threshold = metadata.protect_threshold.max(0.0);
-        let healthy = instances.iter().filter(|i| i.healthy).count();
         #[allow(clippy::cast_precision_loss, reason = "counts of instances are far below 2^24")]
-        let ratio = healthy as f32 / instances.len() as f32;
+        let ratio = healthy as f32 / total as f32;
         let reached = match mode {
             Protection::Nacos => ratio <= threshold,
             Protection::Strict => threshold > 0.0 && ratio < threshold,
             Protection::Off => false,
         };
-        Some(ThresholdCheck { threshold, healthy, total: instances.len(), reached })
+        Some(ThresholdCheck { threshold, healthy, total, reached })
     }
 
     /// Returns the number of instances in each service cluster.

@@ -136,9 +136,9 @@ impl Naming {
         (clients, owned.map(|(_, publication)| publication.instances.len()).sum())
     }
 
-    /// An HTTP client with instances belongs to its owner; a connection or a subscriber to the member that it
-    /// contacts.
-    fn is_responsible_for(&self, id: &ClientId) -> bool {
+    /// Returns whether this node is responsible for a client. An HTTP client with instances belongs to its owner;
+    /// a connection or a subscriber to the member that it contacts.
+    pub fn is_responsible_for(&self, id: &ClientId) -> bool {
         let Some(client) = self.registry.clients.get(id) else { return false };
         match id {
             ClientId::Address { .. } if !client.services.is_empty() => self.owns(id),

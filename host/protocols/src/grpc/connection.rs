@@ -7,7 +7,7 @@ mod outbox;
 mod session;
 
 pub(super) use outbox::{InflightRequest, OutgoingMessage, QueuedMessage};
-pub use outbox::{PushKey, ServerRequest};
+pub use outbox::{PushKey, PushProgress, ServerRequest};
 
 use arcstr::ArcStr;
 use muster_core::Millis;
@@ -164,7 +164,8 @@ impl Connection {
         self.last_active.fetch_max(now.0, Ordering::Relaxed);
     }
 
-    pub(super) fn last_active(&self) -> Millis {
+    /// Returns the time of the last activity.
+    pub fn last_active(&self) -> Millis {
         Millis(self.last_active.load(Ordering::Relaxed))
     }
 
@@ -237,6 +238,11 @@ impl Connection {
                 next => return next,
             }
         }
+    }
+
+    /// Returns whether the client has acknowledged the pushes with `key`.
+    pub fn push_progress(&self, key: &str) -> PushProgress {
+        self.outbox().push_progress(key)
     }
 
     /// Allows the next liveness detection.

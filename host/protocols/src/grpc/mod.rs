@@ -26,7 +26,7 @@ mod stream;
 mod table;
 mod transport;
 
-pub use connection::{ClientInfo, Connection, ConnectionSource, PushKey, ServerRequest};
+pub use connection::{ClientInfo, Connection, ConnectionSource, PushKey, PushProgress, ServerRequest};
 pub use counters::{GrpcCounters, GrpcRequestStats, OUTCOMES};
 pub use error::HandlerError;
 pub use messages::{EmptyBody, GrpcFailure, codes};

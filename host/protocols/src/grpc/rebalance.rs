@@ -123,7 +123,7 @@ impl GrpcServer {
 
     /// Returns the clients in redirect order: newest first, because they have the least state to register
     /// again.
-    fn clients_newest_first(&self) -> Vec<Arc<Connection>> {
+    pub fn clients_newest_first(&self) -> Vec<Arc<Connection>> {
         let mut clients = self.connections.all();
         clients.retain(|connection| is_client(connection));
         clients.sort_by_key(|connection| std::cmp::Reverse(connection.since));

@@ -63,7 +63,7 @@ pub trait RequestFilter: Send + Sync {
 }
 
 /// Handles unmatched requests. Receives the path's error format if only the method is wrong.
-pub type FallbackHandler = fn(&Parts, &str, Option<ErrorFormat>) -> HttpResponse;
+pub type FallbackHandler = Box<dyn Fn(&Parts, &str, Option<ErrorFormat>) -> HttpResponse + Send + Sync>;
 
 /// The HTTP front end, shared by all connections.
 pub struct HttpFrontend {

@@ -181,6 +181,12 @@ impl Store {
 }
 
 impl RaftStatus {
+    /// Returns the role shown to operators. A leader that has lost its quorum is `isolated`: Raft keeps it in
+    /// its role, but it cannot commit anything.
+    pub fn role_name(&self) -> &'static str {
+        if self.role == RaftRole::Leader && self.leader.is_none() { "isolated" } else { self.role.as_str() }
+    }
+
     /// `silence` is the time since this node last heard from a leader.
     pub(crate) fn new(metrics: &Metrics, silence: Duration) -> Self {
         let members = members(metrics);

@@ -19,6 +19,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
+/// Returns the outbox slot of a service.
+pub(crate) fn push_key(service: &ServiceKey) -> PushKey {
+    format!("{}@@{}", service.namespace(), service.grouped()).into()
+}
+
 /// An encoded list, shared by its recipients.
 struct EncodedPush {
     grpc_naming: Arc<GrpcNaming>,
@@ -88,7 +93,7 @@ impl GrpcNaming {
 
     async fn fan_out(self: &Arc<Self>, PushBatch { since, snapshot, to }: PushBatch) {
         let snapshot = self.lists.newest(snapshot);
-        let slot: PushKey = format!("{}@@{}", snapshot.key.namespace(), snapshot.key.grouped()).into();
+        let slot = push_key(&snapshot.key);
         let mut lists: HashMap<(ArcStr, InstanceIndices), Arc<dyn ServerRequest>> = HashMap::new();
         let connected = |to: &Arc<Subscription>| match &to.client {
             ClientId::Connection(id) => {

@@ -10,6 +10,7 @@ mod gate;
 mod long_reply;
 mod lookup;
 mod ops;
+pub mod survey;
 mod v1;
 mod v2;
 mod v3;
@@ -24,6 +25,7 @@ use crate::grants::PluginGrants;
 use crate::lists::ListBuilder;
 use crate::lookup::LookupAdmin;
 use crate::naming::{NamingHandle, PublishedServices};
+use crate::opinions::SecondOpinionProber;
 use crate::rollout::{RolloutHandle, VersionReporter};
 use crate::udp::UdpPush;
 use muster_base::clock::Clock;
@@ -98,6 +100,10 @@ pub struct NamingApi {
     pub limits: ParamLimits,
     /// The advertised HTTP port.
     pub port: u16,
+    /// Runs unsaved checkers.
+    pub prober: SecondOpinionProber,
+    /// Caches the subscriber counts of the other members.
+    pub subscriber_counts: survey::SubscriberCountCache,
 }
 
 impl NamingApi {
@@ -146,6 +152,10 @@ pub fn routes(
 pub fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
     register_handler(handlers, api, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
     register_handler(handlers, api, ops::client::CONNECTION, ops::client::respond);
+    register_handler(handlers, api, survey::counts::SUBSCRIBER_COUNTS, survey::counts::respond);
+    register_handler(handlers, api, survey::causes::CAUSES, survey::causes::respond);
+    register_handler(handlers, api, v3::clients::local::CLIENTS, v3::clients::local::respond_list);
+    register_handler(handlers, api, v3::clients::local::CLIENT, v3::clients::local::respond_detail);
     register_handler(handlers, api, v3::explain::INSTANCE, v3::explain::respond_instance);
     register_handler(handlers, api, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);
 }

@@ -4,17 +4,24 @@ mod backup;
 mod console;
 mod core;
 mod loader;
+mod members;
 mod metrics;
+mod openapi;
+mod overview;
 mod raft;
 mod status;
 mod unavailable;
+mod web;
 
 pub(crate) use backup::BackupApi;
 pub(crate) use core::CoreApi;
 pub(crate) use loader::LoaderApi;
 pub(crate) use metrics::{MetricsApi, PATH as METRICS};
+pub(crate) use openapi::OpenApi;
+pub(crate) use overview::OverviewApi;
 pub(crate) use status::StatusApi;
-pub(crate) use unavailable::fallback;
+pub use web::ConsoleFiles;
+pub(crate) use web::WebConsole;
 
 use crate::without_data;
 use muster_access::AccessControl;
@@ -22,7 +29,7 @@ use muster_config::http::ConfigHttpState;
 use muster_core::access::ResourceKind;
 use muster_protocols::http::error::ErrorFormat;
 use muster_protocols::http::router::{ApiVersion, CompatSwitch, RouteFamily};
-use muster_protocols::http::{HttpRouteTable, Router};
+use muster_protocols::http::{FallbackHandler, HttpRouteTable, Router};
 use muster_protocols::rate_limit::RateLimits;
 use muster_raft::Store;
 use muster_registry::http::{NamingApi, PluginApi};
@@ -46,8 +53,10 @@ pub(crate) struct RouteStates {
     pub(crate) loader: Arc<LoaderApi>,
     pub(crate) store: Arc<Store>,
     pub(crate) cluster: Arc<StatusApi>,
+    pub(crate) overview: Arc<OverviewApi>,
     pub(crate) backup: Arc<BackupApi>,
     pub(crate) metrics: Arc<MetricsApi>,
+    pub(crate) openapi: Arc<OpenApi>,
 }
 
 /// Builds the router, with rate limits.
@@ -61,8 +70,20 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     loader::routes(&mut table.scope(&states.loader, ResourceKind::Members));
     raft::routes(&mut table.scope(&states.store, ResourceKind::Members));
     status::routes(&mut table.scope(&states.cluster, ResourceKind::Members));
+    members::routes(&mut table.scope(&states.overview.surveyor, ResourceKind::Members));
+    // Every caller may list namespaces. The route filters each of its parts.
+    overview::routes(&mut table.scope(&states.overview, ResourceKind::Namespaces));
     backup::routes(&mut table.scope(&states.backup, ResourceKind::Backups));
     metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node));
+    openapi::routes(&mut table.scope(&states.openapi, ResourceKind::Node));
     table.serve_without_data(without_data::has_route);
     table.build(rate_limits)
+}
+
+/// Handles the requests that match no route: the console's files, or else an error.
+pub(crate) fn fallback(console: Option<WebConsole>) -> FallbackHandler {
+    Box::new(move |head, path, other_method| {
+        let file = console.as_ref().and_then(|console| console.respond(head));
+        file.unwrap_or_else(|| unavailable::fallback(head, path, other_method))
+    })
 }

@@ -53,7 +53,7 @@ fn status_view(
     json!({
         "id": status.node_id,
         "group": group,
-        "role": status.role.as_str(),
+        "role": status.role_name(),
         "term": status.term,
         "leader": status.leader.as_ref().map(member),
         "lastLog": status.last_log,

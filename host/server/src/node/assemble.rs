@@ -6,7 +6,9 @@ use super::limits::rate_limits;
 use super::ports::{self, BoundPort, GrpcPorts, Ports};
 use super::ready::{self, ReadyFile};
 use super::{Node, PortsTls, ShutdownStages, durable, frontend, members, registry, secret_files, setup};
+use crate::http::{ConsoleFiles, WebConsole};
 use crate::overview::{self, NodeOverview};
+use crate::survey::activity::MemberPorts;
 use muster_access::AccountIndex;
 use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, ServerStatus};
@@ -137,6 +139,7 @@ impl OpenedNode {
         settings: &Settings,
         stages: ShutdownStages,
         rows: InitialRows,
+        console: ConsoleFiles,
     ) -> Result<Node, StartError> {
         let Self { started_at, data_dir, ready, secrets, http, grpc, tls, cluster, host, store, .. } = self;
         let (http_socket, http) = http;
@@ -163,6 +166,11 @@ impl OpenedNode {
             links: cluster.as_ref().map(|(_, _, links)| links.clone()),
             host,
             port: http.port(),
+            ports: MemberPorts {
+                http: http.port(),
+                grpc: grpc.as_ref().map(|ports| ports.clients.1.port()),
+                member: cluster.as_ref().map(|((_, address), ..)| address.port()),
+            },
         };
         let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
         let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
@@ -183,7 +191,8 @@ impl OpenedNode {
         let _ = registry.naming.step(|_, _| ()).await;
         registry.binder.sync_bindings().await;
         let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;
-        let frontend = frontend::frontend(&context, &registry, &configs, overview);
+        let console = settings.http.console.then(|| WebConsole::new(&settings.http.context_path, console));
+        let frontend = frontend::frontend(&context, &registry, &configs, overview, console);
         let listener = ports::listen("http.bind", http_socket, http)?;
         registry.members.mark_ready();
         hub.iter().for_each(muster_cluster::ClusterHub::ready);
@@ -201,6 +210,9 @@ impl OpenedNode {
         let line = ready::line(http, udp, grpc_address);
         ready.write(&line)?;
         tracing::info!(%http, %udp, grpc = grpc_address.map(tracing::field::display), after = ?started_at.elapsed(), "ready");
+        if settings.http.console {
+            tracing::info!("the console is at {}", ready::console_url(settings, http, &context.host));
+        }
         let shutdown_timeout = settings.http.shutdown_timeout;
         Ok(Node {
             stages,

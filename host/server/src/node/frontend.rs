@@ -2,8 +2,11 @@
 
 use super::registry::RunningRegistry;
 use super::setup::{self, StartContext};
-use crate::http::{self, BackupApi, CoreApi, MetricsApi, RouteStates, StatusApi};
+use crate::http::{
+    self, BackupApi, CoreApi, MetricsApi, OpenApi, OverviewApi, RouteStates, StatusApi, WebConsole,
+};
 use crate::overview::NodeOverview;
+use crate::survey::cluster::Surveyor;
 use muster_access::AccessControl;
 use muster_config::ConfigService;
 use muster_config::http::ConfigHttpState;
@@ -16,6 +19,7 @@ pub(super) fn frontend(
     registry: &RunningRegistry,
     configs: &ConfigService,
     overview: NodeOverview,
+    console: Option<WebConsole>,
 ) -> HttpFrontend {
     let states = route_states(context, registry, configs, overview);
     let limits = setup::param_limits(context.settings);
@@ -28,7 +32,7 @@ pub(super) fn frontend(
         status: context.status.clone(),
         filters: vec![Arc::new(gate)],
         authenticator: Arc::new(context.access.clone()),
-        fallback: http::fallback,
+        fallback: http::fallback(console),
     }
 }
 
@@ -72,11 +76,24 @@ fn route_states(
             history_days: context.settings.config.history.as_secs() / (24 * 3600),
         }),
         loader: registry.loader.clone(),
+        openapi: Arc::new(OpenApi::new(&context.settings.http.context_path)),
         store: Arc::new(store.clone()),
         cluster: Arc::new(StatusApi {
             overview: overview.clone(),
             members: roster.clone(),
             links: links.clone(),
+        }),
+        overview: Arc::new(OverviewApi {
+            surveyor: Arc::new(Surveyor {
+                peers: registry.services.peers.clone(),
+                roster: roster.clone(),
+                overview: overview.clone(),
+                activity: registry.activity.clone(),
+                clock: clock.clone(),
+            }),
+            services: registry.services.clone(),
+            configs: configs.index().clone(),
+            rollouts: rollouts.clone(),
         }),
         backup: Arc::new(BackupApi {
             store: store.clone(),

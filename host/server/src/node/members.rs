@@ -56,6 +56,7 @@ fn member_handlers(
     muster_registry::http::member_requests(&mut handlers, &registry.services);
     registry.loader.member_requests(&mut handlers);
     registry.lookup.member_requests(&mut handlers);
+    registry.activity.member_requests(&mut handlers);
     renewals::register_handler(&mut handlers, context.access.clone());
     let targets = Arc::new(context.settings.health.targets.clone());
     let prober = SecondOpinionProber::new(registry.plugins.clone(), context.secrets.clone(), targets);

@@ -116,11 +116,11 @@ impl Node {
     ///
     /// # Errors
     /// After a [`StartError`], the store is closed and no task is running.
-    pub async fn start(settings: &Settings) -> Result<Self, StartError> {
+    pub async fn start(settings: &Settings, console: crate::ConsoleFiles) -> Result<Self, StartError> {
         let stages = ShutdownStages::new();
         let (opened, rows) = OpenedNode::open(settings).await?;
         let store = opened.store.clone();
-        let started = opened.serve(settings, stages.clone(), rows).await;
+        let started = opened.serve(settings, stages.clone(), rows, console).await;
         if started.is_err() {
             store.begin_disconnect();
             stages.abort().await;

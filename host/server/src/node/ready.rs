@@ -2,6 +2,7 @@
 
 use super::error::StartError;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
+use muster_settings::Settings;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -40,4 +41,15 @@ impl ReadyFile {
 pub(super) fn line(http: SocketAddr, udp: SocketAddr, grpc: Option<SocketAddr>) -> String {
     let grpc = grpc.map(|address| format!(" grpc={address}")).unwrap_or_default();
     format!("muster ready http={http} udp={udp}{grpc}")
+}
+
+/// Returns the address of the console. `host` stands in for a listen address that names no interface.
+pub(super) fn console_url(settings: &Settings, http: SocketAddr, host: &str) -> String {
+    let scheme = if settings.http.tls.enabled { "https" } else { "http" };
+    let authority = match (http.ip().is_unspecified(), host.parse()) {
+        (false, _) => http.to_string(),
+        (true, Ok(ip)) => SocketAddr::new(ip, http.port()).to_string(),
+        (true, Err(_)) => format!("{host}:{}", http.port()),
+    };
+    format!("{scheme}://{authority}{}/", settings.http.context_path)
 }

@@ -3,6 +3,7 @@
 use super::error::StartError;
 use super::setup::{self, LoadedPlugins, StartContext};
 use crate::http::LoaderApi;
+use crate::survey::activity::ActivityMonitor;
 use arc_swap::ArcSwap;
 use muster_cluster::{MemberClient, MemberList, MemberRoster};
 use muster_config::ConfigService;
@@ -53,6 +54,7 @@ pub(super) struct RunningRegistry {
     /// State of the routes that also handle member requests, and so must exist before this node joins.
     pub(super) services: Arc<http::NamingApi>,
     pub(super) loader: Arc<LoaderApi>,
+    pub(super) activity: Arc<ActivityMonitor>,
 }
 
 pub(super) async fn start(
@@ -187,6 +189,12 @@ pub(super) async fn start(
         clock: clock.clone(),
         limits: setup::param_limits(settings),
         port: context.port,
+        prober: opinions::SecondOpinionProber::new(
+            plugins.clone(),
+            secrets.clone(),
+            Arc::new(settings.health.targets.clone()),
+        ),
+        subscriber_counts: http::survey::SubscriberCountCache::default(),
     });
     let loader = Arc::new(LoaderApi {
         grpc: server.clone(),
@@ -196,6 +204,14 @@ pub(super) async fn start(
         machine: services.machine.clone(),
         clock: clock.clone(),
     });
+    let activity = ActivityMonitor::start(
+        &stages.work,
+        services.clone(),
+        store.clone(),
+        lookup.handle.clone(),
+        configs.index().clone(),
+        context.ports,
+    );
     Ok(RunningRegistry {
         naming,
         push,
@@ -211,6 +227,7 @@ pub(super) async fn start(
         lookup,
         services,
         loader,
+        activity,
     })
 }
 

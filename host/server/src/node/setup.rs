@@ -61,6 +61,8 @@ pub(super) struct StartContext<'a> {
     /// The advertised host.
     pub(super) host: String,
     pub(super) port: u16,
+    /// All bound ports, for operators.
+    pub(super) ports: crate::survey::activity::MemberPorts,
 }
 
 /// Loads the TLS configuration of the gRPC port, if enabled.

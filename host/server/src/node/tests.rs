@@ -33,7 +33,7 @@ async fn stop(node: Node) -> Result<(), RunError> {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_keeps_persistent_data_across_a_restart() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::start(&settings(directory.path())).await.unwrap();
+    let node = Node::start(&settings(directory.path()), &[]).await.unwrap();
     let ready = std::fs::read_to_string(directory.path().join("muster.ready")).unwrap();
     assert_eq!(ready.trim_end(), node.ready_line());
     assert!(
@@ -46,7 +46,7 @@ async fn node_keeps_persistent_data_across_a_restart() {
     stop(node).await.unwrap();
     assert!(!directory.path().join("muster.ready").exists());
 
-    let restarted = Node::start(&settings(directory.path())).await.unwrap();
+    let restarted = Node::start(&settings(directory.path()), &[]).await.unwrap();
     let response = request(restarted.http(), "GET", "/v1/ns/instance/list?serviceName=db").await;
     assert!(response.contains("\"ip\":\"127.0.0.1\""), "{response}");
     stop(restarted).await.unwrap();
@@ -55,8 +55,8 @@ async fn node_keeps_persistent_data_across_a_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_node_on_the_same_data_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::start(&settings(directory.path())).await.unwrap();
-    let error = Node::start(&settings(directory.path())).await.unwrap_err();
+    let node = Node::start(&settings(directory.path()), &[]).await.unwrap();
+    let error = Node::start(&settings(directory.path()), &[]).await.unwrap_err();
     assert!(matches!(error, StartError::DataDir(DataDirError::Locked { .. })), "{error}");
     stop(node).await.unwrap();
 }
@@ -66,7 +66,7 @@ async fn unknown_lookup_error_lists_the_known_ones() {
     let directory = tempfile::tempdir().unwrap();
     let mut settings = settings(directory.path());
     settings.lookup.kind = "standalon".into();
-    let error = Node::start(&settings).await.unwrap_err().to_string();
+    let error = Node::start(&settings, &[]).await.unwrap_err().to_string();
     assert_eq!(
         error,
         "lookup.type: unknown member lookup \"standalon\", did you mean \"standalone\"?; available: address-server, dns, file, standalone"
@@ -76,7 +76,7 @@ async fn unknown_lookup_error_lists_the_known_ones() {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_in_flight_complete_during_shutdown() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::start(&settings(directory.path())).await.unwrap();
+    let node = Node::start(&settings(directory.path()), &[]).await.unwrap();
     let address = node.http();
     let (shutdown, running) = (CancellationToken::new(), CancellationToken::new());
     let (signal, stopping) = (shutdown.clone(), running.clone());
@@ -132,9 +132,9 @@ async fn failed_start_releases_the_data_directory() {
     let directory = tempfile::tempdir().unwrap();
     let mut invalid = settings(directory.path());
     invalid.lookup.kind = "nobody".into();
-    assert!(matches!(Node::start(&invalid).await.unwrap_err(), StartError::Lookup(_)));
+    assert!(matches!(Node::start(&invalid, &[]).await.unwrap_err(), StartError::Lookup(_)));
     invalid.lookup.kind = "standalone".into();
     invalid.plugins.directory = Some(directory.path().join("none"));
-    assert!(matches!(Node::start(&invalid).await.unwrap_err(), StartError::Plugins(_)));
-    stop(Node::start(&settings(directory.path())).await.unwrap()).await.unwrap();
+    assert!(matches!(Node::start(&invalid, &[]).await.unwrap_err(), StartError::Plugins(_)));
+    stop(Node::start(&settings(directory.path()), &[]).await.unwrap()).await.unwrap();
 }

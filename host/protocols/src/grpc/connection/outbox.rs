@@ -49,7 +49,18 @@ pub(super) struct Outbox {
     waker: Option<Waker>,
     /// Since when pending messages have made no progress.
     blocked_since: Option<Millis>,
+    /// Whether a request has timed out since the last acknowledgement.
+    timed_out: bool,
     closed: bool,
+}
+
+/// Whether a client has acknowledged the pushes with one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PushProgress {
+    /// Time of the change that a queued or unacknowledged push reports.
+    pub outstanding: Option<Millis>,
+    /// Whether any request to the client has timed out since its last acknowledgement.
+    pub timed_out: bool,
 }
 
 /// A message without a coalescing key.
@@ -134,6 +145,7 @@ impl Outbox {
     /// Completes the request `id`. Returns `None` if it is not pending.
     pub(super) fn acknowledge(&mut self, id: u64) -> Option<InflightRequest> {
         let sent = self.unacknowledged.remove(&id)?;
+        self.timed_out = false;
         if let Some(key) = &sent.key {
             self.ids.remove(key);
         }
@@ -144,7 +156,15 @@ impl Outbox {
     pub(super) fn take_overdue(&mut self, now: Millis, timeout: Millis) -> Vec<InflightRequest> {
         let expired = self.unacknowledged.iter().take_while(|(_, sent)| now.since(sent.sent_at) >= timeout);
         let expired: Vec<u64> = expired.map(|(id, _)| *id).collect();
-        expired.into_iter().filter_map(|id| self.acknowledge(id)).collect()
+        let expired: Vec<_> = expired.into_iter().filter_map(|id| self.acknowledge(id)).collect();
+        self.timed_out |= !expired.is_empty();
+        expired
+    }
+
+    pub(super) fn push_progress(&self, key: &str) -> PushProgress {
+        let inflight = self.ids.get(key).and_then(|id| self.unacknowledged.get(id)).map(|sent| sent.since);
+        let outstanding = inflight.or_else(|| self.pending.get(key).map(|push| push.since));
+        PushProgress { outstanding, timed_out: self.timed_out }
     }
 
     /// Returns since when pending messages have made no progress.

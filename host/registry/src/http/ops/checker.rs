@@ -22,6 +22,32 @@ const HEADERS: &str = "headers";
 /// Maximum size of a checker's JSON, which is passed to every probe.
 const MAX_CHECKER_BYTES: usize = 16 << 10;
 
+/// Why a checker was rejected.
+#[derive(Debug)]
+pub(crate) enum CheckerError {
+    /// The plugin found problems with particular settings.
+    Settings {
+        kind: String,
+        problems: Vec<SettingError>,
+    },
+    Other(ApiError),
+}
+
+impl From<ApiError> for CheckerError {
+    fn from(error: ApiError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<CheckerError> for ApiError {
+    fn from(error: CheckerError) -> Self {
+        match error {
+            CheckerError::Settings { kind, problems } => invalid_settings(&kind, &problems),
+            CheckerError::Other(error) => error,
+        }
+    }
+}
+
 /// Parses a checker and has its plugin validate the settings. `stored` is the current checker.
 ///
 /// # Errors
@@ -31,7 +57,7 @@ pub(crate) async fn parse(
     call: &Call<'_>,
     text: &str,
     stored: Option<&CheckerSettings>,
-) -> Result<CheckerSettings, ApiError> {
+) -> Result<CheckerSettings, CheckerError> {
     let (app, mut checker) = (call.app, read(text)?);
     if checker.is_none() {
         checker.settings.clear();
@@ -43,13 +69,14 @@ pub(crate) async fn parse(
             "unknown health checker type '{}', known types: {}",
             checker.kind,
             kinds(app).join(", ")
-        )));
+        ))
+        .into());
     };
     let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
     checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
     let problems = plugin.validate(&checker.settings).await.map_err(|error| ApiError::internal(&error))?;
     if !problems.is_empty() {
-        return Err(invalid_settings(&checker.kind, &problems));
+        return Err(CheckerError::Settings { kind: checker.kind, problems });
     }
     // Fail now rather than in every probe.
     let resolved = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);

@@ -49,7 +49,7 @@ fn may_read(principal: &Principal, service: &ServiceKey) -> bool {
     principal.allows(Action::Read, &service.into())
 }
 
-fn may_read_all(principal: &Principal) -> bool {
+pub(crate) fn may_read_all(principal: &Principal) -> bool {
     principal.allows(Action::Read, &ResourceRef::all_in(ResourceKind::Services, "*"))
 }
 
@@ -72,7 +72,7 @@ async fn read_client<T: Send + 'static>(
     Ok((id, found))
 }
 
-fn unknown(id: &ClientId) -> ApiError {
+pub(crate) fn unknown(id: &ClientId) -> ApiError {
     ApiError::not_found(codes::RESOURCE_NOT_FOUND, format!("clientId [ {id} ] not exist"))
 }
 

@@ -7,5 +7,6 @@ pub(crate) mod client;
 pub(crate) mod health;
 pub(crate) mod instance;
 pub(crate) mod operator;
+pub(crate) mod push_state;
 pub(crate) mod service;
 pub(crate) mod subscribers;

@@ -1,6 +1,7 @@
 //! Operations on services and service clusters.
 
 use super::checker;
+use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
@@ -57,6 +58,15 @@ pub(crate) fn existing(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Serv
         ApiError::bad_request(codes::SERVICE_NOT_EXIST, text)
     };
     call.app.published().get(service).map(|published| published.snapshot.clone()).ok_or_else(missing)
+}
+
+/// Returns a service, or 404.
+pub(crate) fn found(app: &NamingApi, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
+    if let Some(published) = app.published().get(service) {
+        return Ok(published.snapshot.clone());
+    }
+    app.lists.ensure_current(service)?;
+    Err(ApiError::not_found(codes::SERVICE_NOT_EXIST, format!("service {} not found!", service.grouped())))
 }
 
 /// A service's stored settings, with defaults.
@@ -137,7 +147,7 @@ pub(crate) async fn parse_checker(
     call: &Call<'_>,
     stored: Option<&CheckerSettings>,
 ) -> Result<CheckerSettings, ApiError> {
-    checker::parse(call, call.params.required("healthChecker")?, stored).await
+    Ok(checker::parse(call, call.params.required("healthChecker")?, stored).await?)
 }
 
 #[cfg(test)]

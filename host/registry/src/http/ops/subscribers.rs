@@ -1,5 +1,6 @@
 //! The subscribers of a service on all members. A subscription is known only to the member that serves it.
 
+use super::push_state::PushState;
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -34,17 +35,19 @@ pub(crate) struct SubscriberRecord {
     clusters: ArcStr,
     agent: ArcStr,
     app: ArcStr,
+    #[serde(default)]
+    push: Option<PushState>,
 }
 
 impl SubscriberRecord {
-    fn new(subscription: &Subscription) -> Self {
+    fn new(subscription: &Subscription, push: Option<PushState>) -> Self {
         let Subscription { client, service: _, ip, port, clusters, agent, app, login: _ } =
             subscription.clone();
-        Self { client, ip, port, clusters, agent, app }
+        Self { client, ip, port, clusters, agent, app, push }
     }
 
     fn into_subscription(self, service: ServiceKey) -> Subscription {
-        let Self { client, ip, port, clusters, agent, app } = self;
+        let Self { client, ip, port, clusters, agent, app, push: _ } = self;
         Subscription { client, service, ip, port, clusters, agent, app, login: None }
     }
 }
@@ -54,6 +57,7 @@ impl SubscriberRecord {
 pub(crate) struct Subscriber {
     pub(crate) member: NodeId,
     pub(crate) subscription: Arc<Subscription>,
+    pub(crate) push: Option<PushState>,
 }
 
 /// Returns the subscribers of the requested service.
@@ -69,8 +73,13 @@ pub(crate) async fn find(
 ) -> Result<Aggregated<Vec<Subscriber>>, ApiError> {
     let peers = &call.app.peers;
     let local_subscriptions = local(call.app, query).await?.into_iter();
-    let mut found: Vec<_> =
-        local_subscriptions.map(|subscription| Subscriber { member: peers.own_id(), subscription }).collect();
+    let mut found: Vec<_> = local_subscriptions
+        .map(|subscription| Subscriber {
+            member: peers.own_id(),
+            push: PushState::of(call.app, &subscription),
+            subscription,
+        })
+        .collect();
     if !forms::aggregation(call)? {
         return Ok(Aggregated::complete(found));
     }
@@ -82,6 +91,7 @@ pub(crate) async fn find(
         }
         found.extend(response.value.items.into_iter().map(|record| Subscriber {
             member: response.id,
+            push: record.push,
             subscription: Arc::new(record.into_subscription(query.service.clone())),
         }));
     }
@@ -97,7 +107,12 @@ pub(crate) async fn respond(
     query: SubscriberQuery,
 ) -> Option<BoundedList<SubscriberRecord>> {
     let found = local(&app, &query).await.ok()?;
-    Some(found.iter().map(|subscription| SubscriberRecord::new(subscription)).collect())
+    Some(
+        found
+            .iter()
+            .map(|subscription| SubscriberRecord::new(subscription, PushState::of(&app, subscription)))
+            .collect(),
+    )
 }
 
 /// Returns the matching subscribers that this node serves.

@@ -2,12 +2,15 @@
 
 mod admin;
 mod client;
+pub(super) mod clients;
 pub(super) mod explain;
 mod filters;
 mod grants;
 mod labels;
 mod plugins;
 mod service_state;
+mod services;
+mod test_check;
 
 use super::PluginApi;
 use super::error::ErrorFormat;
@@ -22,6 +25,9 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     admin::routes(table);
     explain::routes(table);
     service_state::routes(table);
+    services::routes(table);
+    test_check::routes(table);
+    clients::routes(table);
 }
 
 /// Adds all routes of plugins.

@@ -49,7 +49,7 @@ metrics! { CURRENT:
     WARNED = Gauge "muster_health_warnings" ["namespace", "group", "service"] "Instances whose check on this member passes with a warning; at most 1,000 services";
 
     // Raft and storage.
-    RAFT_ROLE = Gauge "muster_raft_role" ["role"] "1 for this node's Raft role, 0 for the others";
+    RAFT_ROLE = Gauge "muster_raft_role" ["role"] "1 for this node's Raft role, 0 for the others. A leader without a quorum is `isolated`";
     RAFT_TERM = Gauge "muster_raft_term" [] "The current term";
     RAFT_ELECTIONS = Counter "muster_raft_elections_total" [] "Raft terms that began since startup, each an election with or without a winner";
     RAFT_LEADER = Gauge "muster_raft_leader" ["id", "address"] "Always 1; the labels identify the leader. Absent while none is known";

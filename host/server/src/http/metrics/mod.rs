@@ -24,7 +24,7 @@ use muster_protocols::http::router::{
     ApiVersion, GET, HttpResult, HttpRoutes, RouteCatalog, RouteFamily, STATUS_CLASSES,
 };
 use muster_protocols::http::{HttpCall, reply};
-use muster_raft::{RaftRole, Store};
+use muster_raft::Store;
 use muster_registry::lookup::{LookupHandle, LookupProgress};
 use muster_registry::naming::NamingHandle;
 use muster_registry::rollout::{CandidateView, RolloutHandle, RolloutView};
@@ -184,10 +184,8 @@ fn write_distro(scrape: &mut Scrape, distro: &DistroCounters) {
 fn write_raft(scrape: &mut Scrape, durable: &RaftOverview) {
     let RaftOverview { raft, progress, elections, disk, .. } = durable;
     let mut roles = scrape.metric(&all::RAFT_ROLE);
-    for role in
-        [RaftRole::Leader, RaftRole::Follower, RaftRole::Candidate, RaftRole::Learner, RaftRole::Stopped]
-    {
-        roles.add(&[role.as_str()], u8::from(role == raft.role));
+    for role in ["leader", "isolated", "follower", "candidate", "learner", "stopped"] {
+        roles.add(&[role], u8::from(role == raft.role_name()));
     }
     scrape.add_single(&all::RAFT_TERM, raft.term);
     scrape.add_single(&all::RAFT_ELECTIONS, elections);

@@ -1,0 +1,65 @@
+//! Counts of subscribers, clients and checks on this node.
+
+use super::Naming;
+use crate::ids::{ClientId, ServiceKey};
+use crate::time::Millis;
+use arcstr::ArcStr;
+use std::collections::BTreeMap;
+
+/// What a client has registered and subscribed to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientUsage {
+    /// The client.
+    pub id: ClientId,
+    /// Time of its last activity.
+    pub last_seen: Millis,
+    /// Number of its instances.
+    pub instances: usize,
+    /// Number of its subscriptions on this node.
+    pub subscriptions: usize,
+}
+
+impl Naming {
+    /// Returns the number of subscribers on this node, for each service that has any.
+    pub fn subscriber_counts(&self) -> Vec<(ServiceKey, usize)> {
+        let counts = self.registry.subscribers.iter().map(|(key, all)| (key.clone(), all.len()));
+        counts.filter(|(_, count)| *count > 0).collect()
+    }
+
+    /// Returns the ephemeral clients that this node is responsible for, counting only the services for which
+    /// `is_visible` holds. Clients without any are omitted.
+    pub fn own_clients(&self, is_visible: impl Fn(&ServiceKey) -> bool) -> Vec<ClientUsage> {
+        let own =
+            self.registry.clients.iter().filter(|(id, _)| id.is_ephemeral() && self.is_responsible_for(id));
+        let usages = own.map(|(id, client)| {
+            let services = client.services.iter().filter(|key| is_visible(key));
+            let publications =
+                services.filter_map(|key| self.registry.services.get(key)?.publications.get(id));
+            ClientUsage {
+                id: id.clone(),
+                last_seen: client.last_contact.at(),
+                instances: publications.map(|publication| publication.instances.len()).sum(),
+                subscriptions: client.subscriptions().filter(|entry| is_visible(&entry.service)).count(),
+            }
+        });
+        usages.filter(|usage| usage.instances + usage.subscriptions > 0).collect()
+    }
+
+    /// Returns the number of instances that this node probes.
+    pub fn own_check_count(&self) -> usize {
+        let counts = self.registry.services.iter().map(|(key, service)| {
+            let mut unchecked = BTreeMap::new();
+            let mut is_unchecked = |cluster: &ArcStr| {
+                let select = || self.select_check(key, cluster).settings.checker.is_none();
+                *unchecked.entry(cluster.clone()).or_insert_with(select)
+            };
+            let probed = service.publications.iter().filter(|(client, publication)| {
+                publication.target.is_some()
+                    && publication.instances.first().is_some_and(|instance| !is_unchecked(&instance.cluster))
+                    && self.is_checking_member(client)
+            });
+            probed.count()
+        });
+        counts.sum()
+    }
+}

@@ -1,0 +1,70 @@
+//! The health of a service in a few numbers.
+
+use super::{Protection, ServiceSnapshot};
+use serde::Serialize;
+
+/// The state of a service, by the actual health of its enabled instances.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ServiceStatus {
+    /// All are healthy.
+    Healthy,
+    /// Some are unhealthy.
+    Degraded,
+    /// None is healthy.
+    Down,
+    /// There are none.
+    Empty,
+}
+
+/// Instance counts of a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HealthSummary {
+    /// The state.
+    pub status: ServiceStatus,
+    /// All instances.
+    pub total: usize,
+    /// Enabled and actually healthy.
+    pub healthy: usize,
+    /// Enabled and reported to clients as healthy.
+    pub effective_healthy: usize,
+    /// Hidden from clients.
+    pub disabled: usize,
+    /// Whether the protection threshold makes clients see unhealthy instances as healthy.
+    pub protected: bool,
+}
+
+impl HealthSummary {
+    /// Returns the number of enabled instances that are unhealthy.
+    pub const fn unhealthy(&self) -> usize {
+        self.total - self.disabled - self.healthy
+    }
+}
+
+impl ServiceSnapshot {
+    /// Counts the instances as a client that asks for all service clusters sees them.
+    pub fn summary(&self, protection: Protection) -> HealthSummary {
+        let (mut enabled, mut healthy) = (0, 0);
+        for instance in self.instances.iter().filter(|instance| instance.enabled) {
+            enabled += 1;
+            healthy += usize::from(instance.healthy);
+        }
+        let status = match healthy {
+            _ if enabled == 0 => ServiceStatus::Empty,
+            _ if healthy == enabled => ServiceStatus::Healthy,
+            0 => ServiceStatus::Down,
+            _ => ServiceStatus::Degraded,
+        };
+        let protected = healthy < enabled
+            && self.threshold_for(healthy, enabled, protection).is_some_and(|check| check.reached);
+        HealthSummary {
+            status,
+            total: self.instances.len(),
+            healthy,
+            effective_healthy: if protected { enabled } else { healthy },
+            disabled: self.instances.len() - enabled,
+            protected,
+        }
+    }
+}

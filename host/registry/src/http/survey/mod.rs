@@ -1,0 +1,13 @@
+//! Cluster-wide views of services, for the console's lists and overview.
+//!
+//! Every member has all instances, but only one member knows a subscription or why an instance is unhealthy.
+//! These parts are requested from all members, and those that do not respond are named.
+
+pub(super) mod causes;
+pub(super) mod counts;
+mod incident;
+pub(super) mod summary;
+
+pub use counts::SubscriberCountCache;
+pub use incident::{Incident, incident};
+pub use summary::{ServiceName, ServiceSummary, services};

@@ -1,0 +1,200 @@
+//! This node's clients, as they are sent between members.
+
+use crate::http::NamingApi;
+use crate::http::ops::push_state::PushState;
+use arcstr::ArcStr;
+use muster_cluster::{BoundedList, RequestKind};
+use muster_core::naming::ClientUsage;
+use muster_core::{ClientId, Millis, ServiceKey};
+use muster_protocols::grpc::Connection;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// Requests the clients that a member is responsible for.
+pub(crate) const CLIENTS: RequestKind = RequestKind { name: "clients", supported_by_all: false };
+/// Requests what a member knows about one client.
+pub(crate) const CLIENT: RequestKind = RequestKind { name: "client", supported_by_all: false };
+
+/// Selects clients.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ClientsQuery {
+    /// Only the clients of these services; `None` selects all.
+    pub(super) services: Option<HashSet<ServiceKey>>,
+    /// Part of the id or application, in lower case. The id contains the address.
+    pub(super) search: String,
+}
+
+/// A row of the client list, with wall-clock times.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ClientSummary {
+    pub(super) client_id: String,
+    pub(super) transport: Transport,
+    pub(super) ip: ArcStr,
+    pub(super) port: Option<u16>,
+    pub(super) app: ArcStr,
+    pub(super) agent: ArcStr,
+    pub(super) module: ArcStr,
+    pub(super) connected_at: Option<Millis>,
+    pub(super) last_active_at: Option<Millis>,
+    pub(super) tls: bool,
+    pub(super) instances: usize,
+    pub(super) subscriptions: usize,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Transport {
+    Grpc,
+    #[default]
+    Http,
+}
+
+/// A client with its instances and subscriptions.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ClientRecord {
+    pub(super) client: ClientSummary,
+    pub(super) labels: BTreeMap<ArcStr, ArcStr>,
+    pub(super) instances: Vec<InstanceRecord>,
+    pub(super) subscriptions: Vec<SubscriptionRecord>,
+    /// Whether instances or subscriptions were left out.
+    pub(super) truncated: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct InstanceRecord {
+    pub(super) service: ServiceKey,
+    pub(super) ip: ArcStr,
+    pub(super) port: u16,
+    pub(super) cluster: ArcStr,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SubscriptionRecord {
+    pub(super) service: ServiceKey,
+    pub(super) clusters: ArcStr,
+    pub(super) push: Option<PushState>,
+}
+
+impl ClientSummary {
+    fn of_connection(app: &NamingApi, connection: &Connection) -> Self {
+        let setup = connection.setup();
+        Self {
+            client_id: connection.id.to_string(),
+            transport: Transport::Grpc,
+            ip: connection.ip.clone(),
+            port: Some(connection.remote.port()),
+            app: setup.map(|setup| setup.app.clone()).unwrap_or_default(),
+            agent: setup.map(|setup| setup.agent.clone()).unwrap_or_default(),
+            module: setup.map(|setup| setup.module.clone()).unwrap_or_default(),
+            connected_at: Some(app.clock.date_of(connection.since)),
+            last_active_at: Some(app.clock.date_of(connection.last_active())),
+            tls: connection.tls.load(Ordering::Relaxed),
+            ..Self::default()
+        }
+    }
+
+    fn of_address(app: &NamingApi, id: &ClientId, last_seen: Millis) -> Self {
+        let (ip, port) = id.ip_and_port();
+        Self {
+            client_id: id.to_string(),
+            ip: ip.into(),
+            port: port.parse().ok(),
+            module: arcstr::literal!("naming"),
+            last_active_at: Some(app.clock.date_of(last_seen)),
+            ..Self::default()
+        }
+    }
+
+    fn with_usage(self, usage: &ClientUsage) -> Self {
+        Self { instances: usage.instances, subscriptions: usage.subscriptions, ..self }
+    }
+}
+
+/// Handles [`CLIENTS`].
+pub(crate) async fn respond_list(
+    app: Arc<NamingApi>,
+    query: ClientsQuery,
+) -> Option<BoundedList<ClientSummary>> {
+    list(&app, query).await
+}
+
+pub(super) async fn list(app: &NamingApi, query: ClientsQuery) -> Option<BoundedList<ClientSummary>> {
+    let ClientsQuery { services, search } = query;
+    let wants_all = services.is_none();
+    let is_visible = move |key: &ServiceKey| services.as_ref().is_none_or(|visible| visible.contains(key));
+    let usages = app.naming.step(move |naming, _| naming.own_clients(is_visible)).await.ok()?;
+    let by_id: HashMap<&ClientId, &ClientUsage> = usages.iter().map(|usage| (&usage.id, usage)).collect();
+    let connections = app.grpc.clients_newest_first().into_iter().filter_map(|connection| {
+        let summary = ClientSummary::of_connection(app, &connection);
+        match by_id.get(&ClientId::Connection(connection.id.clone())) {
+            Some(usage) => Some(summary.with_usage(usage)),
+            None => wants_all.then_some(summary),
+        }
+    });
+    let addresses = usages.iter().filter(|usage| matches!(usage.id, ClientId::Address { .. }));
+    let addresses =
+        addresses.map(|usage| ClientSummary::of_address(app, &usage.id, usage.last_seen).with_usage(usage));
+    let matches = |client: &ClientSummary| {
+        search.is_empty()
+            || [&*client.client_id, &*client.app].iter().any(|text| text.to_lowercase().contains(&search))
+    };
+    Some(connections.chain(addresses).filter(matches).collect())
+}
+
+/// Handles [`CLIENT`].
+pub(crate) async fn respond_detail(app: Arc<NamingApi>, id: ClientId) -> Option<Option<ClientRecord>> {
+    detail(&app, id).await
+}
+
+/// Returns `Some(None)` unless this node is responsible for the client or has subscriptions of it.
+pub(super) async fn detail(app: &NamingApi, id: ClientId) -> Option<Option<ClientRecord>> {
+    let key = id.clone();
+    let state = app.naming.step(move |naming, _| {
+        let instances = naming.is_responsible_for(&key).then(|| naming.published_by(&key)).flatten();
+        (
+            naming.last_seen(&key),
+            instances.unwrap_or_default(),
+            naming.subscribed_by(&key).unwrap_or_default(),
+        )
+    });
+    let (last_seen, instances, subscriptions) = state.await.ok()?;
+    let (client, labels) = match (&id, last_seen) {
+        (ClientId::Connection(id), _) => {
+            let Some(connection) = app.grpc.connection(id) else { return Some(None) };
+            let labels = connection.setup().map(|setup| setup.labels.clone()).unwrap_or_default();
+            (ClientSummary::of_connection(app, &connection), labels)
+        }
+        (_, Some(last_seen)) if instances.len() + subscriptions.len() > 0 => {
+            (ClientSummary::of_address(app, &id, last_seen), BTreeMap::new())
+        }
+        _ => return Some(None),
+    };
+    let instances: BoundedList<_> = instances
+        .into_iter()
+        .map(|entry| InstanceRecord {
+            service: entry.service,
+            ip: entry.instance.ip.clone(),
+            port: entry.instance.port,
+            cluster: entry.instance.cluster.clone(),
+        })
+        .collect();
+    let subscriptions: BoundedList<_> = subscriptions
+        .iter()
+        .map(|entry| SubscriptionRecord {
+            service: entry.service.clone(),
+            clusters: entry.clusters.clone(),
+            push: PushState::of(app, entry),
+        })
+        .collect();
+    let truncated = instances.truncated || subscriptions.truncated;
+    Some(Some(ClientRecord {
+        client,
+        labels,
+        instances: instances.items,
+        subscriptions: subscriptions.items,
+        truncated,
+    }))
+}

@@ -1,0 +1,160 @@
+//! `/v3/admin/muster/overview`: problems and totals, as far as the caller may see them.
+
+use super::V3;
+use crate::survey::activity::{LoadSample, View};
+use crate::survey::cluster::{ClusterSurvey, Surveyor};
+use crate::survey::problem::{self, Code, Problem, Subject};
+use muster_cluster::{Aggregated, MissingMember};
+use muster_config::ConfigIndex;
+use muster_core::access::{AccessRequirement, Action, ResourceKind, ResourceRef};
+use muster_core::config::ConfigKey;
+use muster_core::naming::ServiceStatus;
+use muster_core::rollout::RolloutStage;
+use muster_protocols::async_handler;
+use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
+use muster_protocols::http::{HttpCall, reply};
+use muster_registry::http::NamingApi;
+use muster_registry::http::survey::{self as services, ServiceSummary};
+use muster_registry::rollout::RolloutHandle;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const MAX_PROBLEMS: usize = 100;
+
+/// Shared state of the overview route.
+pub(crate) struct OverviewApi {
+    pub(crate) surveyor: Arc<Surveyor>,
+    pub(crate) services: Arc<NamingApi>,
+    pub(crate) configs: Arc<ConfigIndex>,
+    pub(crate) rollouts: RolloutHandle,
+}
+
+type Call<'a> = HttpCall<'a, OverviewApi>;
+
+pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
+    table.read(V3, GET, "/v3/admin/muster/overview", async_handler!(overview));
+}
+
+async fn overview(call: &Call<'_>) -> HttpResult {
+    let may_read = |kind| call.principal.satisfies(AccessRequirement::Permission(Action::Read, kind));
+    let naming = call.with_state(&*call.app.services);
+    let (survey, summaries) =
+        tokio::join!(call.app.surveyor.survey(View::Overview), services::services(&naming));
+    let Aggregated { value: summaries, mut missing } = summaries?;
+
+    let namespace = call.params.get("namespaceId");
+    let is_visible =
+        |key: &ConfigKey| namespace.is_none_or(|one| one == key.namespace()) && call.may_read(key);
+    let (mut problems, stale_listeners) = problem::of_configs(&survey, is_visible);
+    problems.extend(summaries.iter().filter_map(|service| Problem::of_service(service, || None)));
+    // Everybody's writes fail without a quorum.
+    problems.extend(problem::of_quorum(&survey));
+    if may_read(ResourceKind::Members) {
+        problems.extend(problem::of_members(&survey));
+    }
+    // The members' status names failing plugins too.
+    let may_see_failures = |plugin: &str| may_read(ResourceKind::Members) || may_read_plugin(call, plugin);
+    problems.extend(problem::of_plugins(&survey, may_see_failures));
+    problems.extend(paused_rollouts(call));
+    problem::sort(&mut problems);
+
+    let worst = problems.iter().find_map(|problem| match &problem.subject {
+        Subject::Service { service } => Some((service.clone(), problem.since)),
+        _ => None,
+    });
+    let incident = match worst {
+        Some((service, since)) => services::incident(&naming, service, since).await?,
+        None => Aggregated::complete(None),
+    };
+    missing
+        .extend(incident.missing.into_iter().chain(survey.missing.iter().cloned()).chain(truncated(&survey)));
+    let value = json!({
+        "time": call.app.surveyor.clock.date(),
+        "problems": problems[..problems.len().min(MAX_PROBLEMS)],
+        "problemCount": problems.len(),
+        "incident": incident.value,
+        "services": may_read(ResourceKind::Services).then(|| service_totals(&summaries)),
+        "configs": may_read(ResourceKind::Configs)
+            .then(|| json!({ "total": config_count(call, namespace), "staleListeners": stale_listeners })),
+        "cluster": may_read(ResourceKind::Members).then(|| cluster_totals(&survey)),
+    });
+    reply::data(&Aggregated { value, missing: MissingMember::merge(missing) })
+}
+
+fn may_read_plugin(call: &Call<'_>, name: &str) -> bool {
+    call.may_read(ResourceRef::global(ResourceKind::Plugins, name))
+}
+
+/// A pause is replicated, so this node's view is that of all members.
+fn paused_rollouts(call: &Call<'_>) -> Vec<Problem> {
+    let views = call.app.rollouts.views();
+    let paused = views.iter().filter(|view| may_read_plugin(call, &view.name)).filter_map(|view| {
+        let rollout = &view.candidate.as_ref()?.rollout;
+        let since = call.app.surveyor.clock.date_of(rollout.entered_at());
+        let subject = Subject::Plugin { plugin: view.name.clone(), members: Vec::new(), detail: None };
+        (rollout.stage() == RolloutStage::Paused)
+            .then(|| Problem::new(Code::RolloutPaused, Some(since), subject))
+    });
+    paused.collect()
+}
+
+fn truncated(survey: &ClusterSurvey) -> impl Iterator<Item = MissingMember> {
+    let members =
+        survey.members.iter().filter(|one| one.activity.as_ref().is_some_and(|all| all.stale.truncated));
+    members.map(|one| MissingMember::new(&one.listed.address, "too many configurations have stale listeners"))
+}
+
+fn service_totals(services: &[ServiceSummary]) -> Value {
+    let sum = |count: fn(&ServiceSummary) -> usize| services.iter().map(count).sum::<usize>();
+    json!({
+        "total": services.len(),
+        "degraded": sum(|service| (service.health.status == ServiceStatus::Degraded).into()),
+        "down": sum(|service| match service.health.status {
+            ServiceStatus::Down => 1,
+            ServiceStatus::Empty => service.subscribers.min(1),
+            ServiceStatus::Healthy | ServiceStatus::Degraded => 0,
+        }),
+        "instances": sum(|service| service.health.total),
+        "unhealthyInstances": sum(|service| service.health.unhealthy()),
+        "disabledInstances": sum(|service| service.health.disabled),
+    })
+}
+
+fn config_count(call: &Call<'_>, namespace: Option<&str>) -> usize {
+    let index = &call.app.configs;
+    let selected = index.counts().into_iter().filter(|(id, _)| namespace.is_none_or(|one| one == id));
+    let visible = selected.map(|(id, count)| {
+        if call.may_read(ResourceRef::all_in(ResourceKind::Configs, &id)) {
+            count
+        } else {
+            index.find_keys(&id, usize::MAX, |key| call.may_read(key)).len()
+        }
+    });
+    visible.sum()
+}
+
+fn cluster_totals(survey: &ClusterSurvey) -> Value {
+    let connections = survey.activities().map(|activity| activity.details.connections);
+    json!({
+        "members": survey.members.len(),
+        "membersUp": survey.members.iter().filter(|member| member.is_up).count(),
+        "leader": survey.leader().map(|leader| &leader.listed.address),
+        "quorum": survey.quorum(),
+        "connections": connections.fold(0, u64::saturating_add),
+        "pushesPerSecond": survey.activities().map(|activity| activity.pushes_per_second).sum::<f64>(),
+        "series": series(survey),
+    })
+}
+
+/// Returns the longest series, with the connections of all members. Every member counts all instances.
+fn series(survey: &ClusterSurvey) -> Vec<LoadSample> {
+    let all = || survey.activities().map(|activity| &activity.series);
+    let summed = all().max_by_key(|series| series.len()).into_iter().flatten().map(|sample| {
+        let latest = all().filter_map(|series| series.iter().rfind(|other| other.time <= sample.time));
+        LoadSample {
+            connections: latest.map(|other| other.connections).fold(0, u64::saturating_add),
+            ..*sample
+        }
+    });
+    summed.collect()
+}

@@ -1,0 +1,184 @@
+//! What a member reports beyond its status: its process, its load and its recent past.
+
+use super::stale::{StaleConfigs, StaleSearch};
+use super::timeline::{Tick, Timeline};
+use muster_base::machine;
+use muster_base::tasks::Tasks;
+use muster_cluster::{RequestHandlers, RequestKind};
+use muster_config::ConfigIndex;
+use muster_core::Millis;
+use muster_raft::Store;
+use muster_registry::http::NamingApi;
+use muster_registry::lookup::LookupHandle;
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use super::timeline::LoadSample;
+
+/// Requests a member's [`Activity`].
+pub(super) const ACTIVITY: RequestKind = RequestKind { name: "activity", supported_by_all: false };
+
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
+const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The view that a report is for. Each has expensive parts that the other does not need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum View {
+    Overview,
+    Members,
+}
+
+/// A member's response to [`ACTIVITY`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Activity {
+    pub(crate) details: MemberDetails,
+    pub(crate) pushes_per_second: f64,
+    pub(crate) writes_per_second: f64,
+    /// The latest term that it led, and since when.
+    pub(crate) led: Option<(u64, Millis)>,
+    pub(crate) leaderless_since: Option<Millis>,
+    /// Only for [`View::Overview`].
+    pub(crate) series: Vec<LoadSample>,
+    /// Only for [`View::Overview`].
+    pub(crate) stale: StaleConfigs,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct MemberDetails {
+    started_at: Millis,
+    /// Only for [`View::Members`].
+    memory_bytes: Option<u64>,
+    pub(crate) connections: u64,
+    /// Only for [`View::Members`].
+    pub(crate) checks: Option<usize>,
+    pub(crate) lookup: LookupState,
+    ports: MemberPorts,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LookupState {
+    #[serde(rename = "type")]
+    kind: String,
+    /// Consecutive failures.
+    pub(crate) failures: u32,
+    from_cache: bool,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct MemberPorts {
+    pub(crate) http: u16,
+    pub(crate) grpc: Option<u16>,
+    pub(crate) member: Option<u16>,
+}
+
+/// Records this node's activity and reports it.
+pub(crate) struct ActivityMonitor {
+    registry: Arc<NamingApi>,
+    store: Store,
+    lookup: LookupHandle,
+    ports: MemberPorts,
+    started_at: Millis,
+    stale: StaleSearch,
+    timeline: Mutex<Timeline>,
+}
+
+impl ActivityMonitor {
+    pub(crate) fn start(
+        tasks: &Tasks,
+        registry: Arc<NamingApi>,
+        store: Store,
+        lookup: LookupHandle,
+        configs: Arc<ConfigIndex>,
+        ports: MemberPorts,
+    ) -> Arc<Self> {
+        let (started_at, stale) = (registry.clock.date(), StaleSearch::new(configs));
+        let monitor =
+            Arc::new(Self { registry, store, lookup, ports, started_at, stale, timeline: Mutex::default() });
+        let ticking = monitor.clone();
+        tasks.spawn("activity", |stop| async move {
+            loop {
+                tokio::select! {
+                    () = sleep(TICK_INTERVAL) => ticking.tick(),
+                    () = stop.cancelled() => return Ok(()),
+                }
+            }
+        });
+        monitor
+    }
+
+    /// Registers the handler for [`ACTIVITY`].
+    pub(crate) fn member_requests(self: &Arc<Self>, handlers: &mut RequestHandlers) {
+        let monitor = self.clone();
+        handlers.register(ACTIVITY, move |view| {
+            let monitor = monitor.clone();
+            async move { monitor.report(view).await }
+        });
+    }
+
+    fn tick(&self) {
+        let (registry, raft) = (&self.registry, self.store.status());
+        let tick = Tick {
+            date: registry.clock.date(),
+            pushes: registry.grpc.counters().acknowledged + registry.pushes.counters().total,
+            applied: raft.last_applied.unwrap_or_default(),
+            has_leader: raft.leader.is_some(),
+            led_term: raft.leader.filter(|leader| leader.id == raft.node_id).map(|_| raft.term),
+        };
+        self.timeline().record(tick, || {
+            let services = registry.published().all();
+            (services.iter().map(|service| service.snapshot.instances.len() as u64).sum(), self.connections())
+        });
+    }
+
+    /// Returns `None` if the node is shutting down.
+    pub(super) async fn report(&self, view: View) -> Option<Activity> {
+        let (mut memory_bytes, mut checks, mut stale) = (None, None, StaleConfigs::default());
+        match view {
+            View::Overview => stale = self.stale.run(self.registry.clock.date()).await?,
+            View::Members => {
+                memory_bytes = tokio::task::spawn_blocking(machine::process).await.ok()?.resident;
+                let count = self.registry.naming.step(|naming, _| naming.own_check_count());
+                checks = timeout(NAMING_TIMEOUT, count).await.ok().and_then(Result::ok);
+            }
+        }
+        let (started_at, connections, ports) = (self.started_at, self.connections(), self.ports);
+        let details =
+            MemberDetails { started_at, memory_bytes, connections, checks, lookup: self.lookup(), ports };
+        let timeline = self.timeline();
+        Some(Activity {
+            details,
+            pushes_per_second: timeline.rate(|tick| tick.pushes),
+            writes_per_second: timeline.rate(|tick| tick.applied),
+            led: timeline.led,
+            leaderless_since: timeline.leaderless_since,
+            series: if view == View::Overview {
+                timeline.series.iter().copied().collect()
+            } else {
+                Vec::new()
+            },
+            stale,
+        })
+    }
+
+    pub(crate) fn lookup(&self) -> LookupState {
+        let progress = self.lookup.progress();
+        LookupState {
+            kind: progress.kind().to_string(),
+            failures: progress.consecutive_failures(),
+            from_cache: progress.is_from_cache(),
+        }
+    }
+
+    fn connections(&self) -> u64 {
+        self.registry.grpc.connection_counts().clients as u64
+    }
+
+    fn timeline(&self) -> MutexGuard<'_, Timeline> {
+        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
