@@ -186,6 +186,11 @@ fn field<T: Serialize + ?Sized>(out: &mut Vec<u8>, key: &[u8], value: &T) {
     }
 }
 
+/// Returns the key under which the pushes of a service replace each other on a connection.
+pub(crate) fn push_key(service: &ServiceKey) -> muster_protocols::grpc::PushKey {
+    format!("{}@@{}", service.namespace(), service.grouped()).into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,8 +7,6 @@ mod push;
 mod requests;
 mod watch;
 
-pub(crate) use push::push_key;
-
 use crate::http::ParamLimits;
 use crate::lists::ListBuilder;
 use crate::naming::{NamingError, NamingHandle};

@@ -8,21 +8,17 @@ use crate::encoded::InstanceIndices;
 use crate::filters::{FILTER_BATCH_SIZE, SubscriberInfo};
 use crate::naming::Pusher;
 use crate::udp::PushBatch;
+use crate::wire::push_key;
 use arcstr::ArcStr;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_base::tasks::TaskResult;
 use muster_core::naming::{ServiceSnapshot, Subscription};
 use muster_core::{ClientId, Millis, ServiceKey};
-use muster_protocols::grpc::{Connection, PushKey, ServerRequest, encode_prefix};
+use muster_protocols::grpc::{Connection, ServerRequest, encode_prefix};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
-
-/// Returns the outbox slot of a service.
-pub(crate) fn push_key(service: &ServiceKey) -> PushKey {
-    format!("{}@@{}", service.namespace(), service.grouped()).into()
-}
 
 /// An encoded list, shared by its recipients.
 struct EncodedPush {

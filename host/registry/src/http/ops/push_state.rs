@@ -1,7 +1,7 @@
 //! Whether a subscriber has acknowledged its pushes.
 
-use crate::grpc::push_key;
 use crate::http::NamingApi;
+use crate::wire::push_key;
 use muster_core::naming::Subscription;
 use muster_core::{ClientId, Millis};
 use serde::{Deserialize, Serialize};
