@@ -25,6 +25,9 @@ const LOADING: &str = "-LOADING the dataset";
 /// The server closes the connection.
 const DOWN: &str = "";
 
+/// Defects, each with the state in which its rollout ends.
+type WrongVersions = &'static [(&'static str, &'static str)];
+
 /// A server that answers one authenticated request per connection.
 struct Redis {
     port: u16,
@@ -239,7 +242,7 @@ fn cluster(probation: &str) -> Cluster {
 #[test]
 fn wrong_checks_never_go_live_unasked_and_right_ones_do() {
     let cluster = cluster("500ms");
-    let lanes: [(char, &str, &[(&str, &str)]); 4] = [
+    let lanes: [(char, &str, WrongVersions); 4] = [
         (
             'a',
             "substring",
@@ -285,7 +288,7 @@ fn wrong_checks_never_go_live_unasked_and_right_ones_do() {
     });
 }
 
-fn run_lane(plugin: &Plugin<'_>, defect: &str, wrong: &[(&str, &str)]) {
+fn run_lane(plugin: &Plugin<'_>, defect: &str, wrong: WrongVersions) {
     let servers = [MASTER, MASTER, MASTER, REPLICA, LOADING].map(Redis::start);
     plugin.roll_out(defect);
     plugin.register(&servers);
