@@ -130,6 +130,11 @@ fn verdicts(data: &Value) -> Vec<Vec<String>> {
     } else if let Some(message) = probe["last"]["message"].as_str().filter(|message| !message.is_empty()) {
         rows.push(row("", format!("last message: {message}")));
     }
+    let facts = probe["last"]["facts"].as_object().into_iter().flatten();
+    let facts: Vec<String> = facts.map(|(key, value)| format!("{key}={}", display_value(value))).collect();
+    if !facts.is_empty() {
+        rows.push(row("facts", facts.join(" ")));
+    }
     rows
 }
 
@@ -187,7 +192,7 @@ mod tests {
                     {"outcome": "passed", "code": "tcp.connected", "count": 1, "since": 99_000, "until": 99_000},
                     {"outcome": "failed", "code": "tcp.timed-out", "count": 4, "since": 90_000, "until": 97_500},
                 ],
-                "last": {"message": "connected"},
+                "last": {"message": "connected", "facts": {"lag": "0", "role": "primary"}},
                 "damping": {"held": true, "penalty": 2.61, "heldForMillis": 83_000},
             },
         });
@@ -201,6 +206,7 @@ mod tests {
             "verdicts    passed tcp.connected once, 1.0 s ago",
             "            failed tcp.timed-out 4 times, 10.0 s to 2.5 s ago",
             "            last message: connected",
+            "facts       lag=0 role=primary",
             "counts      1 of 3 passes needed to become healthy",
             "damping     held unhealthy for 83.0 s more if it stays stable: penalty 2.61, released below 1.0",
             "  rise          3      switches",
