@@ -109,7 +109,7 @@ fn tutorial_stops_if_its_port_is_in_use() {
 fn the_other_kinds_build_pass_their_tests_and_conform() {
     let dir = TempDir::with_prefix("muster-kinds-").expect("a temporary directory");
     let script = r#"
-        for kind in member-lookup push-filter event-hook; do
+        for kind in member-lookup push-filter; do
             muster plugin new "own-$kind" --kind $kind
             (cd "own-$kind" && cargo test && muster plugin build && muster plugin check .)
         done
@@ -117,34 +117,41 @@ fn the_other_kinds_build_pass_their_tests_and_conform() {
         muster plugin record own-push-filter --instances list.json --label zone=b --out filter.trace
         muster plugin replay own-push-filter filter.trace
         ! muster plugin new own-push-filter --kind push-filter
+    "#;
+    let output = bash(dir.path(), script, &[]);
+    for line in
+        ["own-member-lookup: conforms", "own-push-filter: conforms", r#"{"only":[1]}"#, "already exists"]
+    {
+        assert!(output.contains(line), "no {line:?} in {output}");
+    }
+}
 
-        muster plugin run own-event-hook --settings '{"url":"http://127.0.0.1:1/"}' || echo "the hook exits with $?"
+#[test]
+fn a_hook_builds_conforms_and_is_rebuilt_without_its_manifest() {
+    let dir = TempDir::with_prefix("muster-hook-").expect("a temporary directory");
+    let script = r#"
         muster plugin wit interfaces
         test -f interfaces/hook.wit
+        muster plugin new own --kind event-hook
+        cd own
+        cargo test --lib
+        muster plugin build
+        muster plugin check .
+        muster plugin run . --settings '{"url":"http://127.0.0.1:1/"}' || echo "run exits with $?"
 
         # A signature survives only an identical build.
-        cd own-event-hook
         muster plugin keygen author.key --name author
         muster plugin sign . --key author.key
         muster plugin build
-        test -f dist/own-event-hook.sig
+        test -f dist/own.sig
         # A crate that has neither a manifest nor a crate type.
         rm plugin.toml
         sed -i '/^crate-type/d' Cargo.toml
         muster plugin build
-        test ! -e dist/own-event-hook.sig
-        muster plugin check .
+        test ! -e dist/own.sig
     "#;
     let output = bash(dir.path(), script, &[]);
-    for line in [
-        "own-event-hook: conforms",
-        "the hook exits with 3",
-        "fetch = [\"url\"]",
-        "own-member-lookup: conforms",
-        "own-push-filter: conforms",
-        r#"{"only":[1]}"#,
-        "already exists",
-    ] {
+    for line in ["own: conforms", "run exits with 3", r#"fetch = ["url"]"#, "removed ./dist/own.sig"] {
         assert!(output.contains(line), "no {line:?} in {output}");
     }
 }

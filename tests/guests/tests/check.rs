@@ -20,7 +20,9 @@ fn check(guest: &str, kind: &str, settings: &str) -> (BTreeMap<String, Option<St
     std::fs::write(&component, muster_test_guests::component(guest)).unwrap();
     let name = if guest == "well_behaved" { "good" } else { "guest" };
     let grants = match kind {
+        "health-check" if guest == "dials_elsewhere" => "wasi-sockets = true",
         "health-check" => "dial = true",
+        "event-hook" => "fetch = [\"url\"]",
         "member-lookup" => "fetch = [\"url\"]\nfiles = [\"list\"]",
         _ => "",
     };
@@ -97,6 +99,38 @@ fn satisfied_rules_are_not_reported() {
     }
     let (checks, _) = check("watches_clocks", "health-check", "{}");
     assert_eq!(checks["replays"], None, "time and randomness are replayed");
+}
+
+#[test]
+fn every_way_to_reach_the_network_can_be_checked() {
+    for (guest, kind, rules) in [
+        ("dials_elsewhere", "health-check", ["closed-port", "honours-deadline", "own-errors"]),
+        ("sends_datagrams", "health-check", ["closed-port", "noise", "replays"]),
+        ("posts", "event-hook", ["dead-endpoint", "server-error", "replays"]),
+    ] {
+        let (checks, _) = check(guest, kind, "{}");
+        for rule in rules {
+            assert_eq!(checks[rule], None, "{guest}: {rule}");
+        }
+    }
+}
+
+#[test]
+fn run_needs_the_secret_grant_that_a_node_needs() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = dir.path().join("dev.toml");
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let run = |grants: &str| {
+        std::fs::write(&config, format!("[secrets]\nprobe = \"made-up\"\n{grants}")).unwrap();
+        let args =
+            ["plugin", "run", "HTTP", "--target", &closed, "--settings", r#"{"token":"secret:probe"}"#];
+        Command::new(binary()).args(args).arg("--config").arg(&config).output().unwrap()
+    };
+    let refused = run("");
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(refused.status.code() == Some(2) && message.contains("plugins.grants.HTTP"), "{message}");
+    let granted = run("[plugins.grants.HTTP]\nsecrets = [\"probe\"]\n");
+    assert!(String::from_utf8_lossy(&granted.stdout).contains(" 1 connection, "), "{granted:?}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod durable;
 mod ephemeral;
 mod facts;
 mod failover;
+mod hook_installs;
 mod identity;
 mod linearizability;
 mod loading;

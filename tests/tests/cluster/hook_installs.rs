@@ -1,0 +1,36 @@
+//! An event hook is installed like any other plugin.
+
+use muster_test_guests::component;
+use muster_tests::observe::{wait_all_up, wait_for_leader};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Request, encode, eventually};
+use std::time::Duration;
+
+const MANIFEST: &str = "[plugin]\nname = \"guest\"\nkind = \"event-hook\"\n[grants]\nfetch = [\"url\"]\n";
+
+#[test]
+fn hook_installed_on_one_member_is_active_on_all_and_survives_a_restart() {
+    let mut cluster = Cluster::start_with(3, |config| config.text("plugins", "unsigned", "warn"));
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(MANIFEST));
+    let installed = cluster.node(0).http().send(&Request::new("POST", path).wasm(component("posts"))).data();
+    let wait_all_active = |cluster: &Cluster| {
+        eventually(Duration::from_secs(120), || {
+            cluster.all().try_for_each(|node| {
+                let plugins = node.get("/nacos/v3/admin/muster/plugins/versions").data();
+                let is_active = plugins.as_array().into_iter().flatten().any(|plugin| {
+                    let version = &plugin["versions"][0];
+                    plugin["kind"] == "event-hook"
+                        && version["sha256"] == installed["sha256"]
+                        && version["state"] == "active"
+                });
+                ensure(is_active, || format!("{plugins:#}"))
+            })
+        });
+    };
+    wait_all_active(&cluster);
+    cluster.kill(2);
+    cluster.revive(2);
+    wait_all_active(&cluster);
+}
