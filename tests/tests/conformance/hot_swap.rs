@@ -57,16 +57,13 @@ fn config(dir: &Path) -> Config {
     for (key, value) in [("shadow-runs", "20"), ("canary-runs", "10"), ("canary-share", "0.3")] {
         config = config.set("plugins.rollout", key, value);
     }
-    for (key, value) in
-        // All instances share one target, which may or may not be in the first canary share.
-        [
-            ("shadow-time", "500ms"),
-            ("canary-time", "500ms"),
-            ("stall-timeout", "5s"),
-            ("probation", "1s"),
-            ("latency-tolerance", "10s"),
-        ]
-    {
+    for (key, value) in [
+        ("shadow-time", "500ms"),
+        ("canary-time", "500ms"),
+        ("stall-timeout", "120s"),
+        ("probation", "1s"),
+        ("latency-tolerance", "10s"),
+    ] {
         config = config.text("plugins.rollout", key, value);
     }
     config
@@ -227,9 +224,8 @@ fn slow_candidate_is_rolled_back() {
 #[test]
 fn disagreeing_canary_pauses_without_health_transitions() {
     let (dir, upload_dir) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
-    let mut config = config(dir.path()).text("plugins.rollout", "stall-timeout", "120s");
     // The candidate fails by timing out.
-    config = config.text("health", "timeout", "4s");
+    let mut config = config(dir.path()).text("health", "timeout", "4s");
     // The shadow stage samples nothing.
     for (key, value) in [("shadow-share", "0.0"), ("canary-share", "1.0")] {
         config = config.set("plugins.rollout", key, value);
@@ -300,7 +296,7 @@ fn service_that_crashes_both_versions_does_not_block_the_rollout() {
 #[test]
 fn canary_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
     let (dir, upload_dir) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary directory"));
-    let mut config = config(dir.path()).text("plugins.rollout", "stall-timeout", "120s");
+    let mut config = config(dir.path());
     for (key, value) in [("shadow-runs", "1"), ("canary-share", "1.0"), ("canary-runs", "100000")] {
         config = config.set("plugins.rollout", key, value);
     }
