@@ -6,6 +6,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 /// A certificate authority and its key.
@@ -28,9 +29,19 @@ pub fn new_issuer() -> Issuer {
 /// # Panics
 /// If key generation fails.
 pub fn issue(issuer: &Issuer) -> (rcgen::Certificate, KeyPair) {
+    issue_expiring(issuer, Duration::from_secs(3650 * 86_400))
+}
+
+/// Like [`issue`], for a certificate that expires after `validity`.
+///
+/// # Panics
+/// If key generation fails.
+#[allow(clippy::disallowed_methods, reason = "the node validates certificates in real time")]
+pub fn issue_expiring(issuer: &Issuer, validity: Duration) -> (rcgen::Certificate, KeyPair) {
     let names = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
     let key = KeyPair::generate().expect("a key");
     let mut params = CertificateParams::new(names).expect("names");
+    params.not_after = (SystemTime::now() + validity).into();
     params.distinguished_name.push(DnType::CommonName, "localhost");
     (params.signed_by(&key, issuer).expect("a certificate"), key)
 }

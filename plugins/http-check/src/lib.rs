@@ -1,17 +1,20 @@
-//! `HTTP`: an instance is healthy if a GET request returns an expected status.
+//! `HTTP`: an instance is healthy if a request returns an expected status and body.
 
+mod certificate;
 mod codes;
+mod matcher;
 
 use codes::StatusCodes;
+use matcher::BodyMatcher;
 use muster_sdk::health_check::*;
 
-/// Health check that sends one GET request and follows no redirects. Source of the outcomes: Nacos
+/// Health check that sends one request and follows no redirects. Source of the outcomes: Nacos
 /// `HttpHealthCheckProcessor`.
 pub struct Http;
 
 impl HealthCheck for Http {
     fn describe() -> Descriptor {
-        Descriptor::new("HTTP", env!("CARGO_PKG_VERSION"), "a GET request returns an expected status")
+        Descriptor::new("HTTP", env!("CARGO_PKG_VERSION"), "a request returns an expected status")
             .setting(Setting::text("path", "request path").default(""))
             .setting(
                 Setting::text("headers", "request headers as name:value pairs, separated by |").default(""),
@@ -32,13 +35,32 @@ impl HealthCheck for Http {
                 )
                 .default("nacos"),
             )
+            .setting(Setting::choice("method", &METHODS, "request method").default("GET"))
+            .setting(Setting::text("body", "request body; set its Content-Type in headers"))
+            .setting(Setting::text("expect", "text that the response body must contain"))
+            .setting(Setting::text("expect-regex", "regular expression that the response body must match"))
+            .setting(Setting::text("expect-json", "JSON pointer that must exist in the response body"))
+            .setting(Setting::text("expect-value", "value that expect-json must point to"))
             .with_tls()
+            .setting(certificate::setting())
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
         let mut problems: Vec<Problem> = request_problem(settings).into_iter().collect();
         problems.extend(StatusRule::from_settings(settings).err());
         problems.extend(Tls::of(settings).err());
+        let method = settings.text("method");
+        match BodyMatcher::from_settings(settings) {
+            Err(problem) => problems.push(problem),
+            Ok(Some(_)) if method == "HEAD" => {
+                problems
+                    .push(Problem::new("method", "must not be HEAD, whose response has no body to match"));
+            }
+            Ok(_) => {}
+        }
+        if matches!(method, "GET" | "HEAD") && !settings.text("body").is_empty() {
+            problems.push(Problem::new("body", "requires a method such as POST"));
+        }
         if settings.text("headers").contains(TOKEN_PLACEHOLDER)
             && settings.get("token").is_none_or(str::is_empty)
         {
@@ -54,16 +76,31 @@ impl HealthCheck for Http {
             return Ok(Verdict::inconclusive("http.settings", format!("the setting {key} {message}")));
         }
         let request = request(settings);
-        let result = match &tls {
-            None => net.status(&request),
-            Some(tls) => net.status_tls(tls, &request)?,
+        let result = match BodyMatcher::from_settings(settings)? {
+            // Without the body, the exchange is cheaper and the host can cache the verdict.
+            None => match &tls {
+                None => net.status(&request),
+                Some(tls) => net.status_tls(tls, &request)?,
+            }
+            .map(|status| (status, rule.verdict(status))),
+            Some(matcher) => match &tls {
+                None => net.fetch(&request),
+                Some(tls) => net.fetch_tls(tls, &request)?,
+            }
+            .map(|response| match rule.verdict(response.status) {
+                Verdict { outcome: Outcome::Passed, .. } => (response.status, matcher.verdict(&response)),
+                failed => (response.status, failed),
+            }),
         };
-        Ok(match result {
-            Ok(status) => rule.verdict(status).fact("status", status.to_string()),
-            Err(error) => error_verdict(error),
-        })
+        let verdict = match result {
+            Ok((status, verdict)) => verdict.fact("status", status.to_string()),
+            Err(error) => return Ok(error_verdict(error)),
+        };
+        Ok(certificate::check_expiry(verdict, tls.and_then(|_| net.peer_certificate()), settings)?)
     }
 }
+
+const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 
 /// Exclusive limit of the path length in bytes. With a leading slash added, this is the host's maximum.
 const PATH_LENGTH_LIMIT: usize = 8 << 10;
@@ -110,8 +147,12 @@ const TOKEN_PLACEHOLDER: &str = "${secret.token}";
 fn request(settings: &Settings) -> Request {
     let path = settings.text("path").split('#').next().unwrap_or_default();
     let slash = if path.starts_with('/') { "" } else { "/" };
-    headers(settings.text("headers"))
-        .fold(Request::get(format!("{slash}{path}")), |request, (name, value)| request.header(name, value))
+    let request = Request {
+        method: settings.get("method").unwrap_or("GET").to_owned(),
+        body: settings.text("body").into(),
+        ..Request::get(format!("{slash}{path}"))
+    };
+    headers(settings.text("headers")).fold(request, |request, (name, value)| request.header(name, value))
 }
 
 /// Parses Nacos's `name:value|name:value` format. Skips entries without exactly one colon.

@@ -168,3 +168,80 @@ fn uses_tls_when_enabled() {
     let verdict = check(&[("tls", "true")], &net);
     assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Failed, "http.tls"));
 }
+
+fn responds_with(status: u16, body: &str) -> FakeNet {
+    FakeNet::new().exchange(Ok(Response { status, headers: Vec::new(), body: body.into(), cut: false }))
+}
+
+#[test]
+fn method_and_body_are_sent() {
+    let net = FakeNet::new().responds(200);
+    check(&[("method", "POST"), ("body", "{}")], &net);
+    let request = &net.requests()[0];
+    assert_eq!((request.method.as_str(), &request.body[..]), ("POST", &b"{}"[..]));
+}
+
+#[test]
+fn body_must_meet_every_condition() {
+    let body = "\u{feff}{\"db\": {\"status\": \"UP\", \"load\": 1.0, \"open\": 7, \"ok\": true}}\r\n";
+    let value = |pointer, value| vec![("expect-json", pointer), ("expect-value", value)];
+    for (pairs, matches) in [
+        (vec![("expect", "UP")], true),
+        (vec![("expect", "DOWN")], false),
+        (vec![("expect-regex", r#""open": \d+"#)], true),
+        (vec![("expect", "UP"), ("expect-regex", "^UP")], false),
+        (vec![("expect-json", "/db")], true),
+        (vec![("expect-json", "/cache")], false),
+        (value("/db/status", "UP"), true),
+        (value("/db/status", "U"), false),
+        (value("/db/load", "1"), true),
+        (value("/db/open", "7.0"), true),
+        (value("/db/open", "8"), false),
+        (value("/db/ok", "true"), true),
+    ] {
+        let verdict = check(&pairs, &responds_with(200, body));
+        assert_eq!(verdict.code, if matches { "" } else { "http.mismatch" }, "{pairs:?}");
+        assert!(!verdict.message.contains("UP"));
+    }
+    assert_eq!(check(&[("expect", "UP")], &responds_with(500, body)).code, "http.status");
+    assert_eq!(
+        check(&[("expect-json", "/a")], &responds_with(200, &"[".repeat(9_000))).code,
+        "http.mismatch"
+    );
+}
+
+#[test]
+fn body_beyond_the_searched_part_is_reported() {
+    let body = format!("a{}UP", "é".repeat(5_000));
+    assert_eq!(check(&[("expect-regex", "UP")], &responds_with(200, &body)).code, "http.body-too-large");
+    assert_eq!(check(&[("expect", "UP")], &responds_with(200, &body)).code, "");
+}
+
+#[test]
+fn contradictory_or_costly_settings_are_rejected() {
+    for (pairs, key) in [
+        (&[("body", "a")][..], "body"),
+        (&[("method", "HEAD"), ("expect", "a")], "method"),
+        (&[("expect-regex", "(")], "expect-regex"),
+        (&[("expect-regex", "(a*){1000}")], "expect-regex"),
+        (&[("expect-json", "$.status")], "expect-json"),
+        (&[("expect-value", "UP")], "expect-value"),
+    ] {
+        assert_eq!(Http::validate(&Settings::with_defaults(&Http::describe(), pairs))[0].key, key);
+    }
+}
+
+#[test]
+fn certificate_that_expires_soon_is_a_warning() {
+    for (status, days_left, threshold, expected) in [
+        (200, 14, "14", Outcome::Passed),
+        (200, 13, "14", Outcome::Warning),
+        (200, -1, "0", Outcome::Passed),
+        (503, 1, "14", Outcome::Failed),
+    ] {
+        let net = FakeNet::new().responds(status).presents(muster_sdk::fake::certificate(days_left));
+        let verdict = check(&[("tls", "true"), ("certificate-warning-days", threshold)], &net);
+        assert_eq!(verdict.outcome, expected, "{days_left}");
+        assert!(verdict.facts.contains(&("certificate-days".to_owned(), days_left.to_string())));
+    }
+}

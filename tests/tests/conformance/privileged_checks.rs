@@ -9,7 +9,14 @@ use std::time::Duration;
 const ROUTES: [&str; 2] = ["/nacos/v1/ns/cluster", "/nacos/v3/admin/ns/cluster"];
 
 fn privileged_checkers() -> Vec<Value> {
-    vec![json!({"type": "REDIS", "user": "flush_all"}), json!({"type": "POSTGRES", "database": "shop"})]
+    vec![
+        json!({"type": "HTTP", "method": "DELETE"}),
+        json!({"type": "HTTP", "method": "POST", "body": "{}"}),
+        json!({"type": "TCP", "send": "FLUSHALL\r\n"}),
+        json!({"type": "DNS", "name": "db.test"}),
+        json!({"type": "REDIS", "user": "flush_all"}),
+        json!({"type": "POSTGRES", "database": "shop"}),
+    ]
 }
 
 fn target(route: &str, checker: &Value) -> String {
@@ -41,7 +48,8 @@ fn anonymous_clients_are_refused_while_logins_are_off() {
         admin.send("PUT", &target(ROUTES[0], &checker)).ok();
         node.put(target(ROUTES[0], &json!({"type": "NONE"}))).ok();
     }
-    // Default and empty values choose nothing.
+    // Default and empty values choose nothing, and neither do conditions on the response.
+    node.put(target(ROUTES[0], &json!({"type": "HTTP", "method": "GET", "body": "", "expect": "UP"}))).ok();
     node.put(target(ROUTES[0], &json!({"type": "POSTGRES", "user": "postgres", "password": ""}))).ok();
 }
 

@@ -1,5 +1,6 @@
 //! Bundled plugins against real third-party servers, which each test starts on loopback.
 
+mod dnsmasq;
 mod fixture;
 mod nginx;
 mod postgres;

@@ -1,9 +1,10 @@
 //! Checks against a real nginx.
 
-use crate::fixture::{CheckedInstance, system_program};
+use crate::fixture::{CheckedInstance, system_program, tls_files, with};
 use muster_tests::eventually;
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, build_dir};
+use muster_tests::tls::issue_expiring;
 use serde_json::json;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -61,4 +62,45 @@ fn grpc_check_works_through_the_proxy() {
         instance.wait_for("passed", "");
     }
     mistyped.wait_for("failed", "grpc.unknown-service");
+}
+
+#[test]
+fn http_and_tcp_checks_match_responses_and_warn_of_expiry() {
+    let files = tls_files();
+    let (certificate, key) = issue_expiring(&files.issuer, Duration::from_secs(5 * 86_400 + 43_200));
+    files.write("expiring.pem", &format!("{}{}", certificate.pem(), key.serialize_pem()));
+    let (pem, [plain, tls]) = (files.path("expiring.pem"), [(); 2].map(|()| free_port()));
+    let _nginx = nginx(
+        plain,
+        &format!(
+            r#"server {{ listen 127.0.0.1:{plain}; listen 127.0.0.1:{tls} ssl;
+                ssl_certificate {pem}; ssl_certificate_key {pem};
+                return 200 '{{"method": "$request_method", "length": "$content_length"}}'; }}"#
+        ),
+    );
+    let post = json!({"type": "HTTP", "method": "POST", "body": "four"});
+    let head = json!({"type": "TCP", "send": "HEAD / HTTP/1.0\r\n\r\n", "expect": "200 OK"});
+    let secure = json!({"tls": true, "tls-ca": "secret:ca"});
+    let cases = [
+        (
+            plain,
+            with(post.clone(), &json!({"expect": "POST", "expect-json": "/length", "expect-value": 4})),
+            "passed",
+            "",
+        ),
+        (plain, with(post.clone(), &json!({"expect-regex": "\"(GET|PUT)\""})), "failed", "http.mismatch"),
+        (plain, json!({"type": "HTTP", "method": "HEAD"}), "passed", ""),
+        (plain, head.clone(), "passed", ""),
+        (plain, with(head.clone(), &json!({"expect": "404"})), "failed", "tcp.mismatch"),
+        (tls, json!({"type": "TCP", "tls": true}), "failed", "tcp.tls"),
+        (tls, with(post, &secure), "warning", "http.certificate-expiring"),
+        (tls, with(head.clone(), &secure), "warning", "tcp.certificate-expiring"),
+        (tls, with(with(head, &secure), &json!({"certificate-warning-days": 5})), "passed", ""),
+    ];
+    for (instance, port, outcome, code) in cases
+        .map(|(port, checker, outcome, code)| (CheckedInstance::new(port, &checker), port, outcome, code))
+    {
+        let facts = instance.wait_for(outcome, code);
+        assert_eq!(facts["certificate-days"].as_str(), (port == tls && code != "tcp.tls").then_some("5"));
+    }
 }

@@ -5,7 +5,6 @@ use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::secrets::parse_reference;
 use http::StatusCode;
-use muster_core::access::{AccessRequirement, Action, ResourceKind};
 use muster_core::plugin::{Descriptor, Settings};
 use muster_wasm::HealthCheck;
 
@@ -40,11 +39,10 @@ pub(super) async fn authorize(
 /// Returns whether the caller is an administrator, or a local program that may act as one because none exists.
 /// The route itself may be open to anonymous clients.
 async fn is_administrator(call: &Call<'_>) -> bool {
-    let administration = AccessRequirement::Permission(Action::Write, ResourceKind::Plugins);
-    match &call.principal.account {
+    call.identify().await.is_ok_and(|principal| match principal.account {
         Some(account) => account.is_admin,
-        None => call.is_local() && call.require(administration).await.is_ok(),
-    }
+        None => principal.anonymous.administration && call.is_local(),
+    })
 }
 
 /// Returns the settings that differ from their defaults. Empty is the default of a setting that has none.
