@@ -57,6 +57,9 @@ struct Arguments {
     /// Compare with this etcd binary
     #[arg(long, value_name = "PATH")]
     etcd: Option<PathBuf>,
+    /// Compare with this consul binary
+    #[arg(long, value_name = "PATH")]
+    consul: Option<PathBuf>,
     /// Replace the results in host/docs/reference/performance.md
     #[arg(long, conflicts_with_all = ["quick", "only"])]
     update_page: bool,
@@ -83,9 +86,9 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn measure(arguments: Arguments) -> anyhow::Result<()> {
-    let Arguments { quick, only, rounds, muster, r_nacos, etcd, update_page, role: _ } = arguments;
+    let Arguments { quick, only, rounds, muster, r_nacos, etcd, consul, update_page, role: _ } = arguments;
     let page = update_page.then(Page::open).transpose()?;
-    let peers = Peers::new(r_nacos, etcd)?;
+    let peers = Peers::new(r_nacos, etcd, consul)?;
     let binary = muster.map_or_else(node::build, |path| process::locate(&path))?;
     let rounds = usize::from(rounds.unwrap_or(if quick { 1 } else { 5 }));
     let report = Report::new(&environment::describe(&binary, &peers, rounds, quick)?)?;

@@ -6,6 +6,7 @@ use crate::process::{Process, Server, locate, output};
 use crate::wait::eventually;
 use crate::{http1, requests};
 use anyhow::Context;
+use serde_json::json;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -16,12 +17,17 @@ use tempfile::TempDir;
 pub(crate) struct Peers {
     r_nacos: Option<PathBuf>,
     etcd: Option<PathBuf>,
+    consul: Option<PathBuf>,
 }
 
 impl Peers {
-    pub(crate) fn new(r_nacos: Option<PathBuf>, etcd: Option<PathBuf>) -> anyhow::Result<Self> {
+    pub(crate) fn new(
+        r_nacos: Option<PathBuf>,
+        etcd: Option<PathBuf>,
+        consul: Option<PathBuf>,
+    ) -> anyhow::Result<Self> {
         let locate = |path: Option<PathBuf>| path.as_deref().map(locate).transpose();
-        Ok(Self { r_nacos: locate(r_nacos)?, etcd: locate(etcd)? })
+        Ok(Self { r_nacos: locate(r_nacos)?, etcd: locate(etcd)?, consul: locate(consul)? })
     }
 
     /// Returns the version of each peer, or says that it is left out.
@@ -32,7 +38,12 @@ impl Peers {
             let version = text.lines().next().and_then(|line| line.split_whitespace().last());
             anyhow::Ok(format!("{name} {}", version.with_context(|| format!("{name} prints no version"))?))
         };
-        Ok(format!("{}, {}", describe("r-nacos", &self.r_nacos)?, describe("etcd", &self.etcd)?))
+        let peers = [("r-nacos", &self.r_nacos), ("etcd", &self.etcd), ("consul", &self.consul)];
+        Ok(peers
+            .iter()
+            .map(|(name, binary)| describe(name, binary))
+            .collect::<anyhow::Result<Vec<_>>>()?
+            .join(", "))
     }
 
     /// Starts r-nacos, if given. It keeps instances without heartbeats for an hour.
@@ -81,6 +92,45 @@ impl Peers {
         .await
         .context("cannot start etcd")?;
         Ok(Some(Server { name: "etcd", process, http: client, grpc: client }))
+    }
+
+    /// Starts a Consul agent, if given, that checks each of `urls` every `seconds`. It keeps its state in memory,
+    /// and has update checks and all optional listeners turned off.
+    pub(crate) async fn consul(
+        &self,
+        cores: Cores,
+        dir: &TempDir,
+        urls: &[String],
+        seconds: u64,
+    ) -> anyhow::Result<Option<Server>> {
+        let Some(binary) = &self.consul else { return Ok(None) };
+        let [http, server, serf] = free_addresses()?;
+        let check = |(index, url)| json!({"name": format!("check-{index}"), "http": url, "interval": format!("{seconds}s")});
+        let config = json!({
+            "bind_addr": "127.0.0.1", "client_addr": "127.0.0.1", "log_level": "error",
+            "disable_update_check": true, "disable_anonymous_signature": true,
+            "connect": {"enabled": false}, "peering": {"enabled": false}, "ui_config": {"enabled": false},
+            "ports": {
+                "http": http.port(), "server": server.port(), "serf_lan": serf.port(),
+                "serf_wan": -1, "dns": -1, "grpc": -1, "grpc_tls": -1,
+            },
+            "checks": urls.iter().enumerate().map(check).collect::<Vec<_>>(),
+        });
+        let file = dir.path().join("consul.json");
+        std::fs::write(&file, config.to_string())?;
+        let mut command = cores.command(binary);
+        command.args(["agent", "-dev", "-config-file"]).arg(file).env("CHECKPOINT_DISABLE", "1");
+        let mut process = Process::spawn(command.stdout(Stdio::null()))?;
+        // The catalog has one more check, of the agent itself.
+        let passing = requests::request("GET", "/v1/health/state/passing");
+        eventually("all checks to pass", async || {
+            process.ensure_running()?;
+            let body = http1::fetch(http, &passing).await.unwrap_or_default();
+            Ok(memchr::memmem::find_iter(&body, b"\"CheckID\"").count() > urls.len())
+        })
+        .await
+        .context("cannot start Consul")?;
+        Ok(Some(Server { name: "Consul", process, http, grpc: http }))
     }
 }
 

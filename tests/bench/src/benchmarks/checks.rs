@@ -7,8 +7,7 @@ use crate::report::Series;
 use crate::stats::{Round, alternate};
 use anyhow::Context as _;
 use bytes::Bytes;
-use clap::ValueEnum;
-use muster_core::plugin::{Outcome, Target};
+use muster_core::plugin::{Outcome, Settings, Target};
 use muster_wasm::{CheckCall, HealthCheck, PluginHost, PluginHostOptions, PluginManifest};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,37 +20,61 @@ const SLICE: Duration = Duration::from_millis(100);
 const SLICES_PER_ROUND: usize = 5;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A check and the target that answers it.
+struct Case {
+    plugin: &'static str,
+    target: Protocol,
+    settings: &'static [(&'static str, &'static str)],
+}
+
+const CASES: [Case; 9] = [
+    Case { plugin: "TCP", target: Protocol::Tcp, settings: &[] },
+    Case { plugin: "HTTP", target: Protocol::Http, settings: &[] },
+    Case { plugin: "GRPC", target: Protocol::Grpc, settings: &[] },
+    Case {
+        plugin: "TCP",
+        target: Protocol::Http,
+        settings: &[("send", "GET / HTTP/1.0\r\n\r\n"), ("expect", "200")],
+    },
+    Case { plugin: "HTTP", target: Protocol::Http, settings: &[("expect", "ok")] },
+    Case { plugin: "HTTP", target: Protocol::Http, settings: &[("expect-regex", "^(ok|up)$")] },
+    Case { plugin: "REDIS", target: Protocol::Redis, settings: &[] },
+    Case { plugin: "POSTGRES", target: Protocol::Postgres, settings: &[] },
+    Case { plugin: "DNS", target: Protocol::Dns, settings: &[("name", "db.test")] },
+];
+
 pub(super) fn run(context: &mut Context) -> anyhow::Result<()> {
     // A host has one version of a plugin, so each setting needs its own. Hosts cannot be dropped in async code.
     let host = || PluginHost::new(PluginHostOptions { guest_threads: 1, ..PluginHostOptions::default() });
     let (cached, uncached, runtime) = (host()?, host()?, Runtime::new()?);
-    for &protocol in Protocol::value_variants() {
-        runtime.block_on(compare(context, protocol, &cached, &uncached))?;
+    for case in &CASES {
+        runtime.block_on(compare(context, case, &cached, &uncached))?;
     }
     Ok(())
 }
 
 async fn compare(
     context: &mut Context,
-    protocol: Protocol,
+    case: &Case,
     cached: &PluginHost,
     uncached: &PluginHost,
 ) -> anyhow::Result<()> {
-    let name = protocol.plugin();
-    let mut checkers = [
-        Checker { protocol, plugin: None, runtime: cached.guest_runtime() },
-        Checker::load(cached, protocol, true).await?,
-        Checker::load(uncached, protocol, false).await?,
-    ];
+    let mut checkers =
+        vec![Checker::load(cached, case, true).await?, Checker::load(uncached, case, false).await?];
+    if case.settings.is_empty() && matches!(case.target, Protocol::Tcp | Protocol::Http | Protocol::Grpc) {
+        checkers.push(Checker { plugin: None, ..checkers[0].clone() });
+    }
     let mut command = context.cores.command(&std::env::current_exe()?);
-    let target = Server::start("check target", command.args(["check-target", name]))?;
+    let target = Server::start("check target", command.args(["check-target", case.target.plugin()]))?;
     let slices = context.rounds * context.size(SLICES_PER_ROUND, 1);
     let samples =
         alternate(&mut checkers, slices, async |checker| checker.cpu_us(target.http.port()).await).await?;
     let series = |side: usize| Series::new(samples[side].clone(), "µs CPU");
-    for (side, cache) in [(1, "with"), (2, "without")] {
-        let row = format!("`{name}` check {cache} the verdict cache");
-        context.report.compare(&row, &series(side), &[("native code", series(0))])?;
+    let native: Vec<_> = (2..samples.len()).map(|side| ("native code", series(side))).collect();
+    let variant = case.settings.last().map(|(key, _)| format!(" (`{key}`)")).unwrap_or_default();
+    for (side, cache) in [(0, "with"), (1, "without")] {
+        let row = format!("`{}` check{variant} {cache} the verdict cache", case.plugin);
+        context.report.compare(&row, &series(side), &native)?;
     }
     Ok(())
 }
@@ -61,22 +84,27 @@ struct Checker {
     protocol: Protocol,
     /// `None` for native code.
     plugin: Option<HealthCheck>,
+    settings: Arc<Settings>,
     runtime: Handle,
 }
 
 impl Checker {
-    /// Loads a bundled plugin with `pure` overridden.
-    async fn load(host: &PluginHost, protocol: Protocol, pure: bool) -> anyhow::Result<Self> {
-        let name = protocol.plugin();
+    /// Loads a bundled plugin unless it is loaded, and without `pure` unless `cache` is set.
+    async fn load(host: &PluginHost, case: &Case, cache: bool) -> anyhow::Result<Self> {
+        let name = case.plugin;
         let bundled = muster_plugins_bundle::plugins().iter().find(|plugin| plugin.name == name);
         let bundled = bundled.with_context(|| format!("{name} is not bundled"))?;
         let mut manifest = PluginManifest::parse(bundled.manifest)?;
-        manifest.instances.pure = pure;
+        manifest.instances.pure &= cache;
         // On a busy machine, time spent descheduled would count against the default limit.
         manifest.limits.cpu = Some(CHECK_TIMEOUT);
-        host.load(Bytes::from_static(bundled.wasm), manifest).await?;
+        if host.health_check(name).is_none() {
+            host.load(Bytes::from_static(bundled.wasm), manifest).await?;
+        }
         let plugin = host.health_check(name).with_context(|| format!("{name} is not loaded"))?;
-        Ok(Self { protocol, plugin: Some(plugin), runtime: host.guest_runtime() })
+        let settings =
+            Arc::new(case.settings.iter().map(|&(key, value)| (key.into(), value.into())).collect());
+        Ok(Self { protocol: case.target, plugin: Some(plugin), settings, runtime: host.guest_runtime() })
     }
 
     /// Checks all addresses of the target concurrently for one slice; returns this process's CPU time per check.
@@ -91,7 +119,7 @@ impl Checker {
     }
 
     async fn check_until(self, address: SocketAddr, end: Instant) -> anyhow::Result<usize> {
-        let (call, mut checks) = (call(address), 0);
+        let (call, mut checks) = (call(address, Arc::clone(&self.settings)), 0);
         while checks == 0 || Instant::now() < end {
             if let Some(plugin) = &self.plugin {
                 let verdict = plugin.check_inline(call.clone()).await.result?;
@@ -105,7 +133,7 @@ impl Checker {
     }
 }
 
-fn call(address: SocketAddr) -> CheckCall {
+fn call(address: SocketAddr, settings: Arc<Settings>) -> CheckCall {
     let target = Target {
         address: address.ip().to_string(),
         port: address.port(),
@@ -115,11 +143,5 @@ fn call(address: SocketAddr) -> CheckCall {
         cluster: "DEFAULT".into(),
         metadata: vec![("zone".into(), "az-1".into())],
     };
-    CheckCall {
-        target: target.into(),
-        address,
-        settings: Arc::default(),
-        deadline: CHECK_TIMEOUT,
-        trace: false,
-    }
+    CheckCall { target: target.into(), address, settings, deadline: CHECK_TIMEOUT, trace: false }
 }

@@ -21,8 +21,6 @@ const LATENESS: &str = "muster_check_lateness_seconds";
 
 /// Rollouts advance by the number of checks alone, and no timeout is close enough for a slow machine to reach it.
 const SETTINGS: &str = r#"
-first-delay = "0s"
-timeout = "60s"
 fall = 1
 max-in-flight-per-host = 512
 [plugins]
@@ -54,9 +52,7 @@ impl GuestNode {
         std::fs::create_dir(&plugins)?;
         std::fs::write(plugins.join("guest.wasm"), muster_test_guests::component(component))?;
         std::fs::write(plugins.join("guest.toml"), MANIFEST)?;
-        let intervals =
-            ["min-interval", "max-interval", "first-spread"].map(|key| format!("{key} = \"{seconds}s\""));
-        let server = context.nodes.start(&dir, &format!("[health]\n{}{SETTINGS}", intervals.join("\n")))?;
+        let server = context.nodes.start(&dir, &(health_settings(seconds) + SETTINGS))?;
         Ok(Self { server, interval: Duration::from_secs(seconds), _dir: dir })
     }
 
@@ -86,36 +82,53 @@ impl GuestNode {
 
     /// Registers `services` services of `size` instances, checked at `check_port`, and waits until all are scheduled.
     pub(super) async fn register(&self, services: usize, size: usize, check_port: u16) -> anyhow::Result<()> {
-        let checker = encode(r#"{"type":"guest"}"#);
-        let check = format!(
-            "clusterName=DEFAULT&checkPort={check_port}&useInstancePort4Check=false&healthChecker={checker}"
-        );
-        let create =
-            |service| request("POST", &format!("/nacos/v1/ns/service?serviceName={}", name(service)));
-        let select =
-            |service| request("PUT", &format!("/nacos/v1/ns/cluster?serviceName={}&{check}", name(service)));
-        let register = |index| {
-            request(
-                "POST",
-                &format!("/nacos/v1/ns/instance?{}&ephemeral=false", instance(index / size, index % size)),
-            )
-        };
-        for requests in [
-            (0..services).map(create).collect(),
-            (0..services).map(select).collect(),
-            (0..services * size).map(register).collect(),
-        ] {
-            Load::new(&self.server, Protocol::Http, 64, requests, "ok").send_all().await?;
-        }
-        eventually("all targets to be scheduled", async || {
-            Ok(Metrics::scrape(&self.server).await?.get("muster_check_targets")? >= (services * size) as f64)
-        })
-        .await
+        register_checked(&self.server, r#"{"type":"guest"}"#, services, size, check_port).await
     }
 
     pub(super) async fn lateness(&self) -> anyhow::Result<Lateness> {
-        Ok(Lateness(Metrics::scrape(&self.server).await?.buckets(LATENESS)?))
+        Lateness::scrape(&self.server).await
     }
+}
+
+/// Returns a `[health]` section that checks every instance at a fixed interval, evenly spread.
+pub(super) fn health_settings(seconds: u64) -> String {
+    let intervals =
+        ["min-interval", "max-interval", "first-spread"].map(|key| format!("{key} = \"{seconds}s\"\n"));
+    format!("[health]\nfirst-delay = \"0s\"\ntimeout = \"60s\"\n{}", intervals.concat())
+}
+
+/// Like [`GuestNode::register`], on any node and with any `checker`.
+pub(super) async fn register_checked(
+    node: &Server,
+    checker: &str,
+    services: usize,
+    size: usize,
+    check_port: u16,
+) -> anyhow::Result<()> {
+    let checker = encode(checker);
+    let check = format!(
+        "clusterName=DEFAULT&checkPort={check_port}&useInstancePort4Check=false&healthChecker={checker}"
+    );
+    let create = |service| request("POST", &format!("/nacos/v1/ns/service?serviceName={}", name(service)));
+    let select =
+        |service| request("PUT", &format!("/nacos/v1/ns/cluster?serviceName={}&{check}", name(service)));
+    let register = |index| {
+        request(
+            "POST",
+            &format!("/nacos/v1/ns/instance?{}&ephemeral=false", instance(index / size, index % size)),
+        )
+    };
+    for requests in [
+        (0..services).map(create).collect(),
+        (0..services).map(select).collect(),
+        (0..services * size).map(register).collect(),
+    ] {
+        Load::new(node, Protocol::Http, 64, requests, "ok").send_all().await?;
+    }
+    eventually("all targets to be scheduled", async || {
+        Ok(Metrics::scrape(node).await?.get("muster_check_targets")? >= (services * size) as f64)
+    })
+    .await
 }
 
 /// Returns the name of a service.
@@ -134,6 +147,10 @@ pub(super) fn instance(service: usize, index: usize) -> String {
 pub(super) struct Lateness(Vec<(f64, f64)>);
 
 impl Lateness {
+    pub(super) async fn scrape(node: &Server) -> anyhow::Result<Self> {
+        Ok(Self(Metrics::scrape(node).await?.buckets(LATENESS)?))
+    }
+
     pub(super) fn since(&self, earlier: &Self) -> Self {
         Self(self.0.iter().zip(&earlier.0).map(|(now, then)| (now.0, now.1 - then.1)).collect())
     }

@@ -2,6 +2,7 @@
 
 mod access;
 mod checks;
+mod consul;
 mod guest;
 mod http;
 mod lists;
@@ -26,6 +27,8 @@ pub(crate) enum Benchmark {
     Notify,
     /// Bundled health checks against native code
     Checks,
+    /// CPU of a node per HTTP check, against a Consul agent
+    Consul,
     /// Heap memory per instance, connection and configuration
     Memory,
     /// Concurrent logins after a start
@@ -56,6 +59,7 @@ impl Benchmark {
                 Builder::new_current_thread().enable_all().build()?.block_on(notify::run(context))
             }
             Self::Checks => checks::run(context),
+            Self::Consul => Runtime::new()?.block_on(consul::run(context)),
             Self::Memory => Runtime::new()?.block_on(memory::run(context)),
             Self::Access => Runtime::new()?.block_on(access::run(context)),
             Self::Restart => Runtime::new()?.block_on(restart::run(context)),

@@ -20,7 +20,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let node = GuestNode::start(context, VERSIONS[0])?;
     // These tasks only end with an error.
     let mut background = JoinSet::new();
-    let port = check_target::listen(Protocol::Tcp, &mut background).await?.port();
+    let port = check_target::listen(Protocol::Tcp, &mut background).await?.address.port();
     node.register(1, targets, port).await?;
     background.spawn(watch_health(Client::connect(node.server.grpc).await?));
 

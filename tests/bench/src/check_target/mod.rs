@@ -1,6 +1,7 @@
 //! The target of health checks, and the same checks in native code.
 
 mod grpc;
+mod scripted;
 
 use crate::process::{announce, stdin_closed};
 use anyhow::Context;
@@ -8,8 +9,10 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
 /// The target listens on 127.0.0.1 and the following addresses, one for each check in flight.
@@ -21,6 +24,9 @@ pub(crate) enum Protocol {
     Tcp,
     Http,
     Grpc,
+    Redis,
+    Postgres,
+    Dns,
 }
 
 impl Protocol {
@@ -30,6 +36,9 @@ impl Protocol {
             Self::Tcp => "TCP",
             Self::Http => "HTTP",
             Self::Grpc => "GRPC",
+            Self::Redis => "REDIS",
+            Self::Postgres => "POSTGRES",
+            Self::Dns => "DNS",
         }
     }
 
@@ -40,12 +49,15 @@ impl Protocol {
             Self::Tcp => Ok(()),
             Self::Http => check_http(stream, &address.to_string()).await,
             Self::Grpc => grpc::check(stream, &address.to_string()).await,
+            Self::Redis | Self::Postgres | Self::Dns => anyhow::bail!("{self:?} has no native check"),
         }
     }
 
     async fn respond(self, stream: TcpStream) -> std::io::Result<()> {
         match self {
-            Self::Tcp => Ok(()),
+            Self::Tcp | Self::Dns => Ok(()),
+            Self::Redis => scripted::redis(stream).await,
+            Self::Postgres => scripted::postgres(stream).await,
             Self::Http => respond_http(stream).await,
             Self::Grpc => grpc::serve(stream).await,
         }
@@ -64,7 +76,7 @@ pub(crate) fn addresses(port: u16) -> impl Iterator<Item = SocketAddr> {
 pub(crate) fn serve(protocol: Protocol) -> anyhow::Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let mut tasks = JoinSet::new();
-        let address = listen(protocol, &mut tasks).await?;
+        let address = listen(protocol, &mut tasks).await?.address;
         tasks.spawn(async {
             loop {
                 tokio::task::yield_now().await;
@@ -78,24 +90,46 @@ pub(crate) fn serve(protocol: Protocol) -> anyhow::Result<()> {
     })
 }
 
-/// Serves all addresses on a free port, in `tasks`, and returns the first address.
+/// A target that listens on all addresses.
+pub(crate) struct Listener {
+    /// The first address.
+    pub(crate) address: SocketAddr,
+    accepted: Arc<AtomicUsize>,
+}
+
+impl Listener {
+    /// Returns the number of connections so far.
+    pub(crate) fn accepted(&self) -> usize {
+        self.accepted.load(Ordering::Relaxed)
+    }
+}
+
+/// Serves all addresses on a free port, in `tasks`.
 pub(crate) async fn listen(
     protocol: Protocol,
     tasks: &mut JoinSet<anyhow::Result<()>>,
-) -> anyhow::Result<SocketAddr> {
-    let first = TcpListener::bind("127.0.0.1:0").await?;
-    let address = first.local_addr()?;
-    tasks.spawn(accept(first, protocol));
-    for address in addresses(address.port()).skip(1) {
-        tasks.spawn(accept(TcpListener::bind(address).await?, protocol));
+) -> anyhow::Result<Listener> {
+    let (mut port, accepted) = (0, Arc::default());
+    for mut address in addresses(0) {
+        address.set_port(port);
+        if matches!(protocol, Protocol::Dns) {
+            let socket = UdpSocket::bind(address).await?;
+            port = socket.local_addr()?.port();
+            tasks.spawn(scripted::dns(socket));
+        } else {
+            let listener = TcpListener::bind(address).await?;
+            port = listener.local_addr()?.port();
+            tasks.spawn(accept(listener, protocol, Arc::clone(&accepted)));
+        }
     }
-    Ok(address)
+    Ok(Listener { address: ([127, 0, 0, 1], port).into(), accepted })
 }
 
-async fn accept(listener: TcpListener, protocol: Protocol) -> anyhow::Result<()> {
+async fn accept(listener: TcpListener, protocol: Protocol, accepted: Arc<AtomicUsize>) -> anyhow::Result<()> {
     let mut connections = JoinSet::new();
     loop {
         connections.spawn(protocol.respond(listener.accept().await?.0));
+        accepted.fetch_add(1, Ordering::Relaxed);
         // A client may disconnect at any time, so errors are ignored.
         while connections.try_join_next().is_some() {}
     }
