@@ -194,11 +194,12 @@ pub fn host_options(settings: &settings::Settings) -> PluginHostOptions {
 }
 
 /// Plugins that were bundled after users could already give their own plugins these names.
-const OVERRIDABLE: [(PluginKind, &str); 4] = [
+const OVERRIDABLE: [(PluginKind, &str); 5] = [
     (PluginKind::HealthCheck, "DNS"),
     (PluginKind::HealthCheck, "POSTGRES"),
     (PluginKind::HealthCheck, "REDIS"),
     (PluginKind::MemberLookup, "kubernetes"),
+    (PluginKind::EventHook, "webhook"),
 ];
 
 /// Returns whether a user's plugin of this name replaces the bundled one as if that did not exist.

@@ -204,6 +204,13 @@ impl RolloutTask {
         self.context.plugins.active(identity.0, &identity.1)
     }
 
+    /// Returns the version that a candidate is compared with: the active one, unless that is a bundled plugin
+    /// which yields to the user's own.
+    pub(crate) fn incumbent(&self, identity: &PluginIdentity) -> Option<PluginVersion> {
+        let is_bundled = self.store.get(identity).is_none_or(|entry| entry.active.is_none());
+        self.active(identity).filter(|_| !(is_bundled && plugins::is_overridable(identity)))
+    }
+
     fn needs_observation(&self) -> bool {
         self.plugins.values().any(|plugin| {
             let is_observed = |item: &LocalCandidate| {

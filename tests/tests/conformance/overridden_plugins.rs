@@ -3,7 +3,7 @@
 use crate::common::plugin_ok;
 use muster_tests::target::TcpTarget;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, encode, eventually};
+use muster_tests::{Config, Node, Reply, encode, eventually};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -30,6 +30,11 @@ fn config(directory: &Path) -> Config {
         .text("health", "timeout", "10s")
 }
 
+fn select_check(node: &Node) -> Reply {
+    let cluster = "serviceName=s&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
+    node.put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={}", encode(r#"{"type":"DNS"}"#)))
+}
+
 #[track_caller]
 fn assert_passes(node: &Node, port: u16) {
     eventually(Duration::from_secs(60), || {
@@ -52,9 +57,7 @@ fn assert_own_plugin_wins(first_program: Option<&PathBuf>) {
         }
         let target = TcpTarget::open();
         node.post("/nacos/v1/ns/service?serviceName=s").ok();
-        let cluster = "serviceName=s&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
-        node.put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={}", encode(r#"{"type":"DNS"}"#)))
-            .ok();
+        select_check(&node).ok();
         node.post(format!(
             "/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.1&port={}&ephemeral=false",
             target.port
@@ -73,6 +76,17 @@ fn assert_own_plugin_wins(first_program: Option<&PathBuf>) {
 #[test]
 fn own_plugin_wins_when_installed_or_in_the_directory() {
     assert_own_plugin_wins(None);
+}
+
+#[test]
+fn own_plugin_wins_when_dropped_into_the_directory_of_a_running_node() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let node = Node::with(config(directory.path()));
+    // Only the user's plugin accepts a check without a name.
+    node.post("/nacos/v1/ns/service?serviceName=s").ok();
+    assert_eq!(select_check(&node).status, 400);
+    write_plugin(directory.path(), "0.0.1");
+    eventually(Duration::from_secs(120), || ensure(select_check(&node).status == 200, || node.log()));
 }
 
 #[test]

@@ -117,7 +117,7 @@ impl RolloutTask {
                     Ok(Some(PreparationStep::CatchUp(version, users)))
                 } else {
                     let approval = self.check_upgrade(&identity, &version, &digests);
-                    let step = PreparationStep::Validate(version, self.active(&identity), users);
+                    let step = PreparationStep::Validate(version, self.incumbent(&identity), users);
                     approval.map(|()| Some(step)).map_err(|refused| refused.to_string())
                 }
             }
@@ -159,7 +159,7 @@ impl RolloutTask {
         version: &PluginVersion,
         digests: &PluginDigests,
     ) -> Result<(), NotApproved> {
-        let Some(active) = self.active(identity) else { return Ok(()) };
+        let Some(active) = self.incumbent(identity) else { return Ok(()) };
         let describe = |version: &PluginVersion| (version.manifest(), version.info());
         let (old, new) = (describe(&active), describe(version));
         let approved = self.store.get(identity).and_then(|entry| entry.approved.clone());

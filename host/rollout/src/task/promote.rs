@@ -116,8 +116,9 @@ impl RolloutTask {
         candidate.trial = None;
         candidate.baseline = version.info().counters;
         self.end_trial(identity);
+        let incumbent = self.incumbent(identity);
         let previous = self.switch(identity, &version).await;
-        self.start_trial(identity, RolloutStage::Probation, previous.as_ref());
+        self.start_trial(identity, RolloutStage::Probation, incumbent.as_ref());
         let entry = self.store.entry(identity, origin);
         entry.origin = origin;
         // A file that was refused earlier must not replace this version after a restart.
@@ -131,7 +132,7 @@ impl RolloutTask {
         let info = version.info();
         let (version, sha256) = (Some(&*info.version), &*info.inspection.sha256);
         self.announce(identity, Milestone::Activated { version, sha256 });
-        if let Some(step) = self.recompare(identity) {
+        if let Some(step) = incumbent.and_then(|_| self.recompare(identity)) {
             self.queue_step(identity.clone(), step);
         }
     }

@@ -64,9 +64,9 @@ pub(super) fn warn_of_literal_secrets(
         if value.is_some_and(|value| is_literal_secret(value)) {
             let plugin = &descriptor.name;
             tracing::warn!(
-                "health checker {plugin}: {key} is stored as plain text in the data directory and in backups; \
-                 define it in [secrets], add its name to secrets in [plugins.grants.{plugin}], and set {key} \
-                 to \"secret:NAME\""
+                "health checker {plugin}: a literal {key} is stored as plain text in the data directory and \
+                 in backups; define it in [secrets], add its name to secrets in [plugins.grants.{plugin}], and \
+                 set {key} to \"secret:NAME\""
             );
         }
     }
