@@ -95,7 +95,7 @@ impl Peers {
     }
 
     /// Starts a Consul agent, if given, that checks each of `urls` every `seconds`. It keeps its state in memory,
-    /// and has update checks and all optional listeners turned off.
+    /// and has update checks and its DNS, gRPC and WAN listeners turned off.
     pub(crate) async fn consul(
         &self,
         cores: Cores,
@@ -109,10 +109,10 @@ impl Peers {
         let config = json!({
             "bind_addr": "127.0.0.1", "client_addr": "127.0.0.1", "log_level": "error",
             "disable_update_check": true, "disable_anonymous_signature": true,
-            "connect": {"enabled": false}, "peering": {"enabled": false}, "ui_config": {"enabled": false},
+            "connect": {"enabled": false},
             "ports": {
                 "http": http.port(), "server": server.port(), "serf_lan": serf.port(),
-                "serf_wan": -1, "dns": -1, "grpc": -1, "grpc_tls": -1,
+                "serf_wan": -1, "dns": -1, "grpc": -1,
             },
             "checks": urls.iter().enumerate().map(check).collect::<Vec<_>>(),
         });
