@@ -114,7 +114,7 @@ EXTENDED = [
     Suite(
         "servers",
         "bundled plugins against real third-party servers",
-        tools=("postgresql", "redis", "dnsmasq", "nginx", "python-3"),
+        tools=("postgresql", "redis", "dnsmasq", "nginx", "python-3", "kubernetes"),
         tests=("servers::*",),
     ),
     Suite(
@@ -169,6 +169,7 @@ CPU_HEAVY = (
     "clients::drills::*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
+    "servers::kubernetes::*",
     "conformance::*::failed_logins_are_throttled",
     "conformance::*::*limited_to_ten_mebibytes",
     "conformance::*::service_that_crashes_both_versions*",

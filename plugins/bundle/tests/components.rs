@@ -82,7 +82,7 @@ fn checks_import_only_the_network_interface_they_use() {
 fn all_plugins_are_bundled_and_within_the_size_limit() {
     let names: BTreeSet<_> = plugins().iter().map(|plugin| plugin.name).collect();
     let checks = ["TCP", "HTTP", "MYSQL", "GRPC", "POSTGRES", "REDIS", "DNS"].into_iter();
-    let lookups = ["standalone", "file", "address-server", "dns"];
+    let lookups = ["standalone", "file", "address-server", "dns", "kubernetes"];
     let filters = ["same-cluster-first", "canary", "version-match", "subset"];
     let expected = checks.chain(lookups).chain(filters).collect();
     assert_eq!(names, expected);

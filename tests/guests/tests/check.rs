@@ -150,6 +150,7 @@ fn the_bundled_plugins_conform() {
         ("file", "{}"),
         ("address-server", "{}"),
         ("dns", r#"{"name":"muster.example"}"#),
+        ("kubernetes", r#"{"url":"https://127.0.0.1:1","namespace":"infra","service":"muster"}"#),
         ("standalone", "{}"),
         ("same-cluster-first", "{}"),
         ("canary", "{}"),

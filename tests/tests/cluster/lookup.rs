@@ -290,7 +290,7 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
     write_list(&file, &[own_address.clone(), others[0].clone()]);
     let mut node = Node::with(with_file(&config, &file));
 
-    let known = "available: address-server, dns, file, standalone";
+    let known = "available: address-server, dns, file, kubernetes, standalone";
     switch(&node, "fiel").has(400, "unknown member lookup \\\"fiel\\\", did you mean").has(400, known);
     let written = "lookup.type is \\\"file\\\" in the settings; set it to \\\"address-server\\\" first";
     switch(&node, "address-server").has(400, written);

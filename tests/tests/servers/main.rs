@@ -2,6 +2,7 @@
 
 mod dnsmasq;
 mod fixture;
+mod kubernetes;
 mod nginx;
 mod postgres;
 mod redis;
