@@ -1,23 +1,29 @@
-//! Connects plugin rollouts to the services and push filters of this node.
+//! Connects plugin rollouts to the services, push filters and member lookup of this node.
 
-use crate::filters::{FilterBinder, count_selected, covers, to_filter_settings};
+use crate::filters::{FilterBinder, compare_versions, covers, to_filter_settings};
+use crate::lookup::ActiveLookup;
 use crate::naming::PublishedServices;
 use futures_util::future::BoxFuture;
 use muster_core::health::{CheckRules, ServiceScope};
 use muster_core::naming::ServiceSnapshot;
-use muster_core::plugin::Settings;
+use muster_core::plugin::PluginKind;
+use muster_core::rollout::Comparison;
+use muster_protocols::grpc::GrpcServer;
 use muster_rollout::RolloutRegistry;
 use muster_rollout::plugins::PluginIdentity;
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
 
 /// The [`RolloutRegistry`] of a running node.
-#[derive(Debug)]
 pub struct RolloutTarget {
     /// The current snapshots of all services.
     pub published: Arc<PublishedServices>,
     /// The filter bindings, and the handle of the naming state.
     pub binder: FilterBinder,
+    /// The connections of subscribers, for their labels.
+    pub grpc: Arc<GrpcServer>,
+    /// The member lookup.
+    pub lookup: ActiveLookup,
 }
 
 impl RolloutRegistry for RolloutTarget {
@@ -52,15 +58,25 @@ impl RolloutRegistry for RolloutTarget {
     }
 
     fn push_filtered_lists<'a>(&'a self, plugin: &'a PluginIdentity) -> BoxFuture<'a, ()> {
+        if plugin.0 == PluginKind::MemberLookup {
+            self.lookup.refresh(&plugin.1, &self.binder.plugins);
+        }
         Box::pin(self.binder.push_filtered_lists(plugin))
     }
 
-    fn count_selected<'a>(
+    fn compare_filters<'a>(
         &'a self,
-        version: &'a PluginVersion,
-        service: &'a ServiceSnapshot,
-        settings: &'a Arc<Settings>,
-    ) -> BoxFuture<'a, Option<usize>> {
-        Box::pin(count_selected(version, service, settings))
+        candidate: &'a PluginVersion,
+        active: &'a PluginVersion,
+    ) -> BoxFuture<'a, Result<Comparison, String>> {
+        Box::pin(compare_versions(candidate, active, &self.binder, &self.grpc))
+    }
+
+    fn compare_lookups<'a>(
+        &'a self,
+        candidate: &'a PluginVersion,
+        active: &'a PluginVersion,
+    ) -> BoxFuture<'a, Result<Comparison, String>> {
+        Box::pin(self.lookup.compare_versions(candidate, active, &self.binder.plugins))
     }
 }

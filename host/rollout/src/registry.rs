@@ -4,7 +4,7 @@ use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
 use muster_core::health::{CheckRules, ServiceScope};
 use muster_core::naming::ServiceSnapshot;
-use muster_core::plugin::Settings;
+use muster_core::rollout::Comparison;
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
 
@@ -28,14 +28,21 @@ pub trait RolloutRegistry: Send + Sync {
     /// Applies the current cluster-wide filter bindings.
     fn rebind_filters(&self) -> BoxFuture<'_, ()>;
 
-    /// Sends the lists that `plugin` filters to their subscribers again.
+    /// Sends the lists that `plugin` filters to their subscribers again, or polls it if it is the lookup.
     fn push_filtered_lists<'a>(&'a self, plugin: &'a PluginIdentity) -> BoxFuture<'a, ()>;
 
-    /// Returns how many instances the filter `version` selects for an anonymous subscriber, or `None` if the call fails.
-    fn count_selected<'a>(
+    /// Compares the instances that two versions of a filter select for this node's subscribers. Returns an
+    /// error if the candidate fails where the active version does not.
+    fn compare_filters<'a>(
         &'a self,
-        version: &'a PluginVersion,
-        service: &'a ServiceSnapshot,
-        settings: &'a Arc<Settings>,
-    ) -> BoxFuture<'a, Option<usize>>;
+        candidate: &'a PluginVersion,
+        active: &'a PluginVersion,
+    ) -> BoxFuture<'a, Result<Comparison, String>>;
+
+    /// Like [`RolloutRegistry::compare_filters`], for the members that two versions of a lookup find.
+    fn compare_lookups<'a>(
+        &'a self,
+        candidate: &'a PluginVersion,
+        active: &'a PluginVersion,
+    ) -> BoxFuture<'a, Result<Comparison, String>>;
 }

@@ -1,7 +1,6 @@
 //! Validates a candidate against the plugin's current users and their settings.
 
 mod checks;
-mod lists;
 
 pub(crate) use checks::inconclusive;
 #[cfg(test)]
@@ -20,9 +19,6 @@ use muster_wasm::PluginVersion;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Maximum number of service lists per binding on which a filter candidate is tested.
-const MAX_SAMPLE_LISTS: usize = 3;
-
 /// The distinct settings that a plugin is used with, each with one of its users.
 #[derive(Default)]
 pub(crate) struct PluginUsers {
@@ -31,8 +27,6 @@ pub(crate) struct PluginUsers {
     pub(crate) has_instances: bool,
     /// Recorded probes of a health check.
     pub(crate) samples: Vec<Arc<ProbeSample>>,
-    /// Sample lists that a filter applies to, with its settings.
-    lists: Vec<(Settings, Arc<ServiceSnapshot>)>,
 }
 
 impl PluginUsers {
@@ -54,16 +48,9 @@ impl PluginUsers {
             }
             PluginKind::PushFilter => {
                 let used = filters.iter().filter(|filter| filter.plugin == name);
-                let settings = used
-                    .clone()
-                    .map(|filter| (filter.settings.clone(), "a filter that is in use".to_owned()));
-                let settings = settings.collect();
-                let lists = used.flat_map(|filter| {
-                    let services = registry.services(&filter.scope).into_iter();
-                    let services = services.filter(|item| !item.instances.is_empty());
-                    services.take(MAX_SAMPLE_LISTS).map(|item| (filter.settings.clone(), item))
-                });
-                Self { settings, lists: lists.collect(), ..Self::default() }
+                let settings =
+                    used.map(|filter| (filter.settings.clone(), "a filter that is in use".to_owned()));
+                Self { settings: settings.collect(), ..Self::default() }
             }
         }
     }
@@ -114,10 +101,8 @@ impl PluginUsers {
             };
         }
         match (candidate.manifest().plugin.kind, active) {
-            (PluginKind::PushFilter, Some(active)) => {
-                lists::compare_filters(candidate, active, self, secrets, registry).await
-            }
-            (PluginKind::MemberLookup, Some(active)) => lists::compare_lookups(candidate, active).await,
+            (PluginKind::PushFilter, Some(active)) => registry.compare_filters(candidate, active).await,
+            (PluginKind::MemberLookup, Some(active)) => registry.compare_lookups(candidate, active).await,
             _ => Ok(Comparison::default()),
         }
     }

@@ -17,7 +17,6 @@ use crate::runtime::registry::{
 };
 use crate::sandbox::world::PluginWorld;
 use crate::version::PluginVersion;
-use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_core::plugin::PluginKind;
@@ -118,7 +117,6 @@ impl PluginHost {
             hooks: PluginRegistry::default(),
             lookups: PluginRegistry::default(),
             filters: PluginRegistry::default(),
-            last_lookup: ArcSwapOption::empty(),
             max_in_flight,
             handle,
             runtime: Some(runtime),

@@ -121,38 +121,6 @@ impl PluginVersion {
         }
     }
 
-    /// Returns the number of instances that this version selects for a subscriber, or `None` if it is not a
-    /// filter.
-    ///
-    /// # Errors
-    /// Returns [`PluginError`] if the call failed.
-    pub fn count_selected(&self, call: FilterCall) -> Option<BoxFuture<'_, Result<usize, PluginError>>> {
-        let AnyPlugin::Filter(plugin) = &self.plugin else { return None };
-        let (plugin, name, count) = (Arc::clone(plugin), Arc::clone(&plugin.name), call.candidates.count());
-        Some(Box::pin(async move {
-            let result = self.host.run(&name, async move { push_filter::select(&plugin, call).await });
-            Ok(match result.await??.0 {
-                Selection::All => usize::try_from(count).unwrap_or(usize::MAX),
-                Selection::Only(indices) => indices.len(),
-            })
-        }))
-    }
-
-    /// Repeats the plugin's most recent lookup on this version, without a cookie. Returns `None` if it is not
-    /// a lookup, or not the lookup in use.
-    ///
-    /// # Errors
-    /// Returns [`PluginError`] if the call failed.
-    pub fn repeat_last_lookup(&self) -> Option<BoxFuture<'_, Result<LookupResponse, PluginError>>> {
-        let AnyPlugin::Lookup(plugin) = &self.plugin else { return None };
-        let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
-        let last = self.host.last_lookup.load_full().filter(|last| last.0 == name)?;
-        let call = last.1.clone();
-        Some(Box::pin(async move {
-            self.host.run(&name, async move { member_lookup::find(&plugin, call).await }).await?
-        }))
-    }
-
     /// Selects the instances that a subscriber receives from this version. Returns `None` if it is not a filter.
     ///
     /// # Errors

@@ -14,6 +14,7 @@ mod failover;
 mod hook_installs;
 mod identity;
 mod linearizability;
+mod list_rollouts;
 mod loading;
 mod lookup;
 mod members;

@@ -125,6 +125,18 @@ fn lists_are_repushed_when_their_filter_is_upgraded() {
     subscriber.drain(secs(1.0));
     // Without settings this version leaves every list unchanged.
     write_guest(&dir, "wrong_indices");
+    let wait_for_difference = |text: &str| {
+        eventually(secs(90.0), || {
+            let rollout =
+                node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0]["rollout"].clone();
+            ensure(rollout["stage"] == "paused" && rollout["differences"].to_string().contains(text), || {
+                rollout.to_string()
+            })
+        });
+    };
+    wait_for_difference(r#""gained":{"count":1,"items":["10.0.0.2:"#);
+    assert_eq!(host_count(&node, "versions"), 1);
+    plugin_ok(&node, &["accept", "guest"]);
     // Subscriptions expire after 30 s unless renewed (N201), and compilation may take longer.
     eventually(secs(90.0), || {
         renew_subscription(&node, "versions", &subscriber);
@@ -134,12 +146,9 @@ fn lists_are_repushed_when_their_filter_is_upgraded() {
     plugin_ok(&node, &["rollback", "guest"]);
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
 
-    // A version that would return an empty list is never activated.
+    // A version that would return an empty list is not activated unasked.
     write_guest(&dir, "chooses_nobody");
-    eventually(secs(90.0), || {
-        let all = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
-        ensure(all.to_string().contains("it selects none of the 2 instances"), || all.to_string())
-    });
+    wait_for_difference(r#""lost":{"count":1,"items":["10.0.0.1:"#);
     assert_eq!(host_count(&node, "versions"), 1);
 }
 

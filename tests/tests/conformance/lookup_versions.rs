@@ -22,7 +22,7 @@ fn candidate_that_loses_members_is_stopped_before_use() {
     let versions = || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
     let first = versions()[0]["versions"][0]["sha256"].clone();
     for (variant, reason) in [
-        ("nobody", r#""added":{"count":0"#),
+        ("nobody", "it finds no members, but the active version finds 1"),
         ("others", "127.0.0.77"),
         ("breaks", "it fails where the active version finds members"),
     ] {

@@ -2,16 +2,15 @@
 
 use super::binding::ActiveBinding;
 use super::cache::{CachedList, ListKey};
-use super::candidates::SnapshotCandidates;
 use super::subscribers::{ListRecipient, SubscriberInfo};
 use super::{PushFilters, lock};
 use crate::encoded::InstanceIndices;
 use muster_base::plugin_failures::{FailureKind, FailureSubject};
 use muster_core::ServiceKey;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot};
-use muster_core::plugin::{Selection, Settings};
-use muster_settings::{self as settings, FilterPolicy};
-use muster_wasm::{FilterCall, FilterSubscriber, PluginError, PluginVersion, SubscriberReads};
+use muster_core::plugin::Selection;
+use muster_settings::FilterPolicy;
+use muster_wasm::{FilterCall, PluginError, SubscriberReads};
 use std::sync::Arc;
 
 /// Maximum number of subscribers evaluated in one batch. The first is notified only when the last has a
@@ -192,19 +191,4 @@ fn failure_subject<'a>(
     ip: &'a str,
 ) -> FailureSubject<'a> {
     FailureSubject::new(FailureKind::Filter, &binding.plugin).with_service(service).with_target(ip)
-}
-
-/// Returns how many instances a filter version selects for an anonymous subscriber, or `None` if the call
-/// fails.
-pub(crate) async fn count_selected(
-    version: &PluginVersion,
-    snapshot: &ServiceSnapshot,
-    settings: &Arc<Settings>,
-) -> Option<usize> {
-    let service = snapshot.key.clone();
-    let candidates =
-        Arc::new(SnapshotCandidates::new(service.clone(), snapshot.instances.iter().cloned().collect()));
-    let (subscriber, settings) = (FilterSubscriber::default(), settings.clone());
-    let call = FilterCall { service, subscriber, candidates, settings, deadline: settings::FILTER_TIMEOUT };
-    version.count_selected(call)?.await.ok()
 }

@@ -1,5 +1,6 @@
 //! Creates lookup sources when an operator switches the lookup at runtime.
 
+use super::comparison::ActiveLookup;
 use super::plugin::{LookupGrants, LookupInput, PluginSource, unknown_lookup_error};
 use super::{LookupSchedule, MemberSource, SwitchError};
 use crate::plugins::{PluginComponent, PluginsError};
@@ -44,6 +45,7 @@ pub struct NewSource<S> {
 pub struct PluginSourceFactory {
     host: PluginHost,
     rollouts: RolloutHandle,
+    active: ActiveLookup,
     /// The node's secrets.
     secrets: SecretStore,
     file: Option<PathBuf>,
@@ -59,20 +61,23 @@ pub struct PluginSourceFactory {
 }
 
 impl PluginSourceFactory {
-    /// Creates the factory for the node at `address`.
+    /// Creates the factory for the node at `address`, which starts with the source `initial`.
     pub fn new(
         host: PluginHost,
         rollouts: RolloutHandle,
+        (active, initial): (ActiveLookup, &PluginSource),
         secrets: SecretStore,
         settings: &Settings,
         address: (&str, u16),
         clustered: bool,
     ) -> Self {
+        active.set_input(initial.input.clone());
         let file = settings.file.clone();
         let (address, port) = (address.0.to_owned(), address.1);
         Self {
             host,
             rollouts,
+            active,
             secrets,
             file,
             address,
@@ -149,6 +154,7 @@ impl SourceFactory for PluginSourceFactory {
         }
         if let Some(input) = self.new_input.take().filter(|_| used) {
             input.move_secrets_to(&self.secrets);
+            self.active.set_input(input);
         }
         if let Some(package) = self.new_file.take().filter(|_| used) {
             let identity = package.component.identity();

@@ -5,6 +5,7 @@
 
 mod admin;
 mod cache;
+mod comparison;
 mod factory;
 mod plugin;
 mod preview;
@@ -12,6 +13,7 @@ mod progress;
 mod switch;
 
 pub use admin::LookupAdmin;
+pub use comparison::ActiveLookup;
 pub use factory::PluginSourceFactory;
 pub use factory::{NewSource, SourceFactory};
 use muster_cluster::MemberList;
@@ -32,6 +34,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use switch::SwitchCommands;
+use tokio::sync::Notify;
 
 /// Lookup attempts at startup when there is no cached list. Source: Nacos `nacos.core.address-server.retry`
 /// (5).
@@ -116,6 +119,7 @@ pub struct LookupTask<M: SourceFactory> {
     progress: Arc<LookupProgress>,
     plugin_failures: PluginFailures,
     clock: Clock,
+    version_changed: Arc<Notify>,
 }
 
 impl<M: SourceFactory> LookupTask<M> {
@@ -140,6 +144,7 @@ impl<M: SourceFactory> LookupTask<M> {
             progress,
             plugin_failures,
             clock,
+            version_changed: Arc::default(),
         }
     }
 
@@ -165,6 +170,12 @@ impl<M: SourceFactory> LookupTask<M> {
         Err(NoMembers { name: self.schedule.name.clone(), reason, cache_path: self.cache.path().to_owned() })
     }
 
+    /// Makes the task poll at once when the plugin's active version changes.
+    #[must_use]
+    pub fn with_rollouts(self, active: &ActiveLookup) -> Self {
+        Self { version_changed: active.version_changed.clone(), ..self }
+    }
+
     /// Spawns the task that polls the source and handles switch commands.
     pub fn start(mut self, tasks: &Tasks, mut next: Duration) -> LookupHandle {
         let (handle, mut commands) = switch::channel(Arc::clone(&self.progress));
@@ -183,8 +194,10 @@ impl<M: SourceFactory> LookupTask<M> {
     /// Waits for the next lookup or command and runs it. Returns the delay until the next lookup.
     async fn run_iteration(&mut self, next: Duration, commands: &mut SwitchCommands) -> Duration {
         let due = tokio::time::Instant::now() + next;
+        let version_changed = self.version_changed.clone();
         tokio::select! {
             () = tokio::time::sleep_until(due) => self.poll_or_back_off().await,
+            () = version_changed.notified() => self.poll_or_back_off().await,
             command = commands.next() => {
                 let switched = self.switch(command.kind()).await;
                 let remaining = due.saturating_duration_since(tokio::time::Instant::now());

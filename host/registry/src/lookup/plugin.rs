@@ -3,7 +3,8 @@
 use super::{MemberSource, NoMembers};
 use crate::plugins::PluginComponent;
 use crate::secrets::{SecretError, SecretStore};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use muster_cluster::MemberList;
 use muster_core::plugin::{Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings};
 use muster_settings::{self as settings, STANDALONE, nearest};
 use muster_wasm::{
@@ -11,6 +12,8 @@ use muster_wasm::{
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Error returned when the lookup cannot be set up.
 #[derive(Debug, thiserror::Error)]
@@ -140,6 +143,32 @@ pub(super) struct LookupInput {
     /// Its settings still have references to secrets, which are resolved for each call.
     call: LookupCall,
     secrets: ArcSwap<SecretStore>,
+    guard: ArcSwapOption<ProbationGuard>,
+}
+
+/// Keeps a version in probation from dropping members that the previous version still finds. Its rollout
+/// notices the difference only seconds later, and needs those members to act on it.
+pub(super) struct ProbationGuard {
+    /// Identifies the version in probation.
+    candidate: Arc<Descriptor>,
+    previous: PluginVersion,
+    members: MemberList,
+    expires: Instant,
+}
+
+impl ProbationGuard {
+    /// The activation and each comparison renew the guard, so it ends soon after probation does.
+    const LIFETIME: Duration = Duration::from_secs(30);
+
+    pub(super) fn new(candidate: &PluginVersion, previous: &PluginVersion, members: &MemberList) -> Self {
+        let (previous, members) = (previous.clone(), members.clone());
+        Self {
+            candidate: candidate.descriptor(),
+            previous,
+            members,
+            expires: Instant::now() + Self::LIFETIME,
+        }
+    }
 }
 
 impl LookupInput {
@@ -180,7 +209,12 @@ impl LookupInput {
             denial_hint: missing_grants,
             deadline: *timeout,
         };
-        Ok(Self { kind: kind.clone(), call, secrets: ArcSwap::from_pointee(secrets.clone()) })
+        Ok(Self {
+            kind: kind.clone(),
+            call,
+            secrets: ArcSwap::from_pointee(secrets.clone()),
+            guard: ArcSwapOption::empty(),
+        })
     }
 
     /// Moves the secrets of this lookup to the node's store, which is reloaded when they change.
@@ -200,6 +234,44 @@ impl LookupInput {
             LookupResponse::Changed { members, lacks_ipv6, .. } => Ok((members, lacks_ipv6)),
             LookupResponse::Unchanged(_) => Ok((Vec::new(), false)),
         }
+    }
+
+    /// Returns the `HOST:PORT` of the members that `version` finds now.
+    pub(super) async fn addresses(&self, version: &PluginVersion) -> Result<BTreeSet<String>, LookupError> {
+        Ok(self.to_addresses(&self.list(version).await?.0))
+    }
+
+    fn to_addresses(&self, members: &[FoundMember]) -> BTreeSet<String> {
+        members.iter().map(|member| member_address(member, self.call.node.port)).collect()
+    }
+
+    pub(super) fn set_guard(&self, guard: ProbationGuard) {
+        self.guard.store(Some(Arc::new(guard)));
+    }
+
+    /// Renews the guard if `version` is the one that it watches, and otherwise removes it.
+    pub(super) fn record_activation(&self, version: &PluginVersion) {
+        let guard =
+            self.guard.load_full().filter(|guard| Arc::ptr_eq(&guard.candidate, &version.descriptor()));
+        self.guard.store(
+            guard.map(|guard| Arc::new(ProbationGuard::new(version, &guard.previous, &guard.members))),
+        );
+    }
+
+    /// Returns a current member that a version in probation omits although the previous version finds it.
+    async fn lost_member(&self, version: &Arc<Descriptor>, found: &[FoundMember]) -> Option<String> {
+        let guard = self.guard.load_full()?;
+        if guard.expires <= Instant::now() || !Arc::ptr_eq(&guard.candidate, version) {
+            return None;
+        }
+        let (found, members) = (self.to_addresses(found), guard.members.list().load_full());
+        let others = members.iter().skip(1).map(|member| member.address.clone());
+        let dropped: Vec<String> = others.filter(|address| !found.contains(address)).collect();
+        if dropped.is_empty() {
+            return None;
+        }
+        let previous = self.addresses(&guard.previous).await.ok()?;
+        dropped.into_iter().find(|address| previous.contains(address))
     }
 
     fn call(&self, descriptor: &Descriptor, cookie: Option<Vec<u8>>) -> Result<LookupCall, LookupError> {
@@ -247,11 +319,23 @@ impl MemberSource for PluginSource {
         let cookie = cookie.filter(|_| Arc::ptr_eq(&self.cookie_owner.load(), &descriptor));
         let call = self.input.call(&descriptor, cookie).map_err(|error| error.to_string())?;
         let response = self.plugin.find(call).await.map_err(|error| error.to_string())?;
-        if matches!(&response, LookupResponse::Changed { members, .. } if !members.is_empty()) {
+        if let LookupResponse::Changed { members, .. } = &response
+            && !members.is_empty()
+        {
+            if let Some(lost) = self.input.lost_member(&descriptor, members).await {
+                return Err(format!(
+                    "the version in probation drops {lost}, which the previous version finds"
+                ));
+            }
             self.cookie_owner.store(descriptor);
         }
         Ok(response)
     }
+}
+
+/// Returns the `HOST:PORT` under which a found member is listed.
+pub(super) fn member_address(member: &FoundMember, default_port: u16) -> String {
+    format!("{}:{}", member.address, member.port.unwrap_or(default_port))
 }
 
 /// Returns the error for a lookup that is not among the `known` ones.

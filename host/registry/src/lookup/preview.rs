@@ -1,7 +1,7 @@
 //! Tries the lookup that the settings file names, without using its result or activating its plugin.
 
 use super::factory::read_settings;
-use super::plugin::{LookupGrants, LookupInput, unknown_lookup_error};
+use super::plugin::{LookupGrants, LookupInput, member_address, unknown_lookup_error};
 use super::switch::{SWITCH_TIMEOUT, SwitchError};
 use crate::plugins::{PluginComponent, PluginsError};
 use crate::rollout::PluginSelection;
@@ -70,11 +70,6 @@ impl MemberChange {
             includes_self: !own.is_empty(),
         }
     }
-}
-
-/// Returns the `HOST:PORT` under which a found member is listed.
-pub(super) fn member_address(member: &FoundMember, default_port: u16) -> String {
-    format!("{}:{}", member.address, member.port.unwrap_or(default_port))
 }
 
 /// Tries the configured lookup on this node.

@@ -18,7 +18,7 @@ use muster_registry::desired_state::DesiredPlugins;
 use muster_registry::filters::{FilterBinder, PushFilters};
 use muster_registry::grants::PluginGrants;
 use muster_registry::lists::ListBuilder;
-use muster_registry::lookup::{LookupAdmin, LookupPreviewer};
+use muster_registry::lookup::{ActiveLookup, LookupAdmin, LookupPreviewer};
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingSender, PublishedServices, Pusher};
 use muster_registry::plugins::PluginsError;
 use muster_registry::rollout::{self, PluginFiles, RolloutHandle, VersionReporter};
@@ -104,13 +104,20 @@ pub(super) async fn start(
         naming: naming.clone(),
         sync_lock: Arc::default(),
     };
+    let members = MemberList::new(&context.host, context.port);
+    let active_lookup = ActiveLookup::new(members.clone());
     let rollout_context = rollout::RolloutContext {
         plugins: plugins.clone(),
         secrets: secrets.clone(),
         desired: desired.clone(),
         store: store.clone(),
         links: links.clone(),
-        registry: Arc::new(RolloutTarget { published: Arc::clone(&published), binder: binder.clone() }),
+        registry: Arc::new(RolloutTarget {
+            published: Arc::clone(&published),
+            binder: binder.clone(),
+            grpc: server.clone(),
+            lookup: active_lookup.clone(),
+        }),
         clock: clock.clone(),
     };
     let files = installed.files();
@@ -156,8 +163,9 @@ pub(super) async fn start(
     }
     probe::start_proposals(&stages.work, naming.clone(), clock.clone(), commands);
 
-    let members = MemberList::new(&context.host, context.port);
-    let lookup = setup::start_lookup(context, &plugins, granted, rollouts.clone(), members.clone()).await?;
+    let lookup =
+        setup::start_lookup(context, &plugins, granted, rollouts.clone(), members.clone(), active_lookup)
+            .await?;
     // Record new plugin files as active only now that the filters and the lookup work.
     installed.save().map_err(PluginsError::from)?;
     rollouts.start(&stages.work, rollout_requests, rollout_context, installed, settings);

@@ -270,6 +270,7 @@ pub(super) async fn start_lookup(
     granted: lookup::LookupGrants,
     rollouts: RolloutHandle,
     members: MemberList,
+    active: lookup::ActiveLookup,
 ) -> Result<LookupHandle, StartError> {
     let StartContext { settings, stages, data_dir, secrets, host, port, links, .. } = context;
     let (port, clustered) = (*port, links.is_some());
@@ -277,6 +278,7 @@ pub(super) async fn start_lookup(
     let factory = PluginSourceFactory::new(
         plugins.clone(),
         rollouts,
+        (active.clone(), &source),
         secrets.clone(),
         settings,
         (host, port),
@@ -285,7 +287,7 @@ pub(super) async fn start_lookup(
     let (schedule, cache_path) = (LookupSchedule::from(&settings.lookup), data_dir.file("members.json"));
     let (plugin_failures, clock) = (context.status.plugin_failures.clone(), context.clock.clone());
     let options = LookupOptions { schedule, cache_path, clustered, plugin_failures, clock };
-    let mut lookup = LookupTask::new(source, factory, options, members.clone());
+    let mut lookup = LookupTask::new(source, factory, options, members.clone()).with_rollouts(&active);
     let next = lookup.initial_lookup().await.map_err(lookup::LookupError::from)?;
     if !clustered && members.list().load().len() > 1 {
         return Err(StartError::NoClusterSecret { lookup: settings.lookup.kind.clone() });

@@ -69,8 +69,6 @@ impl MemberLookup {
         Box::pin(async move {
             let plugin = self.slot.current();
             let name = Arc::clone(&plugin.name);
-            let initial = LookupCall { cookie: None, ..call.clone() };
-            self.host.last_lookup.store(Some(Arc::new((Arc::clone(&name), initial))));
             self.host.run(&name, async move { find(&plugin, call).await }).await?
         })
     }

@@ -1,13 +1,12 @@
 //! Registry of loaded plugins, with one slot per name, and the runtime that executes them.
 
 use crate::error::PluginError;
-use crate::input::requests::LookupCall;
 use crate::runtime::code_cache::CodeCache;
 use crate::runtime::inspect::ComponentInfo;
 use crate::runtime::metrics::PluginCounters;
 use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, PluginWorld};
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use muster_core::plugin::{Descriptor, PluginKind};
 use std::{
     collections::BTreeMap,
@@ -29,8 +28,6 @@ pub(crate) struct HostInner {
     pub(crate) hooks: PluginRegistry<HookWorld>,
     pub(crate) lookups: PluginRegistry<LookupWorld>,
     pub(crate) filters: PluginRegistry<FilterWorld>,
-    /// The most recent lookup call and its plugin, for testing a candidate version with the same input.
-    pub(crate) last_lookup: ArcSwapOption<(Arc<str>, LookupCall)>,
     pub(crate) max_in_flight: usize,
     pub(crate) handle: Handle,
     pub(crate) runtime: Option<Runtime>,

@@ -109,13 +109,13 @@ pub async fn selection_is_deterministic(fixture: &HostFixture) {
     }
 }
 
-/// A version reports how many instances it would select before it is activated.
+/// A version reports which instances it would select before it is activated.
 pub async fn selection_size_is_known_before_activation(fixture: &HostFixture) {
     let manifest = || manifest_for("guest", PluginKind::PushFilter);
-    for (guest, expected) in [("chooses_nobody", 0), ("zone_filter", 5)] {
+    for (guest, expected) in [("chooses_nobody", Selection::Only(vec![])), ("zone_filter", Selection::All)] {
         let version = fixture.host.prepare(component(guest).await, manifest()).await.unwrap();
-        let selected = version.count_selected(filter_call(None, 5, "")).unwrap();
-        assert_eq!(selected.await.unwrap(), expected, "{guest}");
+        let selected = version.select(filter_call(None, 5, "")).unwrap();
+        assert_eq!(selected.await.unwrap().0, expected, "{guest}");
     }
 }
 

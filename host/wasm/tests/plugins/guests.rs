@@ -693,7 +693,7 @@ guests! {
         }
     }
     names_members {
-        async fn candidate_repeats_the_last_lookup_without_a_cookie(stage) {
+        async fn inactive_version_finds_members(stage) {
             crate::lookups::names_members(stage).await;
         }
     }

@@ -56,10 +56,9 @@ pub async fn names_members(fixture: &HostFixture) {
         fixture.host.prepare(component(guest).await, manifest).await.unwrap()
     };
     let other = prepared("names_members:others").await;
-    assert!(other.repeat_last_lookup().is_none(), "there has been no lookup yet");
     lookup.find(lookup_call("")).await.unwrap();
     for (version, expected) in [(other, &["127.0.0.77"][..]), (prepared("names_members:nobody").await, &[])] {
-        let result = version.repeat_last_lookup().unwrap().await.unwrap();
+        let result = version.find_members(lookup_call("")).unwrap().await.unwrap();
         let LookupResponse::Changed { members, .. } = result else { panic!("nothing changed") };
         assert_eq!(members.iter().map(|member| member.address.as_str()).collect::<Vec<_>>(), expected);
     }
