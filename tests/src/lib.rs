@@ -24,11 +24,13 @@ pub mod process;
 pub mod proxy;
 pub mod redis;
 pub mod secrets;
+pub mod sse;
 pub mod target;
 pub mod tls;
 pub mod udp;
 pub mod unique;
 pub mod wait;
+pub mod webhook;
 
 pub use client::Client;
 pub use cluster::Cluster;

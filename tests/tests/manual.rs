@@ -100,6 +100,8 @@ fn settings_examples_are_valid() {
     for secret in ["cluster.secret", "probe.token", "mysql-probe.password"] {
         files.write(secret, "a secret of more than 16 characters");
     }
+    files.write("bot-url", "http://127.0.0.1:9/robot/send");
+    files.write("bot-secret", "a signing secret");
     files.write("muster.toml", &settings.to_string());
     run(Command::new(binary()).arg("check-config").arg(files.path("muster.toml")), Duration::from_secs(240));
 }

@@ -13,7 +13,7 @@ use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
 use std::collections::BTreeSet;
 
 /// Prefix of the name of a revocation. No API key has it, because their names contain no colon.
-pub(crate) const REVOCATION_PREFIX: &str = "logout:";
+pub const REVOCATION_PREFIX: &str = "logout:";
 
 /// Maximum number of revocations per user. Beyond it, those that expire first are removed.
 const MAX_REVOCATIONS_PER_USER: usize = 100;

@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 pub const RAFT_OFFSET: u16 = 1_000;
 /// Offset of the cluster port from the main port. Source: Nacos `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
 pub const PORT_OFFSET: u16 = 1_001;
+/// The key in [`Member::extend_info`] that lists the event hooks that a member can deliver.
+pub const HOOKS_INFO: &str = "hooks";
 
 /// A member of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]

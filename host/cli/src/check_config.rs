@@ -1,6 +1,7 @@
 //! `muster check-config`: validates the settings without opening a port or writing a file.
 
 use super::{Failure, exit, print_line, runtime};
+use muster_events::hooks::HookRunner;
 use muster_registry::filters::PushFilters;
 use muster_registry::lookup::{LookupGrants, PluginSource};
 use muster_registry::plugins;
@@ -67,5 +68,8 @@ async fn validate_plugins(
     let Some((secrets, _)) = secrets.zip(loaded) else { return };
     errors.record(muster_registry::named_checks::validate(settings, &host, &secrets).await);
     errors.record(PushFilters::load(&host, &secrets, &settings.filters, &settings.subscribers).await);
+    errors.record(
+        HookRunner { plugins: host.clone(), secrets: secrets.clone() }.validate(&settings.hooks).await,
+    );
     errors.record(PluginSource::new(&host, &secrets, settings, granted, "127.0.0.1", 8848).await);
 }

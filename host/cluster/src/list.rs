@@ -128,6 +128,8 @@ impl MemberList {
             member.fail_access_cnt = peer.failures;
             member.id = peer.id;
             if let Some(info) = info.get(member.address.as_str()) {
+                // It may have restarted without hooks.
+                member.extend_info.remove(muster_base::member::HOOKS_INFO);
                 member.extend_info.extend(info.iter().map(|(key, value)| (key.clone(), value.clone())));
             }
         }

@@ -128,6 +128,20 @@ pub fn timing(metadata: &Metadata, key: &str) -> Option<Millis> {
     }
 }
 
+/// Why an instance changed its health or was removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Cause {
+    /// A health check.
+    Check,
+    /// Its heartbeats stopped or resumed.
+    Heartbeat,
+    /// Its client's connection ended without a deregistration.
+    Connection,
+    /// A registration, deregistration or update.
+    Request,
+}
+
 /// Operator overrides for an instance, stored separately from what its client publishes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Overlay {

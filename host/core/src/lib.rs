@@ -9,6 +9,7 @@ pub mod audit;
 pub mod cluster;
 pub mod config;
 pub mod damping;
+pub mod events;
 pub mod facts;
 pub mod fuzzy;
 pub mod health;

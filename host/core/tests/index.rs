@@ -93,6 +93,7 @@ impl TestNode {
                     | Effect::RequestOpinions { .. }
                     | Effect::Switches(_)
                     | Effect::Plugin(..)
+                    | Effect::Lost(..)
                     | Effect::Labels(_)
                     | Effect::Send { .. }
                     | Effect::Loaded => {}

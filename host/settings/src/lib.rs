@@ -12,6 +12,7 @@ pub mod declaration;
 mod directives;
 mod grpc;
 mod health;
+mod hooks;
 mod http;
 mod limits;
 mod nacos;
@@ -31,6 +32,7 @@ pub use config::ConfigSettings;
 pub use grpc::GRPC_OFFSET;
 pub use grpc::{GrpcSettings, PortTls, TlsVersion};
 pub use health::HealthSettings;
+pub use hooks::{HookSettings, MAX_HOOK_RETRY_DELAY};
 pub use http::{HttpSettings, UdpSettings};
 pub use limits::RateLimitSettings;
 pub use naming::NamingSettings;
@@ -88,6 +90,8 @@ pub struct Settings {
     pub filters: Vec<FilterSettings>,
     /// `[[subscriber]]`
     pub subscribers: Vec<SubscriberSettings>,
+    /// `[[hook]]`
+    pub hooks: Vec<HookSettings>,
     /// `[secrets]`
     pub secrets: BTreeMap<String, SecretSource>,
     /// `[log]`
@@ -225,6 +229,7 @@ impl Settings {
             lookup: root.section("lookup", LookupSettings::read),
             filters: root.list("filter", FilterSettings::read),
             subscribers: root.list("subscriber", SubscriberSettings::read).into_iter().flatten().collect(),
+            hooks: hooks::read(&mut root),
             secrets: secrets::read(&mut root),
             log: root.section("log", LogSettings::read),
             compat: root.section("compat", CompatSettings::read),

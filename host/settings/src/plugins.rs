@@ -370,6 +370,6 @@ impl SubscriberSettings {
 }
 
 /// Reads the free-form table `settings`, flattened to strings.
-fn free_form_settings(section: &mut SectionReader<'_>) -> plugin::Settings {
+pub(super) fn free_form_settings(section: &mut SectionReader<'_>) -> plugin::Settings {
     section.free_form("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened())).collect()
 }

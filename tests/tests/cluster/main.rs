@@ -12,6 +12,7 @@ mod ephemeral;
 mod facts;
 mod failover;
 mod hook_installs;
+mod hooks;
 mod identity;
 mod linearizability;
 mod list_rollouts;

@@ -200,6 +200,11 @@ fn faulty_candidates_roll_back_and_disagreeing_ones_pause_without_health_transit
     let (succeeded, output) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
     assert!(!succeeded && output.contains("rolled back during compilation"), "{output}");
     assert!(node.metric("muster_plugin_versions_rolled_back_total{reason=\"trap\"}") == 1.0);
+    let recent = node.get("/nacos/v3/admin/muster/events/recent").data();
+    let count =
+        |kind: &str| recent["items"].as_array().unwrap().iter().filter(|item| item["kind"] == kind).count();
+    assert!(count("rollout.rolled-back") >= 2 && count("rollout.paused") >= 1, "{recent}");
+    assert_eq!(count("rollout.activated"), 0, "{recent}");
     watcher.assert_no_flips();
 }
 

@@ -97,7 +97,9 @@ fn violations(principal: Option<&UserSession<'_>>, is_allowed: impl Fn(&str) -> 
     for (path, method, permission) in routes.permissions.iter().filter(|(_, method, _)| method != "gRPC") {
         let method = if method == "ANY" { "GET" } else { method };
         // These routes block, waiting for a change or for other members, or could remove all permissions.
-        let is_blocking = path.ends_with("/backup") || (path.ends_with("/listener") && method == "POST");
+        let is_blocking = path.ends_with("/backup")
+            || path.ends_with("/muster/events")
+            || (path.ends_with("/listener") && method == "POST");
         for named in [true, false] {
             let target = target(path, named);
             let reply = match principal {

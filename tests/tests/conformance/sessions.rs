@@ -50,8 +50,11 @@ fn a_session_lasts_until_its_logout_even_across_a_restart() {
     // The parameters of a new user are not the caller's credentials.
     let create = from_console("POST", "/nacos/v3/auth/user", &ended);
     node.send(&create.form(format!("username=dana&password={MARKER}-dana"))).data();
+    let mut stream = muster_tests::sse::EventStream::open(&node, &[("Cookie", &ended)]);
+    stream.wait_for("ready");
     let logout = node.send(&from_console("DELETE", SESSION, &ended));
     assert_eq!(logout.data(), json!({"revoked": true}));
+    stream.wait_for_end();
     assert!(logout.header("set-cookie").unwrap().starts_with("muster_session=; Path=/nacos; Max-Age=0"));
     for is_restarted in [false, true] {
         if is_restarted {

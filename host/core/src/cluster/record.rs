@@ -39,6 +39,9 @@ pub struct PublicationRecord {
     pub version: Version,
     /// The written state.
     pub state: PublicationState,
+    /// Marks a removal as [`RemovalReason::Disconnected`]. Older members ignore this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disconnected: bool,
 }
 
 /// Whether a publication is live or removed.
@@ -74,8 +77,11 @@ impl PublicationState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RemovalReason {
-    /// The client deregistered it or disconnected.
+    /// The client deregistered it.
     Withdrawn,
+    /// The client's connection ended. It is sent as `Withdrawn`, because older members reject unknown reasons.
+    #[serde(rename(serialize = "withdrawn"), skip_deserializing)]
+    Disconnected,
     /// One node saw its heartbeat time out. A node that still receives heartbeats may object.
     #[serde(rename = "silent")]
     Expired,
@@ -97,7 +103,7 @@ mod tests {
             PublicationState::Live(vec![Arc::new(Instance::new("10.0.0.5", 8080))]),
             PublicationState::Removed(RemovalReason::Expired),
         ] {
-            let record = PublicationRecord { key: key.clone(), version, state };
+            let record = PublicationRecord { key: key.clone(), version, state, disconnected: false };
             let text = serde_json::to_string(&record).unwrap();
             assert_eq!(serde_json::from_str::<PublicationRecord>(&text).unwrap(), record, "{text}");
         }

@@ -236,7 +236,7 @@ impl Naming {
             tracing::info!(%service, address, healthy = false, ?outcomes, "instance health changed, confirmed by other members");
             let check = self.resolve_check(&service, &instance.cluster);
             self.update_facts(id, (&service, &instance), &check, false);
-            self.record_transition(service, &instance, false, "failure confirmed by other members");
+            self.record_transition(service, &instance, false, audit::CONFIRMED_BY_MEMBERS);
         }
     }
 

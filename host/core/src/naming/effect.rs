@@ -4,6 +4,7 @@ use crate::access::Login;
 use crate::audit::ResourceChange;
 use crate::cluster::{DistroMessage, NodeId};
 use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{Cause, Instance};
 use crate::naming::snapshot::ServiceSnapshot;
 use crate::persist::{Command, Labels};
 use crate::plugin::{PluginKind, Target};
@@ -64,6 +65,8 @@ pub struct ProbeJob {
 pub enum Effect {
     /// Publish a snapshot to readers.
     Publish(Arc<ServiceSnapshot>),
+    /// These instances were removed without a deregistration. The service's next snapshot follows.
+    Lost(ServiceKey, Vec<Arc<Instance>>, Cause),
     /// Remove a service's snapshot.
     Unpublish(ServiceKey),
     /// Push a service to subscribers.

@@ -1,11 +1,13 @@
 //! Heartbeat timeouts, idle clients, and cleanup of empty services and orphaned metadata.
 
 use super::distro::WriteOrigin;
-use super::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
+use super::registry::{ClientEntry, HeartbeatState, OptionalDeadline, Publication};
 use super::{Effect, Naming, Timer};
 use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
+use crate::instance::{
+    BEAT_TIMEOUT, Cause, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing,
+};
 use crate::persist::{Command, RowKey};
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashSet};
@@ -145,6 +147,7 @@ impl Naming {
                 tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: heartbeat timed out");
                 if let Some(previous) = self.registry.unpublish(now, client, service) {
                     self.remove_target(&previous);
+                    self.report_lost(client, service, &previous);
                 }
                 self.mark_changed(now, service);
                 self.record_write(now, client, service, WriteOrigin::Node);
@@ -159,6 +162,15 @@ impl Naming {
             }
         }
         self.wait_for_beat(now, client, service);
+    }
+
+    /// Reports a publication that ended without a deregistration.
+    pub(super) fn report_lost(&mut self, client: &ClientId, service: &ServiceKey, publication: &Publication) {
+        let cause = match client {
+            ClientId::Connection(_) => Cause::Connection,
+            ClientId::Address { .. } => Cause::Heartbeat,
+        };
+        self.effects.push(Effect::Lost(service.clone(), publication.instances.to_vec(), cause));
     }
 
     fn wait_for_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {

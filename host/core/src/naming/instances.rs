@@ -4,6 +4,7 @@
 //! about fifty pointers in a service of 20,000 instances.
 
 use crate::instance::{Instance, InstanceSortKey};
+use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -134,6 +135,33 @@ impl InstanceList {
         iter
     }
 
+    /// Returns the instances that differ from those in `newer`, as (old, new) in key order. Shared nodes are
+    /// skipped, so the cost depends on the number of changes.
+    pub fn diff<'a>(&'a self, newer: &'a Self) -> Vec<InstanceDiff<'a>> {
+        let (mut old, mut new) = (Cursor::new(self), Cursor::new(newer));
+        let mut differences = Vec::new();
+        loop {
+            let order = match (old.key(), new.key()) {
+                (None, None) => return differences,
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (Some(old), Some(new)) => old.cmp(&new),
+            };
+            match order {
+                Ordering::Less => differences.extend(old.step().map(|instance| (Some(instance), None))),
+                Ordering::Greater => differences.extend(new.step().map(|instance| (None, Some(instance)))),
+                Ordering::Equal if old.skip_shared(&mut new) => {}
+                Ordering::Equal => match old.rank().cmp(&new.rank()) {
+                    Ordering::Greater => _ = old.step(),
+                    Ordering::Less => _ = new.step(),
+                    Ordering::Equal => {
+                        differences.extend(Some((old.step(), new.step())).filter(|(old, new)| old != new));
+                    }
+                },
+            }
+        }
+    }
+
     pub(super) fn get(&self, key: InstanceSortKey<'_>) -> Option<&Arc<Instance>> {
         self.root.get(key)
     }
@@ -159,6 +187,69 @@ impl InstanceList {
         }
         self.root = if root.width() > MAX_NODE_WIDTH { TreeNode::Branch(root.split().into()) } else { root };
         previous
+    }
+}
+
+/// An instance before and after a change; `None` where it does not exist.
+pub type InstanceDiff<'a> = (Option<&'a Arc<Instance>>, Option<&'a Arc<Instance>>);
+
+/// The unvisited part of a list, with the next entry last.
+struct Cursor<'a>(Vec<CursorEntry<'a>>);
+
+enum CursorEntry<'a> {
+    Node(&'a TreeNode),
+    Instance(&'a Arc<Instance>),
+}
+
+impl<'a> Cursor<'a> {
+    fn new(list: &'a InstanceList) -> Self {
+        Self(if list.is_empty() { Vec::new() } else { vec![CursorEntry::Node(&list.root)] })
+    }
+
+    fn key(&self) -> Option<InstanceSortKey<'a>> {
+        self.0.last().map(|entry| match *entry {
+            CursorEntry::Node(node) => node.first().sort_key(),
+            CursorEntry::Instance(instance) => instance.sort_key(),
+        })
+    }
+
+    /// Orders the next entries of two cursors: the larger one must be opened first.
+    fn rank(&self) -> u8 {
+        match self.0.last() {
+            Some(CursorEntry::Node(TreeNode::Branch(_))) => 2,
+            Some(CursorEntry::Node(TreeNode::Leaf(_))) => 1,
+            _ => 0,
+        }
+    }
+
+    /// Takes the next entry if it is an instance, and opens it if it is a node.
+    fn step(&mut self) -> Option<&'a Arc<Instance>> {
+        match self.0.pop()? {
+            CursorEntry::Instance(instance) => return Some(instance),
+            CursorEntry::Node(TreeNode::Leaf(all)) => {
+                self.0.extend(all.iter().rev().map(CursorEntry::Instance))
+            }
+            CursorEntry::Node(TreeNode::Branch(all)) => {
+                self.0.extend(all.iter().rev().map(CursorEntry::Node))
+            }
+        }
+        None
+    }
+
+    /// Skips the next entry of both cursors if it is the same allocation.
+    fn skip_shared(&mut self, other: &mut Self) -> bool {
+        use {CursorEntry::Node, TreeNode::Branch, TreeNode::Leaf};
+        let is_shared = match (self.0.last(), other.0.last()) {
+            (Some(Node(Leaf(a))), Some(Node(Leaf(b)))) => Arc::ptr_eq(a, b),
+            (Some(Node(Branch(a))), Some(Node(Branch(b)))) => Arc::ptr_eq(a, b),
+            (Some(CursorEntry::Instance(a)), Some(CursorEntry::Instance(b))) => Arc::ptr_eq(a, b),
+            _ => false,
+        };
+        if is_shared {
+            self.0.pop();
+            other.0.pop();
+        }
+        is_shared
     }
 }
 
@@ -298,5 +389,27 @@ mod tests {
         let (shown, contested) = InstanceList::deduplicate(vec![first.clone(), at(1), at(2), at(2)]);
         assert!(shown.iter().eq(&[at(1), at(2)]) && Arc::ptr_eq(&shown[1], &first));
         assert!(contested.iter().eq(&[at(2)]));
+    }
+
+    #[test]
+    fn diff_equals_a_comparison_of_all_instances() {
+        let mut list = InstanceList::default();
+        let mut random = 7;
+        let mut next = |bound: u64| {
+            random = crate::cluster::owner::mix(random);
+            u16::try_from(random % bound).unwrap()
+        };
+        for round in 0..300 {
+            let before = list.clone();
+            for _ in 0..next(if round % 10 == 0 { 400 } else { 6 }) {
+                let instance = Instance { healthy: next(2) == 0, ..Instance::new("127.0.0.1", next(900)) };
+                let is_kept = next(300) >= round;
+                list.put(instance.sort_key(), is_kept.then(|| Arc::new(instance.clone())));
+            }
+            let at =
+                |port| (before.get(("127.0.0.1", port, "DEFAULT")), list.get(("127.0.0.1", port, "DEFAULT")));
+            let expected: Vec<_> = (0..900).map(at).filter(|(old, new)| old != new).collect();
+            assert_eq!(before.diff(&list), expected, "round {round}");
+        }
     }
 }

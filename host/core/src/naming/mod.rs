@@ -39,7 +39,7 @@ pub use effect::{Effect, ProbeJob, Subscription, TargetId};
 pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
 pub use facts_state::FactValue;
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
-pub use instances::{InstanceList, Iter};
+pub use instances::{InstanceDiff, InstanceList, Iter};
 pub use probe::{ProbeLimits, ProbeReport, ProbeState};
 pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use quota::{QuotaExceeded, Quotas};
@@ -496,7 +496,7 @@ impl Naming {
     /// Removes a client with its publications and subscriptions.
     pub fn disconnect(&mut self, now: Millis, id: &ClientId) {
         let origin =
-            if matches!(id, ClientId::Connection(_)) { WriteOrigin::Client } else { WriteOrigin::Node };
+            if matches!(id, ClientId::Connection(_)) { WriteOrigin::Disconnect } else { WriteOrigin::Node };
         let Some(client) = self.registry.clients.get(id) else { return };
         let services: Vec<ServiceKey> = client.services.iter().cloned().collect();
         let subscriptions: Vec<ServiceKey> =
@@ -504,6 +504,7 @@ impl Naming {
         for service in services {
             if let Some(previous) = self.registry.unpublish(now, id, &service) {
                 self.remove_target(&previous);
+                self.report_lost(id, &service, &previous);
                 self.mark_changed(now, &service);
                 self.record_write(now, id, &service, origin);
             }

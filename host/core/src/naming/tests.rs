@@ -72,6 +72,7 @@ impl TestNode {
             Effect::Propose { command, .. } => self.commit(&command),
             Effect::Switches(_)
             | Effect::Plugin(..)
+            | Effect::Lost(..)
             | Effect::Labels(_)
             | Effect::Send { .. }
             | Effect::Loaded => {}

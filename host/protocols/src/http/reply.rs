@@ -5,6 +5,7 @@ use super::error::{ApiError, ApiErrorKind, ErrorFormat};
 use super::stream::{BodyAborted, BodyStream, BodyWriter, stream};
 use crate::json_splice::splice;
 use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamExt};
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body::{Frame, SizeHint};
@@ -40,6 +41,19 @@ enum BodyKind {
     Chunks([Bytes; 3]),
     /// Produced while it is sent.
     Stream(BodyStream),
+    /// Produced when the connection is ready to send.
+    Events(EventBody),
+}
+
+struct EventBody {
+    messages: BoxStream<'static, Bytes>,
+    guard: Option<Box<dyn Send>>,
+}
+
+impl std::fmt::Debug for EventBody {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("EventBody").finish_non_exhaustive()
+    }
 }
 
 impl ResponseBody {
@@ -67,8 +81,10 @@ impl ResponseBody {
     /// Holds the result of `make_guard` until a streamed body has been sent. Does not call it for other
     /// bodies.
     pub(super) fn attach_guard<T: Send + 'static>(&mut self, make_guard: impl FnOnce() -> T) {
-        if let Some(BodyKind::Stream(stream)) = self.0.as_deref_mut() {
-            stream.attach_guard(make_guard());
+        match self.0.as_deref_mut() {
+            Some(BodyKind::Stream(stream)) => stream.attach_guard(make_guard()),
+            Some(BodyKind::Events(events)) => events.guard = Some(Box::new(make_guard())),
+            Some(BodyKind::Chunks(_)) | None => {}
         }
     }
 
@@ -76,7 +92,7 @@ impl ResponseBody {
     fn remaining(&self) -> Option<u64> {
         match self.0.as_deref() {
             Some(BodyKind::Chunks(pieces)) => Some(pieces.iter().map(|piece| piece.len() as u64).sum()),
-            Some(BodyKind::Stream(_)) => None,
+            Some(BodyKind::Stream(_) | BodyKind::Events(_)) => None,
             None => Some(0),
         }
     }
@@ -95,6 +111,7 @@ impl http_body::Body for ResponseBody {
                 pieces.iter_mut().find(|piece| !piece.is_empty()).map(std::mem::take).map(Ok)
             }
             Some(BodyKind::Stream(stream)) => ready!(stream.poll_next(context)),
+            Some(BodyKind::Events(events)) => ready!(events.messages.poll_next_unpin(context)).map(Ok),
             None => None,
         };
         Poll::Ready(next.map(|piece| piece.map(Frame::data)))
@@ -150,6 +167,19 @@ pub fn json_streamed(
 /// Streams newline-delimited JSON.
 pub fn json_lines(stream: BodyStream) -> HttpResponse {
     reply(StatusCode::OK, JSON_LINES, ResponseBody::streamed(stream))
+}
+
+/// Streams server-sent events. `messages` is polled only as fast as the client reads.
+pub fn event_stream(messages: BoxStream<'static, Bytes>) -> HttpResponse {
+    let body = ResponseBody(Some(Box::new(BodyKind::Events(EventBody {
+        messages: messages.fuse().boxed(),
+        guard: None,
+    }))));
+    let mut reply = reply(StatusCode::OK, HeaderValue::from_static("text/event-stream"), body);
+    reply.headers_mut().insert(http::header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    // Stops nginx from buffering the stream.
+    reply.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    reply
 }
 
 /// Streams a file download. `name` must not contain quotes.

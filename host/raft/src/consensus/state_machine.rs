@@ -68,7 +68,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let Some(first) = entries.first().map(|entry| entry.log_id) else { return Ok(Vec::new()) };
         let level = entries.iter().map(level).max().unwrap_or_default();
         let feed = self.publisher.feed().clone();
-        let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants(key))).await;
+        let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants_change(key))).await;
         let outcome = outcome.map_err(|error| {
             tracing::error!(index = first.index, %error, "committed entries cannot be applied");
             StorageIOError::apply(first, any_error(&error))

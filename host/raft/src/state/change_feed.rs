@@ -57,6 +57,12 @@ impl ChangeFeed {
             || matches!(key, RowKey::Config(_) | RowKey::Namespace(_) | RowKey::Quota(_) | RowKey::Access(_))
     }
 
+    /// Like [`Self::wants`], for a row that an entry changes. New entries of the health log tell every member why
+    /// an instance changed.
+    pub(crate) fn wants_change(&self, key: &RowKey) -> bool {
+        self.wants(key) || matches!(key, RowKey::HealthTransition(_))
+    }
+
     /// Sends the naming loop's rows in batches until `send_batch` returns false.
     pub(crate) fn read_naming_rows(
         &self,
@@ -152,7 +158,7 @@ impl ChangePublisher {
                 let (naming, others): (Vec<_>, Vec<_>) =
                     changes.into_iter().partition(|change| change.key.family() == RowFamily::Naming);
                 let observed: Vec<_> =
-                    others.into_iter().filter(|change| self.feed.wants(&change.key)).collect();
+                    others.into_iter().filter(|change| self.feed.wants_change(&change.key)).collect();
                 if !observed.is_empty() {
                     observer.changed(observed);
                 }

@@ -11,6 +11,7 @@ use muster_core::naming::{Effect, ProbeJob, ServiceSnapshot, Subscription};
 use muster_core::persist::Command;
 use muster_core::switches::Switches;
 use muster_core::{Millis, ServiceKey};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -73,15 +74,27 @@ impl std::fmt::Debug for EffectExecutors {
 impl EffectExecutors {
     /// Executes effects in order.
     pub(super) fn execute(&self, effects: Vec<Effect>) {
+        let mut lost = BTreeMap::<ServiceKey, Vec<_>>::new();
         for effect in effects {
             match effect {
                 Effect::Publish(snapshot) => {
                     let (key, exists) = (snapshot.key.clone(), !snapshot.instances.is_empty());
-                    let existed = self.published.publish(snapshot);
+                    let existed = self.published.publish(snapshot.clone());
+                    self.published.updates().record(
+                        &key,
+                        Some(snapshot),
+                        lost.remove(&key).unwrap_or_default(),
+                    );
                     self.notify_existence(&key, existed, exists);
+                }
+                Effect::Lost(key, instances, cause) => {
+                    lost.entry(key)
+                        .or_default()
+                        .extend(instances.into_iter().map(|instance| (instance, cause)));
                 }
                 Effect::Unpublish(key) => {
                     let existed = self.published.remove(&key);
+                    self.published.updates().record(&key, None, Vec::new());
                     self.notify_existence(&key, existed, false);
                 }
                 Effect::Switches(switches) => self.switches.store(switches),

@@ -10,12 +10,14 @@ mod handle;
 mod published;
 mod replication;
 mod sorted_keys;
+mod updates;
 
 pub use effects::{EffectExecutors, OpinionRequest, Proposal, Pusher};
 pub use executor::NamingSender;
 pub use handle::{NamingError, NamingHandle, WriteError};
 pub use published::{PublishedService, PublishedServices};
 pub(crate) use sorted_keys::SortedKeys;
+pub use updates::{ServiceUpdates, UpdateBatch};
 
 use executor::{ExecutorState, NamingExecutor, QUEUE_CAPACITY, QueuedStep};
 use muster_base::clock::Clock;

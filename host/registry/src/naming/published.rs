@@ -2,6 +2,7 @@
 //! state.
 
 use super::sorted_keys::SortedKeys;
+use super::updates::ServiceUpdates;
 use crate::encoded::EncodedLists;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
@@ -20,6 +21,7 @@ pub struct PublishedServices {
     namespaces: Mutex<BTreeMap<String, NamespaceIndex>>,
     change_count: AtomicU64,
     check_rules: CheckRules,
+    updates: ServiceUpdates,
 }
 
 /// The services of one namespace, sorted by group and name. Cheap to clone.
@@ -79,6 +81,11 @@ impl PublishedServices {
     /// Returns a counter that increases with every change, for polling.
     pub fn change_count(&self) -> u64 {
         self.change_count.load(Ordering::Acquire)
+    }
+
+    /// Returns the changes that events are derived from.
+    pub const fn updates(&self) -> &ServiceUpdates {
+        &self.updates
     }
 
     /// Returns the number of services.

@@ -48,6 +48,7 @@ pub(crate) struct RouteStates {
     pub(crate) plugins: Arc<PluginApi>,
     pub(crate) lookup: Arc<LookupAdmin>,
     pub(crate) configs: Arc<ConfigHttpState>,
+    pub(crate) events: Arc<muster_events::http::EventsApi>,
     pub(crate) access: Arc<AccessControl>,
     pub(crate) core: Arc<CoreApi>,
     pub(crate) loader: Arc<LoaderApi>,
@@ -64,6 +65,7 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     let mut table = HttpRouteTable::default();
     muster_registry::http::routes(&mut table, &states.services, &states.plugins, &states.lookup);
     muster_config::http::routes(&mut table, &states.configs);
+    muster_events::http::routes(&mut table, &states.events);
     muster_access::http::routes(&mut table, &states.access);
     core::routes(&mut table.scope(&states.core, ResourceKind::Members));
     console::routes(&mut table.scope(&states.core, ResourceKind::Node));

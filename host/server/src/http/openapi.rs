@@ -17,7 +17,7 @@ macro_rules! fragments {
 }
 
 const FRAGMENTS: &[(&str, &str)] =
-    fragments!["access", "configs", "facts", "lookup", "members", "naming", "overview", "plugins"];
+    fragments!["access", "configs", "events", "facts", "lookup", "members", "naming", "overview", "plugins"];
 
 /// The sections that a fragment may add entries to.
 const SECTIONS: [&str; 3] = ["/paths", "/components/schemas", "/components/parameters"];

@@ -5,7 +5,9 @@ use super::error::StartError;
 use super::limits::rate_limits;
 use super::ports::{self, BoundPort, GrpcPorts, Ports};
 use super::ready::{self, ReadyFile};
-use super::{Node, PortsTls, ShutdownStages, durable, frontend, members, registry, secret_files, setup};
+use super::{
+    Node, PortsTls, ShutdownStages, durable, events, frontend, members, registry, secret_files, setup,
+};
 use crate::http::{ConsoleFiles, WebConsole};
 use crate::overview::{self, NodeOverview};
 use crate::survey::activity::MemberPorts;
@@ -15,6 +17,7 @@ use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{MemberLinks, Psk};
 use muster_config::{ConfigIndex, ConfigService};
 use muster_core::persist::{RowChange, RowFamily};
+use muster_events::Events;
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::{ChangeFeed, InitialRows, RowObserver, Store, Transport};
 use muster_registry::naming::{self, NamingInbox, NamingSender};
@@ -24,18 +27,21 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Passes committed changes to the configuration index and the accounts.
+/// Passes committed changes to the configuration index, the accounts and the event bus.
 struct ChangeDispatcher {
+    events: Events,
     configs: Arc<ConfigIndex>,
     accounts: Arc<AccountIndex>,
 }
 
 impl RowObserver for ChangeDispatcher {
     fn changed(&self, changes: Vec<RowChange>) {
+        let events = self.events.prepare(&changes, |key| self.configs.get(key));
         let (access_changes, others): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|change| change.key.family() == RowFamily::Access);
         self.accounts.changed(access_changes);
         self.configs.changed(others);
+        self.events.publish(events);
     }
 }
 
@@ -57,6 +63,7 @@ pub(super) struct OpenedNode {
     configs: Arc<ConfigIndex>,
     /// Users and permissions; follows the store likewise.
     accounts: Arc<AccountIndex>,
+    events: Events,
     /// Whether the data directory was empty.
     is_new: bool,
     pub(super) store: Store,
@@ -91,7 +98,9 @@ impl OpenedNode {
         let options = setup::raft_options(settings, &data_dir, &host, http.1.port());
         let transport = cluster.as_ref().map(|(_, _, links)| Arc::new(links.clone()) as Arc<dyn Transport>);
         let (configs, accounts) = (Arc::new(ConfigIndex::default()), Arc::new(AccountIndex::default()));
-        let dispatcher = ChangeDispatcher { configs: configs.clone(), accounts: accounts.clone() };
+        let events = Events::new(&settings.hooks);
+        let dispatcher =
+            ChangeDispatcher { events: events.clone(), configs: configs.clone(), accounts: accounts.clone() };
         let feed = ChangeFeed { naming: committed, observer: Some(Arc::new(dispatcher)) };
         // Poll the store first: its file is read on another thread while this one creates the plugin host.
         let (opened, plugins) =
@@ -125,6 +134,7 @@ impl OpenedNode {
             plugins,
             configs,
             accounts,
+            events,
             is_new,
             store,
             requests,
@@ -162,6 +172,7 @@ impl OpenedNode {
             store: store.clone(),
             secrets: secrets.clone(),
             access: access.clone(),
+            events: self.events,
             rate_limits: rate_limits(settings)?,
             links: cluster.as_ref().map(|(_, _, links)| links.clone()),
             host,
@@ -174,6 +185,7 @@ impl OpenedNode {
         };
         let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
         let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
+        events::start_hooks(&context, &registry).await?;
         let overview = NodeOverview::new(overview::OverviewSources {
             status: Arc::clone(&status),
             store: store.clone(),
@@ -194,6 +206,8 @@ impl OpenedNode {
         let console = settings.http.console.then(|| WebConsole::new(&settings.http.context_path, console));
         let frontend = frontend::frontend(&context, &registry, &configs, overview, console);
         let listener = ports::listen("http.bind", http_socket, http)?;
+        durable::update_status(&store, &status);
+        events::start_observer(&context, &registry).await;
         registry.members.mark_ready();
         hub.iter().for_each(muster_cluster::ClusterHub::ready);
         durable::update_status(&store, &status);

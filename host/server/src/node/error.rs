@@ -48,6 +48,9 @@ pub enum StartError {
     /// A named health check cannot be used.
     #[error(transparent)]
     NamedChecks(#[from] InvalidNamedChecks),
+    /// An event hook cannot be used.
+    #[error(transparent)]
+    Hook(#[from] muster_events::hooks::InvalidHook),
     /// The files for TLS cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -113,6 +116,7 @@ impl StartError {
             Self::Secret(_)
             | Self::Filter(_)
             | Self::NamedChecks(_)
+            | Self::Hook(_)
             | Self::Plugins(_)
             | Self::Tls(_)
             | Self::ClusterSecret(_)

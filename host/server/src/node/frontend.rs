@@ -48,7 +48,9 @@ fn route_states(
     } = registry;
     let published = naming.published().clone();
     let used_namespaces = move || published.namespaces();
+    let events = super::events::api(context, registry);
     RouteStates {
+        events: events.clone(),
         services: registry.services.clone(),
         plugins: Arc::new(PluginApi {
             plugins: plugins.clone(),
@@ -101,6 +103,7 @@ fn route_states(
             clock: clock.clone(),
         }),
         metrics: Arc::new(MetricsApi {
+            events,
             status: status.clone(),
             overview,
             store: store.clone(),

@@ -7,6 +7,7 @@ mod assemble;
 mod data_dir;
 mod durable;
 mod error;
+mod events;
 mod frontend;
 mod limits;
 mod members;

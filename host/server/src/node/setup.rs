@@ -55,6 +55,7 @@ pub(super) struct StartContext<'a> {
     pub(super) store: Store,
     pub(super) secrets: SecretStore,
     pub(super) access: AccessControl,
+    pub(super) events: muster_events::Events,
     pub(super) rate_limits: RateLimits,
     /// Connections to the other members; `None` on a standalone node.
     pub(super) links: Option<MemberLinks>,

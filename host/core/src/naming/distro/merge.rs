@@ -13,7 +13,7 @@ impl Naming {
     /// Applies the record if it is newer. If it is older, the sender gets the newer one.
     pub(super) fn merge(&mut self, now: Millis, from: NodeId, record: PublicationRecord) {
         let Some(distro) = &mut self.distro else { return };
-        let PublicationRecord { key, version, state } = record;
+        let PublicationRecord { key, version, state, disconnected } = record;
         if version.is_too_far_ahead(distro.wall_time(now)) {
             distro.counters.future_records += 1;
             tracing::error!(
@@ -36,6 +36,9 @@ impl Naming {
         }
         distro.counters.merged += 1;
         match state {
+            PublicationState::Removed(_) if disconnected => {
+                self.merge_removal(now, &key, version, RemovalReason::Disconnected);
+            }
             PublicationState::Removed(reason) => self.merge_removal(now, &key, version, reason),
             PublicationState::Live(instances) => self.merge_live(now, &key, version, instances),
         }
@@ -49,6 +52,9 @@ impl Naming {
         }
         let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) else { return };
         tracing::debug!(client = %key.client, service = %key.service, ?reason, "removed by another node");
+        if reason != RemovalReason::Withdrawn {
+            self.report_lost(&key.client, &key.service, &previous);
+        }
         self.remove_target(&previous);
         self.mark_changed(now, &key.service);
         if self
@@ -160,6 +166,7 @@ impl Naming {
     pub(super) fn write_removal(&mut self, now: Millis, key: &PublicationKey) {
         if let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) {
             self.remove_target(&previous);
+            self.report_lost(&key.client, &key.service, &previous);
             self.mark_changed(now, &key.service);
         }
         if !self.is_local(&key.client) {

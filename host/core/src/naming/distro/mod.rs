@@ -86,8 +86,10 @@ pub struct DistroCounters {
 /// The cause of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteOrigin {
-    /// The client registered, deregistered or disconnected.
+    /// The client registered or deregistered.
     Client,
+    /// The client's connection ended.
+    Disconnect,
     /// This node saw a heartbeat time out or resume.
     Node,
 }
@@ -96,6 +98,7 @@ impl WriteOrigin {
     fn removal_reason(self) -> RemovalReason {
         match self {
             Self::Client => RemovalReason::Withdrawn,
+            Self::Disconnect => RemovalReason::Disconnected,
             Self::Node => RemovalReason::Expired,
         }
     }
@@ -135,7 +138,9 @@ impl Distro {
             (WriteOrigin::Node, Some(known)) => {
                 Version { stamp: known.stamp.saturating_add(1), node: self.id }
             }
-            (WriteOrigin::Node, None) | (WriteOrigin::Client, _) => self.clock.next(self.wall_time(now)),
+            (WriteOrigin::Node, None) | (WriteOrigin::Client | WriteOrigin::Disconnect, _) => {
+                self.clock.next(self.wall_time(now))
+            }
         };
         self.clock.observe(version);
         self.ledger.put(now, &key, version, (!is_live).then_some(origin.removal_reason()));
@@ -262,7 +267,7 @@ impl Naming {
                 let is_live = self.registry.publication(client, service).is_some();
                 distro.write(now, PublicationKey::new(client, service), origin, is_live).stamp
             }
-            (None, WriteOrigin::Client) => {
+            (None, WriteOrigin::Client | WriteOrigin::Disconnect) => {
                 self.client_writes += 1;
                 self.client_writes
             }
@@ -368,5 +373,6 @@ fn record(
             PublicationState::Live(service.publications.get(&key.client)?.instances.to_vec())
         }
     };
-    Some(PublicationRecord { key: key.clone(), version: entry.version, state })
+    let disconnected = entry.removed == Some(RemovalReason::Disconnected);
+    Some(PublicationRecord { key: key.clone(), version: entry.version, state, disconnected })
 }

@@ -142,6 +142,7 @@ impl World {
             | Effect::Propose { .. }
             | Effect::Switches(_)
             | Effect::Plugin(..)
+            | Effect::Lost(..)
             | Effect::Labels(_) => {}
         }
     }

@@ -128,6 +128,15 @@ metrics! { CURRENT:
     PLUGIN_ACTIVATED = Counter "muster_plugin_versions_activated_total" [] "Versions of plugins that became active";
     PLUGIN_ROLLED_BACK = Counter "muster_plugin_versions_rolled_back_total" ["reason"] "Plugin versions that were rolled back";
 
+    // Events and hooks.
+    EVENTS = Counter "muster_events_total" [] "Events that this node derived";
+    EVENT_STREAMS = Gauge "muster_event_streams" [] "Open streams of server-sent events";
+    HOOK_ACTIVE = Gauge "muster_hook_active" ["hook"] "1 on the member that delivers a hook's events";
+    HOOK_QUEUED = Gauge "muster_hook_queued_events" ["hook"] "Events that are waiting or being delivered";
+    HOOK_DELIVERED = Counter "muster_hook_delivered_events_total" ["hook"] "Events that were delivered";
+    HOOK_DROPPED = Counter "muster_hook_dropped_events_total" ["hook", "reason"] "Events that were lost, because the queue was full or the receiver rejected them";
+    HOOK_FAILURES = Counter "muster_hook_failures_total" ["hook"] "Delivery attempts that failed";
+
     // The process, with the names that Prometheus's client libraries use.
     PROCESS_MEMORY = Gauge "process_resident_memory_bytes" [] "Resident memory";
     PROCESS_VIRTUAL = Gauge "process_virtual_memory_bytes" [] "Virtual memory; plugins reserve much more than they use";

@@ -17,6 +17,8 @@ use muster_cluster::{LinkCounters, MemberLinks, MemberRoster};
 use muster_config::ConfigService;
 use muster_core::naming::{DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters};
 use muster_core::rollout::RolloutStage;
+use muster_events::HookStats;
+use muster_events::http::EventsApi;
 use muster_protocols::async_handler;
 use muster_protocols::grpc::{self, GrpcCounters};
 use muster_protocols::http::error::{ApiError, ErrorFormat};
@@ -47,6 +49,7 @@ pub(crate) const PATH: &str = "/metrics";
 pub(crate) struct MetricsApi {
     pub(crate) status: Arc<NodeStatus>,
     pub(crate) overview: NodeOverview,
+    pub(crate) events: Arc<EventsApi>,
     pub(crate) store: Store,
     pub(crate) naming: NamingHandle,
     pub(crate) configs: ConfigService,
@@ -107,6 +110,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     write_grpc_requests(&mut scrape, &app.grpc);
     write_plugins(&mut scrape, &PluginSeries::collect(app.plugins.list(), &app.rollouts.views()));
     write_rollouts(&mut scrape, &app.rollouts);
+    write_events(&mut scrape, &app.events);
     write_process(&mut scrape, &process.unwrap_or_default());
     Ok(reply::text(StatusCode::OK, scrape.finish().map_err(|error| ApiError::internal(&error))?))
 }
@@ -342,6 +346,24 @@ fn write_plugins(scrape: &mut Scrape, plugins: &[PluginSeries]) {
     };
     write_labelled(&all::PLUGIN_FAULTS, |plugin| &plugin.counters.faults);
     write_labelled(&all::PLUGIN_VERDICTS, |plugin| &plugin.counters.verdicts);
+}
+
+fn write_events(scrape: &mut Scrape, api: &EventsApi) {
+    scrape.add_single(&all::EVENTS, api.events.count());
+    scrape.add_single(&all::EVENT_STREAMS, api.streams.open());
+    let mut per_hook = |metric, value: fn(&HookStats) -> u64| {
+        let mut samples = scrape.metric(metric);
+        api.events.hook_stats().for_each(|(hook, stats)| samples.add(&[hook], value(&stats)));
+    };
+    per_hook(&all::HOOK_ACTIVE, |stats| stats.is_active.into());
+    per_hook(&all::HOOK_QUEUED, |stats| stats.queued as u64);
+    per_hook(&all::HOOK_DELIVERED, |stats| stats.delivered);
+    per_hook(&all::HOOK_FAILURES, |stats| stats.failures);
+    let mut dropped = scrape.metric(&all::HOOK_DROPPED);
+    for (hook, stats) in api.events.hook_stats() {
+        dropped.add(&[hook, "overflow"], stats.overflowed);
+        dropped.add(&[hook, "rejected"], stats.rejected);
+    }
 }
 
 fn write_rollouts(scrape: &mut Scrape, rollouts: &RolloutHandle) {

@@ -1,0 +1,255 @@
+//! The health history of all instances, services and members, in bounded memory.
+//!
+//! Every subject that exists has a [`Track`] of fixed size. The tracks of departed subjects and the log of
+//! transitions have fixed limits, beyond which the oldest are evicted.
+
+use super::event::{Event, Subject};
+use super::kind::EventKind;
+use super::reasons::Reason;
+use super::track::{Counts, HealthState, Track};
+use crate::ids::ServiceKey;
+use crate::instance::{Cause, Instance};
+use crate::time::Millis;
+use arcstr::ArcStr;
+use serde::Serialize;
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
+
+/// Maximum number of transitions per service, so that one flapping service cannot evict all others.
+pub const MAX_SERVICE_TRANSITIONS: u16 = 500;
+const MAX_MEMBER_TRANSITIONS: usize = 100;
+/// Maximum number of tracks of departed instances, and of departed services.
+const MAX_DEPARTED: usize = 20_000;
+const MAX_LOG_BYTES: usize = 12 << 20;
+/// Memory of a transition without its text: an entry of a half-full tree, and the headers of three strings.
+const TRANSITION_BYTES: usize = 2 * (16 + size_of::<Transition>()) + 3 * 24;
+
+/// Identifies an instance within its service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct InstanceAddress {
+    /// IP address or host name.
+    pub ip: ArcStr,
+    /// Port number.
+    pub port: u16,
+    /// Service cluster.
+    #[serde(rename = "clusterName")]
+    pub cluster: ArcStr,
+}
+
+impl From<&Instance> for InstanceAddress {
+    fn from(instance: &Instance) -> Self {
+        Self { ip: instance.ip.clone(), port: instance.port, cluster: instance.cluster.clone() }
+    }
+}
+
+/// A change of an instance's health, or of a service's state for another reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Transition {
+    /// Time since the Unix epoch.
+    pub at: Millis,
+    /// The instance; `None` for the service.
+    #[serde(flatten)]
+    pub instance: Option<InstanceAddress>,
+    /// The new state.
+    pub state: HealthState,
+    /// Its cause.
+    pub cause: Cause,
+    /// The verdict, if that was a check.
+    #[serde(flatten)]
+    pub reason: Option<Reason>,
+    /// The service's instances afterwards.
+    #[serde(flatten)]
+    pub counts: Counts,
+}
+
+impl Transition {
+    fn bytes(&self) -> usize {
+        let address = self.instance.as_ref().map_or(0, |instance| instance.ip.len() + instance.cluster.len());
+        TRANSITION_BYTES + address + self.reason.as_ref().map_or(0, Reason::size)
+    }
+}
+
+/// Tracks by the hash of their subject. A tree, because a hash table under churn grows to several times its
+/// contents.
+#[derive(Debug, Default)]
+struct Tracks {
+    all: BTreeMap<u64, Track>,
+    departed: VecDeque<u64>,
+}
+
+impl Tracks {
+    fn get(&self, key: u64) -> Track {
+        self.all.get(&key).copied().unwrap_or_default()
+    }
+
+    fn entry(&mut self, key: u64) -> &mut Track {
+        let track = self.all.entry(key).or_default();
+        track.has_departed = false;
+        track
+    }
+
+    /// Marks a subject as gone, and returns the key of the track that this evicts.
+    fn depart(&mut self, now: Millis, key: u64) -> Option<u64> {
+        let track = self.all.get_mut(&key)?;
+        track.set(now, HealthState::Unknown);
+        track.has_departed = true;
+        let oldest = if self.departed.len() >= MAX_DEPARTED { self.departed.pop_front() } else { None };
+        self.departed.push_back(key);
+        let evicted = oldest.filter(|oldest| *oldest != key && self.get(*oldest).has_departed)?;
+        self.all.remove(&evicted);
+        Some(evicted)
+    }
+}
+
+#[derive(Debug, Default)]
+struct MemberHistory {
+    track: Track,
+    /// Whether it was seen serving since it was last down.
+    has_served: bool,
+    transitions: VecDeque<(Millis, HealthState)>,
+}
+
+/// What this node saw in the last 24 hours. Times count from the Unix epoch.
+#[derive(Debug, Default)]
+pub struct HealthHistory {
+    /// Randomly keyed, so that nobody can choose a name that collides with another.
+    hasher: RandomState,
+    recorded_since: Option<Millis>,
+    instances: Tracks,
+    services: Tracks,
+    /// By service and sequence number.
+    log: BTreeMap<(u64, u64), Transition>,
+    log_bytes: usize,
+    next_sequence: u64,
+    members: BTreeMap<Box<str>, MemberHistory>,
+}
+
+impl HealthHistory {
+    /// Returns when recording began.
+    pub const fn recorded_since(&self) -> Option<Millis> {
+        self.recorded_since
+    }
+
+    /// Returns the history of a service.
+    pub fn service(&self, service: &ServiceKey) -> Track {
+        self.services.get(self.service_key(service))
+    }
+
+    /// Returns the history of an instance.
+    pub fn instance(&self, service: &ServiceKey, instance: &Instance) -> Track {
+        self.instances.get(self.instance_key(service, instance))
+    }
+
+    /// Returns the history of the member at `ip:port`.
+    pub fn member(&self, address: &str) -> Track {
+        self.members.get(address).map(|member| member.track).unwrap_or_default()
+    }
+
+    /// Returns the retained transitions of a service and its instances, newest first.
+    pub fn transitions(&self, service: &ServiceKey) -> impl Iterator<Item = &Transition> + use<'_> {
+        let key = self.service_key(service);
+        self.log.range((key, 0)..=(key, u64::MAX)).rev().map(|(_, transition)| transition)
+    }
+
+    /// Returns the retained transitions of a member, newest first.
+    pub fn member_transitions(&self, address: &str) -> impl Iterator<Item = (Millis, HealthState)> + use<'_> {
+        self.members.get(address).into_iter().flat_map(|member| member.transitions.iter().rev().copied())
+    }
+
+    /// Records the states of all listed members, and returns the events. A member is reported as down only
+    /// if this node saw it serving, and as up only after that.
+    pub fn observe_members(&mut self, now: Millis, states: &BTreeMap<&str, HealthState>) -> Vec<Event> {
+        self.recorded_since.get_or_insert(now);
+        let event = |kind, address: &str| Event { at: now, kind, subject: Subject::Member(address.into()) };
+        let removed = self.members.extract_if(.., |address, _| !states.contains_key(&**address));
+        let mut events: Vec<_> =
+            removed.map(|(address, _)| event(EventKind::MemberChanged, &address)).collect();
+        for (&address, &state) in states {
+            let is_new = !self.members.contains_key(address);
+            let member = self.members.entry(address.into()).or_default();
+            if !is_new && state == member.track.state() {
+                continue;
+            }
+            if member.track.since().is_none() {
+                member.track.start(now, state);
+            } else {
+                member.track.set(now, state);
+                member
+                    .transitions
+                    .drain(..(member.transitions.len() + 1).saturating_sub(MAX_MEMBER_TRANSITIONS));
+                member.transitions.push_back((now, state));
+            }
+            member.has_served |= state == HealthState::Healthy;
+            let kind = match state {
+                HealthState::Unhealthy if std::mem::take(&mut member.has_served) => {
+                    member.track.has_failed = true;
+                    EventKind::MemberDown
+                }
+                HealthState::Healthy if std::mem::take(&mut member.track.has_failed) => EventKind::MemberUp,
+                _ => EventKind::MemberChanged,
+            };
+            events.push(event(kind, address));
+        }
+        events
+    }
+
+    pub(super) fn service_mut(&mut self, service: &ServiceKey) -> &mut Track {
+        self.services.entry(self.service_key(service))
+    }
+
+    pub(super) fn instance_mut(&mut self, service: &ServiceKey, instance: &Instance) -> &mut Track {
+        self.instances.entry(self.instance_key(service, instance))
+    }
+
+    pub(super) fn remove_instance(&mut self, now: Millis, service: &ServiceKey, instance: &Instance) {
+        self.instances.depart(now, self.instance_key(service, instance));
+    }
+
+    pub(super) fn remove_service(&mut self, now: Millis, service: &ServiceKey) {
+        if let Some(evicted) = self.services.depart(now, self.service_key(service)) {
+            while self.drop_oldest_of(evicted) {}
+        }
+    }
+
+    pub(super) fn log(&mut self, service: &ServiceKey, transition: Transition) {
+        let key = self.service_key(service);
+        self.log_bytes += transition.bytes();
+        self.log.insert((key, self.next_sequence), transition);
+        self.next_sequence += 1;
+        let track = self.services.entry(key);
+        track.transitions += 1;
+        if track.transitions > MAX_SERVICE_TRANSITIONS {
+            self.drop_oldest_of(key);
+        }
+        if self.log_bytes > MAX_LOG_BYTES {
+            self.drop_oldest_quarter();
+        }
+    }
+
+    fn drop_oldest_of(&mut self, service: u64) -> bool {
+        let oldest = self.log.range((service, 0)..=(service, u64::MAX)).next().map(|(key, _)| *key);
+        oldest.inspect(|key| self.drop_transition(*key)).is_some()
+    }
+
+    fn drop_oldest_quarter(&mut self) {
+        let mut keys: Vec<_> = self.log.keys().copied().collect();
+        let quarter = keys.len() / 4;
+        let (oldest, ..) = keys.select_nth_unstable_by_key(quarter, |(_, sequence)| *sequence);
+        oldest.iter().for_each(|key| self.drop_transition(*key));
+    }
+
+    fn drop_transition(&mut self, key: (u64, u64)) {
+        self.log_bytes -= self.log.remove(&key).map_or(0, |transition| transition.bytes());
+        if let Some(track) = self.services.all.get_mut(&key.0) {
+            track.transitions = track.transitions.saturating_sub(1);
+        }
+    }
+
+    fn service_key(&self, service: &ServiceKey) -> u64 {
+        self.hasher.hash_one((service.namespace(), service.as_grouped()))
+    }
+
+    fn instance_key(&self, service: &ServiceKey, instance: &Instance) -> u64 {
+        self.hasher.hash_one((service.namespace(), service.as_grouped(), instance.sort_key()))
+    }
+}

@@ -1,0 +1,120 @@
+//! The kinds of events.
+
+/// What happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum EventKind {
+    /// An instance became unhealthy, or was lost while healthy.
+    InstanceUnhealthy,
+    /// An instance recovered.
+    InstanceHealthy,
+    /// An instance was registered.
+    InstanceAdded,
+    /// An instance was removed.
+    InstanceRemoved,
+    /// The metadata of an instance changed, which includes published facts.
+    InstanceMetadata,
+    /// An instance was enabled or disabled, or its weight changed.
+    InstanceChanged,
+    /// A service has no enabled, healthy instance left.
+    ServiceDown,
+    /// It has one again.
+    ServiceUp,
+    /// A service was created, updated or deleted.
+    ServiceChanged,
+    /// A member went down.
+    MemberDown,
+    /// It returned.
+    MemberUp,
+    /// A member was added or removed, or changed its state otherwise.
+    MemberChanged,
+    /// A rollout needs a decision.
+    RolloutPaused,
+    /// A plugin version became active.
+    RolloutActivated,
+    /// A plugin version was rolled back.
+    RolloutRolledBack,
+    /// A rollout advanced, or a plugin's grants or bindings changed.
+    PluginChanged,
+    /// A configuration or one of its gray versions was published.
+    ConfigPublished,
+    /// A configuration or one of its gray versions was deleted.
+    ConfigDeleted,
+    /// A namespace was created, updated or deleted.
+    NamespaceChanged,
+    /// A user, role, key or the access policy changed.
+    AccessChanged,
+}
+
+impl EventKind {
+    /// All kinds.
+    pub const ALL: [Self; 20] = [
+        Self::InstanceUnhealthy,
+        Self::InstanceHealthy,
+        Self::InstanceAdded,
+        Self::InstanceRemoved,
+        Self::InstanceMetadata,
+        Self::InstanceChanged,
+        Self::ServiceDown,
+        Self::ServiceUp,
+        Self::ServiceChanged,
+        Self::MemberDown,
+        Self::MemberUp,
+        Self::MemberChanged,
+        Self::RolloutPaused,
+        Self::RolloutActivated,
+        Self::RolloutRolledBack,
+        Self::PluginChanged,
+        Self::ConfigPublished,
+        Self::ConfigDeleted,
+        Self::NamespaceChanged,
+        Self::AccessChanged,
+    ];
+
+    /// The kinds that a hook receives unless it selects others.
+    pub const ALERTS: [Self; 10] = [
+        Self::InstanceUnhealthy,
+        Self::InstanceHealthy,
+        Self::ServiceDown,
+        Self::ServiceUp,
+        Self::MemberDown,
+        Self::MemberUp,
+        Self::RolloutPaused,
+        Self::RolloutActivated,
+        Self::RolloutRolledBack,
+        Self::ConfigPublished,
+    ];
+
+    /// Returns the name used in settings and APIs.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::InstanceUnhealthy => "instance.unhealthy",
+            Self::InstanceHealthy => "instance.healthy",
+            Self::InstanceAdded => "instance.added",
+            Self::InstanceRemoved => "instance.removed",
+            Self::InstanceMetadata => "instance.metadata",
+            Self::InstanceChanged => "instance.changed",
+            Self::ServiceDown => "service.down",
+            Self::ServiceUp => "service.up",
+            Self::ServiceChanged => "service.changed",
+            Self::MemberDown => "member.down",
+            Self::MemberUp => "member.up",
+            Self::MemberChanged => "member.changed",
+            Self::RolloutPaused => "rollout.paused",
+            Self::RolloutActivated => "rollout.activated",
+            Self::RolloutRolledBack => "rollout.rolled-back",
+            Self::PluginChanged => "plugin.changed",
+            Self::ConfigPublished => "config.published",
+            Self::ConfigDeleted => "config.deleted",
+            Self::NamespaceChanged => "namespace.changed",
+            Self::AccessChanged => "access.changed",
+        }
+    }
+
+    /// Returns whether events of this kind are too frequent or too vague for the list of recent events.
+    pub const fn is_routine(self) -> bool {
+        matches!(
+            self,
+            Self::InstanceAdded | Self::InstanceRemoved | Self::MemberChanged | Self::PluginChanged
+        )
+    }
+}

@@ -1,0 +1,28 @@
+//! Events and health history.
+//!
+//! Every member has all data, so each derives the events itself by comparing successive states. Hooks and
+//! the console receive the same events.
+
+mod coalesce;
+mod configs;
+mod event;
+mod filter;
+mod history;
+mod kind;
+mod reasons;
+mod services;
+mod text;
+mod track;
+
+pub use coalesce::{MergedEvent, coalesce};
+pub use configs::config_events;
+pub use event::{Event, InstanceEvent, PluginEvent, Subject, ValueChange};
+pub use filter::EventFilter;
+pub use history::{HealthHistory, InstanceAddress, MAX_SERVICE_TRANSITIONS, Transition};
+pub use kind::EventKind;
+pub use reasons::{CheckReasons, Reason};
+pub use services::{ServiceTracker, ServiceUpdate};
+pub use track::{BUCKET, BUCKETS, Counts, HealthState, Strip, Track, window_start};
+
+#[cfg(test)]
+mod tests;

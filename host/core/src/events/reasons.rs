@@ -1,0 +1,87 @@
+//! The reasons of health transitions. Only one member runs a check; the others learn its verdict from the
+//! health log entry that is committed with the transition.
+
+use crate::audit::{AuditEntry, CONFIRMED_BY_MEMBERS, health_transition};
+use crate::ids::ServiceKey;
+use crate::instance::Instance;
+use crate::time::Millis;
+use arcstr::ArcStr;
+use serde::ser::{Serialize, SerializeMap, Serializer};
+use std::collections::HashMap;
+
+/// Time after which a reason is dropped if its transition was not observed.
+const MAX_AGE: Millis = Millis::from_secs(30);
+const MAX_PENDING: usize = 100_000;
+
+/// A code and a message, separated by a space. Serializes as `code` and `message`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason(ArcStr);
+
+impl Reason {
+    /// Creates a reason. `code` contains no space, and may be empty.
+    pub fn new(code: &str, message: &str) -> Self {
+        Self([code, message].join(" ").into())
+    }
+
+    /// Returns the code, which may be empty.
+    pub fn code(&self) -> &str {
+        self.0.split_once(' ').map_or(&self.0, |(code, _)| code)
+    }
+
+    /// Returns the message, which may be empty.
+    pub fn message(&self) -> &str {
+        self.0.split_once(' ').map_or("", |(_, message)| message)
+    }
+
+    pub(super) fn parts(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        [("code", self.code()), ("message", self.message())].into_iter().filter(|(_, text)| !text.is_empty())
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.0.len()
+    }
+}
+
+impl Serialize for Reason {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        self.parts().try_for_each(|(key, text)| map.serialize_entry(key, text))?;
+        map.end()
+    }
+}
+
+/// Reasons whose transitions have not been observed yet.
+#[derive(Debug, Default)]
+pub struct CheckReasons(HashMap<(Box<str>, bool), (Millis, Reason)>);
+
+impl CheckReasons {
+    /// Stores the reasons in an entry of the health log.
+    pub fn record(&mut self, now: Millis, entry: &AuditEntry) {
+        for change in entry.changes.iter().take(MAX_PENDING.saturating_sub(self.0.len())) {
+            let field = |name: &str| change.fields.iter().find(|field| &*field.name == name);
+            let Some((healthy, text)) = field("healthy").zip(field("because")) else { continue };
+            let reason = match &*text.after {
+                CONFIRMED_BY_MEMBERS => Reason::new("", CONFIRMED_BY_MEMBERS),
+                text => Reason(text.into()),
+            };
+            self.0.insert((change.resource.clone(), &*healthy.after == "true"), (now, reason));
+        }
+    }
+
+    /// Removes and returns the reason for the current health of `instance`, if a check caused it.
+    pub fn take(&mut self, service: &ServiceKey, instance: &Instance) -> Option<Reason> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let resource = health_transition(service, &instance.address(), instance.healthy, "").resource;
+        self.0.remove(&(resource, instance.healthy)).map(|(_, reason)| reason)
+    }
+
+    /// Drops old reasons.
+    pub fn expire(&mut self, now: Millis) {
+        self.0.retain(|_, (at, _)| now.since(*at) < MAX_AGE);
+        if self.0.is_empty() {
+            self.0.shrink_to_fit();
+        }
+    }
+}

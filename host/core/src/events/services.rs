@@ -1,0 +1,213 @@
+//! Derives events and health history from successive snapshots of services.
+
+use super::event::{Event, InstanceEvent, Subject};
+use super::history::{HealthHistory, Transition};
+use super::kind::EventKind;
+use super::reasons::Reason;
+use super::track::{Counts, HealthState};
+use crate::ids::{ServiceKey, ServiceMap};
+use crate::instance::{Cause, Instance};
+use crate::naming::{InstanceList, ServiceSnapshot};
+use crate::time::Millis;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What happened to a service since it was last observed.
+#[derive(Clone, Debug, Default)]
+pub struct ServiceUpdate {
+    /// Its latest state; `None` if it was removed.
+    pub snapshot: Option<Arc<ServiceSnapshot>>,
+    /// Instances that were removed without a deregistration.
+    pub lost: Vec<(Arc<Instance>, Cause)>,
+}
+
+/// The last observed state of all services.
+#[derive(Debug, Default)]
+pub struct ServiceTracker(ServiceMap<(Arc<ServiceSnapshot>, Counts)>);
+
+impl ServiceTracker {
+    /// Records the state in which a service is found at startup. That causes no events.
+    pub fn start(&mut self, now: Millis, snapshot: Arc<ServiceSnapshot>, history: &mut HealthHistory) {
+        for instance in &snapshot.instances {
+            let track = history.instance_mut(&snapshot.key, instance);
+            track.start(now, HealthState::of(instance));
+            track.has_failed = !instance.healthy;
+        }
+        let counts = Counts::of(&snapshot.instances);
+        let track = history.service_mut(&snapshot.key);
+        track.start(now, counts.state());
+        track.has_failed = counts.state() == HealthState::Unhealthy;
+        self.0.insert(snapshot.key.clone(), (snapshot, counts));
+    }
+
+    /// Records a later state, and returns the events. `check_reason` returns the verdict that caused the
+    /// health of an instance, if a check did.
+    pub fn observe(
+        &mut self,
+        now: Millis,
+        (service, update): (&ServiceKey, &ServiceUpdate),
+        mut check_reason: impl FnMut(&Instance) -> Option<Reason>,
+        history: &mut HealthHistory,
+    ) -> Vec<Event> {
+        let (old, before) = self.0.remove(service).unzip();
+        let (old, new, before) = (old.as_deref(), update.snapshot.as_deref(), before.unwrap_or_default());
+        let empty = InstanceList::default();
+        let [old_list, new_list] = [old, new].map(|side| side.map_or(&empty, |snapshot| &snapshot.instances));
+        let differences = old_list.diff(new_list);
+        let removed = Counts::of(differences.iter().filter_map(|(old, _)| *old));
+        let added = Counts::of(differences.iter().filter_map(|(_, new)| *new));
+        let counts = Counts {
+            healthy: before.healthy + added.healthy - removed.healthy,
+            total: before.total + added.total - removed.total,
+        };
+        let lost: BTreeMap<_, _> =
+            update.lost.iter().map(|(lost, cause)| (lost.sort_key(), *cause)).collect();
+        let mut pass =
+            Pass { now, service, counts, history, events: Vec::new(), last: [None, None], lost: None };
+        for difference in &differences {
+            match *difference {
+                (Some(old), Some(new)) => pass.update(old, new, &mut check_reason),
+                (None, Some(new)) => pass.add(new),
+                (Some(old), None) => pass.remove(old, lost.get(&old.sort_key()).copied()),
+                (None, None) => {}
+            }
+        }
+        if !differences.is_empty() {
+            pass.update_service(before);
+        }
+        let [old_metadata, new_metadata] =
+            [old, new].map(|side| side.and_then(|snapshot| snapshot.metadata.as_ref()));
+        if old_metadata != new_metadata || (differences.is_empty() && old.is_some() != new.is_some()) {
+            pass.push_service(EventKind::ServiceChanged, None, None);
+        }
+        let events = pass.events;
+        match &update.snapshot {
+            Some(snapshot) => _ = self.0.insert(service.clone(), (snapshot.clone(), counts)),
+            None => history.remove_service(now, service),
+        }
+        events
+    }
+}
+
+/// One observation of one service.
+struct Pass<'a> {
+    now: Millis,
+    service: &'a ServiceKey,
+    /// The counts after all changes.
+    counts: Counts,
+    history: &'a mut HealthHistory,
+    events: Vec<Event>,
+    /// The causes of the last failure and the last recovery of an enabled instance.
+    last: [Option<(Cause, Option<Reason>)>; 2],
+    /// Why an enabled instance was removed without a deregistration, if one was.
+    lost: Option<Cause>,
+}
+
+impl Pass<'_> {
+    fn add(&mut self, instance: &Arc<Instance>) {
+        self.push(EventKind::InstanceAdded, self.subject(instance));
+        let track = self.history.instance_mut(self.service, instance);
+        if instance.healthy && track.has_failed {
+            self.set_health(instance, true, Cause::Request, None);
+        } else {
+            track.set(self.now, HealthState::of(instance));
+            track.has_failed = !instance.healthy;
+        }
+    }
+
+    fn update(
+        &mut self,
+        old: &Arc<Instance>,
+        new: &Arc<Instance>,
+        check_reason: &mut impl FnMut(&Instance) -> Option<Reason>,
+    ) {
+        if old.healthy != new.healthy {
+            let reason = check_reason(new);
+            let cause = match reason {
+                Some(_) => Cause::Check,
+                None if new.ephemeral => Cause::Heartbeat,
+                None => Cause::Request,
+            };
+            self.set_health(new, new.healthy, cause, reason);
+        }
+        let settings = |instance: &Instance| (instance.enabled, instance.weight.to_bits());
+        for (kind, has_changed) in [
+            (EventKind::InstanceMetadata, old.metadata != new.metadata),
+            (EventKind::InstanceChanged, settings(old) != settings(new)),
+        ] {
+            if has_changed {
+                self.push(kind, InstanceEvent { previous: Some(old.clone()), ..self.subject(new) });
+            }
+        }
+    }
+
+    fn remove(&mut self, instance: &Arc<Instance>, lost: Option<Cause>) {
+        if let Some(cause) = lost.filter(|_| instance.healthy) {
+            self.set_health(instance, false, cause, None);
+        }
+        self.lost = self.lost.or(lost.filter(|_| instance.enabled));
+        self.history.remove_instance(self.now, self.service, instance);
+        let cause = lost.or(Some(Cause::Request));
+        self.push(EventKind::InstanceRemoved, InstanceEvent { cause, ..self.subject(instance) });
+    }
+
+    fn set_health(&mut self, instance: &Arc<Instance>, healthy: bool, cause: Cause, reason: Option<Reason>) {
+        let (kind, state) = match healthy {
+            true => (EventKind::InstanceHealthy, HealthState::Healthy),
+            false => (EventKind::InstanceUnhealthy, HealthState::Unhealthy),
+        };
+        let track = self.history.instance_mut(self.service, instance);
+        track.set(self.now, state);
+        track.has_failed = !healthy;
+        let (at, counts, address) = (self.now, self.counts, Some((&**instance).into()));
+        let transition = Transition { at, instance: address, state, cause, reason: reason.clone(), counts };
+        self.history.log(self.service, transition);
+        if instance.enabled {
+            self.last[usize::from(healthy)] = Some((cause, reason.clone()));
+        }
+        self.push(kind, InstanceEvent { cause: Some(cause), reason, ..self.subject(instance) });
+    }
+
+    fn update_service(&mut self, before: Counts) {
+        let (at, counts) = (self.now, self.counts);
+        let [failure, recovery] = std::mem::take(&mut self.last);
+        let state =
+            if counts.total == 0 && self.lost.is_some() { HealthState::Unhealthy } else { counts.state() };
+        let track = self.history.service_mut(self.service);
+        let is_first = track.since().is_none();
+        if failure.is_some() && state == HealthState::Healthy {
+            // An instance was lost, and the remaining ones are healthy.
+            track.set(at, HealthState::Degraded);
+        }
+        let has_changed = track.set(at, state);
+        let is_down = before.healthy > 0 && counts.healthy == 0;
+        let is_up = track.has_failed && counts.healthy > 0;
+        track.has_failed = is_down || (track.has_failed && !is_up);
+        if has_changed && !is_first && failure.is_none() && recovery.is_none() {
+            let cause = self.lost.unwrap_or(Cause::Request);
+            self.history
+                .log(self.service, Transition { at, instance: None, state, cause, reason: None, counts });
+        }
+        let (kind, last) = match (is_down, is_up) {
+            (true, _) => (EventKind::ServiceDown, failure),
+            (_, true) => (EventKind::ServiceUp, recovery),
+            _ => return,
+        };
+        let (cause, reason) = last.unwrap_or((Cause::Request, None));
+        self.push_service(kind, Some(cause), reason);
+    }
+
+    fn subject(&self, instance: &Arc<Instance>) -> InstanceEvent {
+        let (service, instance) = (self.service.clone(), instance.clone());
+        InstanceEvent { service, instance, previous: None, counts: self.counts, cause: None, reason: None }
+    }
+
+    fn push(&mut self, kind: EventKind, subject: InstanceEvent) {
+        self.events.push(Event { at: self.now, kind, subject: Subject::Instance(subject) });
+    }
+
+    fn push_service(&mut self, kind: EventKind, cause: Option<Cause>, reason: Option<Reason>) {
+        let subject = Subject::Service { service: self.service.clone(), counts: self.counts, cause, reason };
+        self.events.push(Event { at: self.now, kind, subject });
+    }
+}

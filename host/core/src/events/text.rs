@@ -1,0 +1,94 @@
+//! Events as English sentences, for hooks that notify people.
+
+use super::event::{Event, InstanceEvent, Subject};
+use super::kind::EventKind;
+use super::track::Counts;
+use crate::instance::Cause;
+
+const MAX_LISTED_CHANGES: usize = 5;
+
+impl Event {
+    /// Describes the event in one sentence. It contains users' text, unescaped.
+    pub fn summary(&self) -> String {
+        let sentence = format!("{} {}", self.subject_text(), self.predicate());
+        let counts = match &self.subject {
+            Subject::Instance(InstanceEvent { counts, cause: Some(_), .. })
+            | Subject::Service { counts, cause: Some(_), .. } => Some(counts),
+            _ => None,
+        };
+        let counts = counts.map(|Counts { healthy, total }| format!("; {healthy} of {total} healthy"));
+        let detail = self.detail().map(|detail| format!(": {detail}"));
+        [Some(sentence), detail, counts].into_iter().flatten().collect()
+    }
+
+    fn subject_text(&self) -> String {
+        let resource = self.resource();
+        let name = format!("{} ({}/{})", resource.name, resource.namespace, resource.group);
+        match &self.subject {
+            Subject::Instance(event) => format!("Instance {} of {name}", event.instance.address()),
+            Subject::Service { .. } => format!("Service {name}"),
+            Subject::Member(address) => format!("Member {address}"),
+            Subject::Plugin(plugin) => match &plugin.version {
+                Some(version) => format!("Plugin {} {version}", plugin.name),
+                None => format!("Plugin {}", plugin.name),
+            },
+            Subject::Config { gray: Some(gray), .. } => {
+                format!("Gray version {gray} of configuration {name}")
+            }
+            Subject::Config { .. } => format!("Configuration {name}"),
+            Subject::Namespace(id) => format!("Namespace {id}"),
+            Subject::Access(kind, Some(name)) => format!("The {kind} {name}"),
+            Subject::Access(kind, None) => format!("The access {kind}"),
+        }
+    }
+
+    fn predicate(&self) -> String {
+        if let Subject::Config { user: Some(user), .. } = &self.subject {
+            return format!("was published by {user}");
+        }
+        let predicate = match self.kind {
+            EventKind::InstanceUnhealthy => "is unhealthy",
+            EventKind::InstanceHealthy | EventKind::ServiceUp => "has recovered",
+            EventKind::InstanceAdded => "was registered",
+            EventKind::InstanceRemoved => "was removed",
+            EventKind::ServiceDown => "has no healthy instance left",
+            EventKind::MemberDown => "is down",
+            EventKind::MemberUp => "is up again",
+            EventKind::RolloutPaused => "is paused and needs a decision",
+            EventKind::RolloutActivated => "is now active",
+            EventKind::RolloutRolledBack => "was rolled back",
+            EventKind::ConfigPublished => "was published",
+            EventKind::ConfigDeleted => "was deleted",
+            EventKind::InstanceMetadata
+            | EventKind::InstanceChanged
+            | EventKind::ServiceChanged
+            | EventKind::MemberChanged
+            | EventKind::PluginChanged
+            | EventKind::NamespaceChanged
+            | EventKind::AccessChanged => "changed",
+        };
+        predicate.to_owned()
+    }
+
+    fn detail(&self) -> Option<String> {
+        if let Some(reason) = self.reason() {
+            return reason.parts().last().map(|(_, text)| text.to_owned());
+        }
+        let changes = self.changes();
+        if !changes.is_empty() {
+            let show = |value: &Option<String>| value.clone().unwrap_or_else(|| "(none)".into());
+            let listed = changes.iter().take(MAX_LISTED_CHANGES);
+            let listed = listed.map(|c| format!("{} from {} to {}", c.key, show(&c.before), show(&c.after)));
+            let more = (changes.len() > MAX_LISTED_CHANGES).then(|| "…".to_owned());
+            return Some(listed.chain(more).collect::<Vec<_>>().join(", "));
+        }
+        let is_recovery = matches!(self.kind, EventKind::InstanceHealthy | EventKind::ServiceUp);
+        let detail = match self.cause()? {
+            Cause::Heartbeat if is_recovery => "heartbeats resumed",
+            Cause::Heartbeat => "heartbeats stopped",
+            Cause::Connection => "the connection was lost",
+            Cause::Check | Cause::Request => return None,
+        };
+        Some(detail.to_owned())
+    }
+}

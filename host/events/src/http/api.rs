@@ -1,0 +1,52 @@
+//! The state and helpers that the routes share.
+
+use super::slots::StreamSlots;
+use crate::bus::Events;
+use muster_base::clock::Clock;
+use muster_cluster::MemberRoster;
+use muster_protocols::access::Authenticator;
+use muster_protocols::http::{ApiError, HttpCall};
+use muster_registry::naming::PublishedServices;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// Shared state of the routes.
+pub struct EventsApi {
+    /// The bus.
+    pub events: Events,
+    /// The current services.
+    pub services: Arc<PublishedServices>,
+    /// The current members.
+    pub members: MemberRoster,
+    /// Checks the permissions of open streams again.
+    pub authenticator: Arc<dyn Authenticator>,
+    /// The node's clock.
+    pub clock: Clock,
+    /// Ends all streams.
+    pub stop: CancellationToken,
+    /// The open streams.
+    pub streams: StreamSlots,
+}
+
+impl std::fmt::Debug for EventsApi {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("EventsApi").finish_non_exhaustive()
+    }
+}
+
+pub(super) type Call<'a> = HttpCall<'a, EventsApi>;
+
+/// Returns the number in the parameter `name`.
+pub(super) fn bounded(
+    call: &Call<'_>,
+    name: &str,
+    default: usize,
+    range: RangeInclusive<usize>,
+) -> Result<usize, ApiError> {
+    let value = call.params.number(name)?.unwrap_or(default);
+    if range.contains(&value) {
+        return Ok(value);
+    }
+    Err(ApiError::illegal(format!("{name}: must be from {} to {}, is {value}", range.start(), range.end())))
+}

@@ -1,0 +1,157 @@
+//! The task that derives events and health history from services, members and plugins.
+//!
+//! It compares states ten times a second, apart from the naming loop. A change that is undone sooner is no
+//! event.
+
+use crate::bus::Events;
+use crate::plugins::PluginTracker;
+use muster_base::clock::Clock;
+use muster_base::member::{HOOKS_INFO, Member, MemberState};
+use muster_base::status::NodeStatus;
+use muster_base::tasks::Tasks;
+use muster_cluster::MemberList;
+use muster_core::events::{HealthState, ServiceTracker};
+use muster_core::{Instance, Millis};
+use muster_registry::desired_state::DesiredPlugins;
+use muster_registry::naming::NamingHandle;
+use muster_registry::rollout::RolloutHandle;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// The state that events are derived from.
+pub struct Sources {
+    /// Services and instances.
+    pub naming: NamingHandle,
+    /// The member list.
+    pub members: MemberList,
+    /// The replicated state of plugins.
+    pub desired: DesiredPlugins,
+    /// The progress of rollouts on this node.
+    pub rollouts: RolloutHandle,
+    /// Whether the data are up to date.
+    pub status: Arc<NodeStatus>,
+    /// The node's clock.
+    pub clock: Clock,
+}
+
+impl std::fmt::Debug for Sources {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Sources").finish_non_exhaustive()
+    }
+}
+
+struct Observer {
+    events: Events,
+    sources: Sources,
+    services: ServiceTracker,
+    plugins: PluginTracker,
+}
+
+/// Opens the bus and starts the task. The current state causes no events.
+pub async fn start(tasks: &Tasks, events: Events, sources: Sources) {
+    let is_current = sources.has_current_data().await;
+    let published = sources.naming.published();
+    // Start collecting first, so that no change is missed.
+    published.updates().take();
+    let (now, services) = (sources.clock.date(), published.all());
+    let mut plugins = PluginTracker::default();
+    plugins.observe(now, &sources.desired, &sources.rollouts);
+    let mut observer = Observer { events, sources, services: ServiceTracker::default(), plugins };
+    observer
+        .events
+        .history_mut()
+        .observe_members(now, &member_states(&observer.sources.members.list().load()));
+    observer.events.open(observer.sources.clock.clone());
+    if is_current {
+        observer.go_live();
+    }
+    tasks.spawn("events", |stop| async move {
+        // In the task, so that a large registry does not delay the start.
+        for service in services {
+            observer.services.start(now, service.snapshot.clone(), &mut observer.events.history_mut());
+            tokio::task::consume_budget().await;
+        }
+        // The connections that a stopping node closes are not failures, so it ends at once.
+        stop.run_until_cancelled(observer.run()).await;
+        Ok(())
+    });
+}
+
+impl Sources {
+    /// Returns whether the published services include all durable data.
+    async fn has_current_data(&self) -> bool {
+        self.status.data_current.failure().is_none() && self.naming.step(|_, _| ()).await.is_ok()
+    }
+}
+
+impl Observer {
+    async fn run(mut self) {
+        loop {
+            let goes_live = !self.events.is_live() && self.sources.has_current_data().await;
+            let now = self.sources.clock.date();
+            self.observe_members(now);
+            self.observe_services().await;
+            self.events.publish(self.plugins.observe(now, &self.sources.desired, &self.sources.rollouts));
+            self.events.log().expire(now);
+            self.events.reasons().expire(now);
+            if goes_live {
+                self.go_live();
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Passes events to hooks from now on, and tells the other members so.
+    fn go_live(&self) {
+        self.assign_hooks(self.sources.clock.date(), &self.sources.members.list().load());
+        self.events.set_live();
+        let names: Vec<_> = self.events.hooks().iter().map(|hook| hook.settings.name.as_str()).collect();
+        if !names.is_empty() {
+            self.sources.members.set_info(HOOKS_INFO, names.into());
+        }
+    }
+
+    fn assign_hooks(&self, now: Millis, members: &[Member]) {
+        self.events.hooks().iter().for_each(|hook| hook.set_members(now, members));
+    }
+
+    fn observe_members(&self, now: Millis) {
+        let members = self.sources.members.list().load_full();
+        self.assign_hooks(now, &members);
+        let events = self.events.history_mut().observe_members(now, &member_states(&members));
+        self.events.publish(events);
+    }
+
+    async fn observe_services(&mut self) {
+        let updates = self.sources.naming.published().updates().take();
+        let now = self.sources.clock.date();
+        for (service, update) in updates {
+            let reason = |instance: &Instance| self.events.reasons().take(&service, instance);
+            let events =
+                self.services.observe(now, (&service, &update), reason, &mut self.events.history_mut());
+            self.events.publish(events);
+            tokio::task::consume_budget().await;
+        }
+    }
+}
+
+/// Returns the health of `members`, the first of which is this node.
+fn member_states(members: &[Member]) -> BTreeMap<&str, HealthState> {
+    let state = |index: usize, member: &Member| match member.state {
+        _ if index == 0 => HealthState::Healthy,
+        MemberState::Down | MemberState::Isolation => HealthState::Unhealthy,
+        // A member is listed as up before it has been reached.
+        _ if member.id.is_none() => HealthState::Unknown,
+        MemberState::Starting => HealthState::Unknown,
+        MemberState::Suspicious => HealthState::Degraded,
+        MemberState::Up => HealthState::Healthy,
+    };
+    members
+        .iter()
+        .enumerate()
+        .map(|(index, member)| (member.address.as_str(), state(index, member)))
+        .collect()
+}

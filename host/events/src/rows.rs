@@ -1,0 +1,57 @@
+//! Derives events from committed rows: configurations, namespaces and access control.
+
+use crate::bus::Events;
+use muster_access::REVOCATION_PREFIX;
+use muster_core::access::AccessKey;
+use muster_core::config::{Config, ConfigKey};
+use muster_core::events::{Event, EventKind, Subject, config_events};
+use muster_core::persist::{Row, RowChange, RowKey};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+impl Events {
+    /// Returns the events for `changes`, and stores the reasons of their health transitions. `stored` returns
+    /// a configuration as it was before. Publish the events once readers see the changes.
+    pub fn prepare(
+        &self,
+        changes: &[RowChange],
+        stored: impl Fn(&ConfigKey) -> Option<Arc<Config>>,
+    ) -> Vec<Event> {
+        let Some(at) = self.date() else { return Vec::new() };
+        let mut events = Vec::new();
+        // A batch may change a configuration several times.
+        let mut latest = HashMap::new();
+        for RowChange { key, row } in changes {
+            match (key, row) {
+                (RowKey::Config(key), row) => {
+                    let after = if let Some(Row::Config(config)) = row { Some(&**config) } else { None };
+                    let stored = stored(key);
+                    let before = latest.insert(key, after).unwrap_or(stored.as_deref());
+                    events.extend(config_events(at, key, before, after));
+                }
+                (RowKey::Namespace(id), _) => {
+                    let subject = Subject::Namespace(id.as_str().into());
+                    events.push(Event { at, kind: EventKind::NamespaceChanged, subject });
+                }
+                (RowKey::Access(key), _) => {
+                    let kind = EventKind::AccessChanged;
+                    events.extend(access_subject(key).map(|subject| Event { at, kind, subject }));
+                }
+                (RowKey::HealthTransition(_), Some(Row::Audit(entry))) => self.reasons().record(at, entry),
+                _ => {}
+            }
+        }
+        events
+    }
+}
+
+fn access_subject(key: &AccessKey) -> Option<Subject> {
+    let (kind, name) = match key {
+        AccessKey::User(name) => ("user", name),
+        AccessKey::Role(name) => ("role", name),
+        AccessKey::Key(name) if !name.starts_with(REVOCATION_PREFIX) => ("key", name),
+        AccessKey::Policy => return Some(Subject::Access("policy", None)),
+        _ => return None,
+    };
+    Some(Subject::Access(kind, Some(name.as_str().into())))
+}

@@ -1,0 +1,151 @@
+//! `[[hook]]`: event hooks.
+
+use super::plugins::free_form_settings;
+use super::reader::{SectionReader, nearest};
+use super::tree::SettingValue;
+use super::values::FromSetting;
+use muster_core::config::WildcardPattern;
+use muster_core::events::{EventFilter, EventKind};
+use muster_core::plugin;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Longest delay between two attempts to deliver a batch.
+pub const MAX_HOOK_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// `[[hook]]`: passes the selected events to a plugin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HookSettings {
+    /// Identifies the hook among the members, and in logs and metrics.
+    pub name: String,
+    /// Name of the plugin.
+    pub plugin: String,
+    /// Selects the events.
+    pub filter: EventFilter,
+    /// How long events are collected before a batch is delivered.
+    pub batch_delay: Duration,
+    /// Maximum number of events in a batch.
+    pub max_batch: usize,
+    /// Maximum number of waiting events.
+    pub max_queued: usize,
+    /// Timeout of one attempt.
+    pub timeout: Duration,
+    /// Delay before the first retry.
+    pub retry_delay: Duration,
+    /// The plugin's settings.
+    pub settings: plugin::Settings,
+}
+
+/// Names with `*` as a wildcard.
+struct Patterns(Vec<String>);
+
+impl FromSetting for Patterns {
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let names =
+            BTreeSet::<String>::read(node).ok().filter(|names| !names.is_empty() && !names.contains(""));
+        let expected = "a list of one or more names, in which * is a wildcard, such as [\"a\", \"b*\"]";
+        names.map(|names| Self(names.into_iter().collect())).ok_or_else(|| expected.to_owned())
+    }
+
+    fn show(&self) -> String {
+        self.0.join(",")
+    }
+}
+
+fn read_patterns(section: &mut SectionReader<'_>, key: &'static str) -> Vec<WildcardPattern> {
+    let patterns = section.optional(key).map(|Patterns(all)| all).unwrap_or_default();
+    patterns.iter().map(|text| WildcardPattern::wildcard(text)).collect()
+}
+
+fn read_kinds(section: &mut SectionReader<'_>) -> Option<BTreeSet<EventKind>> {
+    let Patterns(patterns) = section.optional("events")?;
+    let names = EventKind::ALL.map(EventKind::as_str);
+    let mut kinds = BTreeSet::new();
+    for text in patterns {
+        let pattern = WildcardPattern::wildcard(&text);
+        let matching: Vec<_> =
+            EventKind::ALL.into_iter().filter(|kind| pattern.matches(kind.as_str())).collect();
+        if matching.is_empty() {
+            let hint = nearest(&text, &names).map_or_else(
+                || format!("the events are {}", names.join(", ")),
+                |name| format!("did you mean {name:?}?"),
+            );
+            section.problem("events", format!("{text:?} matches no event; {hint}"));
+        }
+        kinds.extend(matching);
+    }
+    Some(kinds)
+}
+
+fn read_filter(section: &mut SectionReader<'_>) -> EventFilter {
+    let metadata_keys = read_patterns(section, "metadata-keys");
+    let implied = (!metadata_keys.is_empty()).then_some(EventKind::InstanceMetadata);
+    let kinds = read_kinds(section).unwrap_or_else(|| EventKind::ALERTS.into_iter().chain(implied).collect());
+    if implied.is_some_and(|kind| !kinds.contains(&kind)) {
+        section.problem("metadata-keys", "has no effect unless `events` includes \"instance.metadata\"");
+    }
+    EventFilter {
+        kinds,
+        namespaces: read_patterns(section, "namespaces"),
+        groups: read_patterns(section, "groups"),
+        services: read_patterns(section, "services"),
+        data_ids: read_patterns(section, "data-ids"),
+        metadata_keys,
+    }
+}
+
+/// Reads all hooks.
+pub(super) fn read(root: &mut SectionReader<'_>) -> Vec<HookSettings> {
+    let mut names = BTreeSet::new();
+    root.list("hook", |section| {
+        let plugin: String = section.required("plugin").unwrap_or_default();
+        let name = section.get("name", plugin.clone());
+        if !names.insert(name.clone()) {
+            section.problem("name", format!("another hook is called {name:?}; give each hook its own name"));
+        }
+        HookSettings {
+            name,
+            plugin,
+            filter: read_filter(section),
+            batch_delay: section.within("batch-delay", SECOND, &(Duration::ZERO..=SECOND * 300)),
+            max_batch: section.within("max-batch", 500, &(1..=1_000)),
+            max_queued: section.within("max-queued", 20_000, &(1..=1_000_000)),
+            timeout: section.within("timeout", SECOND * 10, &(SECOND / 10..=SECOND * 60)),
+            retry_delay: section.within("retry-delay", SECOND, &(SECOND / 100..=MAX_HOOK_RETRY_DELAY)),
+            settings: free_form_settings(section),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Settings;
+    use muster_core::events::EventKind;
+
+    fn parse(text: &str) -> Result<Settings, String> {
+        Settings::parse("f", &format!("[[hook]]\nplugin = \"webhook\"\n{text}"), [])
+            .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn events_are_selected_by_pattern() {
+        let kinds = |text| parse(text).unwrap().hooks.remove(0).filter.kinds;
+        assert_eq!(kinds(""), EventKind::ALERTS.into());
+        assert_eq!(kinds("events = [\"*.down\"]"), [EventKind::ServiceDown, EventKind::MemberDown].into());
+        assert!(kinds("metadata-keys = [\"role\"]").contains(&EventKind::InstanceMetadata));
+    }
+
+    #[test]
+    fn mistakes_are_errors_that_name_the_fix() {
+        for (text, expected) in [
+            ("events = [\"service.dwn\"]", "did you mean \"service.down\"?"),
+            ("services = []", "one or more names"),
+            ("events = [\"member.*\"]\nmetadata-keys = [\"role\"]", "has no effect"),
+            ("[[hook]]\nplugin = \"webhook\"", "give each hook its own name"),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Events in a cluster: every member derives them, and one delivers them.
+
+use muster_tests::grpc::SETUP;
+use muster_tests::observe::{ELECTION_TIMEOUT, wait_all_up, wait_for_leader};
+use muster_tests::wait::ensure;
+use muster_tests::webhook::Receiver;
+use muster_tests::{Cluster, Grpc, Node, eventually};
+use serde_json::{Value, json};
+use std::net::TcpListener;
+
+/// Waits until all members agree on the one that delivers, and returns it.
+fn deliverer(cluster: &Cluster) -> usize {
+    eventually(ELECTION_TIMEOUT, || {
+        let is_active =
+            |index: &usize| cluster.node(*index).metric(r#"muster_hook_active{hook="webhook"}"#) == 1.0;
+        match cluster.running().filter(is_active).collect::<Vec<_>>()[..] {
+            [only] => Ok(only),
+            ref active => Err(format!("active: {active:?}")),
+        }
+    })
+}
+
+/// Waits until the history of `service` on every member has `expected` at `pointer`.
+#[track_caller]
+fn wait_history(cluster: &Cluster, service: &str, pointer: &str, expected: &str) {
+    let history = |node: &Node| {
+        node.get(format!("/nacos/v3/admin/muster/history/instances?serviceName={service}")).data()
+    };
+    eventually(ELECTION_TIMEOUT, || {
+        let all: Vec<Value> = cluster.all().map(history).collect();
+        ensure(all.iter().all(|history| history.pointer(pointer) == Some(&expected.into())), || {
+            json!(all).to_string()
+        })
+    });
+}
+
+#[test]
+fn one_member_delivers_each_event_and_another_takes_over() {
+    let receiver = Receiver::start();
+    let hook = format!(
+        "[[hook]]\nplugin = \"webhook\"\nbatch-delay = \"50ms\"\nsettings = {{ url = \"{}\" }}\n",
+        receiver.url()
+    );
+    let mut cluster = Cluster::start_with(3, |config| {
+        let config = config.set("health", "fall", "1").text("health", "first-delay", "100ms").text(
+            "health",
+            "first-spread",
+            "100ms",
+        );
+        config
+            .text("health", "timeout", "10s")
+            .text("health", "min-interval", "300ms")
+            .text("health", "max-interval", "300ms")
+            .append(&hook)
+    });
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let first = deliverer(&cluster);
+    let other = (first + 1) % 3;
+
+    // Only one member sees the connection and only one runs the check, but all know the cause.
+    let client = Grpc::connect(cluster.node(other).grpc()).set_up(SETUP);
+    let instance = json!({"ip": "127.0.0.9", "port": 80, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true});
+    let body = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": "api", "type": "registerInstance", "instance": instance});
+    client.call("InstanceRequest", &body.to_string()).ok("InstanceResponse");
+    let target = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = target.local_addr().expect("an address").port();
+    cluster
+        .node(other)
+        .post(format!("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port={port}&ephemeral=false"))
+        .ok();
+    wait_history(&cluster, "api", "/service/state", "healthy");
+    wait_history(&cluster, "db", "/service/state", "healthy");
+    drop(client);
+    wait_history(&cluster, "api", "/transitions/0/cause", "connection");
+    drop(target);
+    wait_history(&cluster, "db", "/transitions/0/cause", "check");
+    cluster.node(other).post("/nacos/v1/cs/configs?dataId=before&group=G&content=x").is(200, "true");
+    receiver.wait_for("config.published");
+    let events =
+        receiver.events().into_iter().filter(|event| !event["kind"].as_str().unwrap().starts_with("member."));
+    let seen: Vec<_> = events.map(|event| json!([event["kind"], event["fields"]["cause"]])).collect();
+    let expected = json!([
+        ["instance.unhealthy", "connection"],
+        ["service.down", "connection"],
+        ["instance.unhealthy", "check"],
+        ["service.down", "check"],
+        ["config.published", null]
+    ]);
+    assert_eq!(json!(seen), expected);
+
+    // The deliverer dies with an undelivered event.
+    receiver.respond(503, "");
+    cluster.node(other).post("/nacos/v1/cs/configs?dataId=during&group=G&content=x").is(200, "true");
+    cluster.kill(first);
+    receiver.respond(200, "");
+    receiver.wait_for("member.down");
+    receiver.wait_until(|event| event["fields"]["dataId"] == "during");
+    cluster.revive(first);
+    receiver.wait_for("member.up");
+    eventually(ELECTION_TIMEOUT, || {
+        let members = cluster.node(other).get("/nacos/v3/admin/muster/history/members").data();
+        let has_returned = |item: &Value| {
+            let was_down =
+                item["transitions"].as_array().unwrap().iter().any(|at| at["state"] == "unhealthy");
+            was_down && item["strip"]["state"] == "healthy"
+        };
+        ensure(members["items"].as_array().unwrap().iter().any(has_returned), || members.to_string())
+    });
+    assert_eq!(cluster.node(first).metric(r#"muster_hook_delivered_events_total{hook="webhook"}"#), 0.0);
+}
