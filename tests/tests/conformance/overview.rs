@@ -118,6 +118,18 @@ fn a_missed_heartbeat_is_the_cause_and_dates_the_problem() {
     assert_eq!(overview["problems"][0]["code"], "service-down");
     let since = overview["incident"]["instances"][0]["cause"]["since"].as_u64().unwrap();
     assert!((started - 1_000..now_ms()).contains(&since), "{overview}");
+    let dated = |previous: u64| {
+        eventually(secs(60.0), || {
+            let problem = get(node, &route)["problems"][0].clone();
+            ensure(problem["since"].as_u64() > Some(previous), || problem.to_string()).map(|()| problem)
+        })
+    };
+    let down_since = dated(since)["since"].as_u64().unwrap();
+
+    // A service that loses its last instance is a problem as long as somebody depends on it.
+    let _client = subscriber(node, &namespace, "cart");
+    node.delete(format!("/nacos/v1/ns/instance?{service}&ip=127.0.0.9&port=5")).ok();
+    assert_eq!(fields(&dated(down_since), &["code", "severity"]), json!(["service-empty", "critical"]));
 }
 
 #[test]

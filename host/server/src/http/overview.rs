@@ -6,10 +6,13 @@ use crate::survey::cluster::{ClusterSurvey, Surveyor};
 use crate::survey::problem::{self, Code, Problem, Subject};
 use muster_cluster::{Aggregated, MissingMember};
 use muster_config::ConfigIndex;
+use muster_core::Millis;
 use muster_core::access::{AccessRequirement, Action, ResourceKind, ResourceRef};
 use muster_core::config::ConfigKey;
+use muster_core::events::HealthState;
 use muster_core::naming::ServiceStatus;
 use muster_core::rollout::RolloutStage;
+use muster_events::Events;
 use muster_protocols::async_handler;
 use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, reply};
@@ -27,6 +30,7 @@ pub(crate) struct OverviewApi {
     pub(crate) services: Arc<NamingApi>,
     pub(crate) configs: Arc<ConfigIndex>,
     pub(crate) rollouts: RolloutHandle,
+    pub(crate) events: Events,
 }
 
 type Call<'a> = HttpCall<'a, OverviewApi>;
@@ -46,7 +50,11 @@ async fn overview(call: &Call<'_>) -> HttpResult {
     let is_visible =
         |key: &ConfigKey| namespace.is_none_or(|one| one == key.namespace()) && call.may_read(key);
     let (mut problems, stale_listeners) = problem::of_configs(&survey, is_visible);
-    problems.extend(summaries.iter().filter_map(|service| Problem::of_service(service, || None)));
+    problems.extend(
+        summaries
+            .iter()
+            .filter_map(|service| Problem::of_service(service, || since(&call.app.events, service))),
+    );
     // Everybody's writes fail without a quorum.
     problems.extend(problem::of_quorum(&survey));
     if may_read(ResourceKind::Members) {
@@ -79,6 +87,22 @@ async fn overview(call: &Call<'_>) -> HttpResult {
         "cluster": may_read(ResourceKind::Members).then(|| cluster_totals(&survey)),
     });
     reply::data(&Aggregated { value, missing: MissingMember::merge(missing) })
+}
+
+/// Returns when this node saw the service get into its state; `None` if it found it so at startup.
+fn since(events: &Events, service: &ServiceSummary) -> Option<Millis> {
+    let (history, key) = (events.history(), &service.name.0);
+    let track = history.service(key);
+    // The history lags behind the snapshots by a moment.
+    let is_current = match service.health.status {
+        ServiceStatus::Down => track.state() == HealthState::Unhealthy,
+        ServiceStatus::Degraded => track.state() == HealthState::Degraded,
+        ServiceStatus::Empty => {
+            track.state() == HealthState::Unknown && history.transitions(key).next().is_some()
+        }
+        ServiceStatus::Healthy => false,
+    };
+    track.since().filter(|_| is_current && track.is_exact())
 }
 
 fn may_read_plugin(call: &Call<'_>, name: &str) -> bool {

@@ -95,6 +95,7 @@ fn route_states(
             }),
             services: registry.services.clone(),
             configs: configs.index().clone(),
+            events: context.events.clone(),
             rollouts: rollouts.clone(),
         }),
         backup: Arc::new(BackupApi {
