@@ -1,6 +1,5 @@
 //! In-memory index of users, roles and API keys. One lookup yields an account with all its permissions.
 
-use super::sessions::REVOCATION_PREFIX;
 use arc_swap::ArcSwapOption;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -17,6 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::Notify;
+
+/// Prefix of the name of a revoked session. No API key has it, because their names contain no colon.
+pub const REVOCATION_PREFIX: &str = "logout:";
 
 /// A user and its effective permissions.
 #[derive(Debug)]

@@ -20,9 +20,9 @@ mod tokens;
 mod users;
 
 pub use accounts::AccountIndex;
+pub use accounts::REVOCATION_PREFIX;
 pub use passwords::{MAX_PASSWORD_BYTES, PasswordError, check as check_password};
 pub use renewals::{Renewal, Renewals};
-pub use sessions::REVOCATION_PREFIX;
 pub use users::{AccessError, NewApiKey};
 
 use muster_base::clock::Clock;

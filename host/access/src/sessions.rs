@@ -4,16 +4,13 @@
 //! Revocations are stored as API keys that have no permissions and no secret, because members of every release can
 //! replicate those.
 
-use super::accounts::UserEntry;
+use super::accounts::{REVOCATION_PREFIX, UserEntry};
 use super::tokens::{self, Claims};
 use super::{AccessControl, AccessError};
 use muster_core::Millis;
 use muster_core::access::{AccessCommand, ApiKey};
 use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
 use std::collections::BTreeSet;
-
-/// Prefix of the name of a revocation. No API key has it, because their names contain no colon.
-pub const REVOCATION_PREFIX: &str = "logout:";
 
 /// Maximum number of revocations per user. Beyond it, those that expire first are removed.
 const MAX_REVOCATIONS_PER_USER: usize = 100;
