@@ -1,6 +1,7 @@
 //! Bundled plugins against real third-party servers, which each test starts on loopback.
 
 mod dnsmasq;
+mod failover;
 mod fixture;
 mod kubernetes;
 mod nginx;
