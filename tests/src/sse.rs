@@ -58,7 +58,7 @@ impl EventStream {
             }
             pings += usize::from(name == "ping");
         }
-        panic!("no {kind} in {:?}", self.seen)
+        unreachable!("no {kind} in {:?}", self.seen)
     }
 
     /// Reads up to the end of the stream.
