@@ -38,6 +38,7 @@ export function CheckForm({ id, detail, types, ...props }: Props): JSX.Element {
   const missing = useWritePermission(id);
 
   const plugin = types.find(({ name }) => name === type);
+  const { source } = props.cluster;
   const values = valuesByType[type] ?? {};
   const check = {
     ...id,
@@ -64,6 +65,7 @@ export function CheckForm({ id, detail, types, ...props }: Props): JSX.Element {
     <div class="columns main-and-side check">
       <form class="stack" onSubmit={action.submits(save)}>
         {detail.service.ephemeral && !props.cluster.checked && <Notice tone="accent">{t.notChecked}</Notice>}
+        {source.kind === 'named' && <Notice tone="accent">{t.named(source.name ?? '')}</Notice>}
         <Field
           label={t.type}
           name="type"

@@ -13,6 +13,7 @@ const NEW_CLUSTER: Schemas['ServiceCluster'] = {
   instances: 0,
   checked: false,
   healthChecker: { type: 'TCP' },
+  source: { kind: 'default' },
   checkPort: 80,
   useInstancePort: true,
   metadata: {},
