@@ -14,7 +14,10 @@ export const t = {
     'These instances are ephemeral, and are not checked until you save a check.',
     '这些是临时实例，保存健康检查之后才会被检查。',
   ),
-  named: tr((name: string) => `This is the check ${name} from the node’s settings file. Saving overrides it for this cluster.`, (name) => `这是节点设置文件中的检查 ${name}。保存后将对此集群覆盖它。`),
+  named: tr(
+    (name: string) => `This is the check ${name} from the node’s settings file. Saving overrides it for this cluster.`,
+    (name) => `这是节点设置文件中的检查 ${name}。保存后将对此集群覆盖它。`,
+  ),
   save: tr(
     (cluster: string) => `Save for ${cluster}`,
     (cluster) => `保存到 ${cluster}`,
