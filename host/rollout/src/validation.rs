@@ -37,10 +37,15 @@ impl PluginUsers {
         registry: &dyn RolloutRegistry,
         filters: &[settings::FilterSettings],
         lookup: &settings::LookupSettings,
+        hooks: &[settings::HookSettings],
     ) -> Self {
         match kind {
             PluginKind::HealthCheck => Self::collect_for_check(name, registry),
-            PluginKind::EventHook => Self::default(),
+            PluginKind::EventHook => {
+                let used = hooks.iter().filter(|hook| hook.plugin == name);
+                let settings = used.map(|hook| (hook.settings.clone(), format!("hook {}", hook.name)));
+                Self { settings: settings.collect(), ..Self::default() }
+            }
             PluginKind::MemberLookup => {
                 let used = lookup.kind == name;
                 let settings = used.then(|| (lookup.settings.clone(), "lookup.settings".to_owned()));

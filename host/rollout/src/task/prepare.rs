@@ -170,8 +170,14 @@ impl RolloutTask {
     fn users(&self, identity: &PluginIdentity) -> PluginUsers {
         let cluster_filters = self.context.registry.cluster_filters();
         let filters: Vec<_> = self.filters.iter().cloned().chain(cluster_filters).collect();
-        let mut users =
-            PluginUsers::collect(identity.0, &identity.1, &*self.context.registry, &filters, &self.lookup);
+        let mut users = PluginUsers::collect(
+            identity.0,
+            &identity.1,
+            &*self.context.registry,
+            &filters,
+            &self.lookup,
+            &self.hooks,
+        );
         if identity.0 == PluginKind::HealthCheck {
             users.samples = self.shared.0.trials.samples(&identity.1).all();
         }
