@@ -21,7 +21,7 @@ const VIEWS: Record<string, [string, string | RegExp, string | RegExp]> = {
   plugins: ['plugins?kind=health-check&name=HTTP', 'Latency, p99', '延迟 p99'],
   namespaces: ['namespaces', 'Serves customers', 'Serves customers'],
   access: ['access', 'dana', 'dana'],
-  api: ['api', '/v3/admin/muster/events', 'OpenAPI 文档'],
+  api: ['api', '/v3/admin/core/cluster/lookup', 'OpenAPI 文档'],
 };
 
 const ALL = Object.keys(VIEWS);

@@ -5,7 +5,8 @@ import { eventTitle, type NodeEvent } from '../../health/events';
 import { clock, percent } from '../../lib/format';
 import { t } from './text';
 
-const SPAN = 30 * 60_000;
+/** In minutes. A member that has just started shows a shorter span. */
+const SPANS = [3, 9, 30];
 const [LEFT, RIGHT, TOP, BOTTOM] = [26, 464, 22, 104];
 
 interface Props {
@@ -21,18 +22,20 @@ export function HealthChart({ incident, change }: Props): JSX.Element | null {
     { poll: 30_000 },
   );
   if (!history.data) return null;
-  const { now } = history.data.window;
+  const { now, recordedSince } = history.data.window;
+  const minutes = SPANS.find((minutes) => now - (recordedSince ?? 0) < minutes * 60_000) ?? 30;
+  const span = minutes * 60_000;
   const steps = history.data.transitions.toReversed();
   const [first] = steps;
   // Before the oldest transition, the count differed by that one instance.
-  if (first?.ip && history.data.window.recordedSince) {
+  if (first?.ip && recordedSince) {
     const before = first.healthy + (first.state === 'healthy' ? -1 : 1);
-    steps.unshift({ ...first, at: history.data.window.recordedSince, healthy: Math.max(0, before) });
+    steps.unshift({ ...first, at: recordedSince, healthy: Math.max(0, before) });
   }
   const points = [...steps, { at: now, healthy }];
   const enabled = total - disabled;
   const max = Math.max(1, enabled, ...points.map((point) => point.healthy));
-  const x = (at: number): number => LEFT + Math.max(0, Math.min(1, 1 - (now - at) / SPAN)) * (RIGHT - LEFT);
+  const x = (at: number): number => LEFT + Math.max(0, Math.min(1, 1 - (now - at) / span)) * (RIGHT - LEFT);
   const y = (count: number): number => BOTTOM - (count / max) * (BOTTOM - TOP);
   const line = (part: typeof points): string =>
     part.map((p, index) => (index ? `H${x(p.at)}V${y(p.healthy)}` : `M${x(p.at)} ${y(p.healthy)}`)).join('');
@@ -43,8 +46,8 @@ export function HealthChart({ incident, change }: Props): JSX.Element | null {
   const threshold = y(incident.protectThreshold * enabled);
   return (
     <figure class="chart not-on-phone">
-      <figcaption>{t.chart}</figcaption>
-      <svg viewBox="0 0 470 124" role="img" aria-label={`${t.chart}: ${healthy} / ${enabled}`}>
+      <figcaption>{t.chart(minutes)}</figcaption>
+      <svg viewBox="0 0 470 124" role="img" aria-label={`${t.chart(minutes)}: ${healthy} / ${enabled}`}>
         <rect class="outage" x={x(began)} y={TOP} width={RIGHT - x(began)} height={BOTTOM - TOP} />
         {ticks.map((count) => (
           <g key={count}>
@@ -55,7 +58,7 @@ export function HealthChart({ incident, change }: Props): JSX.Element | null {
           </g>
         ))}
         {[3, 2, 1]
-          .map((third) => now - (third * SPAN) / 3)
+          .map((third) => now - (third * span) / 3)
           .map((at, index) => (
             <text key={at} x={x(at)} y={121} text-anchor={index ? 'middle' : 'start'}>
               {clock(at)}
@@ -72,7 +75,7 @@ export function HealthChart({ incident, change }: Props): JSX.Element | null {
             </text>
           </g>
         )}
-        {change && change.at > now - SPAN && (
+        {change && change.at > now - span && (
           <g class="accent">
             <path class="mark" d={`M${x(change.at)} 2V${BOTTOM}`} />
             <text

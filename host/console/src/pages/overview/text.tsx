@@ -90,7 +90,10 @@ export const t = {
     (name) => `停止 ${name} 的灰度？`,
   ),
   stopBetaText: tr('Its clients get the published version again.', '灰度客户端将重新获得正式版本。'),
-  chart: tr('Healthy instances, last 30 minutes', '健康实例数（最近 30 分钟）'),
+  chart: tr(
+    (minutes: number) => `Healthy instances, last ${minutes} minutes`,
+    (minutes) => `健康实例数（最近 ${minutes} 分钟）`,
+  ),
   threshold: tr(
     (share: string) => `Protection threshold, ${share}`,
     (share) => `保护阈值 ${share}`,
