@@ -4,6 +4,7 @@ mod access;
 mod checks;
 mod consul;
 mod guest;
+mod hooks;
 mod http;
 mod lists;
 mod memory;
@@ -39,6 +40,8 @@ pub(crate) enum Benchmark {
     Targets,
     /// Rollouts of a health check plugin under load
     Swap,
+    /// Pushes and checks while a hook hangs
+    Hooks,
     /// Lists and searches at ten times the usual size
     Lists,
     /// Requests with a token against requests without
@@ -65,6 +68,7 @@ impl Benchmark {
             Self::Restart => Runtime::new()?.block_on(restart::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),
             Self::Swap => Runtime::new()?.block_on(swap::run(context)),
+            Self::Hooks => Runtime::new()?.block_on(hooks::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
             Self::Tokens => Runtime::new()?.block_on(tokens::run(context)),
         }
