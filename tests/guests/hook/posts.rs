@@ -6,9 +6,16 @@ use muster_sdk::event_hook::*;
 
 struct Guest;
 
+/// If a test patches this, the guest requires one more setting.
+static VARIANT: [u8; 22] = *b"wrong=honest          ";
+
 impl EventHook for Guest {
     fn describe() -> Descriptor {
-        Descriptor::new("guest", "1.0.0", "").setting(Setting::secret("url", ""))
+        let descriptor = Descriptor::new("guest", "1.0.0", "").setting(Setting::secret("url", ""));
+        match std::hint::black_box(&VARIANT)[6] {
+            b'h' => descriptor,
+            _ => descriptor.setting(Setting::text("channel", "").required()),
+        }
     }
 
     fn deliver(events: &[Event], settings: &Settings, endpoints: &impl Endpoints) -> Result<Delivery, Fault> {

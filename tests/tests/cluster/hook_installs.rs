@@ -3,7 +3,7 @@
 use muster_test_guests::component;
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::wait::ensure;
-use muster_tests::{Cluster, Request, encode, eventually};
+use muster_tests::{Cluster, Config, Node, Request, encode, eventually};
 use std::time::Duration;
 
 const MANIFEST: &str = "[plugin]\nname = \"guest\"\nkind = \"event-hook\"\n[grants]\nfetch = [\"url\"]\n";
@@ -33,4 +33,24 @@ fn hook_installed_on_one_member_is_active_on_all_and_survives_a_restart() {
     cluster.kill(2);
     cluster.revive(2);
     wait_all_active(&cluster);
+}
+
+#[test]
+fn version_that_rejects_the_settings_of_a_hook_is_refused() {
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::write(directory.path().join("guest.toml"), MANIFEST).expect("written");
+    std::fs::write(directory.path().join("guest.wasm"), component("posts")).expect("written");
+    let node = Node::with(
+        Config::new()
+            .text("plugins", "directory", &directory.path().to_string_lossy())
+            .text("plugins", "unsigned", "warn")
+            .append("[[hook]]\nname = \"ops\"\nplugin = \"guest\"\nsettings = { url = \"http://127.0.0.1:9/\" }\n"),
+    );
+    let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(MANIFEST));
+    node.http().send(&Request::new("POST", path).wasm(component("posts:strict"))).data();
+    eventually(Duration::from_secs(120), || {
+        let plugins = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
+        let message = plugins[0]["failed"]["message"].as_str().unwrap_or_default();
+        ensure(message.contains("the settings of hook ops are not accepted"), || format!("{plugins:#}"))
+    });
 }
