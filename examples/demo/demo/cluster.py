@@ -17,7 +17,6 @@ bind = "{host}:{port}"
 
 [health]
 targets = ["loopback"]
-second-opinions = 2
 
 [lookup]
 type = "file"

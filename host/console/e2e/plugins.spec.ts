@@ -61,10 +61,10 @@ test('a version that fixes a verdict is approved, pauses, is accepted, activated
   await page.getByRole('link', { name: 'Used by' }).click();
   await expect(row(page, 'sessions')).toContainText('Healthy');
 
-  await upload(page, 'fixed', '32MiB');
+  await upload(page, 'next', '32MiB');
   await expect(page.getByRole('dialog')).toContainText('requests more than the active one');
   await confirm(page, 'Approve and install');
-  await expect(heading).toContainText('needs a decision', { timeout: 90_000 });
+  await expect(heading).toContainText('1.1.0 needs a decision', { timeout: 90_000 });
   await expect(page.locator('.differences')).toContainText(new RegExp(`127.0.0.1:${port}.*Passed.*Failed.*replica`));
   await expect(page.locator('.permissions ins')).toHaveText(/memory\s*32 MiB/);
   await expect(page.getByRole('table', { name: 'On each member' }).getByText('Paused')).toHaveCount(3);

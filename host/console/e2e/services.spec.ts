@@ -90,10 +90,10 @@ test('a check is tested before it is saved, and its result arrives without a rel
   const testNow = (): Promise<void> => page.getByRole('button', { name: 'Test now' }).click();
 
   await page.getByLabel('Check', { exact: true }).selectOption('HTTP');
-  await page.getByLabel('headers', { exact: true }).fill('not a header');
+  await page.getByLabel('expect-regex').fill('(unclosed');
   await testNow();
-  await expect(page.getByLabel('headers', { exact: true })).toHaveAttribute('aria-invalid', 'true');
-  await page.getByLabel('headers', { exact: true }).clear();
+  await expect(page.getByLabel('expect-regex')).toHaveAttribute('aria-invalid', 'true');
+  await page.getByLabel('expect-regex').clear();
   await page.getByLabel('path', { exact: true }).fill('/ready');
   await testNow();
   await expect(result).toContainText('Passed');

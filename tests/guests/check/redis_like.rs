@@ -69,7 +69,12 @@ fn check(defect: &str, target: &Target, wanted_role: &str) -> Verdict {
 
 impl Behaviour for Guest {
     fn describe() -> Descriptor {
-        Descriptor { name: format!("redis-{}", variant().0), ..describe(vec![text("what")]) }
+        Descriptor {
+            name: format!("redis-{}", variant().0),
+            version: if variant().1 == "next" { "1.1.0" } else { "1.0.0" }.into(),
+            summary: "the server has the expected role".into(),
+            ..describe(vec![text("what")])
+        }
     }
 
     #[allow(clippy::disallowed_methods, reason = "this guest misbehaves on purpose")]
