@@ -23,6 +23,8 @@ pub struct HttpSettings {
     pub console: bool,
     /// Proxies that are trusted to report the client's address.
     pub proxies: TargetAllowList,
+    /// Whether web pages of other origins may send changes. They never get to use a session.
+    pub allows_foreign_origins: bool,
     /// Maximum size of a request body.
     pub max_body: ByteSize,
     /// Maximum number of connections. At the limit, a connection of the address with the most is closed.
@@ -44,6 +46,7 @@ impl Default for HttpSettings {
             context_path: "/nacos".into(),
             console: true,
             proxies: TargetAllowList::loopback(),
+            allows_foreign_origins: false,
             max_body: ByteSize::mib(32),
             max_connections: NonZeroUsize::MIN.saturating_add(9_999),
             header_timeout: Duration::from_secs(10),
@@ -62,6 +65,7 @@ impl HttpSettings {
             context_path: section.get("context-path", default.context_path),
             console: section.get("console", default.console),
             proxies: section.get("proxies", default.proxies),
+            allows_foreign_origins: section.get("allow-foreign-origins", default.allows_foreign_origins),
             max_body: section.within("max-body", default.max_body, &(ByteSize(1024)..=ByteSize::mib(1024))),
             max_connections: section.get("max-connections", default.max_connections),
             header_timeout: section.within("header-timeout", default.header_timeout, &TIMEOUT_RANGE),

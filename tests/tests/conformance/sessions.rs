@@ -117,6 +117,17 @@ fn an_open_node_reports_what_needs_no_login_and_refuses_foreign_pages() {
 }
 
 #[test]
+fn a_setting_admits_foreign_pages_but_not_their_cookies() {
+    let foreign = |request: Request| request.header("Origin", "http://page.test");
+    let config = || Config::new().set("http", "allow-foreign-origins", "true");
+    assert_eq!(Node::with(config()).send(&foreign(Request::new("POST", PUBLISH))).status, 200);
+
+    let node = start_with_auth(config());
+    let cookie = log_in(&node, "nacos", &admin_password());
+    assert_denied(&node.send(&foreign(from_console("POST", PUBLISH, &cookie))), "unauthenticated");
+}
+
+#[test]
 fn a_session_lists_its_permissions_and_a_denial_names_the_missing_one() {
     let node = start_with_auth(Config::new());
     UserSession::admin(&node).create_user("sam", &[("dev:*:*", "rw")]);

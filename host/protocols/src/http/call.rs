@@ -28,6 +28,7 @@ pub struct HttpRequest<'a> {
     pub(super) authenticator: &'a Arc<dyn Auditor>,
     /// Proxies trusted to report the client's address.
     pub proxies: &'a TargetAllowList,
+    pub(super) allows_foreign_origins: bool,
     /// The routes and their statistics.
     pub router: &'a dyn RouteCatalog,
     /// Method, URI and headers.
@@ -141,7 +142,8 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the request may be forged.
     pub async fn identify(&self) -> Result<Principal, ApiError> {
-        let authorization = AuthorizationHeader::with_session(self.head, self.requirement)?;
+        let authorization =
+            AuthorizationHeader::with_session(self.head, self.requirement, self.allows_foreign_origins)?;
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let anonymous = |_| Principal::anonymous(self.authenticator.anonymous_access(self.is_local()));

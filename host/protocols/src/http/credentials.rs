@@ -43,12 +43,17 @@ impl<'a> AuthorizationHeader<'a> {
     /// Parses the header, and the session cookie if a route with this requirement accepts it.
     ///
     /// # Errors
-    /// See [`browser::session_token`].
+    /// See [`browser::session_token`]. With `allows_foreign_origins`, a request of a foreign page has no session
+    /// instead.
     pub(super) fn with_session(
         head: &'a Parts,
         requirement: AccessRequirement,
+        allows_foreign_origins: bool,
     ) -> Result<Self, AccessDenied> {
-        let session = browser::session_token(head, requirement)?;
+        let session = match browser::session_token(head, requirement) {
+            Err(AccessDenied::ForeignOrigin) if allows_foreign_origins => None,
+            session => session?,
+        };
         Ok(Self { session, ..Self::parse(&head.headers) })
     }
 

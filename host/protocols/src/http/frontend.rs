@@ -247,7 +247,11 @@ impl HttpFrontend {
         if routed.route.requirement == AccessRequirement::Public {
             return Some(Ok(Principal::anonymous(self.authenticator.anonymous_access(false))));
         }
-        let authorization = match AuthorizationHeader::with_session(routed.head, routed.route.requirement) {
+        let authorization = match AuthorizationHeader::with_session(
+            routed.head,
+            routed.route.requirement,
+            self.settings.allows_foreign_origins,
+        ) {
             Ok(authorization) => authorization,
             Err(denied) => return Some(Err(denied.into())),
         };
@@ -271,7 +275,11 @@ impl HttpFrontend {
         routed: RoutedRequest<'_>,
         input: (&Params<'_>, &[u8]),
     ) -> Result<Principal, ApiError> {
-        let authorization = AuthorizationHeader::with_session(routed.head, routed.route.requirement)?;
+        let authorization = AuthorizationHeader::with_session(
+            routed.head,
+            routed.route.requirement,
+            self.settings.allows_foreign_origins,
+        )?;
         let from = || self.client_ip(routed);
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
@@ -308,6 +316,7 @@ impl HttpFrontend {
         HttpRequest {
             authenticator: &self.authenticator,
             proxies,
+            allows_foreign_origins: self.settings.allows_foreign_origins,
             router,
             head,
             path,

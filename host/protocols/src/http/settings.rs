@@ -17,6 +17,8 @@ pub struct FrontendSettings {
     pub root_paths: &'static [&'static str],
     /// Proxies trusted to report the client's address.
     pub proxies: TargetAllowList,
+    /// Whether web pages of other origins may send changes. They never get to use a session.
+    pub allows_foreign_origins: bool,
     /// Limits on connections and requests.
     pub limits: HttpLimits,
     /// Which legacy APIs are enabled.
@@ -29,6 +31,7 @@ impl Default for FrontendSettings {
             context_path: "/nacos".into(),
             root_paths: &[],
             proxies: TargetAllowList::loopback(),
+            allows_foreign_origins: false,
             limits: HttpLimits::default(),
             compatibility: ApiCompatibility::default(),
         }

@@ -339,6 +339,7 @@ pub(super) fn http_settings(settings: &Settings) -> http::FrontendSettings {
         context_path: front.context_path.clone(),
         root_paths: &[METRICS],
         proxies: front.proxies.clone(),
+        allows_foreign_origins: front.allows_foreign_origins,
         limits: HttpLimits {
             max_body_bytes: front.max_body.len(),
             max_connections: front.max_connections.get(),
