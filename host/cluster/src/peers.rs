@@ -265,9 +265,9 @@ mod tests {
         let responses: Vec<_> = all.value.iter().map(|item| (item.member.as_str(), item.value)).collect();
         assert_eq!(responses, [("127.0.0.1:2", 7)]);
         let missing = [
-            MissingMember::new("127.0.0.1:3", PeerRequestError::Unsupported),
-            MissingMember::new("127.0.0.1:4", PeerRequestError::NoResponse),
-            MissingMember::new("127.0.0.1:5", PeerRequestError::NeverReached),
+            MissingMember::failed("127.0.0.1:3", PeerRequestError::Unsupported),
+            MissingMember::failed("127.0.0.1:4", PeerRequestError::NoResponse),
+            MissingMember::failed("127.0.0.1:5", PeerRequestError::NeverReached),
         ];
         assert_eq!(all.missing, missing);
     }
@@ -277,7 +277,7 @@ mod tests {
         let mut result = Aggregated::complete(json!({"count": 1}));
         assert_eq!(json!(result), json!({"count": 1}));
         result.missing.push(MissingMember::new("127.0.0.1:2", "down"));
-        let missing = json!([{"member": "127.0.0.1:2", "reason": "down"}]);
+        let missing = json!([{"member": "127.0.0.1:2", "code": "incomplete", "reason": "down"}]);
         assert_eq!(json!(result), json!({"count": 1, "missingMembers": missing}));
     }
 

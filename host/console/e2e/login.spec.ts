@@ -48,7 +48,7 @@ test.describe('without a session', () => {
 test.describe('a read-only user', () => {
   test.use({ user: 'sam' });
 
-  test('sees the data, and is told which permission an action or a page needs', async ({ page }) => {
+  test('sees the data, and which permission an action or a page needs', async ({ page }) => {
     await open(page, '');
     await expect(page.getByRole('link', { name: /^Services \d+/ }).last()).toBeVisible();
     await open(page, 'services/detail?ns=prod&name=inventory&tab=check');

@@ -84,7 +84,7 @@ fn all_plugins_are_bundled_and_within_the_size_limit() {
     let checks = ["TCP", "HTTP", "MYSQL", "GRPC", "POSTGRES", "REDIS", "DNS"].into_iter();
     let lookups = ["standalone", "file", "address-server", "dns", "kubernetes"];
     let filters = ["same-cluster-first", "canary", "version-match", "subset"];
-    let expected = checks.chain(lookups).chain(filters).collect();
+    let expected = checks.chain(lookups).chain(filters).chain(["webhook"]).collect();
     assert_eq!(names, expected);
     for plugin in plugins() {
         assert!(plugin.wasm.len() < MAX_COMPONENT_BYTES, "{} has {} bytes", plugin.name, plugin.wasm.len());

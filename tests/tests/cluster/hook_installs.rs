@@ -47,10 +47,17 @@ fn version_that_rejects_the_settings_of_a_hook_is_refused() {
             .append("[[hook]]\nname = \"ops\"\nplugin = \"guest\"\nsettings = { url = \"http://127.0.0.1:9/\" }\n"),
     );
     let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(MANIFEST));
-    node.http().send(&Request::new("POST", path).wasm(component("posts:strict"))).data();
-    eventually(Duration::from_secs(120), || {
-        let plugins = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
-        let message = plugins[0]["failed"]["message"].as_str().unwrap_or_default();
-        ensure(message.contains("the settings of hook ops are not accepted"), || format!("{plugins:#}"))
-    });
+    let refusal = |path: String, expected: &str| {
+        node.http().send(&Request::new("POST", path).wasm(component("posts:strict"))).data();
+        eventually(Duration::from_secs(120), || {
+            let failed =
+                node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0]["failed"].clone();
+            let is_expected = failed["message"].as_str().is_some_and(|message| message.contains(expected));
+            ensure(is_expected, || format!("{failed:#}")).map(|()| failed)
+        })
+    };
+    // A new required setting needs approval, which must not override the validation.
+    let failed = refusal(path.clone(), "--approve");
+    let digest = encode(failed["approve"].as_str().expect("a digest"));
+    refusal(format!("{path}&approve={digest}"), "the settings of hook ops are not accepted");
 }

@@ -17,6 +17,8 @@ fn publish(id: &str, tenant: &str, text: &str) {
 
 /// Long-polls with `lines`. Returns the response and the elapsed time.
 fn poll(lines: &str, timeout: Option<&str>, extra: &[(&str, &str)]) -> (Reply, Duration) {
+    // The first use starts the shared node, which must not be timed.
+    let node = node();
     let clock = Stopwatch::start();
     let body = format!("Listening-Configs={}", encode(lines));
     let mut request = Request::new("POST", format!("{V1}/listener")).form(body);
@@ -25,7 +27,7 @@ fn poll(lines: &str, timeout: Option<&str>, extra: &[(&str, &str)]) -> (Reply, D
     {
         request = request.header(name, value);
     }
-    let reply = node().http().send(&request.long_poll());
+    let reply = node.http().send(&request.long_poll());
     (reply, clock.elapsed())
 }
 

@@ -129,6 +129,8 @@ fn n199_an_acknowledgement_with_a_number_stops_the_resend() {
 
 #[test]
 fn n200_unacknowledged_packet_is_resent_once() {
+    // The first use starts the shared node, which must not be timed.
+    node();
     let clock = Stopwatch::start();
     let (subscriber, packet) = unacknowledged();
     let again = subscriber.receive(secs(20.0)).expect("a resend");
