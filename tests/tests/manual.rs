@@ -97,11 +97,16 @@ fn settings_examples_are_valid() {
 
     // The certificates and secrets that the examples refer to.
     let files = TlsFiles::new();
-    for secret in ["cluster.secret", "probe.token", "mysql-probe.password"] {
+    for secret in
+        ["cluster.secret", "probe.token", "mysql-probe.password", "pg-probe.password", "token", "ca.crt"]
+    {
         files.write(secret, "a secret of more than 16 characters");
     }
     files.write("bot-url", "http://127.0.0.1:9/robot/send");
     files.write("bot-secret", "a signing secret");
-    files.write("muster.toml", &settings.to_string());
+    files.write(
+        "muster.toml",
+        &settings.to_string().replace("/var/run/secrets/kubernetes.io/serviceaccount/", ""),
+    );
     run(Command::new(binary()).arg("check-config").arg(files.path("muster.toml")), Duration::from_secs(240));
 }
