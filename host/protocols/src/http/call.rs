@@ -117,7 +117,8 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the caller lacks the permission.
     pub async fn require(&self, requirement: AccessRequirement) -> Result<(), ApiError> {
-        let authorization = AuthorizationHeader::with_session(self.head, requirement)?;
+        let authorization =
+            AuthorizationHeader::with_session(self.head, requirement, self.allows_foreign_origins)?;
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let preview = |lockout: Option<_>| {
