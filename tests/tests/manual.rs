@@ -75,7 +75,8 @@ fn readme_links_every_page() {
 fn merge(settings: &mut Table, example: Table) {
     for (key, value) in example {
         match (settings.get_mut(&key), value) {
-            (Some(Value::Table(old)), Value::Table(new)) => merge(old, new),
+            // The settings of one lookup are not valid for another.
+            (Some(Value::Table(old)), Value::Table(new)) if key != "lookup" => merge(old, new),
             (Some(Value::Array(old)), Value::Array(new)) if new.iter().all(Value::is_table) => {
                 old.extend(new)
             }
