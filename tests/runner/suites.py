@@ -157,7 +157,7 @@ ON_REQUEST = [
 ]
 
 # These programs run cargo or the examples' build scripts, whose directories the background steps use too.
-AFTER_BACKGROUND = ("probes", "readme", "tutorial")
+AFTER_BACKGROUND = ("manual", "probes", "readme", "tutorial")
 
 # Tests that mostly wait run many at a time.
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}
