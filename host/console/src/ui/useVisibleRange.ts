@@ -4,7 +4,7 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 /** Shorter lists are rendered whole, so that the browser's own search finds their rows. */
 const MIN_ROWS = 80;
 /** The range moves in steps, so that scrolling does not render on every frame. */
-const STEP = 10;
+const STEP = 4;
 
 export interface Range {
   start: number;
@@ -14,7 +14,7 @@ export interface Range {
 
 /** Returns the rows of a table body that are on the screen or near it. All rows must be equally high. */
 export function useVisibleRange(body: RefObject<HTMLElement | null>, count: number): Range {
-  const [range, setRange] = useState<Range>({ start: 0, end: 4 * STEP, rowHeight: 36 });
+  const [range, setRange] = useState<Range>({ start: 0, end: 30, rowHeight: 36 });
   useLayoutEffect(() => {
     if (count <= MIN_ROWS) return;
     function measure(): void {
