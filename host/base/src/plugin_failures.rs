@@ -1,7 +1,7 @@
 //! Tracks plugins that keep failing, for the node's status and its log.
 //!
 //! A failed plugin call changes nothing: an instance keeps its health, and the member list stays. Without this
-//! record, nobody would notice that they are no longer updated.
+//! record, an operator would not notice that they are no longer updated.
 
 use muster_core::{Millis, ServiceKey};
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ pub enum FailureKind {
     Hook,
 }
 
-/// What a plugin was called for.
+/// The subject of a plugin call.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct FailureSubject<'a> {
     kind: FailureKind,

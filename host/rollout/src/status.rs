@@ -50,7 +50,7 @@ pub struct CandidateView {
     pub rollout: Rollout,
     /// Statistics of the current stage.
     pub stats: RolloutStats,
-    /// What would change if it became active.
+    /// Its differences from the active version.
     pub differences: Vec<Difference>,
     /// Whether an operator has accepted its differences.
     pub is_accepted: bool,

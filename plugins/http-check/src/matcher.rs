@@ -1,6 +1,6 @@
 //! Conditions on the response body.
 //!
-//! Messages never quote the body: whoever can set a check could otherwise read any page that the node can reach.
+//! Messages never quote the body: a client that can set a check could otherwise read any page that the node can reach.
 
 use muster_sdk::health_check::*;
 use regex_lite::{Regex, RegexBuilder};

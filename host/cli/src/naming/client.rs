@@ -63,7 +63,7 @@ pub(super) struct InstanceState {
     pub port: u16,
     pub cluster_name: String,
     pub healthy: bool,
-    /// What consumers see.
+    /// As reported to consumers.
     #[serde(flatten)]
     pub values: InstanceValues,
     /// A persistent instance without operators' changes, if requested.

@@ -177,7 +177,7 @@ pub(super) async fn compare(call: &Call<'_>) -> HttpResult {
             let status = match (&left, &right) {
                 (Some(left), Some(right)) if left.md5 == right.md5 => "same",
                 (Some(_), Some(_)) => "different",
-                // What the caller may not read is unknown, not missing.
+                // A configuration that the caller may not read is unknown, not missing.
                 _ if !(may_read(&source) && may_read(&target)) => "forbidden",
                 (Some(_), None) => "source-only",
                 (None, _) => "target-only",

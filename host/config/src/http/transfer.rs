@@ -57,10 +57,10 @@ fn slot_for<'k>(
 struct ImportReport<'a> {
     succ_count: usize,
     skip_count: usize,
-    /// What a dry run would create.
+    /// In a dry run, the configurations that would be created.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     create_data: Vec<ReportedConfig<'a>>,
-    /// What a dry run would overwrite.
+    /// In a dry run, the configurations that would be overwritten.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     overwrite_data: Vec<ReportedConfig<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

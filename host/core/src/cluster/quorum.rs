@@ -15,7 +15,7 @@ pub struct Quorum {
     pub needed: usize,
 }
 
-/// What stopping a member does to durable writes.
+/// The effect of stopping a member on durable writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WriteImpact {

@@ -28,7 +28,7 @@ pub struct MergedEvent {
     is_same_subject: bool,
 }
 
-/// What merged events have in common, besides their kind.
+/// The fields that merged events share, besides their kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Level {
     Resource,

@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub struct Event {
     /// Time since the Unix epoch.
     pub at: Millis,
-    /// What happened.
+    /// The kind of event.
     pub kind: EventKind,
     /// To what.
     pub subject: Subject,

@@ -109,10 +109,10 @@ struct MemberHistory {
     transitions: VecDeque<(Millis, HealthState)>,
 }
 
-/// What this node saw in the last 24 hours. Times count from the Unix epoch.
+/// The health that this node observed in the last 24 hours. Times count from the Unix epoch.
 #[derive(Debug, Default)]
 pub struct HealthHistory {
-    /// Randomly keyed, so that nobody can choose a name that collides with another.
+    /// Randomly keyed, so that a client cannot choose a name that collides with another.
     hasher: RandomState,
     recorded_since: Option<Millis>,
     instances: Tracks,

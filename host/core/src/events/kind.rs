@@ -1,6 +1,6 @@
 //! The kinds of events.
 
-/// What happened.
+/// The kind of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventKind {
     /// An instance became unhealthy, or was lost while healthy.

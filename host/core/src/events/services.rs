@@ -12,7 +12,7 @@ use crate::time::Millis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What happened to a service since it was last observed.
+/// The changes to a service since it was last observed.
 #[derive(Clone, Debug, Default)]
 pub struct ServiceUpdate {
     /// Its latest state; `None` if it was removed.

@@ -9,7 +9,7 @@ use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// What keeps an instance unhealthy.
+/// The reason why an instance is unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CauseKind {

@@ -6,7 +6,7 @@ use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::BTreeMap;
 
-/// What a client has registered and subscribed to.
+/// The registrations and subscriptions of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientUsage {
     /// The client.

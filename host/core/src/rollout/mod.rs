@@ -121,7 +121,7 @@ impl RolloutStats {
     }
 }
 
-/// What operators and the other members have decided about a candidate.
+/// The decisions of operators and other members about a candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RolloutDecisions {
     /// The stage to which an operator has promoted it.

@@ -28,7 +28,7 @@ const OVERLOAD_ATTEMPTS: u32 = 5;
 const OVERLOAD_DELAY: Duration = Duration::from_secs(1);
 const MAX_DESCRIPTION_CHARS: usize = 200;
 
-/// What the two versions select from one list, as indices.
+/// The selections of the two versions from one list, as indices.
 struct Selections {
     list: Arc<SnapshotCandidates>,
     active: Vec<u32>,
@@ -229,7 +229,7 @@ impl BoundVersions<'_> {
                     FilterPolicy::None => Selection::Only(Vec::new()),
                     FilterPolicy::All | FilterPolicy::Last => Selection::All,
                 };
-                // What it read is unknown, so the result holds for this address only.
+                // Its inputs are unknown, so the result holds for this address only.
                 let reads = SubscriberReads {
                     address: Some(subscriber.address.clone()),
                     ..SubscriberReads::default()

@@ -1,4 +1,4 @@
-//! What a member reports beyond its status: its process, its load and its recent past.
+//! The data that a member reports beyond its status: its process, its load and its recent past.
 
 use super::stale::{StaleConfigs, StaleSearch};
 use super::timeline::{Tick, Timeline};

@@ -1,4 +1,4 @@
-//! What this node has observed over time: rates, a short series of its load, and changes of leadership.
+//! Observations of this node over time: rates, a short series of its load, and changes of leadership.
 
 use muster_core::Millis;
 use serde::{Deserialize, Serialize};

@@ -23,7 +23,7 @@ pub(super) struct Change {
     pub kind: &'static str,
     /// The cluster of a check, or the address of an instance.
     pub name: Option<String>,
-    /// What changes. Never the settings of a check, which may be secret.
+    /// A description of the change. Never includes the settings of a check, which may be secret.
     pub details: Vec<String>,
     pub request: Request,
 }
