@@ -118,7 +118,7 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Service(service) => service_key(SERVICE, service),
         RowKey::Instance(service, address) => with_part(service_key(INSTANCE, service), address),
         RowKey::Overlay(service, id) => with_part(service_key(OVERLAY, service), id),
-        RowKey::Plugin(kind, name) => with_part(with_part(vec![PLUGIN], kind.world()), name),
+        RowKey::Plugin(kind, name) => with_part(with_part(vec![PLUGIN], kind_part(*kind)), name),
         RowKey::Config(config) => config_key(CONFIG, config),
         RowKey::ConfigContent(config, gray) => with_part(config_key(CONFIG_CONTENT, config), gray),
         RowKey::History(config, number) => with_number(config_key(HISTORY, config), *number),
@@ -216,7 +216,7 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         SERVICE => RowKey::Service(take_service(&mut rest)?),
         INSTANCE => RowKey::Instance(take_service(&mut rest)?, take_part(&mut rest)?),
         OVERLAY => RowKey::Overlay(take_service(&mut rest)?, take_part(&mut rest)?),
-        PLUGIN => RowKey::Plugin(PluginKind::from_world(&take_part(&mut rest)?)?, take_part(&mut rest)?),
+        PLUGIN => RowKey::Plugin(parse_kind_part(&take_part(&mut rest)?)?, take_part(&mut rest)?),
         CONFIG => RowKey::Config(take_config(&mut rest)?),
         CONFIG_CONTENT => RowKey::ConfigContent(take_config(&mut rest)?, take_part(&mut rest)?),
         HISTORY => RowKey::History(take_config(&mut rest)?, take_number(&mut rest)?),
@@ -329,6 +329,18 @@ fn borrow_part<'a>(rest: &mut &'a [u8]) -> Option<Cow<'a, str>> {
     std::str::from_utf8(plain).ok().map(Cow::Borrowed)
 }
 
+/// Returns the key part of a plugin kind. The parts must sort as [`PluginKind`] does.
+const fn kind_part(kind: PluginKind) -> &'static str {
+    match kind {
+        PluginKind::HealthCheck | PluginKind::MemberLookup | PluginKind::PushFilter => kind.world(),
+        PluginKind::EventHook => "~event-hook",
+    }
+}
+
+fn parse_kind_part(part: &str) -> Option<PluginKind> {
+    PluginKind::ALL.into_iter().find(|kind| kind_part(*kind) == part)
+}
+
 fn take_part(rest: &mut &[u8]) -> Option<String> {
     let mut part = Vec::new();
     loop {
@@ -392,6 +404,13 @@ mod tests {
             any::<u64>().prop_map(RowKey::Upload),
             (0..3_u64, any::<u32>()).prop_map(|(id, number)| RowKey::Chunk(id, number)),
         ]
+    }
+
+    #[test]
+    fn plugin_keys_sort_by_kind() {
+        let mut keys = PluginKind::ALL.map(|kind| RowKey::Plugin(kind, String::new()));
+        keys.sort();
+        assert!(keys.iter().map(row_key).is_sorted());
     }
 
     proptest! {
