@@ -8,7 +8,11 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 MUSTER = TARGET / "debug" / "muster"
-ENVIRONMENT = {**os.environ, "PATH": f"{TARGET / 'tools' / 'bin'}:{os.environ['PATH']}:/usr/sbin"}
+ENVIRONMENT = {
+    "PROPTEST_RNG_SEED": "1",
+    **os.environ,
+    "PATH": f"{TARGET / 'tools' / 'bin'}:{os.environ['PATH']}:/usr/sbin",
+}
 
 
 class CheckError(Exception):
