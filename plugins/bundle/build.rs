@@ -57,7 +57,6 @@ fn run() -> Result<(), BuildError> {
     let plugins = find_plugins(&root.join("plugins"))?;
     watch_inputs(&root, &plugins);
     bindings::write(&root, &out.join("bindings"))?;
-    ensure_target_installed()?;
     let build_dir = outer_target_dir(&out).join("plugins");
     compile(&root, &build_dir, &plugins)?;
     let mut list = String::from("&[\n");
@@ -113,25 +112,6 @@ fn watch_inputs(root: &Path, plugins: &[PluginCrate]) {
     }
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=bindings.rs");
-}
-
-/// Fails with installation instructions if the wasm target is missing.
-fn ensure_target_installed() -> Result<(), BuildError> {
-    let output = Command::new(env_var("RUSTC")?)
-        .args(["--print", "target-libdir", "--target", TARGET])
-        .env_remove("CARGO_ENCODED_RUSTFLAGS")
-        .output()?;
-    let dir = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
-    let has_std = fs::read_dir(dir).is_ok_and(|entries| {
-        entries.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with("libstd-"))
-    });
-    if has_std {
-        return Ok(());
-    }
-    Err(format!(
-        "the plugins need the target {TARGET}: run `rustup target add {TARGET}`, or `.ci/wasm-target.sh`"
-    )
-    .into())
 }
 
 /// Returns the target directory of the outer build, so that all profiles and Clippy share one build of the
