@@ -291,6 +291,24 @@ mod tests {
     }
 
     #[test]
+    fn commands_that_print_data_have_an_output_format() {
+        /// Commands that print only progress, a confirmation, or the content of a file.
+        const ACTIONS: &str = "serve init completion man health login logout backup restore create update delete \
+            service/check register deregister enable disable set rollback export bootstrap add remove password \
+            promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
+            accept rollout quarantine bind unbind label unlabel rebuild recover";
+        fn visit(command: &clap::Command, parent: &str) {
+            let name = command.get_name();
+            let is_action = |action| action == name || action == format!("{parent}/{name}");
+            let has_format = command.get_arguments().any(|arg| arg.get_long() == Some("output"));
+            let is_exempt = command.has_subcommands() || ACTIONS.split(' ').any(is_action);
+            assert!(has_format || is_exempt, "{parent} {name} has no --output");
+            command.get_subcommands().for_each(|child| visit(child, name));
+        }
+        visit(&Cli::command(), "");
+    }
+
+    #[test]
     fn former_command_and_flag_names_parse_like_the_current_ones() {
         for (line, former, current) in [
             ("access _", "first", "bootstrap"),

@@ -1,8 +1,9 @@
 //! `muster probe run`: runs one probe from this machine.
 
 use super::arguments::{deadline, parse_host_port, parse_plugin_settings};
-use super::plugin::{load, pretty};
+use super::plugin::load;
 use super::{Failure, exit, print_line, runtime};
+use crate::config::output::OutputArgs;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Outcome, Target, Verdict};
 use muster_registry::secrets::SecretStore;
@@ -37,9 +38,8 @@ pub(super) struct ProbeRunArgs {
     /// Settings file whose [secrets] can be referenced as secret:NAME
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
@@ -63,7 +63,11 @@ pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
             secrets.resolve(&check.descriptor(), &plugin_settings).map_err(|error| usage(&error))?;
         Ok(probe_once(&check, &address, port, settings, run.deadline).await)
     })?;
-    print_line(&if run.json { pretty(&as_json(&check_run)) } else { as_text(&check_run) });
+    print_line(&if run.output.is_structured() {
+        run.output.format(&as_json(&check_run))
+    } else {
+        as_text(&check_run)
+    });
     check_run.result.map(|verdict| code(verdict.outcome)).map_err(|error| Failure::new(exit::FAILED, error))
 }
 

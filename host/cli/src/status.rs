@@ -2,9 +2,9 @@
 
 use super::access::lockouts::{self, AccessStatus};
 use super::node_api::NodeClient;
-use super::plugin::pretty;
 use super::plugin_failures::PluginFailuresReport;
 use super::{Failure, exit, print_line, runtime};
+use crate::config::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_server::{MAX_LAG_ENTRIES, MIN_FREE_BYTES};
@@ -20,9 +20,8 @@ const MAX_LISTED_WARNINGS: usize = 20;
 pub(super) struct ClusterStatusArgs {
     #[command(flatten)]
     server: NodeClient,
-    /// Print JSON: {"well":…,"findings":[{"what":…,"do":…}],"members":[…]}
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// A member as reported by the queried node.
@@ -137,12 +136,20 @@ pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
     let failed = |reason: String| Failure::new(exit::FAILED, reason);
     let request = status.server.request(Method::GET, PATH, Bytes::new());
     let data = runtime()?.block_on(request).map_err(failed)?;
-    let members: Vec<MemberReport> =
-        serde_json::from_value(if status.json { data.clone() } else { crate::escaped(&data) }).map_err(
-            |error| failed(format!("cannot parse the response; the node may run a newer release: {error}")),
-        )?;
+    let members: Vec<MemberReport> = serde_json::from_value(if status.output.is_structured() {
+        data.clone()
+    } else {
+        crate::escaped(&data)
+    })
+    .map_err(|error| {
+        failed(format!("cannot parse the response; the node may run a newer release: {error}"))
+    })?;
     let findings = findings(&members);
-    print_line(&if status.json { pretty(&as_json(&findings, &data)) } else { as_text(&members, &findings) });
+    print_line(&if status.output.is_structured() {
+        status.output.format(&as_json(&findings, &data))
+    } else {
+        as_text(&members, &findings)
+    });
     Ok(if findings.is_empty() { exit::OK } else { exit::FAILED })
 }
 

@@ -6,6 +6,7 @@ mod distribution;
 mod escaping;
 mod host_limits;
 mod naming;
+mod output;
 mod signals;
 mod trust;
 mod user_errors;

@@ -30,6 +30,8 @@ pub(crate) enum Command {
         #[arg(long, default_value_t = 365)]
         days: u32,
         #[command(flatten)]
+        output: OutputArgs,
+        #[command(flatten)]
         server: NodeClient,
     },
     /// Remove a key, revoking it immediately
@@ -45,11 +47,13 @@ impl Command {
     pub(super) async fn run(self) -> Result<(), String> {
         match self {
             Self::List { server, output } => list(&server, output).await,
-            Self::Add { name, allow, days, server } => {
+            Self::Add { name, allow, days, server, output } => {
                 let fields =
                     [("name", name.as_str()), ("permissions", &allow.join(",")), ("days", &days.to_string())];
                 let created = form(&server, Method::POST, "/v3/admin/muster/access/key", &fields).await?;
-                print_line(created["key"].as_str().unwrap_or_default());
+                if !output.print(&created)? {
+                    print_line(created["key"].as_str().unwrap_or_default());
+                }
                 eprint_line(&format!(
                     "Store this key securely: it cannot be shown again. It expires on {}",
                     date(&created["until"])

@@ -66,7 +66,7 @@ pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     let mut lines = vec![title.to_owned()];
     lines.extend(clients.into_iter().take(MAX_PRINTED));
     if more > 0 {
-        lines.push(format!("- and up to {more} more (see --json)"));
+        lines.push(format!("- and up to {more} more (see -o json)"));
     }
     let gaps = [
         (members.iter().any(Option::is_none), "a member is down or runs an older release"),

@@ -12,10 +12,11 @@ pub(super) use login::{LoginArgs, LogoutArgs, log_in, log_out};
 
 use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
+use crate::config::output::OutputArgs;
 use form_urlencoded::Serializer;
 use http::Method;
 use muster_server::permissions::{ApiPermission, apis};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -27,6 +28,8 @@ pub(super) enum Command {
     Bootstrap(login::BootstrapArgs),
     /// Show the current principal and whether it is an administrator
     Whoami {
+        #[command(flatten)]
+        output: OutputArgs,
         #[command(flatten)]
         server: NodeClient,
     },
@@ -41,6 +44,8 @@ pub(super) enum Command {
         /// NAMESPACE:GROUP:config/NAME, NAMESPACE:GROUP:naming/NAME, or another resource such as plugins/NAME
         resource: String,
         #[command(flatten)]
+        output: OutputArgs,
+        #[command(flatten)]
         server: NodeClient,
     },
     /// List all API requests with the permission that each requires
@@ -48,6 +53,8 @@ pub(super) enum Command {
     Permissions {
         /// Show only lines that contain this text, such as config
         text: Option<String>,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Manage users
     User {
@@ -77,6 +84,21 @@ async fn form(
     server.send_form(method, path, form).await
 }
 
+fn list_permissions(text: &str, output: OutputArgs) -> Result<(), String> {
+    let (mut lines, mut objects) = (Vec::new(), Vec::new());
+    for ApiPermission { method, target, permission } in apis() {
+        let line = format!("{method:<6}  {permission:<18}  {target}");
+        if line.to_lowercase().contains(&text.to_lowercase()) {
+            lines.push(line);
+            objects.push(json!({"method": method, "target": target, "permission": permission}));
+        }
+    }
+    if !output.print(&objects.into())? {
+        lines.iter().for_each(|line| print_line(line));
+    }
+    Ok(())
+}
+
 fn run_async(work: impl Future<Output = Result<u8, String>>) -> Result<u8, Failure> {
     runtime()?.block_on(work).map_err(|reason| Failure::new(exit::FAILED, reason))
 }
@@ -85,28 +107,25 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     run_async(async {
         match command {
             Command::Bootstrap(bootstrap) => bootstrap.run().await?,
-            Command::Whoami { server } => {
+            Command::Whoami { server, output } => {
                 let principal = form(&server, Method::GET, "/v3/admin/muster/access/me", &[]).await?;
                 let name = principal["name"].as_str().unwrap_or("anonymous");
                 let target = if principal["administrator"] == true { " (administrator)" } else { "" };
-                server.print(&format!("{name}{target}"));
+                if !output.print(&principal)? {
+                    server.print(&format!("{name}{target}"));
+                }
             }
-            Command::Check { user, action, resource, server } => {
+            Command::Check { user, action, resource, server, output } => {
                 let fields = [("user", user.as_str()), ("action", &action), ("resource", &resource)];
                 let response = form(&server, Method::GET, "/v3/admin/muster/access/check", &fields).await?;
                 let is_allowed = response["allowed"] == true;
                 let decision = if is_allowed { "yes" } else { "no" };
-                print_line(&format!("{decision}: {}", response["why"].as_str().unwrap_or_default()));
+                if !output.print(&response)? {
+                    print_line(&format!("{decision}: {}", response["why"].as_str().unwrap_or_default()));
+                }
                 return Ok(if is_allowed { exit::OK } else { exit::FAILED });
             }
-            Command::Permissions { text } => {
-                for ApiPermission { method, target, permission } in apis() {
-                    let line = format!("{method:<6}  {permission:<18}  {target}");
-                    if text.as_ref().is_none_or(|text| line.to_lowercase().contains(&text.to_lowercase())) {
-                        print_line(&line);
-                    }
-                }
-            }
+            Command::Permissions { text, output } => list_permissions(&text.unwrap_or_default(), output)?,
             Command::User { command } => command.run().await?,
             Command::Role { command } => command.run().await?,
             Command::Key { command } => command.run().await?,

@@ -1,5 +1,6 @@
 //! Export and import of configuration archives.
 
+use super::output::OutputArgs;
 use super::{ConfigScopeArgs, PATH, encode_query, namespace, read_bytes};
 use crate::{eprint_line, print_line};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
@@ -39,6 +40,8 @@ pub(crate) struct ConfigImportArgs {
     /// Import even if the namespace does not exist yet
     #[arg(long)]
     create_namespace: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Exports to a file, which appears only once it is complete.
@@ -70,7 +73,7 @@ pub(super) async fn export(
 }
 
 pub(super) async fn import(
-    ConfigImportArgs { scope, file, policy, dry_run, create_namespace }: ConfigImportArgs,
+    ConfigImportArgs { scope, file, policy, dry_run, create_namespace, output }: ConfigImportArgs,
 ) -> Result<(), String> {
     if scope.group.is_some() {
         return Err("import takes the groups from the archive's directories: omit --group".into());
@@ -99,11 +102,11 @@ pub(super) async fn import(
     );
     let report =
         scope.server.post_file(&path, &kind, body.into()).await.map_err(|reason| printable(&reason))?;
-    print_report(&report, dry_run)
+    print_report(&report, dry_run, output)
 }
 
 /// Prints the result of an import. Fails if anything was omitted that the user did not ask to skip.
-fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
+fn print_report(report: &Value, dry_run: bool, output: OutputArgs) -> Result<(), String> {
     let list = |key: &str| report[key].as_array().map_or(&[][..], Vec::as_slice);
     let name = |item: &Value| {
         let text = |key: &str| printable(item[key].as_str().unwrap_or_default());
@@ -115,19 +118,21 @@ fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
     };
     let is_aborted = !list("failData").is_empty();
     let heading = if dry_run { "to publish" } else { "published" };
-    print_line(&format!("{heading}: {}", report["succCount"]));
-    for (key, label) in [
-        ("failData", "already exists"),
-        ("skipData", if is_aborted { "not processed" } else { "skipped" }),
-        ("ignoredData", "ignored (not in a group directory)"),
-    ] {
-        let names: Vec<String> = list(key).iter().map(name).collect();
-        if !names.is_empty() {
-            print_line(&format!("{label}: {}", names.join(", ")));
+    if !output.print(report)? {
+        print_line(&format!("{heading}: {}", report["succCount"]));
+        for (key, label) in [
+            ("failData", "already exists"),
+            ("skipData", if is_aborted { "not processed" } else { "skipped" }),
+            ("ignoredData", "ignored (not in a group directory)"),
+        ] {
+            let names: Vec<String> = list(key).iter().map(name).collect();
+            if !names.is_empty() {
+                print_line(&format!("{label}: {}", names.join(", ")));
+            }
         }
-    }
-    for item in list("unrecognizedData") {
-        print_line(&format!("not imported: {}", name(item)));
+        for item in list("unrecognizedData") {
+            print_line(&format!("not imported: {}", name(item)));
+        }
     }
     for item in list("syntaxData") {
         let message = printable(item["message"].as_str().unwrap_or_default());

@@ -1,8 +1,9 @@
 //! `muster config diff`.
 
-use super::output::print_raw;
+use super::output::{OutputArgs, print_raw};
 use super::{ConfigKeyArgs, content, list, read_text};
 use crate::exit;
+use serde_json::json;
 use similar::TextDiff;
 use std::path::PathBuf;
 
@@ -20,6 +21,8 @@ pub(crate) struct ConfigDiffArgs {
     /// Compare the current content with this file; - is standard input
     #[arg(long, value_name = "FILE|-")]
     file: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Returns the content before change `number`, or an empty string if that change created it.
@@ -39,7 +42,7 @@ async fn content_before(
 }
 
 pub(super) async fn run(
-    ConfigDiffArgs { config, one: from, other: to, file }: ConfigDiffArgs,
+    ConfigDiffArgs { config, one: from, other: to, file, output }: ConfigDiffArgs,
 ) -> Result<u8, String> {
     let (old, new, names) = if let Some(file) = &file {
         (config.content().await?, read_text(Some(file))?, [config.name.clone(), file.display().to_string()])
@@ -57,9 +60,9 @@ pub(super) async fn run(
             None => (old, config.content().await?, [format!("before {from}"), "now".into()]),
         }
     };
-    if old == new {
-        return Ok(exit::OK);
+    let diff = TextDiff::from_lines(&old, &new).unified_diff().header(&names[0], &names[1]).to_string();
+    if !output.print(&json!({"from": names[0], "to": names[1], "equal": old == new, "diff": diff}))? {
+        print_raw(&diff)?;
     }
-    print_raw(&TextDiff::from_lines(&old, &new).unified_diff().header(&names[0], &names[1]).to_string())?;
-    Ok(exit::FAILED)
+    Ok(if old == new { exit::OK } else { exit::FAILED })
 }

@@ -1,6 +1,6 @@
 //! `muster config listen`: long-polls for changes, like a client.
 
-use super::output::date;
+use super::output::{WatchFormat, date};
 use super::{ConfigKeyArgs, encode_query};
 use crate::print_line;
 use http::{Method, Response, StatusCode};
@@ -25,8 +25,11 @@ pub(crate) struct ListenArgs {
     /// Exit after the first change
     #[arg(long)]
     once: bool,
-    /// Print one JSON object per line, including the content
-    #[arg(long)]
+    /// Output format; json prints one object per line, including the content
+    #[arg(long, short, value_enum, value_name = "FORMAT", default_value = "table")]
+    output: WatchFormat,
+    /// Same as --output json
+    #[arg(long, hide = true)]
     json: bool,
 }
 
@@ -103,7 +106,7 @@ fn report(listen: &ListenArgs, state: &ListenedConfig) -> Result<(), String> {
         write_file(file, &state.content)?;
     }
     let ListenedConfig { md5, content, modified } = state;
-    if listen.json {
+    if listen.json || matches!(listen.output, WatchFormat::Json) {
         print_line(
             &json!({"name": listen.config.name, "md5": md5, "modified": modified, "text": content})
                 .to_string(),

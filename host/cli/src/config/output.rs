@@ -16,8 +16,15 @@ enum OutputFormat {
     Table,
 }
 
+/// Output format of a stream of changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum WatchFormat {
+    Table,
+    Json,
+}
+
 /// Selects the output format.
-#[derive(Clone, Copy, Debug, clap::Args)]
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct OutputArgs {
     /// Output format
     #[arg(long, short, value_enum, value_name = "FORMAT")]
@@ -31,6 +38,18 @@ impl OutputArgs {
     /// Returns whether neither JSON nor YAML was requested.
     pub(crate) fn is_table(self) -> bool {
         !self.json && matches!(self.output, Some(OutputFormat::Table) | None)
+    }
+
+    /// Returns whether JSON or YAML was requested.
+    pub(crate) fn is_structured(self) -> bool {
+        !self.is_table()
+    }
+
+    /// Formats `value` as YAML if that was requested, and as JSON otherwise.
+    pub(crate) fn format(self, value: &Value) -> String {
+        let is_yaml = !self.json && self.output == Some(OutputFormat::Yaml);
+        // JSON is valid YAML, so it also serves for a value that the emitter rejects.
+        is_yaml.then(|| yaml(value).ok()).flatten().unwrap_or_else(|| format!("{value:#}"))
     }
 
     /// Prints `value` as JSON or YAML. Returns `false` without printing if neither was requested.

@@ -1,8 +1,8 @@
 //! `muster explain config` and `muster explain listener`.
 
 use super::{display_value, exit_code, format_duration, table};
+use crate::config::output::OutputArgs;
 use crate::node_api::NodeClient;
-use crate::plugin::pretty;
 use crate::{Failure, exit, print_line, runtime};
 use form_urlencoded::Serializer;
 use http::Method;
@@ -32,9 +32,8 @@ pub(crate) struct ExplainConfigArgs {
     labels: Option<String>,
     #[command(flatten)]
     server: NodeClient,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -43,9 +42,8 @@ pub(crate) struct ExplainListenerArgs {
     ip: String,
     #[command(flatten)]
     server: NodeClient,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) fn run(config: &ExplainConfigArgs) -> Result<u8, Failure> {
@@ -54,25 +52,25 @@ pub(super) fn run(config: &ExplainConfigArgs) -> Result<u8, Failure> {
     query.extend_pairs(named);
     let client = [("ip", &config.ip), ("tag", &config.tag), ("labels", &config.labels)];
     query.extend_pairs(client.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))));
-    show(&config.server, &format!("config?{}", query.finish()), config.json, as_text)
+    show(&config.server, &format!("config?{}", query.finish()), config.output, as_text)
 }
 
 pub(super) fn run_listener(listener: &ExplainListenerArgs) -> Result<u8, Failure> {
     let query = Serializer::new(String::new()).append_pair("ip", &listener.ip).finish();
-    show(&listener.server, &format!("listener?{query}"), listener.json, listener_as_text)
+    show(&listener.server, &format!("listener?{query}"), listener.output, listener_as_text)
 }
 
 fn show(
     server: &NodeClient,
     path_and_query: &str,
-    json: bool,
+    output: OutputArgs,
     as_text: fn(&Value, u64) -> String,
 ) -> Result<u8, Failure> {
     let target = format!("/v3/admin/muster/explain/{path_and_query}");
     let request = server.request(Method::GET, &target, Bytes::new());
     let data = runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))?;
-    if json {
-        print_line(&pretty(&data));
+    if output.is_structured() {
+        print_line(&output.format(&data));
     } else {
         server.print(&as_text(&crate::escaped(&data), Clock::system().date().0));
     }

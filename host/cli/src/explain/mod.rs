@@ -5,9 +5,9 @@ mod instance;
 mod subscriber;
 
 use super::node_api::NodeClient;
-use super::plugin::pretty;
 use super::{Failure, exit, print_line, runtime};
 use crate::arguments::parse_host_port;
+use crate::config::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC};
@@ -50,9 +50,8 @@ struct ExplainServiceArgs {
     group: String,
     #[command(flatten)]
     server: NodeClient,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 impl ExplainServiceArgs {
@@ -120,8 +119,8 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Config(config) => return config::run(&config),
         Command::Listener(listener) => return config::run_listener(&listener),
     };
-    if service.json {
-        print_line(&pretty(&data));
+    if service.output.is_structured() {
+        print_line(&service.output.format(&data));
     } else {
         service.server.print(&as_text(&crate::escaped(&data)));
     }

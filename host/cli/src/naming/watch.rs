@@ -1,7 +1,7 @@
 //! `muster service watch`: prints the changes of a service's instances.
 
 use super::client::{InstanceState, ServiceClient, format_pairs};
-use crate::config::output::print_raw;
+use crate::config::output::{WatchFormat, print_raw};
 use crate::eprint_line;
 use muster_base::clock::Clock;
 use muster_base::date::format_utc;
@@ -11,13 +11,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Output format of a stream of changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum WatchFormat {
-    Table,
-    Json,
-}
 
 /// Instances by address and service cluster.
 type Instances = BTreeMap<(String, String), InstanceState>;

@@ -3,8 +3,9 @@
 use super::call::{LoadedPlugin, filter_call, synthetic_target, this_node};
 use super::check::{SECRET_MARKER, closing_target};
 use super::list::CandidateList;
-use super::{Failure, failed, load_one, pretty};
+use super::{Failure, failed, load_one};
 use crate::arguments::parse_plugin_settings;
+use crate::config::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::{PluginKind, Settings};
 use muster_wasm::{CheckCall, LiveCall, LookupCall, LookupFiles, LookupNames, PluginHost, PluginHostOptions};
@@ -23,9 +24,8 @@ pub(crate) struct BenchArgs {
     /// Number of calls per measurement
     #[arg(long, default_value_t = 1000)]
     calls: u32,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// One row of the report.
@@ -46,13 +46,13 @@ impl Measurement {
 pub(super) fn run(bench: &BenchArgs) -> Result<u8, Failure> {
     let overrides = parse_plugin_settings(&bench.settings).map_err(super::usage)?;
     let (measurements, memory) = runtime()?.block_on(measure(bench, overrides))?;
-    if bench.json {
+    if bench.output.is_structured() {
         let line = |line: &Measurement| {
             let us = |percent| line.quantile(percent).as_secs_f64() * 1e6;
             json!({"what": line.label, "count": line.times.len(), "p50-us": us(50), "p99-us": us(99)})
         };
         let measurements: Vec<Value> = measurements.iter().map(line).collect();
-        print_line(&pretty(&json!({"lines": measurements, "instance-memory": memory})));
+        print_line(&bench.output.format(&json!({"lines": measurements, "instance-memory": memory})));
     } else {
         print_line(&format!("{:<44} {:>7} {:>12} {:>12}", "", "count", "p50", "p99"));
         for line in &measurements {

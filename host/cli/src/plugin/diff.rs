@@ -1,6 +1,7 @@
 //! `muster plugin diff`: compares the capabilities of two versions.
 
-use super::{Failure, PluginLocation, failed, load_component, locate, pretty};
+use super::{Failure, PluginLocation, failed, load_component, locate};
+use crate::config::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_registry::plugins::PluginComponent;
 use muster_trust::{Capabilities, CapabilityChange, CapabilityDifference, Package, differences};
@@ -13,9 +14,8 @@ pub(crate) struct PluginDiffArgs {
     old: String,
     /// New version
     new: String,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) fn run(diff: &PluginDiffArgs) -> Result<u8, Failure> {
@@ -25,8 +25,9 @@ pub(super) fn run(diff: &PluginDiffArgs) -> Result<u8, Failure> {
     let changes = differences(&capabilities(&old, &old_info), &capabilities(&new, &new_info));
     let requests_more = changes.iter().any(|difference| difference.change == CapabilityChange::More);
     let digest = digest(&diff.new)?;
-    print_line(&if diff.json {
-        pretty(&json!({ "more": requests_more, "differences": as_json(&changes), "package": digest }))
+    print_line(&if diff.output.is_structured() {
+        diff.output
+            .format(&json!({ "more": requests_more, "differences": as_json(&changes), "package": digest }))
     } else {
         as_text(&changes, requests_more, digest.as_deref())
     });

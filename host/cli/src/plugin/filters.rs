@@ -2,9 +2,10 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
+use super::failed;
 use super::versions::{PATH, encode};
-use super::{failed, pretty};
 use crate::arguments::deadline;
+use crate::config::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use serde_json::Value;
@@ -54,9 +55,8 @@ pub(crate) struct FilterUnbindArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FilterListArgs {
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     server: NodeClient,
 }
@@ -78,7 +78,7 @@ pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
     if let Some(timeout) = bind.timeout {
         query.push_str(&format!("&timeout={}ms", timeout.as_millis()));
     }
-    request_and_print(&bind.server, Method::POST, &format!("bind?{query}"), false, FORMAT)
+    request_and_print(&bind.server, Method::POST, &format!("bind?{query}"), OutputArgs::default(), FORMAT)
 }
 
 pub(super) fn unbind(unbind: &FilterUnbindArgs) -> Result<u8, Failure> {
@@ -86,13 +86,13 @@ pub(super) fn unbind(unbind: &FilterUnbindArgs) -> Result<u8, Failure> {
         &unbind.server,
         Method::POST,
         &format!("unbind?{}", unbind.scope.query()),
-        false,
+        OutputArgs::default(),
         FORMAT,
     )
 }
 
 pub(super) fn show(show: &FilterListArgs) -> Result<u8, Failure> {
-    request_and_print(&show.server, Method::GET, "filters", show.json, FORMAT)
+    request_and_print(&show.server, Method::GET, "filters", show.output, FORMAT)
 }
 
 /// Formatter for one entry, and the message for an empty list.
@@ -104,14 +104,14 @@ pub(super) fn request_and_print(
     server: &NodeClient,
     method: Method,
     path: &str,
-    json: bool,
+    output: OutputArgs,
     (as_text, empty_message): ListFormat,
 ) -> Result<u8, Failure> {
     let path = format!("{PATH}/{path}");
     let data = runtime()?.block_on(server.request(method, &path, Bytes::new())).map_err(failed)?;
     let lines: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();
-    match (json, lines.is_empty()) {
-        (true, _) => print_line(&pretty(&data)),
+    match (output.is_structured(), lines.is_empty()) {
+        (true, _) => print_line(&output.format(&data)),
         (false, true) => server.print(empty_message),
         (false, false) => server.print(&lines.join("\n")),
     }

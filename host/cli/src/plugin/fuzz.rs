@@ -11,7 +11,8 @@
 
 use super::call::LoadedPlugin;
 use super::run::read;
-use super::{Failure, failed, pretty, usage};
+use super::{Failure, failed, usage};
+use crate::config::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use muster_wasm::{CallTrace, TargetFault, TraceEnd, TraceInput, TraceStep};
@@ -42,9 +43,8 @@ pub(crate) struct FuzzArgs {
     /// Save the first trace that violates a rule to this file
     #[arg(long = "save-trace", alias = "keep", value_name = "FILE")]
     keep: Option<PathBuf>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Kinds of dead target.
@@ -117,7 +117,7 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
         let text = first.trace.to_text();
         std::fs::write(file, text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
     }
-    print_line(&if fuzz.json {
+    print_line(&if fuzz.output.is_structured() {
         as_json(&outcomes, &violations, fuzz)
     } else {
         as_text(&outcomes, &violations, fuzz)
@@ -301,7 +301,7 @@ fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) 
     let advice = advice(fuzz, violations);
     let shown: Vec<Value> =
         violations.iter().map(|violation| json!({"what": violation.case, "why": violation.reason})).collect();
-    pretty(
+    fuzz.output.format(
         &json!({"ok": violations.is_empty(), "seed": fuzz.seed, "ends": outcomes, "broken": shown, "advice": advice}),
     )
 }

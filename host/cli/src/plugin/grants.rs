@@ -2,8 +2,9 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
+use super::failed;
 use super::versions::{PATH, encode};
-use super::{failed, pretty};
+use crate::config::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use serde_json::Value;
@@ -47,9 +48,8 @@ pub(crate) struct GrantListArgs {
     /// Name of the health check [default: all]
     #[arg(value_name = "NAME")]
     name: Option<String>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     server: NodeClient,
 }
@@ -94,8 +94,8 @@ pub(super) fn show(show: &GrantListArgs) -> Result<u8, Failure> {
     let name = show.name.as_deref().map(|name| format!("?name={}", encode(name))).unwrap_or_default();
     let path = format!("{PATH}/grants{name}");
     let data = runtime()?.block_on(show.server.request(Method::GET, &path, Bytes::new())).map_err(failed)?;
-    if show.json {
-        print_line(&pretty(&data));
+    if show.output.is_structured() {
+        print_line(&show.output.format(&data));
         return Ok(exit::OK);
     }
     let sections: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();

@@ -1,6 +1,7 @@
 //! `muster plugin inspect` and `list`: describe plugins without running them.
 
-use super::{Failure, PluginLocation, failed, host, load_component, locate, pretty};
+use super::{Failure, PluginLocation, failed, host, load_component, locate};
+use crate::config::output::OutputArgs;
 use crate::{eprint_line, exit, print_line, runtime};
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
 use muster_registry::plugins::{self, PluginComponent};
@@ -12,22 +13,22 @@ use serde_json::{Value, json};
 use std::fmt::Write;
 use std::path::PathBuf;
 
-pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
+pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Failure> {
     let trust = TrustPolicy::from_settings(&settings(config)?);
     let (_, component, info) = runtime()?.block_on(load_component(plugin))?;
     let signed = SignatureSummary::read(plugin, &trust)?;
-    print_line(&if json {
+    print_line(&if output.is_structured() {
         let mut described = describe_json(&component, &info);
         described["package"] = signed.package.clone().into();
         described["signatures"] = signed.json();
-        pretty(&described)
+        output.format(&described)
     } else {
         describe(&component, &info, &signed)
     });
     Ok(exit::OK)
 }
 
-pub(super) fn list(config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
+pub(super) fn list(config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Failure> {
     let components = if config.is_some() {
         let selection = PluginSelection::from_settings(&settings(config)?).map_err(failed)?;
         for skipped in &selection.skipped {
@@ -40,8 +41,8 @@ pub(super) fn list(config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
     let listed: Vec<_> = components.clone();
     let infos = runtime()?.block_on(async { plugins::load(&host()?, components).await.map_err(failed) })?;
     let pairs = || listed.iter().zip(&infos);
-    print_line(&if json {
-        pretty(&pairs().map(|(component, info)| describe_json(component, info)).collect())
+    print_line(&if output.is_structured() {
+        output.format(&pairs().map(|(component, info)| describe_json(component, info)).collect())
     } else {
         table(&infos)
     });

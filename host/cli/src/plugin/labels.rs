@@ -4,6 +4,7 @@ use super::super::Failure;
 use super::super::node_api::NodeClient;
 use super::filters::{ListFormat, request_and_print};
 use super::versions::encode;
+use crate::config::output::OutputArgs;
 use http::Method;
 use serde_json::{Map, Value};
 
@@ -30,9 +31,8 @@ pub(crate) struct UnlabelArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LabelListArgs {
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     server: NodeClient,
 }
@@ -50,18 +50,18 @@ pub(super) fn label(label: &LabelArgs) -> Result<u8, Failure> {
         &label.server,
         Method::POST,
         &format!("label?network={network}&labels={labels}"),
-        false,
+        OutputArgs::default(),
         FORMAT,
     )
 }
 
 pub(super) fn unlabel(unlabel: &UnlabelArgs) -> Result<u8, Failure> {
     let path = format!("unlabel?network={}", encode(&unlabel.network));
-    request_and_print(&unlabel.server, Method::POST, &path, false, FORMAT)
+    request_and_print(&unlabel.server, Method::POST, &path, OutputArgs::default(), FORMAT)
 }
 
 pub(super) fn show(show: &LabelListArgs) -> Result<u8, Failure> {
-    request_and_print(&show.server, Method::GET, "labels", show.json, FORMAT)
+    request_and_print(&show.server, Method::GET, "labels", show.output, FORMAT)
 }
 
 const FORMAT: ListFormat = (as_text, "no subscriber labels are set");

@@ -25,11 +25,11 @@ mod versions;
 mod wit;
 
 use super::{Failure, exit};
+use crate::config::output::OutputArgs;
 use muster_core::plugin::PluginKind;
 use muster_registry::plugins::{self, PluginComponent};
 use muster_settings::Settings;
 use muster_wasm::{PluginHost, PluginHostOptions, PluginInfo, PluginManifest};
-use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Subcommand)]
@@ -57,9 +57,8 @@ pub(super) enum Command {
         /// Settings file whose plugins.trust-keys identify trusted signers
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Generate a signing key
     ///
@@ -96,9 +95,8 @@ pub(super) enum Command {
         /// Settings file whose plugins.directory is also listed
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Call a plugin once and show its host calls, duration and resource use
     Run(run::PluginRunArgs),
@@ -157,7 +155,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::New(new) => new::run(&new),
         Command::Build(build) => build::run(&build),
         Command::Wit(wit) => wit::run(&wit),
-        Command::Inspect { plugin, config, json } => inspect::inspect(&plugin, config, json),
+        Command::Inspect { plugin, config, output } => inspect::inspect(&plugin, config, output),
         Command::Pack(pack) => ship::pack(&pack),
         Command::Unpack(unpack) => ship::unpack(&unpack),
         Command::Push(push) => ship::push(&push),
@@ -166,7 +164,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Keygen(keygen) => sign::keygen(&keygen),
         Command::Sign(sign) => sign::sign(&sign),
         Command::Verify(verify) => sign::verify(&verify),
-        Command::List { config, json } => inspect::list(config, json),
+        Command::List { config, output } => inspect::list(config, output),
         Command::Run(run) => run::run(&run),
         Command::Record(record) => run::record(&record),
         Command::Replay(replay) => run::replay(&replay),
@@ -297,8 +295,4 @@ fn without_manifest(path: &Path) -> Result<PluginComponent, Failure> {
         manifest.grants.names = vec!["name".into()];
     }
     Ok(PluginComponent { origin: path.to_owned(), wasm, manifest })
-}
-
-pub(super) fn pretty(value: &Value) -> String {
-    format!("{value:#}")
 }

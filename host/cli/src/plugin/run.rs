@@ -1,7 +1,8 @@
 //! `muster plugin run`, `record` and `replay`: one call, live or from a trace.
 
 use super::call::{LoadedPlugin, PluginCallArgs, as_json, as_text, code};
-use super::{Failure, failed, pretty, usage};
+use super::{Failure, failed, usage};
+use crate::config::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd};
 use std::path::{Path, PathBuf};
@@ -13,9 +14,8 @@ pub(crate) struct PluginRunArgs {
     /// Replay this trace instead of calling a live target
     #[arg(long, value_name = "FILE", conflicts_with = "target")]
     trace: Option<PathBuf>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -34,17 +34,20 @@ pub(crate) struct ReplayArgs {
     /// Recorded or handwritten traces; with several, prints one line each
     #[arg(required = true)]
     trace: Vec<PathBuf>,
-    /// Print JSON; an array for several traces
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) fn run(run: &PluginRunArgs) -> Result<u8, Failure> {
     if let Some(trace) = &run.trace {
-        return replay_files(&run.call.plugin, std::slice::from_ref(trace), run.json);
+        return replay_files(&run.call.plugin, std::slice::from_ref(trace), run.output);
     }
     let (_, report) = runtime()?.block_on(run.call.record())?;
-    print_line(&if run.json { pretty(&as_json(&report)) } else { as_text(&report) });
+    print_line(&if run.output.is_structured() {
+        run.output.format(&as_json(&report))
+    } else {
+        as_text(&report)
+    });
     Ok(code(&report.outcome))
 }
 
@@ -70,7 +73,7 @@ pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
 }
 
 pub(super) fn replay(replay: &ReplayArgs) -> Result<u8, Failure> {
-    replay_files(&replay.plugin, &replay.trace, replay.json)
+    replay_files(&replay.plugin, &replay.trace, replay.output)
 }
 
 /// Result of replaying one trace.
@@ -80,7 +83,7 @@ struct ReplayResult<'a> {
     report: TestCallReport,
 }
 
-fn replay_files(plugin: &str, files: &[PathBuf], json: bool) -> Result<u8, Failure> {
+fn replay_files(plugin: &str, files: &[PathBuf], output: OutputArgs) -> Result<u8, Failure> {
     let traces = files.iter().map(|file| Ok((file, read(file)?))).collect::<Result<Vec<_>, Failure>>()?;
     let (loaded, results) = runtime()?.block_on(async {
         let loaded = LoadedPlugin::new(plugin).await?;
@@ -92,9 +95,9 @@ fn replay_files(plugin: &str, files: &[PathBuf], json: bool) -> Result<u8, Failu
         Ok::<_, Failure>((loaded, results))
     })?;
     match results.as_slice() {
-        [result] => show(result, loaded.name(), json),
-        several if json => {
-            print_line(&pretty(&several.iter().map(|result| as_json(&result.report)).collect()));
+        [result] => show(result, loaded.name(), output),
+        several if output.is_structured() => {
+            print_line(&output.format(&several.iter().map(|result| as_json(&result.report)).collect()));
         }
         several => several.iter().for_each(|result| print_line(&result.line())),
     }
@@ -102,9 +105,9 @@ fn replay_files(plugin: &str, files: &[PathBuf], json: bool) -> Result<u8, Failu
     if diverged.is_empty() { Ok(exit::OK) } else { Err(failed(diverged.join("\n"))) }
 }
 
-fn show(result: &ReplayResult<'_>, name: &str, json: bool) {
-    if json {
-        print_line(&pretty(&as_json(&result.report)));
+fn show(result: &ReplayResult<'_>, name: &str, output: OutputArgs) {
+    if output.is_structured() {
+        print_line(&output.format(&as_json(&result.report)));
         return;
     }
     print_line(&as_text(&result.report));

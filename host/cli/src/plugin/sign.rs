@@ -1,10 +1,12 @@
 //! `muster plugin keygen`, `sign` and `verify`.
 
 use super::{Failure, PluginLocation, failed, load_component, locate, usage};
+use crate::config::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_base::atomic_file::{self, Fsync};
 use muster_settings::Settings;
 use muster_trust::{Package, PackageStatement, PublicKey, Signatures, SigningKey, TrustKey, TrustPolicy};
+use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
@@ -14,6 +16,8 @@ pub(crate) struct KeygenArgs {
     /// Descriptive name, written after the public key [default: the file name]
     #[arg(long)]
     name: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -33,6 +37,8 @@ pub(crate) struct VerifyArgs {
     plugin: String,
     #[command(flatten)]
     trust_args: TrustArgs,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Selects the trusted keys.
@@ -78,6 +84,12 @@ pub(super) fn keygen(keygen: &KeygenArgs) -> Result<u8, Failure> {
         return Err(usage("--name must have at most 64 characters, and no control characters"));
     };
     write_atomic(&public_path, format!("{public}\n").as_bytes())?;
+    if keygen.output.is_structured() {
+        let (private_file, public_file) = (path.to_string_lossy(), public_path.to_string_lossy());
+        let key = json!({"key": public.to_string(), "privateFile": private_file, "publicFile": public_file});
+        print_line(&keygen.output.format(&key));
+        return Ok(exit::OK);
+    }
     print_line(&format!(
         "private key  {}  (readable only by its owner; anyone who has it can sign)\n\
          public key   {}\n\
@@ -122,6 +134,14 @@ pub(super) fn verify(verify: &VerifyArgs) -> Result<u8, Failure> {
     let Some(Ok(signatures)) = package.signature.as_ref().map(|text| Signatures::parse(text)) else {
         return Err(failed(format!("{}: it is not signed", path.display())));
     };
+    if verify.output.is_structured() {
+        let signer = |key: &PublicKey| json!({"key": key.to_string(), "trusted": name(key).is_some(), "name": name(key)});
+        let signers: Value = signatures.iter().map(|signature| signer(&signature.key)).collect();
+        print_line(
+            &verify.output.format(&json!({"package": package.statement().digest(), "signatures": signers})),
+        );
+        return Ok(exit::OK);
+    }
     print_line(&format!(
         "{}: valid\n{}",
         path.display(),

@@ -2,11 +2,12 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
+use super::failed;
 use super::version_text::{
     all_as_text, as_text, decision_lines, display_value, history_lines, members_as_text, rollback_reason,
     waiting_for,
 };
-use super::{failed, pretty};
+use crate::config::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_registry::rollout::PluginPackage;
@@ -74,9 +75,8 @@ pub(crate) struct PluginStatusArgs {
     /// Show all members, not only this node
     #[arg(long)]
     cluster: bool,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     server: NodeClient,
 }
@@ -200,8 +200,8 @@ pub(super) fn status(status: &PluginStatusArgs) -> Result<u8, Failure> {
     let path = format!("{PATH}/versions?scope={scope}{name}");
     let data =
         runtime()?.block_on(status.server.request(Method::GET, &path, Bytes::new())).map_err(failed)?;
-    if status.json {
-        print_line(&pretty(&data));
+    if status.output.is_structured() {
+        print_line(&status.output.format(&data));
         return Ok(exit::OK);
     }
     let text = if status.cluster { members_as_text(&data) } else { all_as_text(&data) };

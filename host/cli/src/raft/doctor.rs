@@ -1,8 +1,8 @@
 //! `muster raft doctor`.
 
-use super::super::plugin::pretty;
 use super::super::{Failure, exit, print_line};
 use super::{DataDirArgs, format_index};
+use crate::config::output::OutputArgs;
 use muster_raft::OpenError;
 use muster_raft::offline::{self, DataFileFacts, Examination, Finding, FindingKind};
 use std::fmt::Write;
@@ -11,9 +11,8 @@ use std::fmt::Write;
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
     data_dir: DataDirArgs,
-    /// Print JSON, including the quarantined commands
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
@@ -30,8 +29,10 @@ pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
         ),
         Err(error) => return Err(Failure::new(exit::USAGE, error)),
     };
-    let text = if doctor.json {
-        pretty(&serde_json::to_value(&examination).map_err(|error| Failure::new(exit::USAGE, error))?)
+    let text = if doctor.output.is_structured() {
+        doctor
+            .output
+            .format(&serde_json::to_value(&examination).map_err(|error| Failure::new(exit::USAGE, error))?)
     } else {
         as_text(&locked.file.display().to_string(), &examination)
     };

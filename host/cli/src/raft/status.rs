@@ -1,8 +1,8 @@
 //! `muster raft status`.
 
 use super::super::node_api::NodeClient;
-use super::super::plugin::pretty;
 use super::super::{Failure, exit, print_line, runtime};
+use crate::config::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use serde_json::Value;
@@ -12,16 +12,15 @@ use std::fmt::Write;
 pub(crate) struct RaftStatusArgs {
     #[command(flatten)]
     server: NodeClient,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) fn run(status: &RaftStatusArgs) -> Result<u8, Failure> {
     let request = status.server.request(Method::GET, "/v3/admin/core/ops/raft", Bytes::new());
     let data = runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))?;
-    if status.json {
-        print_line(&pretty(&data));
+    if status.output.is_structured() {
+        print_line(&status.output.format(&data));
     } else {
         status.server.print(&as_text(&data));
     }

@@ -10,9 +10,10 @@ mod lookup;
 mod settings;
 mod targets;
 
+use super::Failure;
 use super::call::LoadedPlugin;
-use super::{Failure, pretty};
 use crate::arguments::parse_plugin_settings;
+use crate::config::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::PluginKind;
 use serde_json::{Value, json};
@@ -35,9 +36,8 @@ pub(crate) struct PluginCheckArgs {
     /// Plugin settings; missing required ones are generated
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Name, rule and outcome of each check, in order.
@@ -92,8 +92,8 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
         }
         Ok((loaded.name().to_owned(), report))
     })?;
-    if check.json {
-        print_line(&pretty(&report.as_json(&name)));
+    if check.output.is_structured() {
+        print_line(&check.output.format(&report.as_json(&name)));
     } else {
         print_line(&report.as_text());
         let (failed, total) = (report.failed(), report.0.len());
