@@ -15,6 +15,7 @@ pub mod lines;
 pub mod login;
 pub mod maria;
 pub mod metrics;
+pub mod nacos;
 pub mod node;
 pub mod observe;
 pub mod openapi;

@@ -1,1 +1,25 @@
 //! Reads the data of a Nacos installation, from an SQL dump or over HTTP.
+//!
+//! Open a [`Dump`] or connect to a [`Server`], wrap it in a [`Source`], and [read](Source::read) its
+//! [`Record`]s as often as needed. Contents are streamed, and nothing is ever written to the source.
+
+mod error;
+mod http;
+mod normalize;
+mod notice;
+mod record;
+mod selection;
+mod source;
+mod sql;
+
+pub use self::http::{Digest, Server, ServerOptions};
+pub use error::Error;
+pub use normalize::is_dubbo_metadata;
+pub use notice::{Notice, NoticeKind};
+pub use record::{
+    Config, Gray, History, Instance, Namespace, Operation, Password, Permission, Record, RoleBinding,
+    Service, ServiceName, User, Version,
+};
+pub use selection::Selection;
+pub use source::{Records, Source};
+pub use sql::{Dialect, Dump, DumpOptions};

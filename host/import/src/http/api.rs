@@ -1,0 +1,110 @@
+//! The two generations of Nacos's API, and what all their listings have in common.
+
+use super::paging::{self, Page};
+use super::session::{Query, Session};
+use crate::error::Error;
+use crate::record::Namespace;
+use muster_core::config::canonical_namespace;
+use muster_core::ids::PUBLIC;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The largest page that every listing allows.
+pub(super) const PAGE_SIZE: usize = 500;
+
+pub(super) struct Api {
+    pub(super) session: Session,
+    /// Whether the server has the admin API of Nacos 3.
+    pub(super) is_v3: bool,
+    pub(super) version: String,
+}
+
+/// Returns a string member, or empty text.
+pub(super) fn text(object: &Value, name: &str) -> String {
+    object[name].as_str().unwrap_or_default().to_owned()
+}
+
+impl Api {
+    /// Detects the server's version and context path, and logs in.
+    pub(super) async fn connect(mut session: Session) -> Result<Self, Error> {
+        let given = std::mem::take(&mut session.context_path);
+        let candidates = if given.is_empty() { vec!["/nacos".to_owned(), given] } else { vec![given] };
+        let mut statuses = Vec::new();
+        for context_path in candidates {
+            session.context_path = context_path;
+            for (is_v3, path) in [(true, "/v3/admin/core/state"), (false, "/v1/console/server/state")] {
+                let reply = session.get_with(path, &[], None).await?;
+                let state = reply.read(|state| {
+                    Some((state["version"].as_str()?.to_owned(), state["auth_enabled"] == "false"))
+                });
+                let (is_v3, version, is_open) = match state {
+                    Ok((version, is_open)) => (is_v3, version, is_open),
+                    // Only Nacos 3 retires this path.
+                    Err(_) if !is_v3 && reply.status.as_u16() == 410 => (true, "3".to_owned(), false),
+                    Err(_) => {
+                        statuses.push(format!(
+                            "HTTP {} for {}{path}",
+                            reply.status.as_u16(),
+                            session.context_path
+                        ));
+                        continue;
+                    }
+                };
+                // Without authentication, Nacos fails every login. A request that needs one reports the error.
+                if let Err(error) = session.renew(None).await
+                    && !is_open
+                {
+                    return Err(error);
+                }
+                return Ok(Self { session, is_v3, version });
+            }
+        }
+        Err(Error::Options(format!(
+            "the source is not a Nacos server ({}); use the port that clients use (8848), not that of the console",
+            statuses.join(", ")
+        )))
+    }
+
+    /// Returns the argument for this server's generation.
+    pub(super) fn pick<T>(&self, v1: T, v3: T) -> T {
+        if self.is_v3 { v3 } else { v1 }
+    }
+
+    /// Reads all pages of a listing. `read` returns an item's identity and value.
+    pub(super) async fn list<K: Ord + Send, V: Send>(
+        &self,
+        path: &str,
+        query: &Query<'_>,
+        page_size: usize,
+        read: &(dyn Fn(&Value) -> Option<(K, V)> + Sync),
+    ) -> Result<BTreeMap<K, V>, Error> {
+        let fetch = |number: usize, size: usize| async move {
+            let (number, size) = (number.to_string(), size.to_string());
+            let query = [query, &[("pageNo", number.as_str()), ("pageSize", size.as_str())]].concat();
+            self.session.get(path, &query).await?.read(|page| {
+                let total =
+                    page["totalCount"].as_u64().or_else(|| page["count"].as_u64())?.try_into().ok()?;
+                let items = page["pageItems"].as_array().or_else(|| page["serviceList"].as_array());
+                Some(Page { total, items: items.into_iter().flatten().map(read).collect::<Option<_>>()? })
+            })
+        };
+        paging::collect(path, page_size, fetch).await
+    }
+
+    pub(super) async fn namespaces(&self) -> Result<Vec<Namespace>, Error> {
+        let read = |item: &Value| {
+            let id = canonical_namespace(item["namespace"].as_str()?).to_owned();
+            let name =
+                item["namespaceShowName"].as_str().filter(|name| !name.is_empty()).unwrap_or(&id).to_owned();
+            Some(Namespace { id, name, description: text(item, "namespaceDesc"), declared: true })
+        };
+        let reply = self
+            .session
+            .get(self.pick("/v1/console/namespaces", "/v3/admin/core/namespace/list"), &[])
+            .await?;
+        let mut namespaces: Vec<Namespace> =
+            reply.read(|list| list.as_array()?.iter().map(read).collect())?;
+        namespaces.retain(|namespace| namespace.id != PUBLIC);
+        Ok(namespaces)
+    }
+}

@@ -1,0 +1,193 @@
+//! Reads configurations, beta releases and history.
+
+use super::api::{Api, PAGE_SIZE, text};
+use super::session::Reply;
+use crate::error::Error;
+use crate::normalize::{self, MIGRATION_USER, config_key, md5};
+use crate::notice::NoticeKind;
+use crate::record::{Config, Gray, History, Version};
+use jiff::Timestamp;
+use muster_core::config::{ConfigKey, GrayRule, Md5, split_list};
+use muster_core::ids::PUBLIC;
+use muster_core::time::Millis;
+use serde_json::Value;
+
+/// The listing of Nacos 1 and 2 includes the contents.
+const CONTENT_PAGE_SIZE: usize = 200;
+/// Nacos 3's code for a missing resource.
+const NOT_FOUND: i64 = 20004;
+
+/// An entry of a namespace's listing. It changes when the content does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Digest {
+    /// The key.
+    pub key: ConfigKey,
+    /// The MD5, if listed. Nacos 3 lists the stored one, which is wrong if its database was edited by hand.
+    pub md5: Option<Md5>,
+    /// Time of the last change, if listed.
+    pub modified: Option<Millis>,
+}
+
+/// Reads the first of these members that has a time, as milliseconds or in RFC 3339.
+fn time(item: &Value, names: &[&str]) -> Option<Millis> {
+    let parse = |text: &str| u64::try_from(text.parse::<Timestamp>().ok()?.as_millisecond()).ok();
+    let millis = names.iter().find_map(|name| item[name].as_u64().or_else(|| parse(item[name].as_str()?)));
+    millis.filter(|millis| *millis > 0).map(Millis)
+}
+
+fn modified(item: &Value) -> Option<Millis> {
+    time(item, &["modifyTime", "lastModifiedTime", "lastModified"])
+}
+
+fn stored_md5(item: &Value) -> Option<Md5> {
+    item["md5"].as_str()?.parse().ok()
+}
+
+fn version(key: &ConfigKey, item: &Value) -> Option<Version> {
+    let content = item["content"].as_str()?.to_owned();
+    let either = |first, second| item[first].as_str().map_or_else(|| text(item, second), str::to_owned);
+    Some(Version {
+        key: key.clone(),
+        md5: md5(&content),
+        content,
+        app: text(item, "appName"),
+        encrypted_data_key: text(item, "encryptedDataKey"),
+        user: either("createUser", "srcUser"),
+        ip: either("createIp", "srcIp"),
+        created: time(item, &["createTime", "createdTime"]),
+        modified: modified(item),
+    })
+}
+
+/// Returns whether the server has decrypted the content, so that the data key no longer belongs to it.
+fn is_decrypted(version: &Version, item: &Value) -> bool {
+    !version.encrypted_data_key.is_empty() && stored_md5(item).is_some_and(|stored| stored != version.md5)
+}
+
+/// The result of fetching one version.
+pub(super) enum Fetched<T> {
+    Found(T, Vec<NoticeKind>),
+    Missing,
+    Unusable(NoticeKind),
+}
+
+impl Api {
+    fn namespace_parameter<'a>(&self, namespace: &'a str) -> (&'static str, &'a str) {
+        // Before Nacos 3, `public` would be another namespace.
+        self.pick(("tenant", if namespace == PUBLIC { "" } else { namespace }), ("namespaceId", namespace))
+    }
+
+    fn key_query<'a>(&self, key: &'a ConfigKey) -> Vec<(&'a str, &'a str)> {
+        let group = (self.pick("group", "groupName"), key.group());
+        vec![("dataId", key.data_id()), group, self.namespace_parameter(key.namespace())]
+    }
+
+    /// Fetches an item with `v1_flag=…` at the old path, or else at `v3_path`. `None` if it does not exist.
+    async fn get_item(
+        &self,
+        key: &ConfigKey,
+        v1_flag: (&str, &str),
+        v3_path: &str,
+    ) -> Result<Option<Reply>, Error> {
+        let mut query = self.key_query(key);
+        query.extend(self.pick(Some(v1_flag), None));
+        let reply = self.session.get(self.pick("/v1/cs/configs", v3_path), &query).await?;
+        let is_missing =
+            self.pick(reply.status.as_u16() == 200 && reply.is_empty, reply.code() == Some(NOT_FOUND));
+        Ok((!is_missing).then_some(reply))
+    }
+
+    pub(super) async fn digests(&self, namespace: &str) -> Result<Vec<Digest>, Error> {
+        let group = self.pick("group", "groupName");
+        let query =
+            [("search", "accurate"), ("dataId", ""), (group, ""), self.namespace_parameter(namespace)];
+        let read = |item: &Value| {
+            let key = config_key(namespace, &text(item, group), item["dataId"].as_str()?);
+            let md5 = item["content"].as_str().map(md5).or_else(|| stored_md5(item));
+            Some((key.clone(), Digest { key, md5, modified: modified(item) }))
+        };
+        let (path, size) =
+            self.pick(("/v1/cs/configs", CONTENT_PAGE_SIZE), ("/v3/admin/cs/config/list", PAGE_SIZE));
+        Ok(self.list(path, &query, size, &read).await?.into_values().collect())
+    }
+
+    pub(super) async fn config(&self, key: &ConfigKey) -> Result<Fetched<Config>, Error> {
+        let Some(reply) = self.get_item(key, ("show", "all"), "/v3/admin/cs/config").await? else {
+            return Ok(Fetched::Missing);
+        };
+        reply.read(|item| {
+            let version = version(key, item)?;
+            if is_decrypted(&version, item) {
+                return Some(Fetched::Unusable(NoticeKind::Decrypted));
+            }
+            let mut notices = Vec::new();
+            notices.extend(
+                stored_md5(item).filter(|stored| *stored != version.md5).map(|_| NoticeKind::WrongMd5),
+            );
+            let mut config = Config {
+                version,
+                kind: normalize::config_type(&text(item, "type"), key.data_id()),
+                description: text(item, "desc"),
+                usage: text(item, "use"),
+                effect: text(item, "effect"),
+                schema: text(item, "schema"),
+                tags: split_list(&text(item, "configTags")).into_iter().map(Into::into).collect(),
+            };
+            notices.extend(normalize::clear_null_text(&mut config).then_some(NoticeKind::NullText));
+            Some(Fetched::Found(config, notices))
+        })
+    }
+
+    pub(super) async fn beta(&self, key: &ConfigKey) -> Result<Fetched<Gray>, Error> {
+        let Some(reply) = self.get_item(key, ("beta", "true"), "/v3/admin/cs/config/beta").await? else {
+            return Ok(Fetched::Missing);
+        };
+        reply.read(|item| {
+            if item.is_null() {
+                return Some(Fetched::Missing);
+            }
+            let version = version(key, item)?;
+            let rule = item["grayRule"]
+                .as_str()
+                .map_or_else(|| GrayRule::beta(&text(item, "betaIps")), normalize::gray_rule);
+            Some(match rule {
+                _ if is_decrypted(&version, item) => Fetched::Unusable(NoticeKind::Decrypted),
+                Some(rule) => Fetched::Found(Gray { version, name: rule.name(), rule }, Vec::new()),
+                None => Fetched::Unusable(NoticeKind::UnsupportedGrayRule),
+            })
+        })
+    }
+
+    /// Returns the ids of a configuration's history entries from `since` on, oldest first.
+    pub(super) async fn history_ids(&self, key: &ConfigKey, since: Millis) -> Result<Vec<u64>, Error> {
+        let mut query = self.key_query(key);
+        query.extend(self.pick(Some(("search", "accurate")), None));
+        let read = |item: &Value| {
+            let id = item["id"].as_u64().or_else(|| item["id"].as_str()?.parse().ok())?;
+            Some((id, item["srcUser"] != MIGRATION_USER && modified(item).is_none_or(|time| time >= since)))
+        };
+        let path = self.pick("/v1/cs/history", "/v3/admin/cs/history/list");
+        let entries = self.list(path, &query, PAGE_SIZE, &read).await?;
+        Ok(entries.into_iter().filter_map(|(id, is_selected)| is_selected.then_some(id)).collect())
+    }
+
+    pub(super) async fn history(&self, key: &ConfigKey, id: u64) -> Result<Fetched<History>, Error> {
+        let nid = id.to_string();
+        let mut query = self.key_query(key);
+        query.push(("nid", &nid));
+        let reply = self.session.get(self.pick("/v1/cs/history", "/v3/admin/cs/history"), &query).await?;
+        // The entry may have expired since it was listed.
+        if !self.is_v3 && reply.status.as_u16() == 200 && reply.is_empty {
+            return Ok(Fetched::Missing);
+        }
+        reply.read(|item| {
+            let version = version(key, item)?;
+            if is_decrypted(&version, item) {
+                return Some(Fetched::Unusable(NoticeKind::Decrypted));
+            }
+            let operation = normalize::operation(item["opType"].as_str()?)?;
+            let (gray_name, ext_info) = (text(item, "grayName"), text(item, "extInfo"));
+            Some(Fetched::Found(History { version, id, operation, gray_name, ext_info }, Vec::new()))
+        })
+    }
+}

@@ -1,0 +1,164 @@
+//! Reads services and instances through the catalog, which includes disabled instances and ignores the
+//! protection threshold.
+
+use super::api::{Api, PAGE_SIZE, text};
+use super::session::Reply;
+use crate::error::Error;
+use crate::notice::NoticeKind;
+use crate::record::{Instance, Service, ServiceName};
+use muster_core::config::canonical_namespace;
+use muster_core::ids::GROUP_SEPARATOR;
+use muster_core::service::{CheckerSettings, ClusterSettings, Selector};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Large enough to get all instances of a cluster in one consistent page.
+const ALL_INSTANCES: &str = "1000000";
+/// What Muster returns in place of a health check's secret.
+const REDACTED: &str = "******";
+
+pub(super) struct ServiceDetail {
+    pub(super) service: Service,
+    pub(super) instances: Vec<Instance>,
+    pub(super) notices: Vec<NoticeKind>,
+}
+
+/// Returns whether a reply says that the service or cluster does not exist. The status varies by version.
+fn is_gone(reply: &Reply) -> bool {
+    matches!(reply.status.as_u16(), 400 | 404 | 500)
+        && (reply.code() == Some(21008) || reply.message.contains(" is not found!"))
+}
+
+/// Flattens an object to strings, without its nulls.
+fn strings(object: &Value) -> BTreeMap<String, String> {
+    let members = object.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+    members
+        .map(|(key, value)| (key.clone(), value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+        .collect()
+}
+
+fn cluster(item: &Value) -> Option<ClusterSettings> {
+    let mut settings = strings(&item["healthChecker"]);
+    let port = item["healthyCheckPort"].as_u64().or_else(|| item["defaultCheckPort"].as_u64());
+    let use_instance_port =
+        item["useInstancePortForCheck"].as_bool().or_else(|| item["useIPPort4Check"].as_bool());
+    let defaults = ClusterSettings::default();
+    Some(ClusterSettings {
+        check_port: port.map_or(Some(defaults.check_port), |port| port.try_into().ok())?,
+        use_instance_port: use_instance_port.unwrap_or(defaults.use_instance_port),
+        checker: settings.remove("type").map_or(defaults.checker, |kind| CheckerSettings { kind, settings }),
+        metadata: strings(&item["metadata"]).into_iter().collect(),
+    })
+}
+
+fn service(name: &ServiceName, detail: &Value) -> Option<ServiceDetail> {
+    let item = detail.get("service").unwrap_or(detail);
+    let clusters: Option<BTreeMap<String, ClusterSettings>> = match detail["clusters"].as_array() {
+        Some(list) => {
+            list.iter().map(|item| Some((item["name"].as_str()?.to_owned(), cluster(item)?))).collect()
+        }
+        None => detail["clusterMap"]
+            .as_object()?
+            .iter()
+            .map(|(name, item)| Some((name.clone(), cluster(item)?)))
+            .collect(),
+    };
+    let (clusters, mut notices) = (clusters?, Vec::new());
+    let selector = Selector::parse(&text(&item["selector"], "type"), &text(&item["selector"], "expression"));
+    notices.extend(selector.is_err().then_some(NoticeKind::UnsupportedSelector));
+    let settings = clusters.values().flat_map(|cluster| cluster.checker.settings.values());
+    notices.extend(settings.filter(|value| *value == REDACTED).map(|_| NoticeKind::RedactedSecret));
+    let service = Service {
+        name: name.clone(),
+        ephemeral: item["ephemeral"].as_bool(),
+        protect_threshold: item["protectThreshold"].as_f64()? as f32,
+        metadata: strings(&item["metadata"]),
+        selector: selector.unwrap_or_default(),
+        clusters,
+    };
+    Some(ServiceDetail { service, instances: Vec::new(), notices })
+}
+
+fn instance(service: &ServiceName, cluster: &str, item: &Value) -> Option<Instance> {
+    Some(Instance {
+        service: service.clone(),
+        cluster: cluster.to_owned(),
+        ip: item["ip"].as_str()?.to_owned(),
+        port: item["port"].as_u64()?.try_into().ok()?,
+        weight: item["weight"].as_f64()?,
+        healthy: item["healthy"].as_bool()?,
+        enabled: item["enabled"].as_bool()?,
+        ephemeral: item["ephemeral"].as_bool()?,
+        metadata: strings(&item["metadata"]),
+    })
+}
+
+impl Api {
+    /// Returns the namespaces that have services, including those that were never created. Nacos 3 cannot.
+    pub(super) async fn service_namespaces(&self) -> Result<Vec<String>, Error> {
+        if self.is_v3 {
+            return Ok(Vec::new());
+        }
+        let reply = self.session.get("/v1/ns/service/names", &[]).await?;
+        if reply.is_unsupported() {
+            return Ok(Vec::new());
+        }
+        reply.read(|names| {
+            let namespaces = names.get("services").or_else(|| names.get("META-INF/services"))?.as_object()?;
+            let used = namespaces
+                .iter()
+                .filter(|(_, names)| names.as_array().is_some_and(|names| !names.is_empty()));
+            Some(used.map(|(id, _)| canonical_namespace(id).to_owned()).collect())
+        })
+    }
+
+    pub(super) async fn service_names(&self, namespace: &str) -> Result<Vec<ServiceName>, Error> {
+        let hide_empty = self.pick("hasIpCount", "ignoreEmptyService");
+        let query = [("namespaceId", namespace), ("withInstances", "false"), (hide_empty, "false")];
+        let read = |item: &Value| {
+            let (group, name) = (item["groupName"].as_str()?.to_owned(), item["name"].as_str()?.to_owned());
+            Some((ServiceName { namespace: namespace.to_owned(), group, name }, ()))
+        };
+        let path = self.pick("/v1/ns/catalog/services", "/v3/admin/ns/service/list");
+        Ok(self.list(path, &query, PAGE_SIZE, &read).await?.into_keys().collect())
+    }
+
+    /// Returns a service with its instances, or `None` if it no longer exists.
+    pub(super) async fn service(&self, name: &ServiceName) -> Result<Option<ServiceDetail>, Error> {
+        // Nacos 1 reads the group only from the name.
+        let grouped = format!("{}{GROUP_SEPARATOR}{}", name.group, name.name);
+        let query = [
+            ("namespaceId", name.namespace.as_str()),
+            ("groupName", name.group.as_str()),
+            ("serviceName", self.pick(&grouped, &name.name).as_str()),
+        ];
+        let reply =
+            self.session.get(self.pick("/v1/ns/catalog/service", "/v3/admin/ns/service"), &query).await?;
+        if is_gone(&reply) {
+            return Ok(None);
+        }
+        let mut detail = reply.read(|detail| service(name, detail))?;
+        for cluster in detail.service.clusters.keys() {
+            let mut query = query.to_vec();
+            query.push(("clusterName", cluster));
+            if !self.is_v3 {
+                query.extend([("pageNo", "1"), ("pageSize", ALL_INSTANCES)]);
+            }
+            let path = self.pick("/v1/ns/catalog/instances", "/v3/admin/ns/instance/list");
+            let reply = self.session.get(path, &query).await?;
+            if is_gone(&reply) {
+                continue;
+            }
+            let instances: Vec<Instance> = reply.read(|data| {
+                let is_whole = |list: &&Vec<Value>| data["count"] == list.len();
+                let list = data.as_array().or_else(|| data["list"].as_array().filter(is_whole))?;
+                list.iter().map(|item| instance(name, cluster, item)).collect()
+            })?;
+            detail.instances.extend(instances);
+        }
+        if !detail.instances.is_empty() {
+            detail.service.ephemeral = Some(detail.instances.iter().all(|instance| instance.ephemeral));
+        }
+        Ok(Some(detail))
+    }
+}

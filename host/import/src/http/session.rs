@@ -1,0 +1,148 @@
+//! Authenticated GET requests. The login is the only other request that this crate can send.
+
+use super::transport::{Response, Transport};
+use crate::error::Error;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use http::{Request, StatusCode};
+use http_body_util::Full;
+use muster_base::secret::Secret;
+use serde_json::Value;
+use tokio::sync::Mutex;
+
+const LOGIN_PATHS: [&str; 2] = ["/v1/auth/users/login", "/v3/auth/user/login"];
+
+pub(super) type Query<'a> = [(&'a str, &'a str)];
+
+pub(super) struct Session {
+    pub(super) transport: Transport,
+    pub(super) context_path: String,
+    pub(super) login: Option<(String, Secret)>,
+    pub(super) token: Mutex<Option<Secret>>,
+}
+
+/// A response, with its request for error messages.
+pub(super) struct Reply {
+    request: String,
+    pub(super) status: StatusCode,
+    pub(super) is_empty: bool,
+    /// The body, or a string if it is not JSON.
+    json: Value,
+    /// The start of the error message in the body, without credentials.
+    pub(super) message: String,
+}
+
+impl Reply {
+    pub(super) fn code(&self) -> Option<i64> {
+        self.json["code"].as_i64()
+    }
+
+    /// Returns whether the server does not have this API.
+    pub(super) fn is_unsupported(&self) -> bool {
+        is_unsupported(self.status)
+    }
+
+    /// Converts the body, or its `data` if it has an envelope. `read` returns `None` for an unexpected shape.
+    pub(super) fn read<T>(&self, read: impl FnOnce(&Value) -> Option<T>) -> Result<T, Error> {
+        let request = || self.request.clone();
+        if is_denied(self.status) {
+            return Err(Error::Forbidden { request: request() });
+        }
+        if self.status != StatusCode::OK || !matches!(self.code(), None | Some(0 | 200)) {
+            let reason = format!("HTTP {} {}", self.status.as_u16(), self.message).trim_end().to_owned();
+            return Err(Error::Request { request: request(), reason });
+        }
+        let data = if self.code().is_some() { &self.json["data"] } else { &self.json };
+        read(data).ok_or_else(|| Error::Request {
+            request: request(),
+            reason: "the response is not in Nacos's format".into(),
+        })
+    }
+}
+
+fn is_denied(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 401 | 403)
+}
+
+fn is_unsupported(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 404 | 410 | 501)
+}
+
+fn encode(query: &Query<'_>) -> String {
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(query).finish()
+}
+
+impl Session {
+    /// Sends a GET. If it is denied, the token may have expired, so it logs in and repeats the request.
+    pub(super) async fn get(&self, path: &str, query: &Query<'_>) -> Result<Reply, Error> {
+        let token = self.token.lock().await.clone();
+        let reply = self.get_with(path, query, token.as_ref()).await?;
+        if !is_denied(reply.status) || self.login.is_none() {
+            return Ok(reply);
+        }
+        let token = self.renew(token).await?;
+        self.get_with(path, query, token.as_ref()).await
+    }
+
+    pub(super) async fn get_with(
+        &self,
+        path: &str,
+        query: &Query<'_>,
+        token: Option<&Secret>,
+    ) -> Result<Reply, Error> {
+        let separator = if query.is_empty() { "" } else { "?" };
+        let target = format!("{}{path}{separator}{}", self.context_path, encode(query));
+        let request = format!("GET {target}");
+        let failed = |reason| Error::Request { request: request.clone(), reason };
+        let mut builder = Request::get(&target).header(ACCEPT, "application/json, */*;q=0.8");
+        if let Some(token) = token {
+            builder = builder.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
+        }
+        let built = builder.body(Full::default()).map_err(|error| failed(error.to_string()))?;
+        let Response { status, body } = self.transport.send(built).await.map_err(failed)?;
+        let json: Value =
+            serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into());
+        let mut message = [&json, &json["data"], &json["message"]]
+            .into_iter()
+            .find_map(Value::as_str)
+            .unwrap_or("")
+            .to_owned();
+        for secret in token.into_iter().chain(self.login.as_ref().map(|(_, password)| password)) {
+            if !secret.reveal().is_empty() {
+                message = message.replace(secret.reveal(), "(hidden)");
+            }
+        }
+        let message = message.chars().filter(|c| !c.is_control()).take(300).collect();
+        Ok(Reply { request, status, is_empty: body.is_empty(), json, message })
+    }
+
+    /// Logs in, unless another request has already replaced `stale`. Returns the current token.
+    pub(super) async fn renew(&self, stale: Option<Secret>) -> Result<Option<Secret>, Error> {
+        let mut token = self.token.lock().await;
+        if let Some((user, password)) = self.login.as_ref().filter(|_| *token == stale) {
+            *token = Some(self.log_in(user, password).await?);
+        }
+        Ok(token.clone())
+    }
+
+    async fn log_in(&self, user: &str, password: &Secret) -> Result<Secret, Error> {
+        let form = encode(&[("username", user), ("password", password.reveal())]);
+        let mut status = StatusCode::NOT_FOUND;
+        for path in LOGIN_PATHS {
+            let target = format!("{}{path}", self.context_path);
+            let failed = |reason| Error::Request { request: format!("POST {target}"), reason };
+            let request = Request::post(&target).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+            let request =
+                request.body(Full::from(form.clone())).map_err(|error| failed(error.to_string()))?;
+            let response = self.transport.send(request).await.map_err(failed)?;
+            let json: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+            status = response.status;
+            if let Some(token) = json["accessToken"].as_str().filter(|_| status.is_success()) {
+                return Ok(Secret::new(token));
+            }
+            if !is_unsupported(status) {
+                break;
+            }
+        }
+        Err(Error::Login { user: user.to_owned(), status: status.as_u16() })
+    }
+}
