@@ -150,10 +150,17 @@ async fn remove(store: &Store, request: &RaftCommand) -> Result<usize, ApiError>
     Ok(remaining)
 }
 
-/// Resolves an address or id to exactly one member.
+/// Resolves an id, a Raft address or a main address to exactly one member.
 fn resolve_member(members: &[Member], name: &str) -> Result<u64, ApiError> {
-    let matching: Vec<&Member> =
-        members.iter().filter(|member| member.address == name || member.id.to_string() == name).collect();
+    let address = name.replace(['[', ']'], "");
+    let main = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let of_main = main.map(|(host, port)| muster_cluster::raft_address(host, port));
+    let is_named = |member: &&Member| {
+        member.address == address
+            || Some(&member.address) == of_main.as_ref()
+            || member.id.to_string() == name
+    };
+    let matching: Vec<&Member> = members.iter().filter(is_named).collect();
     match matching.as_slice() {
         [member] => Ok(member.id),
         [] => {
@@ -180,6 +187,8 @@ mod tests {
         let member = |id, address: &str| Member { id, address: address.into(), voter: true };
         let members = [member(1, "a:7848"), member(2, "b:7848"), member(3, "b:7848")];
         assert_eq!(resolve_member(&members, "a:7848").unwrap(), 1);
+        assert_eq!(resolve_member(&members, "a:8848").unwrap(), 1);
+        assert_eq!(resolve_member(&[member(4, "::1:7848")], "[::1]:8848").unwrap(), 4);
         assert_eq!(resolve_member(&members, "3").unwrap(), 3);
         assert!(resolve_member(&members, "b:7848").unwrap_err().text().contains("2 or 3"));
         assert!(resolve_member(&members, "c:7848").unwrap_err().text().contains("b:7848 (2)"));
