@@ -1,5 +1,5 @@
 //! `file`: reads the member list from a file in the node's configuration directory, in Nacos's `cluster.conf`
-//! format.
+//! format, or from the setting `members`.
 
 use muster_sdk::member_lookup::*;
 use muster_sdk::nacos;
@@ -18,6 +18,7 @@ impl MemberLookup for File {
             Setting::text("file", "file name; a name other than the default must also be granted")
                 .default("cluster.conf"),
         )
+        .setting(Setting::text("members", "comma-separated members to use instead of the file"))
         .setting(
             Setting::integer("interval", 1_000, 3_600_000, "polling interval in milliseconds")
                 .default("1000"),
@@ -26,7 +27,12 @@ impl MemberLookup for File {
 
     fn validate(settings: &Settings) -> Vec<Problem> {
         let empty = settings.get("file").is_some_and(|name| name.trim().is_empty());
-        empty.then(|| Problem::new("file", "must name a file")).into_iter().collect()
+        let mut problems = Vec::from_iter(empty.then(|| Problem::new("file", "must name a file")));
+        let is_list = |text| nacos::members(text).is_ok_and(|members| !members.is_empty());
+        if settings.get("members").is_some_and(|text| !is_list(text)) {
+            problems.push(Problem::new("members", "must list members, such as 10.0.0.1:8848,10.0.0.2:8848"));
+        }
+        problems
     }
 
     fn find(
@@ -37,6 +43,14 @@ impl MemberLookup for File {
     ) -> Result<Answer, Fault> {
         let name = settings.get("file").unwrap_or("cluster.conf");
         let interval = settings.millis("interval")?.unwrap_or(Duration::from_secs(1));
+        if let Some(list) = settings.get("members") {
+            let stamp = nacos::stamp(list.as_bytes());
+            if cookie == Some(stamp.as_bytes()) {
+                return Ok(Answer::same(interval));
+            }
+            let members = nacos::members(list).map_err(|bad| Fault::internal(format!("members: {bad}")))?;
+            return Ok(Answer::members(members, stamp, interval));
+        }
         let content = sources.read(name).map_err(|error| read_fault(name, error))?;
         if cookie == Some(content.stamp.as_bytes()) {
             return Ok(Answer::same(interval));
@@ -96,6 +110,18 @@ mod tests {
         assert_eq!(find(Some("s1"), &conf("10.0.0.1", "s1")), Ok(Answer::Unchanged(1000)));
         let edited = find(Some("s1"), &conf("10.0.0.1\n10.0.0.3", "s2")).unwrap();
         assert!(matches!(edited, Answer::Changed(m) if m.members.len() == 2 && m.cookie == b"s2"));
+    }
+
+    #[test]
+    fn listed_members_replace_the_file() {
+        let node = ThisNode { address: "a".to_owned(), port: 8848, standalone: false };
+        let listed = |list| Settings::with_defaults(&File::describe(), &[("members", list)]);
+        let find =
+            |cookie: Option<&[u8]>| File::find(&node, &listed("a, b:8850"), cookie, &FakeSources::new());
+        let Ok(Answer::Changed(first)) = find(None) else { panic!("a first answer is a list") };
+        assert_eq!(first.members, [Member::new("a", None), Member::new("b", Some(8850))]);
+        assert_eq!(find(Some(&first.cookie)), Ok(Answer::Unchanged(1000)));
+        assert_eq!(["a", ",", "a:x"].map(|list| File::validate(&listed(list)).len()), [0, 1, 1]);
     }
 
     #[test]
