@@ -331,6 +331,7 @@ mod tests {
             "bench/src/node.rs",
             "src/node.rs",
             "tests/cli/distribution.rs",
+            "tests/cli/packaging.rs",
             "tests/cluster/plugin_restarts.rs",
         ];
         assert_eq!(launchers, known.map(|name| (name.to_owned(), true)));

@@ -22,8 +22,9 @@ impl ValidationErrors {
     }
 }
 
-pub(super) fn run(file: &Path) -> Result<u8, Failure> {
-    let settings = Settings::load(file).map_err(|error| Failure::new(exit::USAGE, error))?;
+pub(super) fn run(file: Option<&Path>) -> Result<u8, Failure> {
+    let settings = Settings::discover(file).map_err(|error| Failure::new(exit::USAGE, error))?;
+    let file = settings.file.as_deref().unwrap_or(Path::new("environment"));
     for hint in &settings.hints {
         print_line(&format!("{}: hint: {hint}", file.display()));
     }

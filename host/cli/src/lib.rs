@@ -5,8 +5,12 @@ mod arguments;
 mod backup;
 mod check_config;
 mod config;
+mod documentation;
 mod explain;
+mod health;
 mod identity;
+mod init;
+mod local_node;
 mod log;
 mod lookup;
 mod naming;
@@ -21,8 +25,9 @@ mod restore;
 mod serve;
 mod signals;
 mod status;
+mod systemd;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use muster_base::escape;
 use rustix::fs::Mode;
 use serde_json::Value;
@@ -46,9 +51,9 @@ pub mod exit {
     pub const INTERRUPTED: u8 = 130;
 }
 
-const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
+const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, health, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
  \n\
- Environment:\n  MUSTER_CONFIG           settings file for serve\n  MUSTER_NAMESPACE        namespace for service, instance and config\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
+ Environment:\n  MUSTER_CONFIG           settings file (default: /etc/muster/muster.toml, if it exists)\n  MUSTER_NAMESPACE        namespace for service, instance and config\n  MUSTER_SERVER           node to connect to (default: the one of those settings)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
 
 /// A Nacos-compatible service registry with WebAssembly health checks.
 #[derive(Debug, Parser)]
@@ -67,20 +72,33 @@ enum Command {
     /// SIGTERM and SIGINT start a graceful shutdown: accepted requests finish within http.shutdown-timeout. A
     /// second signal, more than a second later, exits immediately. SIGHUP reloads [log], [secrets],
     /// [grpc.tls] and [http.tls], including the certificates. Files of secrets are also reloaded when they change.
+    ///
+    /// Without a settings file, the node listens on 127.0.0.1:8848 and keeps its data in ~/.local/share/muster.
     Serve {
-        /// Settings file; host/server/reference.toml documents every key
-        #[arg(long, value_name = "FILE", env = "MUSTER_CONFIG")]
-        config: PathBuf,
+        /// Settings file; `muster init --reference` documents every key. Default: MUSTER_CONFIG, or
+        /// /etc/muster/muster.toml if it exists
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
     },
+    /// Write a settings file for one node, or for each member of a cluster
+    ///
+    /// For a cluster, writes a directory for each member with its settings, the member list and a generated
+    /// secret. Never overwrites a file.
+    Init(init::InitArgs),
     /// Validate a settings file and report all errors
     ///
     /// Opens no ports and changes no data. Reads the environment and the files of [secrets], [grpc.tls] and
     /// [http.tls] as serve would, and loads the same plugins, including installed ones.
     CheckConfig {
-        /// Settings file
+        /// Settings file. Default: the settings that serve would use
         #[arg(value_name = "FILE")]
-        file: PathBuf,
+        file: Option<PathBuf>,
     },
+    /// Check whether the node on this machine is ready
+    ///
+    /// Takes the port, context path and TLS from the settings that serve would use, and needs no login. Exits
+    /// with 0 if the node is ready for clients, and with 1 otherwise.
+    Health(health::HealthArgs),
     /// Show the status of the cluster and report problems
     ///
     /// Queries all members through one node. Prints a row per member, then any problems and how to fix them.
@@ -181,6 +199,21 @@ enum Command {
         #[command(subcommand)]
         command: raft::Command,
     },
+    /// Print a shell completion script
+    ///
+    /// For example, add `source <(muster completion bash)` to ~/.bashrc.
+    #[command(alias = "completions")]
+    Completion {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages
+    #[command(hide = true)]
+    Man {
+        /// Directory for the pages
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
 }
 
 /// A command's error message and exit code.
@@ -212,8 +245,10 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
     }
     let result = match cli.command {
-        Command::Serve { config } => serve::run(&config, release_memory),
-        Command::CheckConfig { file } => check_config::run(&file),
+        Command::Serve { config } => serve::run(config.as_deref(), release_memory),
+        Command::Init(init) => init::run(&init),
+        Command::Health(health) => health::run(&health),
+        Command::CheckConfig { file } => check_config::run(file.as_deref()),
         Command::Status(status) => status::run(&status),
         Command::Explain { command } => explain::run(command),
         Command::Service { command } => naming::service::run(&command),
@@ -230,6 +265,8 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Backup(backup) => backup::run(&backup),
         Command::Restore(restore) => restore::run(&restore),
         Command::Raft { command } => raft::run(command),
+        Command::Completion { shell } => documentation::print_completion(shell, Cli::command()),
+        Command::Man { directory } => documentation::write_man_pages(&directory, Cli::command()),
     };
     match result {
         Ok(code) => ExitCode::from(code),
@@ -283,7 +320,6 @@ pub(crate) fn runtime() -> Result<Runtime, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn clap_definition_is_valid() {

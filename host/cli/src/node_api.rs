@@ -1,7 +1,7 @@
 //! Client for a node's admin API.
 
 use super::identity::{self, CliIdentity};
-use super::print_line;
+use super::{local_node, print_line};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
@@ -31,12 +31,12 @@ const DEFAULT_CONTEXT_PATH: &str = "/nacos";
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct NodeClient {
     /// URL of the node: `http://HOST:PORT` or `https://HOST:PORT`, plus its http.context-path if that is not
-    /// /nacos
+    /// /nacos (`/.` for none). The default follows the settings that serve would use
     #[arg(
         long = "server",
         value_name = "URL",
         env = "MUSTER_SERVER",
-        default_value = "http://127.0.0.1:8848/nacos"
+        default_value = local_node::default_url()
     )]
     pub(super) url: Uri,
     /// PEM file with the CA certificate, if the node's certificate is not from a public CA
@@ -211,6 +211,7 @@ async fn exchange<T>(
 ) -> Result<T, String> {
     let context = match server.url.path().trim_end_matches('/') {
         "" => DEFAULT_CONTEXT_PATH,
+        local_node::NO_CONTEXT_PATH => "",
         context_path => context_path,
     };
     let request = AdminRequest { method, target: format!("{context}{path}"), payload };
@@ -300,6 +301,15 @@ async fn send(
         format!("{error}{}", if server.ca.is_none() { "; pass the CA certificate with --ca" } else { "" })
     })?;
     send_over(TokioIo::new(stream), request, timeout).await
+}
+
+/// Sends a request over an open connection and returns the response's `data`.
+pub(super) async fn request_over<I: Read + Write + Unpin + 'static>(
+    io: I,
+    request: Request<Full<Bytes>>,
+) -> Result<Value, String> {
+    let (response, connection) = send_over(io, request, REQUEST_TIMEOUT).await?;
+    read_response(response, connection, read_envelope).await
 }
 
 /// Sends a request and returns the response with its connection.

@@ -2,6 +2,7 @@
 
 use super::log::LogControl;
 use super::signals::Signals;
+use super::systemd::Notifier;
 use super::{Failure, exit, print_line};
 use muster_base::log_dedup;
 use muster_registry::secrets::SecretStore;
@@ -15,16 +16,20 @@ use std::time::Duration;
 /// Interval between releases of unused memory.
 const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) fn run(config: &Path, release_memory: fn()) -> Result<u8, Failure> {
-    let settings = Settings::load(config).map_err(|error| Failure::new(exit::USAGE, error))?;
+pub(super) fn run(config: Option<&Path>, release_memory: fn()) -> Result<u8, Failure> {
+    let settings = Settings::discover(config).map_err(|error| Failure::new(exit::USAGE, error))?;
     let log = LogControl::start(&settings.log)?;
+    let data_dir =
+        std::path::absolute(&settings.node.data_dir).unwrap_or_else(|_| settings.node.data_dir.clone());
+    let file = settings.file.as_deref().unwrap_or(Path::new("none"));
+    tracing::info!(settings_file = %file.display(), data_dir = %data_dir.display(), "starting");
     for hint in &settings.hints {
         tracing::warn!("{hint}");
     }
     raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().thread_name("muster").enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(exit::FAILED, format!("cannot start: {error}")))?;
-    let result = runtime.block_on(serve(config, settings, log, release_memory));
+    let result = runtime.block_on(serve(settings, log, release_memory));
     // Everything important has been drained, so do not wait for stuck tasks.
     runtime.shutdown_background();
     result
@@ -39,31 +44,33 @@ fn raise_open_file_limit() {
     }
 }
 
-async fn serve(
-    file: &Path,
-    settings: Settings,
-    log: LogControl,
-    release_memory: fn(),
-) -> Result<u8, Failure> {
+async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Result<u8, Failure> {
     let failed = |error: &dyn std::error::Error| Failure::new(exit::FAILED, error);
     let mut signals = Signals::new().map_err(|error| failed(&error))?;
+    let systemd = Notifier::from_environment();
     let started = tokio::select! {
         started = Node::start(&settings, muster_console::FILES) => started,
         () = signals.stop() => return Err(Failure::new(exit::FAILED, "received a stop signal before the node was ready")),
+        never = systemd.extend_start_timeout() => match never {},
     };
     let node = started.map_err(|error| {
         let code = if error.is_caused_by_settings() { exit::USAGE } else { exit::FAILED };
         Failure::new(code, error)
     })?;
     print_line(node.ready_line());
-    let mut reloader = Reloader { file, settings, log, tls: node.tls(), secrets: node.secrets() };
+    let (status, naming) = (node.status(), node.naming());
+    systemd.ready(&status);
+    let mut reloader = Reloader { settings, log, tls: node.tls(), secrets: node.secrets() };
     let (stop_tx, stop_rx) = tokio::sync::oneshot::channel();
     let running = node.run(async {
         // A dropped sender also stops the node.
         let _ = stop_rx.await;
     });
     let signalled = async {
-        signals.stop_or(|| reloader.reload()).await;
+        tokio::select! {
+            () = signals.stop_or(|| systemd.reload(|| reloader.reload())) => systemd.stopping(),
+            never = systemd.report_status(&status) => match never {},
+        }
         // The node may have stopped already.
         let _ = stop_tx.send(());
         signals.stop_again().await;
@@ -71,6 +78,7 @@ async fn serve(
     tokio::select! {
         result = running => result.map(|()| exit::OK).map_err(|error| failed(&error)),
         () = signalled => Err(Failure::new(exit::INTERRUPTED, "received a second stop signal; exiting immediately")),
+        never = systemd.feed_watchdog(async || naming.ping().await.is_ok()) => match never {},
         never = log_dedup::report_suppressed() => match never {},
         never = release_memory_periodically(release_memory) => match never {},
     }
@@ -84,8 +92,7 @@ async fn release_memory_periodically(release_memory: fn()) -> Infallible {
 }
 
 /// State that is reloaded on SIGHUP.
-struct Reloader<'f> {
-    file: &'f Path,
+struct Reloader {
     /// The settings as last read. Other sections take effect only after a restart.
     settings: Settings,
     log: LogControl,
@@ -93,10 +100,10 @@ struct Reloader<'f> {
     secrets: SecretStore,
 }
 
-impl Reloader<'_> {
+impl Reloader {
     /// Reloads the log settings, certificates and secrets. Whatever fails to load keeps its previous value.
     fn reload(&mut self) {
-        match Settings::load(self.file) {
+        match self.settings.file.as_deref().map_or_else(Settings::from_environment, Settings::load) {
             Ok(settings) => self.settings = settings,
             Err(error) => tracing::error!(%error, "failed to reload settings; keeping the previous values"),
         }

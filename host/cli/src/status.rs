@@ -282,7 +282,7 @@ fn member_findings(name: &str, report: &NodeReport) -> Vec<StatusFinding> {
     if report.raft.quarantined > 0 {
         findings.push(StatusFinding::new(
             format!("{name} could not apply {} committed commands", report.raft.quarantined),
-            "list them with `muster raft status`, and see host/docs/operations/troubleshooting.md",
+            "list them with `muster raft status`, and see \"Troubleshooting\" in the manual",
         ));
     }
     match report.disk {

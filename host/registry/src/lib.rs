@@ -3,6 +3,7 @@
 
 mod catalog;
 pub mod check_failures;
+pub mod dns;
 pub mod encoded;
 pub mod filters;
 pub mod grants;

@@ -8,8 +8,10 @@
 mod access;
 mod cluster;
 mod config;
+mod container;
 pub mod declaration;
 mod directives;
+mod dns;
 mod grpc;
 mod health;
 mod hooks;
@@ -29,6 +31,7 @@ mod values;
 pub use access::{AccessMode, AccessSettings};
 pub use cluster::MembershipSettings;
 pub use config::ConfigSettings;
+pub use dns::DnsSettings;
 pub use grpc::GRPC_OFFSET;
 pub use grpc::{GrpcSettings, PortTls, TlsVersion};
 pub use health::HealthSettings;
@@ -36,7 +39,7 @@ pub use hooks::{HookSettings, MAX_HOOK_RETRY_DELAY};
 pub use http::{HttpSettings, UdpSettings};
 pub use limits::RateLimitSettings;
 pub use naming::NamingSettings;
-pub use node::{CompatSettings, LogFormat, LogSettings, NodeSettings, RaftSettings};
+pub use node::{CompatSettings, LogFormat, LogSettings, NodeSettings, RaftSettings, parse_member};
 pub use plugins::{FILTER_TIMEOUT, FILTER_TIMEOUT_RANGE, STANDALONE};
 pub use plugins::{
     FilterPolicy, FilterSettings, GrantSettings, LookupSettings, PluginSettings, SubscriberSettings,
@@ -57,6 +60,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+/// The settings file that is read if it exists and no other is named.
+const SYSTEM_FILE: &str = "/etc/muster/muster.toml";
+
 /// All settings of a node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settings {
@@ -68,6 +74,8 @@ pub struct Settings {
     pub udp: UdpSettings,
     /// `[grpc]`
     pub grpc: GrpcSettings,
+    /// `[dns]`
+    pub dns: DnsSettings,
     /// `[access]`
     pub access: AccessSettings,
     /// `[limits]`
@@ -162,7 +170,59 @@ fn read_text(path: &Path) -> Result<String, SettingsError> {
     })
 }
 
+/// Returns the settings file to use if no argument names one: `MUSTER_CONFIG`, or the system's if it exists.
+pub fn default_file() -> Option<PathBuf> {
+    let named = std::env::var_os("MUSTER_CONFIG").filter(|path| !path.is_empty()).map(PathBuf::from);
+    // A file that may exist but is inaccessible must be reported, not skipped.
+    named.or_else(|| Path::new(SYSTEM_FILE).try_exists().unwrap_or(true).then(|| SYSTEM_FILE.into()))
+}
+
+/// Returns whether the process runs in the container image.
+pub fn is_container() -> bool {
+    container::is_enabled(&environment().collect::<Vec<_>>())
+}
+
+/// Returns the data directory of a node without a settings file. It does not depend on the working directory.
+fn user_data_dir(variables: &[(String, String)]) -> Option<PathBuf> {
+    let directory = |name: &str| {
+        let (_, path) = variables.iter().find(|(found, _)| found == name)?;
+        Some(Path::new(path)).filter(|path| path.is_absolute())
+    };
+    let in_home =
+        || directory("HOME").filter(|home| home.parent().is_some()).map(|home| home.join(".local/share"));
+    Some(directory("XDG_DATA_HOME").map(Path::to_owned).or_else(in_home)?.join("muster"))
+}
+
 impl Settings {
+    /// Reads `file`, or else [`default_file`], or else only the environment.
+    ///
+    /// # Errors
+    /// The file is unreadable or the settings are invalid.
+    pub fn discover(file: Option<&Path>) -> Result<Self, SettingsError> {
+        file.map(Path::to_owned)
+            .or_else(default_file)
+            .map_or_else(Self::from_environment, |file| Self::load(&file))
+    }
+
+    /// Returns the settings of a node without a file.
+    ///
+    /// # Errors
+    /// The settings are invalid.
+    pub fn from_environment() -> Result<Self, SettingsError> {
+        const DATA_DIR: &str = "MUSTER_NODE__DATA_DIR";
+        let mut variables: Vec<_> = environment().collect();
+        if !container::is_enabled(&variables)
+            && !variables.iter().any(|(name, _)| name == DATA_DIR)
+            && let Some(directory) = user_data_dir(&variables)
+        {
+            variables.push((DATA_DIR.to_owned(), directory.display().to_string()));
+        }
+        let mut settings = Self::parse("environment", "", variables)?;
+        settings.resolve_paths(Path::new("."));
+        settings.split_member_file();
+        Ok(settings)
+    }
+
     /// Reads the file at `path` and applies the environment overrides.
     ///
     /// # Errors
@@ -212,13 +272,17 @@ impl Settings {
         let variables: Vec<(String, String)> = variables.into_iter().collect();
         diagnostics.problems.borrow_mut().extend(tree::overlay(&mut table, &variables));
         diagnostics.problems.borrow_mut().extend(renamed::normalize(&mut table));
+        let (problems, hints) = container::apply(&mut table, &variables, &container::interface_addresses);
+        diagnostics.problems.borrow_mut().extend(problems);
         let mut root = SectionReader::root(table, diagnostics);
+        let access = root.section("access", AccessSettings::read);
         let mut settings = Self {
             node: root.section("node", NodeSettings::read),
             http: root.section("http", HttpSettings::read),
             udp: root.section("udp", UdpSettings::read),
             grpc: root.section("grpc", GrpcSettings::read),
-            access: root.section("access", AccessSettings::read),
+            dns: root.section("dns", |section| DnsSettings::read(section, access.clients)),
+            access,
             limits: root.section("limits", RateLimitSettings::read),
             cluster: root.section("cluster", MembershipSettings::read),
             naming: root.section("naming", NamingSettings::read),
@@ -235,9 +299,9 @@ impl Settings {
             compat: root.section("compat", CompatSettings::read),
             directory: PathBuf::new(),
             file: None,
-            hints: Vec::new(),
+            hints,
         };
-        settings.hints = settings.misspelled_variables(&variables, diagnostics);
+        settings.hints.extend(settings.misspelled_variables(&variables, diagnostics));
         if settings.is_clustered() && settings.plugins.unsigned == Some(UnsignedPolicy::Allow) {
             root.problem(
                 "plugins.unsigned",

@@ -45,6 +45,19 @@ fn is_host(text: &str) -> bool {
     text.parse::<std::net::IpAddr>().is_ok() || (!text.is_empty() && text.chars().all(is_name_char))
 }
 
+/// Splits a member's address: `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT`.
+pub fn parse_member(text: &str) -> Option<(&str, Option<u16>)> {
+    let (host, port) = match text.strip_prefix('[') {
+        Some(rest) => rest.split_once(']').filter(|(host, _)| host.contains(':'))?,
+        None => text.split_at(text.find(':').unwrap_or(text.len())),
+    };
+    let port = match port {
+        "" => None,
+        port => Some(port.strip_prefix(':')?.parse().ok().filter(|port| *port > 0)?),
+    };
+    is_host(host).then_some((host, port))
+}
+
 /// `[raft]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftSettings {

@@ -224,6 +224,24 @@ pub(super) fn overlay(tree: &mut SettingTable, variables: &[(String, String)]) -
     problems
 }
 
+/// Returns the value of a key such as `http.bind`.
+pub(super) fn get<'t>(table: &'t SettingTable, key: &str) -> Option<&'t SettingValue> {
+    let Some((first, rest)) = key.split_once('.') else { return table.get(key).map(|entry| &entry.node) };
+    match &table.get(first)?.node {
+        SettingValue::Table(inner) => get(inner, rest),
+        _ => None,
+    }
+}
+
+/// Sets `key` from `variable`, unless it is set already.
+pub(super) fn set_default(table: &mut SettingTable, key: &str, value: &str, variable: &str) {
+    if get(table, key).is_none() {
+        let keys: Vec<String> = key.split('.').map(str::to_owned).collect();
+        // Fails if the section is not a table, which its reader reports.
+        let _ = put(table, &keys, value, &SettingLocation::Variable(variable.to_owned()));
+    }
+}
+
 /// Returns the variable for a `known` key that differs from `name` only by doubled underscores.
 pub(super) fn intended_variable<'k>(
     name: &str,

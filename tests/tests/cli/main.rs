@@ -7,6 +7,7 @@ mod escaping;
 mod host_limits;
 mod naming;
 mod output;
+mod packaging;
 mod signals;
 mod trust;
 mod user_errors;

@@ -1,5 +1,6 @@
 //! Bundled plugins against real third-party servers, which each test starts on loopback.
 
+mod dns_interface;
 mod dnsmasq;
 mod failover;
 mod fixture;

@@ -69,9 +69,9 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
 
 /// Selects a data directory.
 #[derive(Debug, clap::Args)]
-#[group(required = true, multiple = false)]
+#[group(multiple = false)]
 pub(crate) struct DataDirArgs {
-    /// Settings file of the node; its node.data-dir is used
+    /// Settings file of the node; its node.data-dir is used. Default: as for serve
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Data directory of the node
@@ -112,12 +112,15 @@ impl DataDirArgs {
         let usage = |error: &dyn std::fmt::Display| Failure::new(exit::USAGE, error);
         match (&self.data_dir, &self.config) {
             (Some(path), _) => Ok((path.clone(), None)),
-            (None, Some(config)) => {
-                let settings = Settings::load(config).map_err(|error| usage(&error))?;
+            // Never guess a directory that nothing names.
+            (None, None) if muster_settings::default_file().is_none() && !muster_settings::is_container() => {
+                Err(usage(&"--config or --data-dir is required"))
+            }
+            (None, config) => {
+                let settings = Settings::discover(config.as_deref()).map_err(|error| usage(&error))?;
                 let id = settings.node.id.filter(|_| !settings.is_clustered());
                 Ok((settings.node.data_dir, id.map(NonZeroU64::get)))
             }
-            (None, None) => Err(usage(&"--config or --data-dir is required")),
         }
     }
 }

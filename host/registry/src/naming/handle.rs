@@ -163,6 +163,18 @@ impl NamingHandle {
         response.await.map_err(|_| NamingError::Stopped)
     }
 
+    /// Waits for a round trip through the loop's queue, which shows that the loop is not stuck.
+    ///
+    /// # Errors
+    /// The loop has stopped.
+    pub async fn ping(&self) -> Result<(), NamingError> {
+        let (reply, response) = oneshot::channel();
+        let call = InlineCall { work: Some(|_: &mut Naming, _: Millis| ()), result: None };
+        let permit = self.requests.queue.reserve().await.map_err(|_| NamingError::Stopped)?;
+        permit.send(Box::new(QueuedCall { call, reply }));
+        response.await.map_err(|_| NamingError::Stopped)
+    }
+
     /// Runs `work` inline, or returns `None` without running it if it would have to wait.
     fn try_step<T, F>(&self, work: F) -> Option<T>
     where

@@ -3,6 +3,7 @@
 //! Requests and committed writes go in, and effects come out. Snapshots are published before the caller gets
 //! its response.
 
+mod dns_names;
 mod edit_locks;
 mod effects;
 mod executor;
@@ -12,6 +13,7 @@ mod replication;
 mod sorted_keys;
 mod updates;
 
+pub(crate) use dns_names::NameMatch;
 pub use effects::{EffectExecutors, OpinionRequest, Proposal, Pusher};
 pub use executor::NamingSender;
 pub use handle::{NamingError, NamingHandle, WriteError};

@@ -1,6 +1,7 @@
 //! The snapshots that readers see: one per service, replaced atomically and read without locking the naming
 //! state.
 
+use super::dns_names::{NameIndex, NameMatch};
 use super::sorted_keys::SortedKeys;
 use super::updates::ServiceUpdates;
 use crate::encoded::EncodedLists;
@@ -12,13 +13,15 @@ use muster_core::naming::ServiceSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 /// All services of this node.
 #[derive(Debug, Default)]
 pub struct PublishedServices {
     services: DashMap<ServiceKey, Arc<PublishedService>, BuildHasherDefault<PassThroughHasher>>,
     namespaces: Mutex<BTreeMap<String, NamespaceIndex>>,
+    /// Present if the DNS interface is on.
+    dns_names: OnceLock<RwLock<NameIndex>>,
     change_count: AtomicU64,
     check_rules: CheckRules,
     updates: ServiceUpdates,
@@ -105,6 +108,7 @@ impl PublishedServices {
         let had_instances = previous.map(|previous| !previous.snapshot.instances.is_empty());
         if had_instances != Some(has_instances) {
             self.update_index(&key, true, has_instances);
+            self.update_dns_names(&key, had_instances, Some(has_instances));
         }
         self.change_count.fetch_add(1, Ordering::Release);
         had_instances == Some(true)
@@ -114,8 +118,27 @@ impl PublishedServices {
     pub(super) fn remove(&self, key: &ServiceKey) -> bool {
         self.update_index(key, false, false);
         let previous = self.services.remove(key);
+        let had_instances = previous.map(|(_, previous)| !previous.snapshot.instances.is_empty());
+        self.update_dns_names(key, had_instances, None);
         self.change_count.fetch_add(1, Ordering::Release);
-        previous.is_some_and(|(_, previous)| !previous.snapshot.instances.is_empty())
+        had_instances == Some(true)
+    }
+
+    /// Indexes the DNS names of the services that are published from now on, in `namespaces` or in all.
+    pub(crate) fn index_dns_names(&self, namespaces: Option<BTreeSet<String>>) {
+        self.dns_names.get_or_init(|| RwLock::new(NameIndex::new(namespaces)));
+    }
+
+    /// Looks up the lower-case labels below the DNS zone.
+    pub(crate) fn find_dns_name(&self, labels: &[String]) -> NameMatch {
+        let Some(names) = self.dns_names.get() else { return NameMatch::Missing };
+        names.read().unwrap_or_else(PoisonError::into_inner).find(labels)
+    }
+
+    fn update_dns_names(&self, key: &ServiceKey, before: Option<bool>, after: Option<bool>) {
+        if let Some(names) = self.dns_names.get() {
+            names.write().unwrap_or_else(PoisonError::into_inner).update(key, before, after);
+        }
     }
 
     fn update_index(&self, key: &ServiceKey, exists: bool, has_instances: bool) {

@@ -20,6 +20,7 @@ use muster_core::persist::{RowChange, RowFamily};
 use muster_events::Events;
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::{ChangeFeed, InitialRows, RowObserver, Store, Transport};
+use muster_registry::dns::DnsSockets;
 use muster_registry::naming::{self, NamingInbox, NamingSender};
 use muster_registry::secrets::SecretStore;
 use muster_settings::Settings;
@@ -205,6 +206,12 @@ impl OpenedNode {
         let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;
         let console = settings.http.console.then(|| WebConsole::new(&settings.http.context_path, console));
         let frontend = frontend::frontend(&context, &registry, &configs, overview, console);
+        let mut dns_address = None;
+        if let Some((address, responder)) = settings.dns.bind.zip(registry.dns.as_ref()) {
+            let sockets = DnsSockets::bind(address).await;
+            let sockets = sockets.map_err(|source| StartError::bind("dns.bind", address, source))?;
+            dns_address = Some(sockets.serve(&stages.front, responder, &settings.dns));
+        }
         let listener = ports::listen("http.bind", http_socket, http)?;
         durable::update_status(&store, &status);
         events::start_observer(&context, &registry).await;
@@ -221,7 +228,7 @@ impl OpenedNode {
             registry.grpc.start(&stages.front, clients, members.map(listen).transpose()?);
             grpc_address = Some(address);
         }
-        let line = ready::line(http, udp, grpc_address);
+        let line = ready::line(http, udp, grpc_address, dns_address);
         ready.write(&line)?;
         tracing::info!(%http, %udp, grpc = grpc_address.map(tracing::field::display), after = ?started_at.elapsed(), "ready");
         if settings.http.console {
@@ -239,6 +246,8 @@ impl OpenedNode {
             udp,
             tls,
             secrets,
+            status,
+            naming: registry.naming.clone(),
             data_dir,
         })
     }

@@ -114,6 +114,7 @@ fn route_states(
             lookup: registry.lookup.handle.clone(),
             links: links.clone(),
             pushes: push.clone(),
+            dns: registry.dns.clone(),
             grpc: grpc.clone(),
             plugins: plugins.clone(),
             rollouts: rollouts.clone(),

@@ -25,14 +25,17 @@ pub use limits::rate_limits;
 pub use setup::{bootstrap_password, grpc_tls, http_tls, member_key};
 
 use assemble::OpenedNode;
+use muster_base::status::NodeStatus;
 use muster_base::tasks::{Tasks, UnfinishedTasks};
 use muster_config::ConfigService;
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::Store;
+use muster_registry::naming::NamingHandle;
 use muster_registry::secrets::SecretStore;
 use muster_settings::Settings;
 use ready::ReadyFile;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -57,6 +60,8 @@ pub struct Node {
     udp: SocketAddr,
     tls: PortsTls,
     secrets: SecretStore,
+    status: Arc<NodeStatus>,
+    naming: NamingHandle,
     /// Dropped last.
     data_dir: DataDir,
 }
@@ -154,6 +159,16 @@ impl Node {
     /// Returns the secrets, for reloading them.
     pub fn secrets(&self) -> SecretStore {
         self.secrets.clone()
+    }
+
+    /// Returns the node's readiness conditions.
+    pub fn status(&self) -> Arc<NodeStatus> {
+        Arc::clone(&self.status)
+    }
+
+    /// Returns the handle to the naming state.
+    pub fn naming(&self) -> NamingHandle {
+        self.naming.clone()
     }
 
     /// Runs until `stop` resolves or a task fails, then shuts down gracefully.

@@ -36,11 +36,17 @@ impl ReadyFile {
     }
 }
 
-/// Formats `muster ready http=IP:PORT udp=IP:PORT grpc=IP:PORT`. The last field is omitted if gRPC is
+/// Formats `muster ready http=IP:PORT udp=IP:PORT grpc=IP:PORT dns=IP:PORT`, without the interfaces that are
 /// disabled.
-pub(super) fn line(http: SocketAddr, udp: SocketAddr, grpc: Option<SocketAddr>) -> String {
+pub(super) fn line(
+    http: SocketAddr,
+    udp: SocketAddr,
+    grpc: Option<SocketAddr>,
+    dns: Option<SocketAddr>,
+) -> String {
     let grpc = grpc.map(|address| format!(" grpc={address}")).unwrap_or_default();
-    format!("muster ready http={http} udp={udp}{grpc}")
+    let dns = dns.map(|address| format!(" dns={address}")).unwrap_or_default();
+    format!("muster ready http={http} udp={udp}{grpc}{dns}")
 }
 
 /// Returns the address of the console. `host` stands in for a listen address that names no interface.

@@ -15,6 +15,7 @@ use muster_protocols::tls::ReloadableTls;
 use muster_raft::InitialRows;
 use muster_registry::check_failures::CheckFailures;
 use muster_registry::desired_state::DesiredPlugins;
+use muster_registry::dns::DnsResponder;
 use muster_registry::filters::{FilterBinder, PushFilters};
 use muster_registry::grants::PluginGrants;
 use muster_registry::lists::ListBuilder;
@@ -41,6 +42,7 @@ pub(super) struct RegistryInputs {
 pub(super) struct RunningRegistry {
     pub(super) naming: NamingHandle,
     pub(super) push: UdpPush,
+    pub(super) dns: Option<Arc<DnsResponder>>,
     pub(super) grpc: Arc<GrpcServer>,
     pub(super) plugins: PluginHost,
     pub(super) grants: PluginGrants,
@@ -75,6 +77,15 @@ pub(super) async fn start(
         NamingHandle::new(inbox.requests, store.clone(), Arc::clone(&published), Arc::clone(&switches));
     let lists = ListBuilder::new(Arc::clone(&published), filters.clone(), settings.naming.protection);
     let lists = lists.with_status(Arc::clone(&context.status));
+    let dns = settings.dns.bind.map(|_| {
+        Arc::new(DnsResponder::new(
+            settings,
+            published.clone(),
+            lists.clone(),
+            context.status.clone(),
+            clock.clone(),
+        ))
+    });
     let options = UdpOptions {
         ack_timeout: settings.udp.ack_timeout,
         max_pending: settings.udp.max_pending,
@@ -223,6 +234,7 @@ pub(super) async fn start(
     Ok(RunningRegistry {
         naming,
         push,
+        dns,
         grpc: server,
         plugins,
         grants,

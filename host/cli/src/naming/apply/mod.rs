@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ApplyArgs {
-    /// File that declares the services; examples/services.toml documents every key
+    /// File that declares the services; see "Manage services" in the manual
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Print the plan and change nothing

@@ -31,6 +31,10 @@ metrics! { CURRENT:
     HELD_SERVICES = Gauge "muster_held_services" [] "Services whose empty list is currently held back";
     LAST_KNOWN = Gauge "muster_remembered_instances" [] "Last-known instances from before a restart that have not registered again";
 
+    // The DNS interface.
+    DNS_QUERIES = Counter "muster_dns_queries_total" ["transport", "result"] "DNS queries, by result: answered, truncated, empty, ambiguous, nxdomain, servfail, refused or malformed";
+    DNS_CONNECTIONS = Gauge "muster_dns_connections" [] "Open TCP connections to the DNS interface";
+
     // Configurations.
     CONFIGS = Gauge "muster_configurations" [] "Configurations with a regular version or a beta release";
     CONFIGS_LISTENED = Gauge "muster_configurations_listened" [] "Configurations that a client of this node listens to";

@@ -27,6 +27,7 @@ use muster_protocols::http::router::{
 };
 use muster_protocols::http::{HttpCall, reply};
 use muster_raft::Store;
+use muster_registry::dns::DnsResponder;
 use muster_registry::lookup::{LookupHandle, LookupProgress};
 use muster_registry::naming::NamingHandle;
 use muster_registry::rollout::{CandidateView, RolloutHandle, RolloutView};
@@ -57,6 +58,7 @@ pub(crate) struct MetricsApi {
     pub(crate) lookup: LookupHandle,
     pub(crate) links: Option<MemberLinks>,
     pub(crate) pushes: UdpPush,
+    pub(crate) dns: Option<Arc<DnsResponder>>,
     pub(crate) grpc: Arc<grpc::GrpcServer>,
     pub(crate) plugins: PluginHost,
     pub(crate) rollouts: RolloutHandle,
@@ -107,6 +109,9 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS),
         app.grpc.push_metrics().latency(),
     );
+    if let Some(dns) = &app.dns {
+        write_dns(&mut scrape, dns);
+    }
     write_grpc_requests(&mut scrape, &app.grpc);
     write_plugins(&mut scrape, &PluginSeries::collect(app.plugins.list(), &app.rollouts.views()));
     write_rollouts(&mut scrape, &app.rollouts);
@@ -122,6 +127,12 @@ fn write_node(scrape: &mut Scrape, status: &NodeStatus, durable: &RaftOverview) 
     scrape.add_single(&all::WRITES_POSSIBLE, u8::from(durable.writable));
     scrape.metric(&all::BUILD_INFO).add(&[env!("CARGO_PKG_VERSION"), std::env::consts::ARCH], 1);
     scrape.add_single(&all::LOG_HELD, log_dedup::suppressed());
+}
+
+fn write_dns(scrape: &mut Scrape, dns: &DnsResponder) {
+    let mut queries = scrape.metric(&all::DNS_QUERIES);
+    dns.query_counts().for_each(|(labels, count)| queries.add(&labels, count));
+    scrape.add_single(&all::DNS_CONNECTIONS, dns.connection_count());
 }
 
 fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {

@@ -1,0 +1,122 @@
+//! `muster health`: probes the node on this machine, for container runtimes and scripts.
+
+use super::config::output::OutputArgs;
+use super::node_api::request_over;
+use super::{Failure, arguments, exit, local_node, print_line, runtime};
+use http::Request;
+use http::header::HOST;
+use http_body_util::Full;
+use hyper_util::rt::TokioIo;
+use muster_settings::Settings;
+use muster_trust::ship::connector;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct HealthArgs {
+    /// Check only that the node responds. A member without a quorum is live
+    #[arg(long)]
+    live: bool,
+    /// Settings file of the node. Default: as for serve
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Time to wait for the response
+    #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = arguments::deadline)]
+    timeout: Duration,
+    /// PEM file with a client certificate and its key, if the node accepts only mutual TLS
+    #[arg(long, value_name = "FILE", env = "MUSTER_CERT")]
+    cert: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Every failure exits with 1, because Docker reserves 2.
+pub(super) fn run(health: &HealthArgs) -> Result<u8, Failure> {
+    let state = if health.live { "live" } else { "ready" };
+    let result = runtime()?.block_on(health.probe());
+    let report = json!({"ok": result.is_ok(), "reason": result.as_ref().err()});
+    if !health.output.print(&report).map_err(|error| Failure::new(exit::FAILED, error))? {
+        print_line(
+            &result.as_ref().map_or_else(|reason| format!("not {state}: {reason}"), |()| state.into()),
+        );
+    }
+    Ok(if result.is_ok() { exit::OK } else { exit::FAILED })
+}
+
+impl HealthArgs {
+    async fn probe(&self) -> Result<(), String> {
+        let settings = Settings::discover(self.config.as_deref()).map_err(|error| error.to_string())?;
+        let address = local_node::address(&settings)?;
+        let tls = local_node::requires_tls(&settings).then(|| self.connector(&settings)).transpose()?;
+        let probe = if self.live { "liveness" } else { "readiness" };
+        let request = Request::get(format!("{}/v3/console/health/{probe}", settings.http.context_path));
+        let request = request.header(HOST, address.to_string()).body(Full::default());
+        let request = request.map_err(|error| error.to_string())?;
+        let exchange = async {
+            let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
+            let Some(tls) = tls else { return request_over(TokioIo::new(stream), request).await };
+            let stream = tls.connect(address.ip().into(), stream).await.map_err(|error| error.to_string())?;
+            request_over(TokioIo::new(stream), request).await
+        };
+        let response = tokio::time::timeout(self.timeout, exchange).await;
+        let response = response.unwrap_or_else(|_| Err(format!("no response within {:?}", self.timeout)));
+        response.map(drop).map_err(|reason| format!("{address}: {reason}"))
+    }
+
+    fn connector(&self, settings: &Settings) -> Result<TlsConnector, String> {
+        if settings.http.tls.mutual && self.cert.is_none() {
+            return Err("the node accepts only mutual TLS; pass a client certificate with --cert".into());
+        }
+        let verifying = connector(None, self.cert.as_deref()).map_err(|error| error.to_string())?;
+        let mut config = ClientConfig::clone(verifying.config());
+        config.dangerous().set_certificate_verifier(Arc::new(AnyCertificate));
+        Ok(Arc::new(config).into())
+    }
+}
+
+/// Accepts every server, as the kubelet's probes do. A node's certificate rarely names its local address, and
+/// the probe sends no secret.
+#[derive(Debug)]
+struct AnyCertificate;
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        rustls::crypto::ring::default_provider().signature_verification_algorithms.supported_schemes()
+    }
+}

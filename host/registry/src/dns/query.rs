@@ -1,0 +1,84 @@
+//! Reads a query.
+//!
+//! simple-dns writes the responses, but its parser does not suit a server: it rejects record types that it
+//! does not know, and takes the DNSSEC flag for a part of the EDNS version.
+
+const HEADER_LENGTH: usize = 12;
+const MAX_NAME_LENGTH: usize = 255;
+const MAX_LABEL_LENGTH: usize = 63;
+const OPT: u16 = 41;
+
+pub(super) struct Header {
+    pub(super) id: u16,
+    pub(super) opcode: u16,
+    pub(super) recursion_desired: bool,
+}
+
+pub(super) struct Query<'a> {
+    pub(super) labels: Vec<&'a [u8]>,
+    pub(super) record_type: u16,
+    pub(super) class: u16,
+    pub(super) edns: Option<Edns>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Edns {
+    pub(super) version: u8,
+    pub(super) udp_size: u16,
+}
+
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn bytes(&mut self, count: usize) -> Option<&'a [u8]> {
+        let (bytes, rest) = self.0.split_at_checked(count)?;
+        self.0 = rest;
+        Some(bytes)
+    }
+
+    fn u16(&mut self) -> Option<u16> {
+        Some(u16::from_be_bytes(self.bytes(2)?.try_into().ok()?))
+    }
+
+    /// Reads an uncompressed name. A query's name has nothing before it to point to.
+    fn name(&mut self) -> Option<Vec<&'a [u8]>> {
+        let (mut labels, mut total) = (Vec::new(), 1);
+        loop {
+            let length = usize::from(self.bytes(1)?[0]);
+            if length == 0 {
+                return Some(labels);
+            }
+            total += length + 1;
+            if length > MAX_LABEL_LENGTH || total > MAX_NAME_LENGTH {
+                return None;
+            }
+            labels.push(self.bytes(length)?);
+        }
+    }
+}
+
+/// Returns `None` for a message that must get no response: a fragment, or itself a response.
+pub(super) fn header(message: &[u8]) -> Option<Header> {
+    let mut reader = Reader(message.get(..HEADER_LENGTH)?);
+    let (id, flags) = (reader.u16()?, reader.u16()?);
+    (flags >> 15 == 0).then_some(Header { id, opcode: flags >> 11, recursion_desired: flags & 0x100 != 0 })
+}
+
+/// Returns `None` unless the message has one question and at most an OPT record.
+pub(super) fn parse(message: &[u8]) -> Option<Query<'_>> {
+    let mut reader = Reader(message.get(4..)?);
+    let [1, 0, 0, additional @ (0 | 1)] = [reader.u16()?, reader.u16()?, reader.u16()?, reader.u16()?] else {
+        return None;
+    };
+    let mut query =
+        Query { labels: reader.name()?, record_type: reader.u16()?, class: reader.u16()?, edns: None };
+    if additional == 1 {
+        if !reader.name()?.is_empty() || reader.u16()? != OPT {
+            return None;
+        }
+        query.edns = Some(Edns { udp_size: reader.u16()?, version: reader.bytes(4)?[1] });
+        let options = reader.u16()?;
+        reader.bytes(options.into())?;
+    }
+    Some(query)
+}

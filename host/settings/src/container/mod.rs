@@ -1,0 +1,211 @@
+//! The container image's defaults, and the environment variables of the Nacos image.
+//!
+//! Names like `MODE` are too common to read everywhere, so all of this is off unless [`SWITCH`] is set. A
+//! variable only fills a setting that the file and `MUSTER_SECTION__KEY` leave unset.
+
+mod members;
+#[cfg(test)]
+mod tests;
+
+use super::tree::{self, InvalidSetting, SettingLocation, SettingTable};
+use muster_base::secret::is_well_known;
+use std::net::IpAddr;
+use std::num::NonZeroU16;
+
+/// The variable that the image sets to `true`.
+const SWITCH: &str = "MUSTER_CONTAINER";
+const DATA_DIR: &str = "/var/lib/muster";
+const DEFAULT_PORT: u16 = 8848;
+
+/// Variables without an equivalent, and what to do instead. Memory sizes, `EMBEDDED_STORAGE` and
+/// `NACOS_AUTH_CACHE_ENABLE` need no replacement.
+const REPLACED: &[(&[&str], &str)] = &[
+    (
+        &["NACOS_AUTH_IDENTITY_KEY", "NACOS_AUTH_IDENTITY_VALUE"],
+        "members authenticate each other with MUSTER_CLUSTER__SECRET",
+    ),
+    (&["NACOS_AUTH_CONSOLE_ENABLE"], "the console needs a login once an administrator exists"),
+    (
+        &["SPRING_DATASOURCE_PLATFORM", "MYSQL_SERVICE_DB_NAME", "MYSQL_SERVICE_USER", "MYSQL_DATABASE_NUM"],
+        "Muster uses no database; copy its content with `muster import`, and mount a volume at /var/lib/muster",
+    ),
+    (&["IGNORED_INTERFACES", "USE_ONLY_SITE_INTERFACES"], "set PREFERRED_NETWORKS or NACOS_SERVER_IP"),
+    (&["FUNCTION_MODE"], "services and configurations are always served; restrict them with permissions"),
+    (
+        &["NACOS_CONSOLE_PORT", "NACOS_CONSOLE_CONTEXTPATH", "NACOS_DEPLOYMENT_TYPE"],
+        "the console is served on the main port, at the context path",
+    ),
+    (
+        &["JAVA_OPT", "JAVA_OPT_EXT", "CUSTOM_SEARCH_LOCATIONS"],
+        "write settings as MUSTER_SECTION__KEY, or mount a file at /etc/muster/muster.toml",
+    ),
+    (&["NACOS_DEBUG", "TOMCAT_ACCESSLOG_ENABLED"], "set MUSTER_LOG=debug for a detailed log"),
+    (&["NACOS_EXT_PLUGIN_DIRS"], "plugins are WebAssembly components in MUSTER_PLUGINS__DIRECTORY"),
+    (&["TIME_ZONE"], "logs are in UTC, and the console shows the reader's time zone"),
+];
+
+/// Returns whether the process runs in the container image.
+pub(super) fn is_enabled(variables: &[(String, String)]) -> bool {
+    value_of(variables, SWITCH).and_then(parse_flag) == Some(true)
+}
+
+/// Fills unset keys of `table`. Returns the errors, and a hint for each variable that has no effect.
+pub(super) fn apply(
+    table: &mut SettingTable,
+    variables: &[(String, String)],
+    interfaces: &dyn Fn() -> Vec<IpAddr>,
+) -> (Vec<InvalidSetting>, Vec<String>) {
+    let mut image = Translation { table, variables, problems: Vec::new(), hints: Vec::new() };
+    if image.flag(SWITCH) == Some(true) {
+        image.set_default(SWITCH, "node.data-dir", DATA_DIR);
+        let port = image.http();
+        image.access();
+        members::apply(&mut image, port, interfaces);
+        for (names, advice) in REPLACED {
+            let set: Vec<&str> = names.iter().copied().filter(|name| image.get(name).is_some()).collect();
+            if !set.is_empty() {
+                image.ignore(&set.join(", "), advice);
+            }
+        }
+    }
+    (image.problems, image.hints)
+}
+
+/// Returns the addresses of this machine.
+pub(super) fn interface_addresses() -> Vec<IpAddr> {
+    if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).collect()
+}
+
+/// Returns a variable, unless it is blank or a link that Kubernetes injected for a Service of that name
+/// (`NACOS_SERVER_PORT=tcp://10.96.0.7:8848`).
+fn value_of<'v>(variables: &'v [(String, String)], name: &str) -> Option<&'v str> {
+    let value = variables.iter().find(|(found, _)| found == name)?.1.trim();
+    let is_link = name.ends_with("_PORT") && value.contains("://");
+    (!value.is_empty() && !is_link).then_some(value)
+}
+
+/// Parses a boolean as Spring does.
+fn parse_flag(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "on" | "yes" | "1" => Some(true),
+        "false" | "off" | "no" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+struct Translation<'a> {
+    table: &'a mut SettingTable,
+    variables: &'a [(String, String)],
+    problems: Vec<InvalidSetting>,
+    hints: Vec<String>,
+}
+
+impl<'a> Translation<'a> {
+    fn get(&self, name: &str) -> Option<&'a str> {
+        value_of(self.variables, name)
+    }
+
+    /// Returns the parsed variable. Records an error if it is set and not `expected`.
+    fn parse<T>(&mut self, name: &str, expected: &str, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
+        let text = self.get(name)?;
+        let parsed = parse(text);
+        if parsed.is_none() {
+            self.refuse(name, &format!("must be {expected}, is {text:?}"));
+        }
+        parsed
+    }
+
+    fn flag(&mut self, name: &str) -> Option<bool> {
+        self.parse(name, "true or false", parse_flag)
+    }
+
+    /// Returns whether `name` is the word `yes` rather than `no`.
+    fn choice(&mut self, name: &str, yes: &str, no: &str) -> Option<bool> {
+        self.parse(name, &format!("{yes} or {no}"), |text| {
+            [no, yes].iter().position(|word| text.eq_ignore_ascii_case(word)).map(|index| index == 1)
+        })
+    }
+
+    fn refuse(&mut self, name: &str, message: &str) {
+        let location = Some(SettingLocation::Variable(name.to_owned()));
+        self.problems.push(InvalidSetting { location, key: String::new(), message: message.to_owned() });
+    }
+
+    fn ignore(&mut self, name: &str, reason: &str) {
+        self.hints.push(format!("ignoring {name}: {reason}"));
+    }
+
+    fn set_default(&mut self, name: &str, key: &str, value: &str) {
+        tree::set_default(self.table, key, value, name);
+    }
+
+    /// Sets `key`, or reports that Muster's own setting takes precedence.
+    fn set(&mut self, name: &str, key: &str, value: &str) {
+        match tree::get(self.table, key).map(|own| own.text() == Some(value)) {
+            None => self.set_default(name, key, value),
+            Some(true) => {}
+            Some(false) => self.ignore(name, &format!("the setting {key} takes precedence")),
+        }
+    }
+
+    /// Returns the HTTP port.
+    fn http(&mut self) -> u16 {
+        let names = ["NACOS_APPLICATION_PORT", "NACOS_SERVER_PORT"];
+        let name = names.into_iter().find(|name| self.get(name).is_some()).unwrap_or(names[0]);
+        if let Some(port) = self.parse(name, "a port", |text| text.parse::<NonZeroU16>().ok()) {
+            self.set(name, "http.bind", &format!("0.0.0.0:{port}"));
+        }
+        self.set_default(SWITCH, "http.bind", &format!("0.0.0.0:{DEFAULT_PORT}"));
+        if let Some(path) = self.get("SERVER_SERVLET_CONTEXTPATH") {
+            self.set("SERVER_SERVLET_CONTEXTPATH", "http.context-path", path.trim_end_matches('/'));
+        }
+        if let Some(is_enabled) = self.flag("NACOS_CONSOLE_UI_ENABLED") {
+            self.set("NACOS_CONSOLE_UI_ENABLED", "http.console", &is_enabled.to_string());
+        }
+        let bind = tree::get(self.table, "http.bind").and_then(|bind| bind.text());
+        bind.and_then(|bind| bind.rsplit_once(':')?.1.parse().ok()).unwrap_or(DEFAULT_PORT)
+    }
+
+    fn access(&mut self) {
+        for (name, key) in
+            [("NACOS_AUTH_ENABLE", "access.clients"), ("NACOS_AUTH_ADMIN_ENABLE", "access.administration")]
+        {
+            if let Some(is_enabled) = self.flag(name) {
+                self.set(name, key, if is_enabled { "login" } else { "open" });
+            }
+        }
+        let name = "NACOS_AUTH_TOKEN_EXPIRE_SECONDS";
+        if let Some(seconds) = self.parse(name, "a number of seconds", |text| text.parse::<u32>().ok()) {
+            self.set(name, "access.token-ttl", &format!("{seconds}s"));
+        }
+        match self.get("NACOS_AUTH_TOKEN") {
+            Some(secret) if is_well_known(secret) => self.refuse(
+                "NACOS_AUTH_TOKEN",
+                "is a published sample, with which anyone can sign an administrator's token. Remove it: \
+                 Muster generates its own signing key",
+            ),
+            Some(secret) => self.set("NACOS_AUTH_TOKEN", "access.nacos-token-secret", secret),
+            None => {}
+        }
+        if self.get("NACOS_AUTH_SYSTEM_TYPE").is_some_and(|kind| !kind.eq_ignore_ascii_case("nacos")) {
+            self.refuse(
+                "NACOS_AUTH_SYSTEM_TYPE",
+                "only \"nacos\" is supported. Remove it, and create users with `muster access user add`",
+            );
+        }
+        if self.flag("NACOS_AUTH_USER_AGENT_AUTH_WHITE_ENABLE") == Some(true) {
+            self.refuse(
+                "NACOS_AUTH_USER_AGENT_AUTH_WHITE_ENABLE",
+                "would let anyone skip the login by sending a User-Agent. Remove it, and give the caller a \
+                 key (`muster access key add`)",
+            );
+        }
+        if self.get("NACOS_SECURITY_IGNORE_URLS").is_some() {
+            self.refuse(
+                "NACOS_SECURITY_IGNORE_URLS",
+                "would exempt paths from the login. Remove it: the health routes and the console's files \
+                 need none, and other callers can use a key (`muster access key add`)",
+            );
+        }
+    }
+}

@@ -1,0 +1,139 @@
+use super::*;
+use crate::{AccessMode, Settings};
+use std::path::Path;
+use std::time::Duration;
+
+const SECRET: &str = "MUSTER_CLUSTER__SECRET=shared-by-the-members";
+
+/// Splits `NAME=value;NAME=value`.
+fn variables(text: &str) -> Vec<(String, String)> {
+    let pairs = text.split(';').filter_map(|pair| pair.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+fn in_image(file: &str, environment: &str) -> Result<Settings, String> {
+    let environment = variables(&format!("{SWITCH}=true;{environment}"));
+    Settings::parse("f", file, environment).map_err(|problems| problems.to_string())
+}
+
+#[test]
+fn variables_are_read_only_in_the_image() {
+    let environment = variables("MODE=production;NACOS_AUTH_ENABLE=true;JAVA_OPT=-Dx");
+    assert_eq!(Settings::parse("f", "", environment).unwrap(), Settings::parse("f", "", []).unwrap());
+}
+
+#[test]
+fn image_is_standalone_and_reachable_by_default() {
+    let injected = "NACOS_SERVER_PORT=tcp://10.96.0.7:8848;NACOS_CONSOLE_PORT=tcp://10.96.0.8:80;\
+                    MUSTER_PORT=tcp://10.96.0.9:8848;MUSTER_SERVICE_HOST=10.96.0.9;MYSQL_SERVICE_HOST=10.96.0.3";
+    let settings = in_image("", &format!("{injected};SERVICE_NAME=registry;MODE=;JVM_XMX=2g")).unwrap();
+    assert_eq!(settings.http.bind.to_string(), "0.0.0.0:8848");
+    assert_eq!(settings.node.data_dir, Path::new("/var/lib/muster"));
+    assert_eq!((settings.is_clustered(), settings.hints), (false, Vec::new()));
+}
+
+#[test]
+fn variables_fill_unset_settings() {
+    let environment = "NACOS_APPLICATION_PORT=18848;NACOS_SERVER_PORT=1;SERVER_SERVLET_CONTEXTPATH=/;\
+                       NACOS_AUTH_ENABLE=TRUE;NACOS_AUTH_TOKEN_EXPIRE_SECONDS=600;NACOS_SERVER_IP=10.0.0.1;\
+                       NACOS_CONSOLE_UI_ENABLED=false;NACOS_AUTH_SYSTEM_TYPE=nacos";
+    let Settings { http, access, node, hints, .. } = in_image("", environment).unwrap();
+    assert_eq!((http.bind.port(), http.context_path.as_str(), http.console), (18848, "", false));
+    assert_eq!((access.clients, access.token_ttl), (AccessMode::Login, Duration::from_secs(600)));
+    assert_eq!((node.address.as_deref(), hints), (Some("10.0.0.1"), Vec::new()));
+
+    let file = "[http]\nbind = \"127.0.0.1:7000\"";
+    let own = in_image(file, &format!("{environment};MUSTER_ACCESS__CLIENTS=open")).unwrap();
+    assert_eq!((own.http.bind.port(), own.access.clients), (7000, AccessMode::Open));
+    assert_eq!(own.hints[0], "ignoring NACOS_APPLICATION_PORT: the setting http.bind takes precedence");
+    assert_eq!(own.hints[1], "ignoring NACOS_AUTH_ENABLE: the setting access.clients takes precedence");
+}
+
+#[test]
+fn own_token_secret_is_passed_on() {
+    let mut table = SettingTable::new();
+    apply(&mut table, &variables(&format!("{SWITCH}=1;NACOS_AUTH_TOKEN=b3du")), &Vec::new);
+    assert_eq!(tree::get(&table, "access.nacos-token-secret").unwrap().text(), Some("b3du"));
+}
+
+#[test]
+fn listed_members_form_a_cluster() {
+    for list in
+        ["NACOS_SERVERS= n-0.hs:8848  n-1.hs:8848\n", "MEMBER_LIST=n-0.hs:8848?raft_port=1, n-1.hs:8848"]
+    {
+        let environment = format!("{SECRET};{list};PREFER_HOST_MODE=hostname;HOSTNAME=n-1");
+        let settings = in_image("", &environment).unwrap();
+        assert!(settings.is_clustered());
+        assert_eq!(settings.lookup.settings["members"], "n-0.hs:8848,n-1.hs:8848");
+        assert_eq!(settings.node.address.as_deref(), Some("n-1.hs"));
+        assert!(!in_image("", &format!("{environment};MODE=standalone")).unwrap().is_clustered());
+        assert!(in_image("[lookup]\ntype = \"dns\"", &environment).unwrap().lookup.settings.is_empty());
+    }
+}
+
+#[test]
+fn peer_finder_becomes_the_dns_lookup() {
+    let environment = "MODE=cluster;SERVICE_NAME=hs;POD_NAMESPACE=infra;NACOS_REPLICAS=3;HOSTNAME=n-2";
+    let settings = in_image("", &format!("{SECRET};{environment};PREFER_HOST_MODE=hostname")).unwrap();
+    let lookup: Vec<_> =
+        settings.lookup.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    assert_eq!(lookup, ["members=targets", "name=hs.infra.svc.cluster.local", "port=8848"]);
+    assert_eq!(settings.node.address.as_deref(), Some("n-2.hs.infra.svc.cluster.local"));
+    assert_eq!(settings.cluster.bootstrap_expect.unwrap().get(), 3);
+    let by_address = in_image("", &format!("{SECRET};{environment}")).unwrap();
+    assert_eq!((&*by_address.lookup.settings["records"], by_address.node.address), ("address", None));
+}
+
+#[test]
+fn preferred_network_selects_an_interface() {
+    let select = |networks: &str| {
+        let interfaces = || ["127.0.0.1", "172.17.0.2", "10.1.2.3"].map(|ip| ip.parse().unwrap()).to_vec();
+        let mut table = SettingTable::new();
+        let environment = variables(&format!("{SWITCH}=1;PREFERRED_NETWORKS={networks}"));
+        let (problems, _) = apply(&mut table, &environment, &interfaces);
+        let address = tree::get(&table, "node.address").map(|address| address.flattened());
+        address.unwrap_or_else(|| problems[0].message.clone())
+    };
+    for networks in ["10.1.", "192.168, 10.0.0.0/8", r"10\.\d+\..*", "10.,172."] {
+        assert_eq!(select(networks), "10.1.2.3", "{networks}");
+    }
+    assert!(select("192.168.").starts_with("matches none of 127.0.0.1, 172.17.0.2, 10.1.2.3"));
+}
+
+#[test]
+fn unsafe_and_invalid_values_are_refused_with_the_fix() {
+    let sample = "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=";
+    for (environment, expected) in [
+        ("MODE=cluster", "set NACOS_SERVERS"),
+        ("MODE=single", "must be cluster or standalone"),
+        ("NACOS_SERVERS=a:8848 b:8848;NACOS_AUTH_IDENTITY_VALUE=security", "set MUSTER_CLUSTER__SECRET"),
+        ("NACOS_SERVERS=http://a:8848", "contains \"http://a:8848\""),
+        ("SERVICE_NAME=hs;MODE=cluster", "needs POD_NAMESPACE"),
+        ("PREFER_HOST_MODE=hostname", "HOSTNAME is not set"),
+        ("NACOS_APPLICATION_PORT=88480", "must be a port"),
+        ("NACOS_AUTH_ENABLE=ture", "must be true or false"),
+        ("NACOS_AUTH_TOKEN_EXPIRE_SECONDS=5", "access.token-ttl: must be from"),
+        ("NACOS_AUTH_SYSTEM_TYPE=ldap", "only \"nacos\""),
+        ("NACOS_AUTH_USER_AGENT_AUTH_WHITE_ENABLE=true", "Remove it"),
+        ("NACOS_SECURITY_IGNORE_URLS=/**", "Remove it"),
+        (&format!("NACOS_AUTH_TOKEN={sample}"), "published sample"),
+    ] {
+        let error = in_image("", environment).unwrap_err();
+        let name = environment.split('=').next().unwrap();
+        assert!(error.contains(&format!("variable {name}: ")) && error.contains(expected), "{error}");
+        assert!(!error.contains(sample), "{error}");
+    }
+}
+
+#[test]
+fn replaced_variables_get_one_hint_without_their_value_and_are_documented() {
+    let page = include_str!("../../../docs/reference/nacos-variables.md");
+    for name in REPLACED.iter().flat_map(|(names, _)| *names) {
+        let hints = in_image("", &format!("{name}=hunter2")).unwrap().hints;
+        assert!(
+            matches!(&hints[..], [hint] if hint.contains(name) && !hint.contains("hunter2")),
+            "{hints:?}"
+        );
+        assert!(page.contains(&format!("`{name}`")), "{name}");
+    }
+}
