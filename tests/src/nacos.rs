@@ -205,7 +205,10 @@ impl State {
         let route = recording.routes.iter().find(|route| route.0 == path && route.1.split('&').all(has));
         let id = match (method, route) {
             ("GET", _) if path == recording.state.0 => recording.state.1,
-            ("GET", None) if path.ends_with("/state") => return (404, String::new()),
+            // Probes for another version of Nacos, and for Muster.
+            ("GET", None) if path.ends_with("/state") || path.contains("/muster/") => {
+                return (404, String::new());
+            }
             ("GET", Some(_)) if !is_valid => recording.denied,
             ("GET", Some((.., id))) => id,
             _ => {

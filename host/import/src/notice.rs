@@ -72,6 +72,8 @@ notice_kinds! {
         "services and persistent instances are not in Nacos's database; import them from the running server";
     NotListedOverHttp, "not-listed-over-http", true,
         "Nacos's API does not list tag releases (a dump has them) or namespaces that were never created (name them with --namespace)";
+    FieldsNotInApi, "fields-not-in-api", true,
+        "the API of Nacos 3 omits the rarely used fields use, effect and schema of configurations; a dump has them";
     HistoryOfDeleted, "history-of-deleted", true,
         "Nacos's API does not list the history of deleted configurations; a dump has it";
 }

@@ -96,7 +96,7 @@ fn instance(service: &ServiceName, cluster: &str, item: &Value) -> Option<Instan
 impl Api {
     /// Returns the namespaces that have services, including those that were never created. Nacos 3 cannot.
     pub(super) async fn service_namespaces(&self) -> Result<Vec<String>, Error> {
-        if self.is_v3 {
+        if self.is_v3 && !self.version.starts_with("muster") {
             return Ok(Vec::new());
         }
         let reply = self.session.get("/v1/ns/service/names", &[]).await?;

@@ -74,6 +74,9 @@ impl Pass<'_> {
         }
         if selection.configs {
             self.notices.add_many(NoticeKind::NotListedOverHttp, 0, "");
+            if self.api.is_v3 {
+                self.notices.add_many(NoticeKind::FieldsNotInApi, 0, "");
+            }
             if selection.history_since.is_some() {
                 self.notices.add_many(NoticeKind::HistoryOfDeleted, 0, "");
             }

@@ -65,6 +65,15 @@ const fn is_word_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
 }
 
+/// Returns the length of `bytes` up to the first unescaped `quote`. It never splits an escape sequence.
+fn escaped_len(bytes: &[u8], quote: u8) -> usize {
+    let mut length = 0;
+    while length + 1 < bytes.len() && bytes[length] != quote {
+        length += if bytes[length] == b'\\' { 2 } else { 1 };
+    }
+    length
+}
+
 impl<'a> Lexer<'a> {
     pub(super) fn new(input: Box<dyn Read + 'a>, dialect: Option<Dialect>) -> Self {
         Self {
@@ -206,6 +215,13 @@ impl<'a> Lexer<'a> {
             let unread = &self.buffer[self.start..self.end];
             self.take(unread.iter().position(|byte| !is_word_byte(*byte)).unwrap_or(unread.len()))?;
         }
+        // Otherwise it would become part of a table's name, and the table would be skipped.
+        if !self.text.is_ascii() && String::from_utf8_lossy(&self.text).contains(char::is_whitespace) {
+            return Err(Error::at(
+                self.line,
+                "a no-break or wide space outside of a string; use an ordinary one",
+            ));
+        }
         let (syntax, dialect) = match (self.peek(0)?, &self.text[..]) {
             (Some(b'\''), b"e" | b"E") => (Syntax::Escaped, Dialect::Mysql),
             (Some(b'\''), b"x" | b"X") => (Syntax::Hex, Dialect::Standard),
@@ -225,6 +241,9 @@ impl<'a> Lexer<'a> {
     fn quoted(&mut self, quote: u8, fixed: Option<Dialect>) -> Result<Token, Error> {
         self.start += 1;
         loop {
+            if fixed.or(self.dialect) == Some(Dialect::Mysql) {
+                self.take(escaped_len(&self.buffer[self.start..self.end], quote))?;
+            }
             let byte = self.take_until(quote, b'\\')?.ok_or_else(|| self.unterminated("string"))?;
             let next = self.peek(1)?;
             if byte == b'\\' {

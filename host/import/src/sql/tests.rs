@@ -207,6 +207,7 @@ fn faults_name_their_line() {
         ("RENAME TABLE other TO config_info;", "not a supported SQL statement"),
         ("SET NAMES utf8 INSERT INTO config_info (data_id, content) VALUES ('b', 'y');", "no final `;`"),
         ("COPY users (username) FROM stdin;\ndana\n", "never end"),
+        ("INSERT INTO config_info\u{a0}VALUES (2);", "no-break"),
         ("BEGIN;", "never committed"),
         ("-- MySQL dump 10.13", "Dump completed"),
         ("DROP TABLE a.config_info; DROP TABLE b.config_info;", "database of one Nacos"),
