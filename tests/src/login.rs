@@ -2,6 +2,9 @@
 
 use crate::secrets::MARKER;
 use crate::{Config, Node, Reply, Request, encode};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use ring::hmac;
 use serde_json::Value;
 
 /// The password of the first administrator.
@@ -47,6 +50,21 @@ pub fn log_in(node: &Node, name: &str, password: &str) -> Reply {
 #[track_caller]
 pub fn token_of(reply: &Reply) -> String {
     reply.json()["accessToken"].as_str().expect("a token").to_owned()
+}
+
+/// The key with which the Nacos of the tests signs its tokens.
+const NACOS_KEY: &[u8] = b"the token key of a test's Nacos, and no other";
+
+/// Returns that key as Nacos's settings have it.
+pub fn nacos_secret() -> String {
+    STANDARD.encode(NACOS_KEY)
+}
+
+/// Returns the token that Nacos would issue with these JSON `claims`.
+pub fn nacos_token(claims: &str) -> String {
+    let signed = [r#"{"alg":"HS256"}"#, claims].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+    let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, NACOS_KEY), signed.as_bytes());
+    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
 /// A logged-in user.

@@ -1,6 +1,7 @@
 //! Authentication of requests and audit logging.
 
 use super::accounts::UserEntry;
+use super::nacos_tokens::{NacosTokens, may_use_nacos_tokens};
 use super::sessions::revocation_name;
 use super::tokens::TokenOwner;
 use super::{AccessControl, files, tokens};
@@ -60,7 +61,12 @@ impl AccessControl {
             return Ok(TokenOwner { account: entry.account.clone(), login: login.into() });
         }
         let key = inner.accounts.token_key().ok_or(AccessDenied::InvalidSignature)?;
-        let claims = tokens::verify(&key, token, date.0 / 1_000)?;
+        let claims = match (tokens::verify(&key, token, date.0 / 1_000), &inner.options.nacos_tokens) {
+            (Err(AccessDenied::InvalidToken | AccessDenied::InvalidSignature), Some(nacos)) => {
+                return self.look_up_nacos_token(nacos, token, date);
+            }
+            (claims, _) => claims?,
+        };
         let is_revoked = |session: &str| inner.accounts.is_revoked(&revocation_name(&claims.sub, session));
         if claims.sid.as_deref().is_some_and(is_revoked) {
             return Err(AccessDenied::Expired);
@@ -68,6 +74,18 @@ impl AccessControl {
         let entry = inner.accounts.user(&claims.sub).filter(|entry| entry.user.epoch == claims.epoch);
         let entry = entry.ok_or(AccessDenied::Expired)?;
         let expires = Millis(claims.exp.saturating_mul(1_000));
+        Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)) })
+    }
+
+    fn look_up_nacos_token(
+        &self,
+        nacos: &NacosTokens,
+        token: &str,
+        date: Millis,
+    ) -> Result<TokenOwner, AccessDenied> {
+        let (user, expires) = nacos.verify(token, date)?;
+        let entry = self.0.accounts.user(&user).filter(|entry| may_use_nacos_tokens(&entry.user));
+        let entry = entry.ok_or(AccessDenied::Expired)?;
         Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)) })
     }
 

@@ -12,6 +12,7 @@ mod failures;
 pub mod files;
 pub mod http;
 mod monitor;
+mod nacos_tokens;
 mod passwords;
 mod renewals;
 mod sessions;
@@ -21,6 +22,7 @@ mod users;
 
 pub use accounts::AccountIndex;
 pub use accounts::REVOCATION_PREFIX;
+pub use nacos_tokens::{NacosTokenError, NacosTokens};
 pub use passwords::{MAX_PASSWORD_BYTES, PasswordError, check as check_password};
 pub use renewals::{Renewal, Renewals};
 pub use users::{AccessError, NewApiKey};
@@ -49,6 +51,8 @@ pub struct AccessOptions {
     pub token_ttl: Duration,
     /// If set, the first administrator is created at startup with this password.
     pub bootstrap_password: Option<Secret>,
+    /// If set, tokens that Nacos issued are accepted too.
+    pub nacos_tokens: Option<NacosTokens>,
     /// Directory of the credential files.
     pub directory: PathBuf,
 }
@@ -60,6 +64,7 @@ impl Default for AccessOptions {
             open_administration: false,
             token_ttl: Duration::from_secs(18_000),
             bootstrap_password: None,
+            nacos_tokens: None,
             directory: PathBuf::new(),
         }
     }

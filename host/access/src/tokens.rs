@@ -7,6 +7,7 @@ use muster_core::access::{Account, Login};
 use muster_protocols::access::AccessDenied;
 use quick_cache::sync::Cache;
 use ring::hmac;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -39,16 +40,25 @@ pub(crate) fn issue(key: &hmac::Key, claims: &Claims) -> String {
 
 /// Verifies the format, signature and expiry of a token, and returns its claims.
 pub(crate) fn verify(key: &hmac::Key, token: &str, now_seconds: u64) -> Result<Claims, AccessDenied> {
+    let claims: Claims = signed_claims(JWT_HEADER, key, token)?;
+    if claims.exp <= now_seconds { Err(AccessDenied::Expired) } else { Ok(claims) }
+}
+
+/// Returns the claims of a token that has exactly this `header` and is signed with `key`.
+pub(crate) fn signed_claims<C: DeserializeOwned>(
+    header: &str,
+    key: &hmac::Key,
+    token: &str,
+) -> Result<C, AccessDenied> {
     let (signed, signature) = token.rsplit_once('.').ok_or(AccessDenied::InvalidToken)?;
     let payload = signed
-        .strip_prefix(JWT_HEADER)
+        .strip_prefix(header)
         .and_then(|rest| rest.strip_prefix('.'))
         .ok_or(AccessDenied::InvalidToken)?;
     let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| AccessDenied::InvalidSignature)?;
     hmac::verify(key, signed.as_bytes(), &signature).map_err(|_| AccessDenied::InvalidSignature)?;
     let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| AccessDenied::InvalidToken)?;
-    let claims: Claims = serde_json::from_slice(&payload).map_err(|_| AccessDenied::InvalidToken)?;
-    if claims.exp <= now_seconds { Err(AccessDenied::Expired) } else { Ok(claims) }
+    serde_json::from_slice(&payload).map_err(|_| AccessDenied::InvalidToken)
 }
 
 /// The account that a token belongs to.

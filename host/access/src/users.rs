@@ -2,6 +2,7 @@
 
 use super::accounts::UserEntry;
 use super::monitor::LoginMonitor;
+use super::nacos_tokens::changed_password_epoch;
 use super::passwords::PasswordError;
 use super::renewals::{Renewal, Renewals};
 use super::{
@@ -321,7 +322,8 @@ impl AccessControl {
     /// See [`AccessError`].
     pub async fn set_password(&self, name: &str, password: &str) -> Result<(), AccessError> {
         let password = RedactedString(self.0.passwords.hash(name, password).await?);
-        let command = AccessCommand::SetPassword { name: name.to_owned(), password, epoch: rand::random() };
+        let command =
+            AccessCommand::SetPassword { name: name.to_owned(), password, epoch: changed_password_epoch() };
         match self.propose(command).await? {
             UpdateOutcome::Missing => Err(AccessError::Rejected(format!("user {name} not exist!"))),
             UpdateOutcome::Done => Ok(()),

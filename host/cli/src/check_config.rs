@@ -37,6 +37,10 @@ pub(super) fn run(file: Option<&Path>) -> Result<u8, Failure> {
     if let Some(secrets) = &secrets {
         errors.record(member_key(&settings, secrets));
         errors.record(muster_server::node::bootstrap_password(&settings, secrets));
+        if let Some(tokens) = errors.record(muster_server::node::nacos_tokens(&settings, secrets)).flatten() {
+            let date = muster_base::clock::Clock::system().date();
+            print_line(&format!("{}: warning: {}", file.display(), tokens.describe(date)));
+        }
     }
     runtime()?.block_on(validate_plugins(file, &settings, secrets, &mut errors));
     if !errors.0.is_empty() {

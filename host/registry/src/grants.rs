@@ -197,14 +197,16 @@ impl PluginGrants {
     }
 }
 
-/// Returns the secrets referenced by the node's settings: the cluster secret and those of lookups and
-/// filters. API callers must not be able to send these to their own services.
+/// Returns the secrets referenced by the node's settings: those of the cluster, of access control, and of
+/// lookups and filters. API callers must not be able to send these to their own services.
 fn reserved_secrets(settings: &settings::Settings) -> BTreeSet<String> {
-    let cluster_secret = settings.cluster.secret.as_ref().map(|secret| secret.reveal().to_owned());
+    let own =
+        [&settings.cluster.secret, &settings.access.nacos_token_secret, &settings.access.bootstrap_password];
     let filters = settings.filters.iter().flat_map(|filter| filter.settings.values());
     let values = settings.lookup.settings.values().chain(filters).cloned();
-    cluster_secret
-        .into_iter()
+    own.into_iter()
+        .flatten()
+        .map(|secret| secret.reveal().to_owned())
         .chain(values)
         .filter_map(|text| parse_reference(&text).map(str::to_owned))
         .collect()

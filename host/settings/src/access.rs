@@ -16,6 +16,10 @@ pub struct AccessSettings {
     pub token_ttl: Duration,
     /// Password of the initial administrator, `nacos`: a literal or `secret:NAME`.
     pub bootstrap_password: Option<Secret>,
+    /// The token secret of the Nacos that clients move from: a literal or `secret:NAME`.
+    pub nacos_token_secret: Option<Secret>,
+    /// How long Nacos's tokens are accepted, from the first start with that secret.
+    pub nacos_token_window: Duration,
 }
 
 /// Whether authentication is required.
@@ -36,6 +40,8 @@ impl Default for AccessSettings {
             administration: AccessMode::Login,
             token_ttl: Duration::from_secs(5 * 3600),
             bootstrap_password: None,
+            nacos_token_secret: None,
+            nacos_token_window: Duration::from_secs(72 * 3600),
         }
     }
 }
@@ -44,6 +50,7 @@ impl AccessSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         let bootstrap_password: Option<String> = section.optional("bootstrap-password");
+        let nacos_token_secret: Option<String> = section.optional("nacos-token-secret");
         Self {
             clients: section.get("clients", default.clients),
             administration: section.get("administration", default.administration),
@@ -53,6 +60,12 @@ impl AccessSettings {
                 &(Duration::from_secs(60)..=Duration::from_secs(30 * 24 * 3600)),
             ),
             bootstrap_password: bootstrap_password.as_deref().map(Secret::new),
+            nacos_token_secret: nacos_token_secret.as_deref().map(Secret::new),
+            nacos_token_window: section.within(
+                "nacos-token-window",
+                default.nacos_token_window,
+                &(Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 3600)),
+            ),
         }
     }
 }

@@ -43,7 +43,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("nacos.core.auth.default.token.expire.seconds", "write access.token-ttl = \"5h\""),
     (
         "nacos.core.auth.plugin.nacos.token.secret.key",
-        "the cluster generates its own token signing key; remove it",
+        "the cluster generates its own token signing key; to accept Nacos's tokens during a migration, write access.nacos-token-secret",
     ),
     ("nacos.core.auth.server.identity.key", "members authenticate with cluster.secret; remove it"),
     ("nacos.core.auth.server.identity.value", "members authenticate with cluster.secret; remove it"),

@@ -47,6 +47,7 @@ mod instance_v1;
 mod limits;
 mod lookup_versions;
 mod metrics;
+mod nacos_tokens;
 mod namespaces;
 mod naming_catalog;
 mod naming_limits;

@@ -89,6 +89,7 @@ impl OpenedNode {
             grpc: ReloadableTls::new(setup::grpc_tls(settings)?),
         };
         setup::bootstrap_password(settings, &secrets)?;
+        setup::nacos_tokens(settings, &secrets)?;
         let key = setup::member_key(settings, &secrets)?;
         let Ports { http, grpc, cluster } = Ports::bind(settings)?;
         muster_base::self_connections::watch(http.1);

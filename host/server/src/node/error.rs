@@ -60,6 +60,9 @@ pub enum StartError {
     /// The bootstrap password is not acceptable.
     #[error("access.bootstrap-password: {0}")]
     BootstrapPassword(#[from] PasswordError),
+    /// Nacos's token secret is not acceptable.
+    #[error("access.nacos-token-secret: {0}")]
+    NacosTokens(#[from] muster_access::NacosTokenError),
     /// A rate limit names an unknown API.
     #[error("limits.apis.{api:?}: there is no such API{}; `muster access permissions` lists them", .suggestion.as_ref().map_or_else(String::new, |suggestion| format!("; did you mean {suggestion:?}?")))]
     UnknownApi {
@@ -121,6 +124,7 @@ impl StartError {
             | Self::Tls(_)
             | Self::ClusterSecret(_)
             | Self::BootstrapPassword(_)
+            | Self::NacosTokens(_)
             | Self::UnknownApi { .. }
             | Self::NoClusterSecret { .. }
             | Self::MemberData { .. } => true,

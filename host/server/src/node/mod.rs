@@ -22,7 +22,7 @@ pub use data_dir::DataDirError;
 pub use data_dir::{DATA_FILE, DataDir, LOCK_FILE, ReadOnlyDataDir};
 pub use error::{RunError, StartError};
 pub use limits::rate_limits;
-pub use setup::{bootstrap_password, grpc_tls, http_tls, member_key};
+pub use setup::{bootstrap_password, grpc_tls, http_tls, member_key, nacos_tokens};
 
 use assemble::OpenedNode;
 use muster_base::status::NodeStatus;

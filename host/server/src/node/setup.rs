@@ -107,6 +107,9 @@ pub(super) fn access(
         open_administration: settings.access.administration == AccessMode::Open,
         token_ttl: settings.access.token_ttl,
         bootstrap_password: bootstrap_password(settings, secrets)?,
+        nacos_tokens: nacos_tokens(settings, secrets)?
+            .map(|tokens| tokens.begin(&directory, clock.date()))
+            .transpose()?,
         directory: directory.clone(),
     };
     let access = AccessControl::new(accounts, store, clock, options);
@@ -122,6 +125,16 @@ pub fn bootstrap_password(settings: &Settings, secrets: &SecretStore) -> Result<
     let password = secrets.resolve_reference(password)?;
     muster_access::check_password(muster_access::DEFAULT_ADMIN, password.reveal())?;
     Ok(Some(password))
+}
+
+/// Returns the verifier of Nacos's tokens, if its secret is configured. Writes nothing.
+pub fn nacos_tokens(
+    settings: &Settings,
+    secrets: &SecretStore,
+) -> Result<Option<muster_access::NacosTokens>, StartError> {
+    let Some(secret) = &settings.access.nacos_token_secret else { return Ok(None) };
+    let (secret, window) = (secrets.resolve_reference(secret)?, settings.access.nacos_token_window);
+    Ok(Some(muster_access::NacosTokens::load(&secret, window, &settings.node.data_dir)?))
 }
 
 /// Capabilities announced to clients. Source: Nacos `AbilityKey`.
