@@ -25,4 +25,5 @@ mod overview;
 mod plugin_restarts;
 mod plugins;
 mod rollouts;
+mod seeds;
 mod snapshots;

@@ -236,6 +236,7 @@ impl Naming {
         let expired = |key: &&crate::ServiceKey| {
             let since = self.registry.services.get(key).and_then(|service| service.empty_since);
             since.is_some_and(|since| now.since(since) >= expiry)
+                && !self.registry.last_known.seeds.contains_service(key)
         };
         let expired: Vec<ServiceKey> = self.registry.empty.iter().filter(expired).cloned().collect();
         for service in expired {

@@ -18,7 +18,7 @@ impl Naming {
 
     /// Returns when held lists and last-known instances are released, if there are any.
     pub(super) fn release_at(&self) -> Option<Millis> {
-        (!self.held.is_empty() || !self.registry.last_known.is_empty()).then(|| self.hold_until())
+        (!self.held.is_empty() || self.registry.last_known.has_restored()).then(|| self.hold_until())
     }
 
     pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {

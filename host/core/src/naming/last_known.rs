@@ -8,39 +8,44 @@
 //! In a cluster this matters only when all members restart together: a node that loads complete data from
 //! another member discards its last-known instances. A deregistration removes one only on the member that
 //! receives it.
+//!
+//! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
+use super::seeds::{SeedError, SeedLifetime, Seeded, Seeds};
 use super::{Effect, Naming};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::time::Millis;
 use arcstr::ArcStr;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 /// IP address, port and service cluster.
 type OwnedInstanceKey = (ArcStr, u16, ArcStr);
 
-/// Last-known instances by service. Empty after the restart hold.
+/// Last-known instances by service.
 #[derive(Debug, Default)]
 pub(super) struct LastKnownInstances {
+    /// Those from before the restart. Empty after the restart hold.
     services: HashMap<ServiceKey, BTreeMap<OwnedInstanceKey, Arc<Instance>>>,
+    pub(super) seeds: Seeds,
 }
 
 impl LastKnownInstances {
-    pub(super) fn is_empty(&self) -> bool {
-        self.services.is_empty()
+    pub(super) fn has_restored(&self) -> bool {
+        !self.services.is_empty()
     }
 
     pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
-        self.services.contains_key(service)
+        self.services.contains_key(service) || self.seeds.contains_service(service)
     }
 
     pub(super) fn count(&self) -> usize {
-        self.services.values().map(BTreeMap::len).sum()
+        self.services.values().map(BTreeMap::len).sum::<usize>() + self.seeds.count()
     }
 
     pub(super) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
-        self.services.get(service).into_iter().flat_map(BTreeMap::values)
+        self.seeds.instances(service).chain(self.services.get(service).into_iter().flat_map(BTreeMap::values))
     }
 
     fn add(&mut self, service: &ServiceKey, instance: Instance) {
@@ -52,13 +57,15 @@ impl LastKnownInstances {
     /// address, so it matches any service cluster; a connection must match the cluster too.
     pub(super) fn remove_registered(
         &mut self,
+        now: Millis,
         client: &ClientId,
         service: &ServiceKey,
         instances: &[Arc<Instance>],
     ) -> Vec<Arc<Instance>> {
         let mut replaced = Vec::new();
         for instance in instances {
-            let Some(all) = self.services.get_mut(service) else { break };
+            replaced.extend(self.seeds.mark_moved(now, service, &instance.ip, instance.port));
+            let Some(all) = self.services.get_mut(service) else { continue };
             match client {
                 ClientId::Connection(_) => replaced.extend(all.remove(&instance_key(instance))),
                 ClientId::Address { .. } => replaced.extend(take_address(all, &instance.ip, instance.port)),
@@ -78,6 +85,7 @@ impl LastKnownInstances {
 
     pub(super) fn drop_service(&mut self, service: &ServiceKey) {
         self.services.remove(service);
+        self.seeds.drop_service(service);
     }
 
     fn drop_if_empty(&mut self, service: &ServiceKey) {
@@ -129,7 +137,8 @@ impl Naming {
     /// Removes a last-known instance that was deregistered. If the list becomes empty, it is pushed without
     /// being held.
     pub(super) fn remove_last_known(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
-        if !self.registry.last_known.take(service, ip, port) {
+        let seeds = self.registry.last_known.seeds.mark_moved(now, service, ip, port);
+        if !self.registry.last_known.take(service, ip, port) && seeds.is_empty() {
             return;
         }
         if self.is_ephemeral(service) != Some(false) {
@@ -139,19 +148,73 @@ impl Naming {
         }
     }
 
-    /// Removes all last-known instances.
-    pub(super) fn clear_last_known(&mut self, now: Millis) {
-        if self.registry.last_known.is_empty() {
+    /// Lists the ephemeral `instances` that another registry has for `service`, except those whose providers have
+    /// registered here. Seeds of an earlier call that are not among them are removed after the grace period.
+    ///
+    /// # Errors
+    /// Returns a [`SeedError`] without changing anything.
+    pub fn seed(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        instances: Vec<Instance>,
+        lifetime: SeedLifetime,
+    ) -> Result<Seeded, SeedError> {
+        let service = &self.registry.intern(service);
+        let entry = self.registry.services.get(service);
+        if entry.is_some_and(|entry| !entry.ephemeral) && !instances.is_empty() {
+            return Err(SeedError::Persistent);
+        }
+        let publications = entry.into_iter().flat_map(|entry| entry.publications.values());
+        let published = publications.flat_map(|publication| publication.instances.iter());
+        let registered: HashSet<_> =
+            published.map(|instance| (instance.ip.as_str(), instance.port)).collect();
+        let seeded =
+            self.registry.last_known.seeds.refresh(now, service, instances, lifetime, &registered)?;
+        if seeded.changed {
+            self.seeds_changed(now, service);
+        }
+        Ok(seeded)
+    }
+
+    /// Hides the seed of an HTTP client that deregistered on another member.
+    pub(super) fn withdraw_seed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+        if !matches!(client, ClientId::Address { ephemeral: true, .. }) {
             return;
         }
-        let instances = self.registry.last_known.count();
-        let remaining = std::mem::take(&mut self.registry.last_known);
+        let (ip, port) = client.ip_and_port();
+        let Ok(port) = port.parse() else { return };
+        if !self.registry.last_known.seeds.mark_moved(now, service, ip, port).is_empty() {
+            self.seeds_changed(now, service);
+        }
+    }
+
+    pub(super) fn expire_seeds(&mut self, now: Millis) {
+        for service in self.registry.last_known.seeds.expire(now) {
+            self.seeds_changed(now, &service);
+        }
+    }
+
+    /// A seeded service exists like any other, and its list is pushed even if it becomes empty during the restart hold.
+    fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
+        self.registry.service(now, service, true).ever_published = true;
+        self.registry.invalidate_draft(service);
+        self.mark_changed(now, service);
+    }
+
+    /// Removes all last-known instances from before the restart.
+    pub(super) fn clear_last_known(&mut self, now: Millis) {
+        if !self.registry.last_known.has_restored() {
+            return;
+        }
+        let remaining = std::mem::take(&mut self.registry.last_known.services);
+        let instances: usize = remaining.values().map(BTreeMap::len).sum();
         tracing::info!(
-            services = remaining.services.len(),
+            services = remaining.len(),
             instances,
             "removed last-known instances that did not register again"
         );
-        for service in remaining.services.into_keys() {
+        for service in remaining.into_keys() {
             if !self.registry.services.contains_key(&service) {
                 self.effects.push(Effect::Unpublish(service.clone()));
             }

@@ -24,6 +24,7 @@ mod published;
 mod push;
 mod quota;
 mod registry;
+mod seeds;
 mod service_set;
 mod snapshot;
 mod summary;
@@ -43,6 +44,7 @@ pub use instances::{InstanceDiff, InstanceList, Iter};
 pub use probe::{ProbeLimits, ProbeReport, ProbeState};
 pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use quota::{QuotaExceeded, Quotas};
+pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use snapshot::{
     ExclusionStep, InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot, ThresholdCheck,
 };
@@ -797,7 +799,9 @@ impl Naming {
     /// Returns when [`Naming::tick`] is next due.
     pub fn next_deadline(&self) -> Option<Millis> {
         let (timer, push) = (self.wheel.next_deadline(), self.pushes.next_deadline());
-        let all = [timer, push, self.clean_at, self.sweep_at, self.release_at(), self.distro_deadline()];
+        let seeds = self.registry.last_known.seeds.next_expiry();
+        let all =
+            [timer, push, seeds, self.clean_at, self.sweep_at, self.release_at(), self.distro_deadline()];
         all.iter().flatten().copied().min()
     }
 
@@ -815,6 +819,7 @@ impl Naming {
         self.start_queued(now);
         self.housekeeping(now);
         self.release(now);
+        self.expire_seeds(now);
         self.distro_due(now);
         self.push_due(now);
     }

@@ -258,7 +258,7 @@ pub(super) struct Registry {
     pub overlays: ServiceMap<Overlays>,
     /// Services without publishers.
     pub empty: HashSet<ServiceKey>,
-    /// Instances from before the restart that are listed without being registered.
+    /// Instances from before the restart, or from another registry, that are listed without being registered.
     pub last_known: LastKnownInstances,
     /// What counts against the quotas.
     pub usage: UsageTable,
@@ -358,7 +358,7 @@ impl Registry {
     ) -> Option<HeartbeatState> {
         let had_last_known = self.last_known.contains_service(key);
         let replaced = if ephemeral {
-            self.last_known.remove_registered(id, key, &publication.instances)
+            self.last_known.remove_registered(now, id, key, &publication.instances)
         } else {
             self.last_known.drop_service(key);
             Vec::new()

@@ -17,6 +17,7 @@ mod last_known;
 mod parked;
 mod precedence;
 mod quotas;
+mod seeds;
 mod warnings;
 
 /// A naming state with its rows and recorded effects.

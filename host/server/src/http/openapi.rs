@@ -16,8 +16,9 @@ macro_rules! fragments {
     ($($name:literal),*) => { &[$(($name, include_str!(concat!("../../openapi/", $name, ".yaml")))),*] };
 }
 
-const FRAGMENTS: &[(&str, &str)] =
-    fragments!["access", "configs", "events", "facts", "lookup", "members", "naming", "overview", "plugins"];
+const FRAGMENTS: &[(&str, &str)] = fragments![
+    "access", "configs", "events", "facts", "lookup", "members", "naming", "overview", "plugins", "seeds"
+];
 
 /// The sections that a fragment may add entries to.
 const SECTIONS: [&str; 3] = ["/paths", "/components/schemas", "/components/parameters"];

@@ -50,6 +50,9 @@ impl Naming {
         if must_object {
             return self.override_expiry(now, key);
         }
+        if reason == RemovalReason::Withdrawn {
+            self.withdraw_seed(now, &key.client, &key.service);
+        }
         let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) else { return };
         tracing::debug!(client = %key.client, service = %key.service, ?reason, "removed by another node");
         if reason != RemovalReason::Withdrawn {

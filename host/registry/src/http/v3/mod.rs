@@ -8,6 +8,7 @@ mod filters;
 mod grants;
 mod labels;
 mod plugins;
+pub(super) mod seeds;
 mod service_state;
 mod services;
 mod test_check;
@@ -24,6 +25,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     client::routes(table);
     admin::routes(table);
     explain::routes(table);
+    seeds::routes(table);
     service_state::routes(table);
     services::routes(table);
     test_check::routes(table);

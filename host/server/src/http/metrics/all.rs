@@ -29,7 +29,7 @@ metrics! { CURRENT:
     CLIENTS = Gauge "muster_clients" [] "Clients that published or subscribed: connections, and addresses over HTTP";
     HELD_EMPTY_PUSHES = Counter "muster_held_empty_pushes_total" [] "Pushes of empty lists held back during the restart hold";
     HELD_SERVICES = Gauge "muster_held_services" [] "Services whose empty list is currently held back";
-    LAST_KNOWN = Gauge "muster_remembered_instances" [] "Last-known instances from before a restart that have not registered again";
+    LAST_KNOWN = Gauge "muster_remembered_instances" [] "Last-known instances, from before a restart or seeded by an import, that have not registered yet";
 
     // The DNS interface.
     DNS_QUERIES = Counter "muster_dns_queries_total" ["transport", "result"] "DNS queries, by result: answered, truncated, empty, ambiguous, nxdomain, servfail, refused or malformed";

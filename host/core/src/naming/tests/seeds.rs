@@ -1,0 +1,114 @@
+//! Instances seeded from another registry.
+
+use super::*;
+
+const LIFETIME: SeedLifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(10_000) };
+
+fn try_seed(node: &mut TestNode, instances: Vec<Instance>) -> Result<Seeded, SeedError> {
+    node.step(|naming, now| naming.seed(now, &web(), instances, LIFETIME))
+}
+
+fn seed(node: &mut TestNode, ports: &[u16]) -> Seeded {
+    try_seed(node, ports.iter().copied().map(at).collect()).unwrap()
+}
+
+fn ports(node: &TestNode) -> Vec<u16> {
+    let instances = node.published.get(&web()).into_iter().flat_map(|snapshot| &snapshot.instances);
+    instances.map(|instance| instance.port).collect()
+}
+
+fn connect(node: &mut TestNode, port: u16) -> ClientId {
+    let client: ClientId = format!("1_127.0.0.1_{port}").parse().unwrap();
+    node.step(|naming, now| naming.register(now, &client, &web(), with(port, &[("at", "here")]))).unwrap();
+    client
+}
+
+#[test]
+fn omitted_seed_leaves_after_the_grace_period_and_subscribers_are_notified() {
+    let mut node = node();
+    assert_eq!(seed(&mut node, &[80, 81]), Seeded { listed: 2, moved: 0, changed: true });
+    node.subscribe("");
+    node.run_to(1_000);
+    assert!(!seed(&mut node, &[80, 81]).changed);
+    seed(&mut node, &[80]);
+    node.run_to(9_000);
+    seed(&mut node, &[]);
+    node.run_to(10_999);
+    assert_eq!(ports(&node), [80, 81]);
+    node.run_to(11_000);
+    assert_eq!(ports(&node), [80]);
+    node.run_to(21_000);
+    let pushed: Vec<_> = node.pushes.iter().map(|push| push.1.clone()).collect();
+    assert_eq!(pushed, [vec![80, 81], vec![80], vec![]], "the restart hold does not apply");
+}
+
+#[test]
+fn seeds_outlast_the_restart_hold_and_expire_after_the_last_refresh() {
+    let mut node = node();
+    node.step(|naming, now| naming.restore_last_known(now, [(web(), vec![at(80), at(81)])]));
+    seed(&mut node, &[80]);
+    assert_eq!(ports(&node), [80, 81]);
+    node.run_to(100_000);
+    assert_eq!(ports(&node), [80]);
+    seed(&mut node, &[80]);
+    node.run_to(219_999);
+    assert_eq!((ports(&node), node.naming.counters().last_known), (vec![80], 1));
+    assert!(node.naming.service_exists(&web()), "a seeded service and its metadata do not expire");
+    node.run_to(220_000);
+    assert_eq!((ports(&node), node.naming.counters().last_known), (vec![], 0));
+    node.run_to(400_000);
+    assert!(!node.naming.service_exists(&web()));
+}
+
+#[test]
+fn provider_replaces_its_seed_and_does_not_come_back() {
+    let mut node = node();
+    let early = connect(&mut node, 80);
+    seed(&mut node, &[80, 81, 82]);
+    let late = connect(&mut node, 81);
+    let moved = node.published[&web()].instances.iter().map(|instance| instance.metadata.get("at").is_some());
+    assert_eq!(moved.collect::<Vec<_>>(), [true, true, false]);
+    node.step(|naming, now| naming.disconnect(now, &early));
+    node.step(|naming, now| naming.deregister(now, &late, &web()));
+    assert_eq!(seed(&mut node, &[80, 81, 82]), Seeded { listed: 1, moved: 2, changed: false });
+    assert_eq!(ports(&node), [82]);
+    // A provider may deregister here without having registered here.
+    node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 82, true), &web()));
+    assert_eq!(seed(&mut node, &[80, 81, 82]).listed, 0);
+    assert!(ports(&node).is_empty());
+}
+
+#[test]
+fn provider_that_returns_to_the_source_is_listed_again() {
+    let mut node = node();
+    seed(&mut node, &[80, 81]);
+    for port in [80, 81] {
+        let client = connect(&mut node, port);
+        node.step(|naming, now| naming.disconnect(now, &client));
+    }
+    seed(&mut node, &[81]);
+    for (at, expected) in [(100_000, vec![80]), (200_000, vec![80]), (300_000, vec![80, 81])] {
+        node.run_to(at);
+        seed(&mut node, &[80, 81]);
+        assert_eq!(ports(&node), expected);
+    }
+}
+
+#[test]
+fn persistent_service_is_not_seeded() {
+    let mut node = node();
+    node.register_persistent(at(80));
+    assert_eq!(try_seed(&mut node, vec![at(81)]), Err(SeedError::Persistent));
+    assert_eq!(seed(&mut node, &[]), Seeded::default());
+    assert_eq!(ports(&node), [80]);
+}
+
+#[test]
+fn memory_is_bounded() {
+    let mut node = node();
+    let large = with(0, &[("a", &"x".repeat(1 << 20))]);
+    let many = |count: u16| (0..count).map(|port| Instance { port, ..large.clone() }).collect();
+    seed(&mut node, &[8080]);
+    assert_eq!(try_seed(&mut node, many(256)), Err(SeedError::Full));
+    assert_eq!(ports(&node), [8080]);
+}

@@ -1,0 +1,255 @@
+//! `/v3/admin/muster/seeds`: lists the ephemeral instances of another registry on every member, until their
+//! providers move here.
+
+use super::V3;
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::router::{HttpResult, PUT, Table};
+use crate::http::{NamingApi, ParamLimits, reply};
+use muster_cluster::RequestKind;
+use muster_core::access::ResourceKind;
+use muster_core::naming::{SeedError, SeedLifetime};
+use muster_core::{Instance, Metadata, Millis, ServiceKey, ids, validate};
+use muster_protocols::access::AccessDenied;
+use muster_protocols::async_handler;
+use muster_protocols::http::Unchanged;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::{BTreeMap, HashSet};
+use std::error::Error;
+use std::sync::Arc;
+
+/// Seeds a member.
+pub(crate) const SEED: RequestKind = RequestKind { name: "seed", supported_by_all: false };
+
+const MAX_BODY_BYTES: usize = 8 << 20;
+/// Maximum number of services, and of instances, in a request. They are applied in one step.
+const MAX_ITEMS: usize = 20_000;
+/// Twice the restart hold, because clients may also wait for their cached name lookups to expire.
+const DEFAULT_TTL: u64 = 120_000;
+const MAX_TTL: u64 = 600_000;
+/// SDKs reconnect after at most 5 s of silence and redo registrations every 3 s.
+const DEFAULT_GRACE: u64 = 10_000;
+const MAX_GRACE: u64 = 60_000;
+
+/// Seeds reach every namespace and are exempt from quotas, so only an administrator may send them.
+pub(super) fn routes(table: &mut Table<'_>) {
+    table.for_resource(ResourceKind::Backups).write(V3, PUT, "/v3/admin/muster/seeds", async_handler!(put));
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct SeedsJson {
+    services: Vec<ServiceJson>,
+    ttl_millis: Option<u64>,
+    grace_millis: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ServiceJson {
+    namespace_id: Option<String>,
+    group_name: Option<String>,
+    service_name: String,
+    instances: Vec<InstanceJson>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct InstanceJson {
+    ip: String,
+    port: u16,
+    cluster_name: Option<String>,
+    weight: Option<f64>,
+    healthy: Option<bool>,
+    enabled: Option<bool>,
+    metadata: Option<Metadata>,
+    instance_id: Option<String>,
+}
+
+/// A service or an instance that was not seeded.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Skipped {
+    namespace_id: String,
+    group_name: String,
+    service_name: String,
+    /// `None` for a whole service.
+    address: Option<String>,
+    code: &'static str,
+    message: String,
+}
+
+impl Skipped {
+    fn new(service: &ServiceKey, address: Option<String>, code: &'static str, error: &dyn Error) -> Self {
+        let text = |text: &str| validate::truncate_label(text).to_owned();
+        Self {
+            namespace_id: service.namespace().to_owned(),
+            group_name: service.group().to_owned(),
+            service_name: service.name().to_owned(),
+            address: address.as_deref().map(text),
+            code,
+            message: error.to_string(),
+        }
+    }
+}
+
+/// The content of [`SEED`].
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct SeedRequest {
+    services: Vec<(ServiceKey, Vec<Instance>)>,
+    lifetime: SeedLifetime,
+}
+
+/// What a member did with a [`SeedRequest`].
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct SeedResponse {
+    listed: usize,
+    moved: usize,
+    changed: bool,
+    /// The services that it did not seed, by their position in the request.
+    refused: Vec<(usize, SeedError)>,
+}
+
+async fn put(call: &Call<'_>) -> HttpResult {
+    if !call.principal.is_administrator() {
+        return Err(AccessDenied::Forbidden.into());
+    }
+    let (request, mut skipped) = parse(call.body, &call.app.limits)?;
+    let all = call.app.peers.gather(SEED, &request, apply(call.app, request.clone())).await;
+    if !all.missing.is_empty() {
+        let missing: Vec<_> =
+            all.missing.iter().map(|one| format!("{}: {}", one.member, one.reason)).collect();
+        return Err(ApiError::unavailable(&format!("not every member was seeded; {}", missing.join("; "))));
+    }
+    let responses = || all.value.iter().map(|response| &response.value);
+    let refused: BTreeMap<_, _> = responses().flat_map(|response| response.refused.iter().copied()).collect();
+    skipped.extend(refused.into_iter().filter_map(|(index, error)| {
+        let code = match error {
+            SeedError::Persistent => "persistent",
+            SeedError::Full => "full",
+        };
+        Some(Skipped::new(&request.services.get(index)?.0, None, code, &error))
+    }));
+    let (listed, moved) = responses().next().map(|own| (own.listed, own.moved)).unwrap_or_default();
+    let members = all.value.len();
+    let mut reply =
+        reply::data(&json!({"members": members, "listed": listed, "moved": moved, "skipped": skipped}))?;
+    if !responses().any(|response| response.changed) {
+        reply.extensions_mut().insert(Unchanged);
+    }
+    Ok(reply)
+}
+
+/// Handles [`SEED`].
+pub(crate) async fn respond(app: Arc<NamingApi>, request: SeedRequest) -> Option<SeedResponse> {
+    apply(&app, request).await
+}
+
+async fn apply(app: &NamingApi, SeedRequest { services, lifetime }: SeedRequest) -> Option<SeedResponse> {
+    let step = app.naming.step(move |naming, now| {
+        let mut response = SeedResponse::default();
+        for (index, (service, instances)) in services.into_iter().enumerate() {
+            match naming.seed(now, &service, instances, lifetime) {
+                Ok(seeded) => {
+                    response.listed += seeded.listed;
+                    response.moved += seeded.moved;
+                    response.changed |= seeded.changed;
+                }
+                Err(error) => response.refused.push((index, error)),
+            }
+        }
+        response
+    });
+    step.await.ok()
+}
+
+/// Invalid services and instances are skipped, so that one of them does not keep out all the others.
+fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<Skipped>), ApiError> {
+    let too_large = || {
+        let mib = MAX_BODY_BYTES >> 20;
+        ApiError::illegal(format!("send at most {mib} MiB and {MAX_ITEMS} services or instances per request"))
+    };
+    if body.len() > MAX_BODY_BYTES {
+        return Err(too_large());
+    }
+    let json: SeedsJson = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body))
+        .map_err(|error| ApiError::illegal(format!("the body must be JSON with the seeds: {error}")))?;
+    let instances: usize = json.services.iter().map(|service| service.instances.len()).sum();
+    if instances.max(json.services.len()) > MAX_ITEMS {
+        return Err(too_large());
+    }
+    let (ttl, grace) = (json.ttl_millis.unwrap_or(DEFAULT_TTL), json.grace_millis.unwrap_or(DEFAULT_GRACE));
+    if !(1..=MAX_TTL).contains(&ttl) || grace > MAX_GRACE {
+        return Err(ApiError::illegal(format!(
+            "ttlMillis must be 1 to {MAX_TTL}, and graceMillis at most {MAX_GRACE}"
+        )));
+    }
+    let (mut services, mut skipped, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
+    for ServiceJson { namespace_id, group_name, service_name, instances } in json.services {
+        let (namespace, group) = (namespace_id.unwrap_or_default(), group_name.unwrap_or_default());
+        let service = ServiceKey::new(&namespace, &group, &service_name);
+        if !seen.insert(service.clone()) {
+            return Err(ApiError::illegal(format!(
+                "{service} occurs twice; send all its instances in one list"
+            )));
+        }
+        if let Err(error) = check_service(&service, limits) {
+            skipped.push(Skipped::new(&service, None, "invalid", &*error));
+            continue;
+        }
+        let mut valid = Vec::with_capacity(instances.len());
+        for instance in instances.into_iter().map(Instance::from) {
+            match check_instance(&instance, limits) {
+                Ok(()) => valid.push(instance),
+                Err(error) => {
+                    skipped.push(Skipped::new(&service, Some(instance.address()), "invalid", &*error))
+                }
+            }
+        }
+        services.push((service, valid));
+    }
+    Ok((SeedRequest { services, lifetime: SeedLifetime { ttl: Millis(ttl), grace: Millis(grace) } }, skipped))
+}
+
+impl From<InstanceJson> for Instance {
+    fn from(json: InstanceJson) -> Self {
+        Self {
+            cluster: ids::cluster(json.cluster_name.as_deref().unwrap_or_default()),
+            weight: json.weight.unwrap_or(1.0),
+            healthy: json.healthy.unwrap_or(true),
+            enabled: json.enabled.unwrap_or(true),
+            metadata: json.metadata.unwrap_or_default(),
+            id: json.instance_id.filter(|id| !id.is_empty()).map(Into::into),
+            ..Self::new(json.ip.trim(), json.port)
+        }
+    }
+}
+
+/// Names are repeated in the response for every skipped instance, so their length is limited in any case.
+fn check_service(service: &ServiceKey, limits: &ParamLimits) -> Result<(), Box<dyn Error>> {
+    if service.name().is_empty() {
+        return Err("serviceName is blank".into());
+    }
+    let checks = [
+        validate::namespace(service.namespace()),
+        validate::group(service.group()),
+        validate::service(service.name()),
+    ];
+    let mut errors = checks.into_iter().filter_map(Result::err);
+    let error = errors.find(|error| limits.check || matches!(error, validate::InvalidParam::TooLong { .. }));
+    error.map_or(Ok(()), |error| Err(error.into()))
+}
+
+fn check_instance(instance: &Instance, limits: &ParamLimits) -> Result<(), Box<dyn Error>> {
+    if instance.ip.is_empty() {
+        return Err("ip is blank".into());
+    }
+    if limits.check {
+        validate::ip(&instance.ip)?;
+        validate::clusters(&instance.cluster)?;
+        validate::metadata(&instance.metadata, limits.metadata_length)?;
+        validate::instance_id(instance.id.as_deref().unwrap_or_default())?;
+    }
+    Ok(validate::weight(instance.weight)?)
+}
