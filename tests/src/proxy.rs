@@ -3,8 +3,8 @@
 use crate::ports::free_port;
 use crate::wait::pause;
 use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -14,8 +14,14 @@ const CLIENT_OFFSETS: &[u16] = &[0, 1_000];
 /// Port offset for other members.
 const MEMBER_OFFSETS: &[u16] = &[1_001];
 
+/// Changes data in place.
+pub type Rewrite = fn(&mut [u8]);
+
 #[derive(Debug, Default)]
 struct ProxyState {
+    /// The HTTP port of the node.
+    node: AtomicU16,
+    rewrite: Mutex<Option<Rewrite>>,
     closed: AtomicBool,
     silent: AtomicBool,
     lingers: AtomicBool,
@@ -52,12 +58,11 @@ impl Proxy {
 
     fn start(node: u16, offsets: &'static [u16]) -> Self {
         let port = free_port();
-        let state = Arc::<ProxyState>::default();
+        let state = Arc::new(ProxyState { node: node.into(), ..ProxyState::default() });
         for &offset in offsets {
             let listener = TcpListener::bind(("127.0.0.1", port + offset)).expect("free");
-            let to = SocketAddr::from(([127, 0, 0, 1], node + offset));
             let state = state.clone();
-            thread::spawn(move || accept(&listener, to, &state));
+            thread::spawn(move || accept(&listener, offset, &state));
         }
         Self { port, offsets, state }
     }
@@ -65,6 +70,17 @@ impl Proxy {
     /// The port to use instead of the node's.
     pub fn port(&self) -> u16 {
         self.port
+    }
+
+    /// Forwards new connections to the node with HTTP port `node`, unchanged, like a name that was repointed.
+    pub fn repoint(&self, node: u16) {
+        self.rewrite_responses(None);
+        self.state.node.store(node, Ordering::SeqCst);
+    }
+
+    /// Passes each piece of data that the node sends on new connections through `rewrite`.
+    pub fn rewrite_responses(&self, rewrite: Option<Rewrite>) {
+        *self.state.rewrite.lock().unwrap_or_else(PoisonError::into_inner) = rewrite;
     }
 
     /// Closes all connections, and new ones immediately, until [`Proxy::heal`]. Returns the number of sockets
@@ -128,30 +144,36 @@ impl ProxyState {
     }
 }
 
-fn accept(listener: &TcpListener, to: SocketAddr, state: &Arc<ProxyState>) {
+fn accept(listener: &TcpListener, offset: u16, state: &Arc<ProxyState>) {
     for client in listener.incoming().flatten() {
         if state.dropped.load(Ordering::SeqCst) {
             return;
         }
-        let Ok(server) = TcpStream::connect(to) else { continue };
+        let Ok(server) = TcpStream::connect(("127.0.0.1", state.node.load(Ordering::SeqCst) + offset)) else {
+            continue;
+        };
         if !state.track([&client, &server]) {
             state.close_all();
             continue;
         }
         if let (Ok(client_clone), Ok(server_clone)) = (client.try_clone(), server.try_clone()) {
             let (upstream_state, downstream_state) = (state.clone(), state.clone());
-            thread::spawn(move || copy(client, server, &upstream_state));
-            thread::spawn(move || copy(server_clone, client_clone, &downstream_state));
+            let rewrite = *state.rewrite.lock().unwrap_or_else(PoisonError::into_inner);
+            thread::spawn(move || copy(client, server, None, &upstream_state));
+            thread::spawn(move || copy(server_clone, client_clone, rewrite, &downstream_state));
         }
     }
 }
 
-fn copy(mut from: TcpStream, mut to: TcpStream, state: &ProxyState) {
+fn copy(mut from: TcpStream, mut to: TcpStream, rewrite: Option<Rewrite>, state: &ProxyState) {
     let _ = to.set_nodelay(true);
     let mut buffer = vec![0; 16 * 1024];
     while let Ok(n) = from.read(&mut buffer) {
         while state.silent.load(Ordering::SeqCst) {
             pause(Duration::from_millis(10));
+        }
+        if let Some(rewrite) = rewrite {
+            rewrite(&mut buffer[..n]);
         }
         if n == 0 || to.write_all(&buffer[..n]).is_err() {
             break;

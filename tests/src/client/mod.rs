@@ -139,9 +139,25 @@ impl Client {
         user: &str,
         password: &str,
     ) -> Vec<Self> {
+        let specs: Vec<_> = sdks.iter().map(|sdk| (*sdk, port)).collect();
+        Self::start_each_logged_in(&specs, namespace, user, password)
+    }
+
+    /// Like [`Client::start_logged_in`], with a port for each client.
+    ///
+    /// # Panics
+    /// See [`Client::start`].
+    #[track_caller]
+    pub fn start_each_logged_in(
+        specs: &[(&'static Sdk, u16)],
+        namespace: &str,
+        user: &str,
+        password: &str,
+    ) -> Vec<Self> {
         let login = vec![("CLIENT_USER", user.to_owned()), ("CLIENT_PASSWORD", password.to_owned())];
-        let to_spec = |sdk: &&'static Sdk| (*sdk, loopback_addr(port), namespace, login.clone());
-        Self::start_from_specs(sdks.iter().map(to_spec).collect())
+        let to_spec =
+            |&(sdk, port): &(&'static Sdk, u16)| (sdk, loopback_addr(port), namespace, login.clone());
+        Self::start_from_specs(specs.iter().map(to_spec).collect())
     }
 
     #[track_caller]

@@ -2,7 +2,7 @@
 
 use super::load::DrillLoad;
 use muster_tests::wait::{ensure, pause};
-use muster_tests::{Cluster, Http, Request, encode, eventually, name};
+use muster_tests::{Cluster, Http, Request, Stopwatch, encode, eventually, name};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::Scope;
 use std::time::Duration;
@@ -68,7 +68,13 @@ impl ConfigLoad {
     /// Listens like a 1.x client, failing over to the next node.
     fn listen(&self, index: usize, load: &DrillLoad) {
         let (mut node, mut content) = (index + 1, String::new());
+        let mut stopped = None;
         while !load.is_stopped() || content != FINAL_CONTENT {
+            // After a failed step, this node may stay isolated and never get the final content.
+            if load.is_stopped() {
+                let waited = stopped.get_or_insert_with(Stopwatch::start).elapsed();
+                assert!(waited < 2 * RECOVERY_TIMEOUT, "the listener of {} has {content:?}", self.ids[index]);
+            }
             let server = &self.nodes[node % self.nodes.len()];
             match self.poll(index, server) {
                 Some(text) => content = text,
