@@ -182,6 +182,11 @@ impl AccountIndex {
         held.flat_map(|role| role.permissions.iter().cloned()).collect()
     }
 
+    pub(crate) fn is_granted(&self, role: &str, permission: &Permission) -> bool {
+        let roles = self.roles.read().unwrap_or_else(PoisonError::into_inner);
+        roles.get(role).is_some_and(|role| role.permissions.contains(permission))
+    }
+
     fn put_key(&self, name: &str, row: Option<AccessRow>) {
         self.keys.retain(|_, entry| &*entry.name != name);
         if let Some(AccessRow::Key(key)) = row {

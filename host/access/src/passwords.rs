@@ -112,6 +112,12 @@ impl PasswordVerifier {
         Ok((is_valid, admitted))
     }
 
+    /// Returns whether `hash` is that of `password`, bypassing the cache.
+    pub(crate) async fn matches(&self, password: &str, hash: &str) -> bool {
+        let _permit = self.permits.acquire().await;
+        compare(password, hash).await
+    }
+
     async fn dummy_hash(&self) -> &str {
         let hash_random = || bcrypt::hash(random::<[u8; 16]>(), BCRYPT_COST).unwrap_or_default();
         self.dummy_hash

@@ -71,7 +71,7 @@ pub struct NewApiKey {
     pub expires_at: Option<muster_core::Millis>,
 }
 
-fn validate_name(name: &str, field: &'static str) -> Result<String, AccessError> {
+pub(crate) fn validate_name(name: &str, field: &'static str) -> Result<String, AccessError> {
     let name = name.trim();
     if name.is_empty() {
         return Err(AccessError::Blank(field));

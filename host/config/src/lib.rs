@@ -18,6 +18,7 @@ mod integrity;
 mod line_search;
 mod listener_limit;
 pub mod listening;
+pub mod migration;
 mod options;
 mod poll;
 mod read;

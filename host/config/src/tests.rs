@@ -163,6 +163,7 @@ fn search_results_are_ordered_by_id() {
         user: None,
         ip: "".into(),
         annotations: None,
+        imported: false,
     };
     for id in [3, 1, 2] {
         let config = Config {

@@ -117,7 +117,7 @@ impl ConfigService {
     }
 
     /// Switches the store to appended history records once all voters support them.
-    async fn enable_history_append(&self) -> Result<(), ProposeError> {
+    pub(crate) async fn enable_history_append(&self) -> Result<(), ProposeError> {
         if !self.history_append_enabled.load(Ordering::Relaxed) {
             match self.store.execute(Command::EnableHistoryAppend).await {
                 Ok(()) => self.history_append_enabled.store(true, Ordering::Relaxed),
@@ -199,14 +199,19 @@ impl ConfigService {
     }
 
     pub(crate) fn edit(&self, key: ConfigKey, op: ConfigOp, author: Author) -> Command {
-        let now = self.clock.date();
+        let (at, retention) = (self.clock.date(), self.retention());
+        ConfigEdit { key, op, at, user: author.user, ip: author.ip, retention }.command()
+    }
+
+    /// Returns the current limits of the history.
+    pub(crate) fn retention(&self) -> HistoryRetention {
         let retention = muster_core::Millis(
             u64::try_from(self.options.history_retention.as_millis()).unwrap_or(u64::MAX),
         );
-        let history_retention =
-            HistoryRetention { since: now - retention, max_bytes: self.history_limit.fallback_bytes() };
-        ConfigEdit { key, op, at: now, user: author.user, ip: author.ip, retention: history_retention }
-            .command()
+        HistoryRetention {
+            since: self.clock.date() - retention,
+            max_bytes: self.history_limit.fallback_bytes(),
+        }
     }
 
     /// Creates, updates or deletes a namespace. Returns `true` if a namespace to create already existed.

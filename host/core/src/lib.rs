@@ -15,6 +15,7 @@ pub mod fuzzy;
 pub mod health;
 pub mod host_rule;
 pub mod ids;
+pub mod import;
 pub mod instance;
 mod metadata;
 pub mod named_check;

@@ -61,7 +61,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("AppendPast") => 5,
         Some("SetFacts" | "RemoveCluster") => 7,
         Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
-        Some("PluginReview") => 7,
+        Some("PluginReview" | "ImportConfig") => 7,
         _ => 0,
     }
 }

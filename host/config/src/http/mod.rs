@@ -81,6 +81,11 @@ impl ConfigHttpState {
             peers,
         })
     }
+
+    /// Returns the configuration centre.
+    pub const fn configs(&self) -> &ConfigService {
+        &self.configs
+    }
 }
 
 /// Marks the response to a write that changed nothing, which keeps it out of the audit log.

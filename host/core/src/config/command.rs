@@ -1,6 +1,6 @@
 //! Operations on configurations and namespaces.
 
-use super::{ConfigKey, GrayRule, HistoryRetention, Md5, Namespace, PublishMetadata};
+use super::{ConfigKey, GrayRule, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
@@ -95,6 +95,29 @@ pub enum ConfigOp {
     Remove {
         /// The name of the gray version.
         gray: Option<String>,
+    },
+}
+
+/// A write on behalf of another server, with that server's authors and times.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ConfigImport {
+    /// Publishes or removes a version. A new version gets no history record, since the source has its own.
+    Edit {
+        /// The operation.
+        edit: ConfigEdit,
+        /// Creation time of a new configuration, since the Unix epoch.
+        created: Millis,
+        /// Whether it may replace a version that was not imported.
+        overwrite: bool,
+    },
+    /// Appends a history record.
+    History {
+        /// The configuration, which need not exist.
+        key: ConfigKey,
+        /// The record.
+        record: HistoryRecord,
+        /// Its content.
+        content: String,
     },
 }
 

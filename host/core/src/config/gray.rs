@@ -157,6 +157,7 @@ pub(super) mod tests {
             user: None,
             ip: "".into(),
             annotations: None,
+            imported: false,
         }
     }
 

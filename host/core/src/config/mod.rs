@@ -17,7 +17,7 @@ mod syntax;
 mod visible;
 
 pub use client_version::{ClientVersion, ClientVersionStatus};
-pub use command::{ConfigEdit, ConfigOp, NamespaceOp, StagedPieces};
+pub use command::{ConfigEdit, ConfigImport, ConfigOp, NamespaceOp, StagedPieces};
 pub use gray::{BETA, ConfigReader, GrayRule};
 pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};

@@ -3,9 +3,10 @@
 use super::history::HistoryWriter;
 use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, put, remove, upload};
 use crate::config::{
-    Config, ConfigAnnotations, ConfigEdit, ConfigKey, ConfigOp, ConfigVersion, GrayRule, GrayVersion,
-    HistoryOp, MAX_GRAY_VERSIONS, Md5, NamespaceOp, PublishMetadata,
+    Config, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, GrayRule,
+    GrayVersion, HistoryOp, MAX_GRAY_VERSIONS, Md5, NamespaceOp, PublishMetadata,
 };
+use crate::time::Millis;
 
 impl ConfigEdit {
     /// Wraps the edit in the command with the lowest level that supports it.
@@ -25,12 +26,34 @@ impl ConfigEdit {
 
 type ApplyOutput = (Reply, Vec<RowChange>);
 
+/// Where an edit comes from.
+#[derive(Clone, Copy)]
+pub(super) enum Origin {
+    Local,
+    /// See [`ConfigImport::Edit`].
+    Import {
+        created: Millis,
+        overwrite: bool,
+    },
+}
+
+impl Origin {
+    const fn is_import(self) -> bool {
+        matches!(self, Self::Import { .. })
+    }
+
+    const fn may_replace(self, version: &ConfigVersion) -> bool {
+        version.imported || !matches!(self, Self::Import { overwrite: false, .. })
+    }
+}
+
 /// Fields common to all publish operations.
 struct PublishParams<'a> {
     md5: Md5,
     metadata: &'a PublishMetadata,
     gray: Option<&'a GrayRule>,
     expected_md5: Option<&'a str>,
+    origin: Origin,
 }
 
 impl<'a> PublishParams<'a> {
@@ -39,33 +62,53 @@ impl<'a> PublishParams<'a> {
         metadata: &'a PublishMetadata,
         gray: &'a Option<GrayRule>,
         expected_md5: &'a Option<String>,
+        origin: Origin,
     ) -> Self {
-        Self { md5, metadata, gray: gray.as_ref(), expected_md5: expected_md5.as_deref() }
+        Self { md5, metadata, gray: gray.as_ref(), expected_md5: expected_md5.as_deref(), origin }
     }
 }
 
 /// Computes the reply and the row changes for `edit`.
-pub(super) fn edit<R: Rows>(rows: &R, edit: &ConfigEdit) -> Result<ApplyOutput, R::Error> {
+pub(super) fn edit<R: Rows>(rows: &R, edit: &ConfigEdit, origin: Origin) -> Result<ApplyOutput, R::Error> {
     match &edit.op {
         ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5 } => {
-            let params = PublishParams::new(*md5, metadata, gray, expected_md5);
+            let params = PublishParams::new(*md5, metadata, gray, expected_md5, origin);
             publish(rows, edit, &params, text.len() as u64, Row::Text(text.clone()))
         }
         ConfigOp::PublishPieces { pieces, md5, metadata, gray, expected_md5 } => {
             let Some(text) = pieces.join(rows)? else { return Ok((Reply::IncompleteUpload, Vec::new())) };
-            let params = PublishParams::new(*md5, metadata, gray, expected_md5);
+            let params = PublishParams::new(*md5, metadata, gray, expected_md5, origin);
             let (reply, mut changes) = publish(rows, edit, &params, text.len() as u64, Row::Text(text))?;
             changes.extend(pieces.keys().map(remove));
             Ok((reply, changes))
         }
         ConfigOp::CommitUpload { upload, md5, metadata, gray, expected_md5 } => {
-            commit(rows, edit, &PublishParams::new(*md5, metadata, gray, expected_md5), *upload)
+            commit(rows, edit, &PublishParams::new(*md5, metadata, gray, expected_md5, origin), *upload)
         }
         ConfigOp::Annotate { description, tags } => {
             annotate(rows, edit, description.as_deref(), tags.as_deref())
         }
-        ConfigOp::Remove { gray } => delete(rows, edit, gray.as_deref().unwrap_or_default()),
+        ConfigOp::Remove { gray } => delete(rows, edit, gray.as_deref().unwrap_or_default(), origin),
         ConfigOp::Purge { gray } => purge(rows, &edit.key, gray.as_deref().unwrap_or_default()),
+    }
+}
+
+/// Computes the reply and the row changes for `import`.
+pub(super) fn import<R: Rows>(rows: &R, import: &ConfigImport) -> Result<ApplyOutput, R::Error> {
+    match import {
+        ConfigImport::Edit { edit: change, created, overwrite } => {
+            edit(rows, change, Origin::Import { created: *created, overwrite: *overwrite })
+        }
+        ConfigImport::History { key, record, content } => {
+            let (mut config, mut record) = (read_config(rows, key)?, record.clone());
+            record.id = config.as_ref().map_or(0, |config| config.id);
+            let mut history = HistoryWriter::read(rows)?;
+            let appended = config.as_mut().map(|config| &mut config.appended);
+            history.add(key.clone(), record, appended, Row::Text(content.clone()));
+            let mut changes = history.into_changes();
+            changes.extend(config.map(|config| put_or_remove(key, config)));
+            Ok((Reply::Done, changes))
+        }
     }
 }
 
@@ -80,7 +123,7 @@ fn read_config<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Config>>
 fn publish<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
-    &PublishParams { md5, metadata, gray, expected_md5 }: &PublishParams<'_>,
+    &PublishParams { md5, metadata, gray, expected_md5, origin }: &PublishParams<'_>,
     size: u64,
     content: Row,
 ) -> Result<ApplyOutput, R::Error> {
@@ -92,16 +135,21 @@ fn publish<R: Rows>(
     {
         return Ok((Reply::Conflict, Vec::new()));
     }
+    if before.is_some_and(|before| !origin.may_replace(before)) {
+        return Ok((Reply::Conflict, Vec::new()));
+    }
     if gray.is_some()
         && before.is_none()
         && config.as_ref().is_some_and(|c| c.gray.len() >= MAX_GRAY_VERSIONS)
     {
         return Ok((Reply::TooMany, Vec::new()));
     }
-    let new = new_version(edit, before, metadata, md5, size);
+    let new =
+        ConfigVersion { imported: origin.is_import(), ..new_version(edit, before, metadata, md5, size) };
     let mut history = HistoryWriter::read(rows)?;
     let mut config = config.unwrap_or_else(|| {
-        let (id, created) = (history.next_id(), edit.at);
+        let created = if let Origin::Import { created, .. } = origin { created } else { edit.at };
+        let id = history.next_id();
         Box::new(Config { id, created, formal: None, gray: [].into(), appended: Vec::new() })
     });
     let before = match gray {
@@ -111,14 +159,17 @@ fn publish<R: Rows>(
         }
         None => config.formal.replace(new.clone()),
     };
-    let (operation, retained, history_content) = match (before, &content) {
+    let recorded = match (before, &content) {
+        (None, _) if origin.is_import() => None,
         (None, Row::Chunked(chunks)) => {
-            (HistoryOp::Insert, new, Row::Chunked(ChunksRef { shared: true, ..*chunks }))
+            Some((HistoryOp::Insert, new, Row::Chunked(ChunksRef { shared: true, ..*chunks })))
         }
-        (None, _) => (HistoryOp::Insert, new, content.clone()),
-        (Some(before), _) => (HistoryOp::Update, before, read_content(rows, &edit.key, &name)?),
+        (None, _) => Some((HistoryOp::Insert, new, content.clone())),
+        (Some(before), _) => Some((HistoryOp::Update, before, read_content(rows, &edit.key, &name)?)),
     };
-    history.record(edit, operation, &mut config, (retained, gray.cloned()), history_content);
+    if let Some((operation, retained, history_content)) = recorded {
+        history.record(edit, operation, &mut config, (retained, gray.cloned()), history_content);
+    }
     let mut changes = history.finish(rows, edit.retention)?;
     changes.push(put(RowKey::Config(edit.key.clone()), Row::Config(config)));
     changes.push(put(RowKey::ConfigContent(edit.key.clone(), name), content));
@@ -158,12 +209,18 @@ fn annotate<R: Rows>(
     annotations.tags = tags.map_or(annotations.tags, <[_]>::to_vec);
     formal.annotations = (*annotations != ConfigAnnotations::default()).then_some(annotations);
     formal.modified = edit.at;
+    formal.imported = false;
     Ok((Reply::Done, vec![put(RowKey::Config(edit.key.clone()), Row::Config(config))]))
 }
 
-fn delete<R: Rows>(rows: &R, edit: &ConfigEdit, gray: &str) -> Result<ApplyOutput, R::Error> {
+fn delete<R: Rows>(rows: &R, edit: &ConfigEdit, gray: &str, origin: Origin) -> Result<ApplyOutput, R::Error> {
     let Some(mut config) = read_config(rows, &edit.key)? else { return Ok((Reply::Done, Vec::new())) };
-    let Some(removed) = take_version(&mut config, gray) else { return Ok((Reply::Done, Vec::new())) };
+    let Some(mut removed) = take_version(&mut config, gray) else { return Ok((Reply::Done, Vec::new())) };
+    if !origin.may_replace(&removed.0) {
+        return Ok((Reply::Conflict, Vec::new()));
+    }
+    // Lets a later import tell its own deletions from those that it must not undo.
+    removed.0.imported = origin.is_import();
     let mut history = HistoryWriter::read(rows)?;
     history.record(edit, HistoryOp::Delete, &mut config, removed, read_content(rows, &edit.key, gray)?);
     let mut changes = history.finish(rows, edit.retention)?;
@@ -247,6 +304,7 @@ fn new_version(
         user: edit.user.clone(),
         ip: edit.ip.clone(),
         annotations: (annotations != ConfigAnnotations::default()).then(|| Box::new(annotations)),
+        imported: false,
     }
 }
 
@@ -268,7 +326,6 @@ mod tests {
     use super::*;
     use crate::config::{ConfigType, HistoryRetention, Namespace, StagedPieces};
     use crate::persist::{MAX_INLINE, MemoryRows, describe, split};
-    use crate::time::Millis;
 
     const RETENTION: HistoryRetention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
 
@@ -512,6 +569,25 @@ mod tests {
         assert_eq!(read_content(&rows, &key(), ""), Ok(Row::Text(text)));
         let left = rows.0.keys().filter(|row| matches!(row, RowKey::ConfigContent(..)));
         assert_eq!(left.count(), 1, "the pieces are gone");
+    }
+
+    #[test]
+    fn an_import_replaces_only_what_an_import_wrote() {
+        let import = |op, overwrite| {
+            let Command::Config(edit) = edit_command(5, op) else { unreachable!() };
+            Command::ImportConfig(Box::new(ConfigImport::Edit { edit: *edit, created: Millis(2), overwrite }))
+        };
+        let mut rows = MemoryRows::default();
+        assert_eq!(rows.run(&import(publish("a"), false)).0, Reply::Done);
+        assert_eq!((config(&rows).unwrap().created, history_content(&rows)), (Millis(2), vec![]));
+        assert_eq!(rows.run(&import(publish("b"), false)).0, Reply::Done);
+        rows.run(&edit_command(6, publish("local")));
+        for op in [publish("c"), ConfigOp::Remove { gray: None }] {
+            assert_eq!(rows.run(&import(op, false)), (Reply::Conflict, vec![]));
+        }
+        assert_eq!(rows.run(&import(publish("c"), true)).0, Reply::Done);
+        assert_eq!(rows.run(&import(ConfigOp::Remove { gray: None }, false)).0, Reply::Done);
+        assert_eq!(config(&rows), None);
     }
 
     #[test]

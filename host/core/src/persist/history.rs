@@ -75,18 +75,31 @@ impl HistoryWriter {
         (version, rule): (ConfigVersion, Option<GrayRule>),
         content: Row,
     ) {
-        let (number, key, at) = (self.next_id(), edit.key.clone(), edit.at);
+        let (key, at) = (edit.key.clone(), edit.at);
         let gray = rule.map(|rule| (rule.name().into(), rule));
         let (user, ip) = (edit.user.clone(), edit.ip.clone());
         let record =
             HistoryRecord { id: config.id, operation, at, user, ip, version, gray, appended: Vec::new() };
-        let can_append = operation != HistoryOp::Delete && config.appended.len() < MAX_APPENDED;
-        let size = record.version.size;
-        let (bytes, locator) = if self.counters.append_enabled && can_append {
-            config.appended.push(number);
+        self.add(key, record, Some(&mut config.appended), content);
+    }
+
+    /// Adds `record`. `appended` is the list in the configuration's row, if that exists.
+    pub(super) fn add(
+        &mut self,
+        key: ConfigKey,
+        record: HistoryRecord,
+        mut appended: Option<&mut Vec<u64>>,
+        content: Row,
+    ) {
+        let (number, at, size) = (self.next_id(), record.at, record.version.size);
+        let can_append = self.counters.append_enabled && record.operation != HistoryOp::Delete;
+        let list = appended.take_if(|list| can_append && list.len() < MAX_APPENDED);
+        let (bytes, locator) = if let Some(list) = list {
+            list.push(number);
             (size, Row::Appended(Box::new(AppendedHistory { key, record })))
         } else {
-            let record = HistoryRecord { appended: std::mem::take(&mut config.appended), ..record };
+            let appended = appended.map(std::mem::take).unwrap_or_default();
+            let record = HistoryRecord { appended, ..record };
             self.changes.push(put(RowKey::History(key.clone(), number), Row::History(Box::new(record))));
             let bytes = if let Row::Text(text) = &content { text.len() as u64 } else { size };
             (bytes, Row::HistoryLocator(HistoryLocator { key, at, bytes }))

@@ -24,8 +24,8 @@ pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, spl
 use crate::access::{AccessCommand, AccessKey, AccessRow};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::config::{
-    AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigKey, HistoryLocator, HistoryRecord,
-    HistoryTrim, Namespace, NamespaceOp, Quota, QuotaScope,
+    AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
+    HistoryRecord, HistoryTrim, Namespace, NamespaceOp, Quota, QuotaScope,
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
@@ -33,6 +33,7 @@ use crate::plugin::PluginKind;
 use crate::rollout::{DesiredPlugin, PluginOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
+use config::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -393,6 +394,8 @@ pub enum Command {
     TrimHistory(Vec<HistoryTrim>),
     /// Removes entries of the heaviest users from an audit log.
     TrimAudit(AuditTrim),
+    /// Copies a version or a history record of a configuration from another server.
+    ImportConfig(Box<ConfigImport>),
 }
 
 impl Command {
@@ -403,6 +406,7 @@ impl Command {
             Self::Plugin { kind: PluginKind::EventHook, .. } | Self::PluginReview { .. } => 7,
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
             Self::SetFacts { .. } | Self::RemoveCluster { .. } => 7,
+            Self::ImportConfig(_) => 7,
             Self::EnableHistoryAppend => 5,
             Self::AuditedHealth(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
             Self::Access(_) | Self::Audited(_) => 3,
@@ -539,8 +543,9 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         }
         Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
         Command::Config(edit) | Command::ConfigV2(edit) | Command::ChunkedConfig(edit) => {
-            return config::edit(rows, edit);
+            return config::edit(rows, edit, Origin::Local);
         }
+        Command::ImportConfig(import) => return config::import(rows, import),
         Command::Upload(op) => return upload::run(rows, op),
         Command::Piece { slot, number, text } => {
             vec![put(pieces::row(slot, *number), Row::Text(text.clone()))]

@@ -4,8 +4,8 @@
 use muster_core::access::{self, ApiKey, AuthPolicy, Permission, RedactedString, User};
 use muster_core::audit::{AuditActor, AuditEntry, FieldChange, ResourceChange};
 use muster_core::config::{
-    ConfigEdit, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace, NamespaceOp,
-    PublishMetadata, Quota, QuotaScope,
+    ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace,
+    NamespaceOp, PublishMetadata, Quota, QuotaScope,
 };
 use muster_core::persist::{
     AuditedCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange, RowKey,
@@ -199,6 +199,7 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         publish("a: 3", None),
         edit(ConfigOp::Remove { gray: None }),
         publish("a: 4", None),
+        imported(publish("a: imported", GrayRule::beta("127.0.0.3"))),
     ]
 }
 
@@ -266,6 +267,11 @@ fn publish(text: &str, gray: Option<GrayRule>) -> Command {
     };
     let md5 = Md5([text.len().try_into().expect("a short text"); 16]);
     edit(ConfigOp::Publish { content: text.into(), md5, metadata: metadata.into(), gray, expected_md5: None })
+}
+
+fn imported(command: Command) -> Command {
+    let Command::Config(edit) = command else { unreachable!() };
+    Command::ImportConfig(Box::new(ConfigImport::Edit { edit: *edit, created: Millis(1), overwrite: true }))
 }
 
 fn edit(op: ConfigOp) -> Command {

@@ -3,6 +3,7 @@
 mod backup;
 mod console;
 mod core;
+mod import;
 mod loader;
 mod members;
 mod metrics;
@@ -76,6 +77,9 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     // Every caller may list namespaces. The route filters each of its parts.
     overview::routes(&mut table.scope(&states.overview, ResourceKind::Namespaces));
     backup::routes(&mut table.scope(&states.backup, ResourceKind::Backups));
+    let (configs, access) = (states.configs.configs().clone(), (*states.access).clone());
+    let importer = Arc::new(import::ImportApi { configs, access, store: (*states.store).clone() });
+    import::routes(&mut table.scope(&importer, ResourceKind::Users));
     metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node));
     openapi::routes(&mut table.scope(&states.openapi, ResourceKind::Node));
     table.serve_without_data(without_data::has_route);

@@ -1,0 +1,415 @@
+//! Copies namespaces, configurations and history from another server, with their authors and times.
+//!
+//! Limits and quotas apply as to any write. The syntax check does not: clients already use this content.
+
+use crate::cache::LARGE_CONTENT_BYTES;
+use crate::{Author, ConfigService, PublishError, ReadError, md5_of, offload_if, version_of};
+use futures_util::future::join_all;
+use muster_core::Millis;
+use muster_core::config::{
+    ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, GrayRule, HistoryOp,
+    HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5, Namespace, NamespaceOp,
+    PublishMetadata, QuotaExceeded, QuotaScope, canonical_namespace, check, check_metadata,
+};
+use muster_core::ids::PUBLIC;
+use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::persist::Command;
+use muster_core::persist::outcome::PublishOutcome;
+use muster_core::validate;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Dumps have times in whole seconds, and Nacos stamps a change and its history record separately.
+const TIME_TOLERANCE: Millis = Millis(1_000);
+/// Source: Nacos, column `src_ip`.
+const MAX_IP_CHARS: usize = 50;
+/// Source: Nacos, columns `tenant_name` and `tenant_desc`.
+const MAX_NAMESPACE_CHARS: (usize, usize) = (128, 256);
+
+/// An item to import.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum ConfigItem {
+    /// A namespace.
+    Namespace {
+        /// Its id.
+        id: String,
+        /// Display name.
+        name: String,
+        /// Free-form description.
+        description: String,
+    },
+    /// The formal version of a configuration, or a gray version.
+    Version(Box<SourceVersion>),
+    /// A history record. The records of a configuration must be sent oldest first.
+    History(HistoryOp, Box<SourceVersion>),
+    /// Deletes a version, by its gray name.
+    Delete(ConfigKey, String),
+    /// Compares the MD5 of a version, by its gray name. Writes nothing.
+    Verify(ConfigKey, String, Md5),
+}
+
+/// A version as the source has it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SourceVersion {
+    /// The configuration.
+    pub key: ConfigKey,
+    /// The rule of a gray version.
+    pub gray: Option<GrayRule>,
+    /// The content. A dry run needs none.
+    pub content: Option<String>,
+    /// MD5 of the content.
+    pub md5: Md5,
+    /// Content size in bytes.
+    pub size: u64,
+    /// Metadata. Omitted fields are empty.
+    pub metadata: PublishMetadata,
+    /// The last author.
+    pub user: Option<String>,
+    /// The last author's address.
+    pub ip: String,
+    /// Creation time, since the Unix epoch.
+    pub created: Option<Millis>,
+    /// Time of the last change, since the Unix epoch.
+    pub modified: Option<Millis>,
+}
+
+/// The number of configurations that earlier requests of a dry run would add, for each scope with a quota.
+pub type PlannedCounts = BTreeMap<String, u64>;
+
+impl SourceVersion {
+    fn gray_name(&self) -> String {
+        self.gray.as_ref().map(GrayRule::name).unwrap_or_default()
+    }
+
+    fn author(&self) -> Author {
+        Author::new(self.user.as_deref(), &self.ip.chars().take(MAX_IP_CHARS).collect::<String>())
+    }
+
+    /// Returns the version as it is stored.
+    fn stored(&self, now: Millis) -> ConfigVersion {
+        let PublishMetadata { kind, app, tags, description, usage, effect, schema, encrypted_key } =
+            self.metadata.clone();
+        let annotations =
+            ConfigAnnotations { tags: tags.unwrap_or_default(), description, usage, effect, schema };
+        let Author { user, ip } = self.author();
+        ConfigVersion {
+            md5: self.md5,
+            size: self.size,
+            kind: kind.unwrap_or_default(),
+            modified: self.modified.unwrap_or(now),
+            app: app.unwrap_or_default(),
+            encrypted_key,
+            user,
+            ip,
+            annotations: (annotations != ConfigAnnotations::default()).then(|| Box::new(annotations)),
+            imported: true,
+        }
+    }
+
+    fn validate(&self, is_history: bool) -> Result<(), ImportResult> {
+        let key = &self.key;
+        let name = validate::namespace(key.namespace())
+            .and_then(|()| validate::group(key.group()))
+            .and_then(|()| validate::data_id(key.data_id()));
+        name.map_err(|error| ImportResult::refused("invalid-name", error))?;
+        let is_blank = key.group().is_empty() || key.data_id().is_empty();
+        if is_blank || *key != ConfigKey::new(key.namespace(), key.group(), key.data_id()) {
+            return Err(ImportResult::refused("invalid-name", "a part of the name is blank or padded"));
+        }
+        let checked = if self.size > MAX_CONTENT_LEN as u64 {
+            Err(InvalidConfig::ContentTooLong(MAX_CONTENT_LEN))
+        } else if is_history {
+            check_metadata(&self.metadata)
+        } else {
+            check(self.content.as_deref().unwrap_or("-"), &self.metadata, self.gray.as_ref())
+        };
+        checked.map_err(|error| ImportResult::refused("invalid", error))
+    }
+
+    /// Takes the content. Returns `None` if it is missing, or does not have the stated MD5 and size.
+    async fn take_content(&mut self) -> Option<String> {
+        let content = self.content.take().filter(|content| content.len() as u64 == self.size)?;
+        let hashed = offload_if(content.len() > LARGE_CONTENT_BYTES, move || (md5_of(&content), content));
+        hashed.await.ok().filter(|(md5, _)| *md5 == self.md5).map(|(_, content)| content)
+    }
+}
+
+impl ConfigItem {
+    /// Returns the configuration that it changes.
+    pub fn key(&self) -> Option<&ConfigKey> {
+        match self {
+            Self::Namespace { .. } | Self::Verify(..) => None,
+            Self::Version(version) | Self::History(_, version) => Some(&version.key),
+            Self::Delete(key, _) => Some(key),
+        }
+    }
+}
+
+fn damaged_content() -> ImportResult {
+    ImportResult::refused("wrong-md5", "the content is missing, or does not have the stated MD5 and size")
+}
+
+impl ConfigService {
+    /// Compares `items` with the stored data. New configurations are added to `planned`.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub async fn assess_import(
+        &self,
+        items: &[ConfigItem],
+        planned: &mut PlannedCounts,
+    ) -> Result<Vec<ImportResult>, ReadError> {
+        let mut results = Vec::with_capacity(items.len());
+        for result in join_all(items.iter().map(|item| self.assess(item))).await {
+            results.push(result?);
+        }
+        for (item, result) in items.iter().zip(&mut results) {
+            if let ConfigItem::Version(version) = item
+                && result.status.is_written(true)
+                && let Err(exceeded) = self.plan_quota(version, planned)
+            {
+                *result = ImportResult::refused("quota", exceeded);
+            }
+        }
+        Ok(results)
+    }
+
+    fn plan_quota(&self, version: &SourceVersion, planned: &mut PlannedCounts) -> Result<(), QuotaExceeded> {
+        let key = &version.key;
+        self.index.check_quota(key, usize::try_from(version.size).unwrap_or(usize::MAX))?;
+        if version.gray.is_some() || self.index.get(key).is_some() {
+            return Ok(());
+        }
+        let mut limited = Vec::new();
+        for scope in [QuotaScope::Cluster, QuotaScope::for_key(key)] {
+            let (limits, usage) = self.index.quota(&scope);
+            if limits.quota == 0 {
+                continue;
+            }
+            let name = scope.to_string();
+            if planned.get(&name).copied().unwrap_or_default().saturating_add(usage as u64) >= limits.quota {
+                return Err(QuotaExceeded::Count { scope, limit: limits.quota });
+            }
+            limited.push(name);
+        }
+        for name in limited {
+            *planned.entry(name).or_default() += 1;
+        }
+        Ok(())
+    }
+
+    async fn assess(&self, item: &ConfigItem) -> Result<ImportResult, ReadError> {
+        let current = |key, gray| self.index.get(key).and_then(|config| version_of(&config, gray).cloned());
+        Ok(match item {
+            ConfigItem::Namespace { id, name, description } => self.assess_namespace(id, name, description),
+            ConfigItem::Version(version) => match version.validate(false) {
+                Ok(()) => self.assess_version(version).await?,
+                Err(refused) => refused,
+            },
+            ConfigItem::History(operation, version) => match version.validate(true) {
+                Ok(()) => self.assess_history(*operation, version).await?,
+                Err(refused) => refused,
+            },
+            ConfigItem::Delete(key, gray) => match current(key, gray) {
+                None => ImportStatus::Unchanged.into(),
+                Some(version) if version.imported => ImportStatus::Changed.into(),
+                Some(_) => ImportStatus::Conflicting.because("written-here"),
+            },
+            ConfigItem::Verify(key, gray, md5) => match current(key, gray) {
+                Some(version) if version.md5 == *md5 => ImportStatus::Unchanged.into(),
+                _ => ImportResult::refused("wrong-md5", "the stored version does not have this MD5"),
+            },
+        })
+    }
+
+    fn assess_namespace(&self, id: &str, name: &str, description: &str) -> ImportResult {
+        if let Err(error) = validate::namespace(id).and_then(|()| validate::namespace_name(name)) {
+            return ImportResult::refused("invalid-name", error);
+        }
+        let (max_name, max_description) = MAX_NAMESPACE_CHARS;
+        if name.chars().count() > max_name || description.chars().count() > max_description {
+            return ImportResult::refused("invalid", "the name or the description is too long");
+        }
+        match self.namespaces().into_iter().find(|(declared, _)| declared == id) {
+            None if canonical_namespace(id) != PUBLIC => ImportStatus::New.into(),
+            Some((_, stored)) if *stored.name != *name => ImportStatus::Unchanged.because("other-name"),
+            _ => ImportStatus::Unchanged.into(),
+        }
+    }
+
+    async fn assess_version(&self, source: &SourceVersion) -> Result<ImportResult, ReadError> {
+        let (config, gray) = (self.index.get(&source.key), source.gray_name());
+        let Some((config, current)) =
+            config.as_ref().and_then(|config| Some((config, version_of(config, &gray)?)))
+        else {
+            if source.gray.is_some() && config.is_some_and(|config| config.gray.len() >= MAX_GRAY_VERSIONS) {
+                return Ok(ImportResult::refused("invalid", PublishError::TooManyGrayVersions));
+            }
+            let history = self.history(&source.key, 0, usize::MAX).await?.records;
+            let last = history.iter().map(|(_, record)| record).find(|record| recorded_gray(record) == gray);
+            let is_deleted_here =
+                last.is_some_and(|record| record.operation == HistoryOp::Delete && !record.version.imported);
+            return Ok(if is_deleted_here {
+                ImportStatus::Conflicting.because("deleted-here")
+            } else {
+                ImportStatus::New.into()
+            });
+        };
+        let new = source.stored(self.clock.date());
+        let rule = config.gray.get(gray.as_str()).map(|gray| &gray.rule);
+        let has_same_content = (current.md5, &current.encrypted_key, rule)
+            == (new.md5, &new.encrypted_key, source.gray.as_ref());
+        let has_same_metadata =
+            (current.kind, &current.app, &current.annotations) == (new.kind, &new.app, &new.annotations);
+        let is_older = new.modified + TIME_TOLERANCE < current.modified;
+        Ok(if has_same_content && (has_same_metadata || !current.imported || is_older) {
+            ImportStatus::Unchanged.into()
+        } else if !current.imported {
+            ImportStatus::Conflicting.because("written-here")
+        } else if is_older {
+            ImportStatus::Conflicting.because("newer-here")
+        } else {
+            ImportStatus::Changed.into()
+        })
+    }
+
+    /// Records are kept in the order of writing, so one can be added only if nothing later is recorded.
+    async fn assess_history(
+        &self,
+        operation: HistoryOp,
+        source: &SourceVersion,
+    ) -> Result<ImportResult, ReadError> {
+        let Some(at) = source.modified.filter(|at| *at >= self.retention().since) else {
+            return Ok(ImportStatus::Skipped.because("expired"));
+        };
+        let (records, gray) = (self.history(&source.key, 0, usize::MAX).await?.records, source.gray_name());
+        let is_stored = records.iter().any(|(_, record)| {
+            (record.at, record.operation, record.version.md5, recorded_gray(record))
+                == (at, operation, source.md5, &gray)
+        });
+        if is_stored {
+            return Ok(ImportStatus::Unchanged.into());
+        }
+        // An import that replaces a version records that change itself.
+        let current = self.index.get(&source.key).and_then(|config| version_of(&config, &gray).cloned());
+        let is_in_order = current.is_none_or(|now| now.imported && at <= now.modified + TIME_TOLERANCE)
+            && records.first().is_none_or(|(_, newest)| newest.at <= at + TIME_TOLERANCE);
+        Ok(if is_in_order { ImportStatus::New.into() } else { ImportStatus::Skipped.because("own-history") })
+    }
+
+    /// Writes assessed items concurrently, so that the store commits them together. The items of one
+    /// configuration are written in order. Returns the positions of those that were rejected after all.
+    ///
+    /// # Errors
+    /// Returns the first failure to commit. Other items may have been written.
+    pub async fn write_import(
+        &self,
+        items: Vec<(usize, ConfigItem)>,
+        overwrite: bool,
+    ) -> Result<Vec<(usize, ImportResult)>, PublishError> {
+        self.enable_history_append().await?;
+        let mut by_key: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (position, item) in items {
+            by_key.entry(item.key().cloned()).or_default().push((position, item));
+        }
+        let write_all = async |items: Vec<(usize, ConfigItem)>| {
+            let mut rejected = Vec::new();
+            for (position, item) in items {
+                rejected.extend(self.write_item(item, overwrite).await?.map(|result| (position, result)));
+            }
+            Ok::<_, PublishError>(rejected)
+        };
+        let mut writes = Vec::new();
+        for items in by_key.into_values() {
+            writes.push(write_all(items));
+        }
+        let mut rejected = Vec::new();
+        for written in join_all(writes).await {
+            rejected.extend(written?);
+        }
+        Ok(rejected)
+    }
+
+    /// Returns a result only if the item is rejected.
+    async fn write_item(
+        &self,
+        item: ConfigItem,
+        overwrite: bool,
+    ) -> Result<Option<ImportResult>, PublishError> {
+        let now = self.clock.date();
+        let edit = |key, op, at, Author { user, ip }| ConfigEdit {
+            key,
+            op,
+            at,
+            user,
+            ip,
+            retention: self.retention(),
+        };
+        match item {
+            ConfigItem::Verify(..) => Ok(None),
+            ConfigItem::Namespace { id, name, description } => {
+                let description = (!description.is_empty()).then(|| description.into());
+                self.change_namespace(id, NamespaceOp::Create(Namespace { name: name.into(), description }))
+                    .await?;
+                Ok(None)
+            }
+            ConfigItem::Delete(key, gray) => {
+                self.history_limit.before_write(self.largest_version(&key)).await;
+                let op = ConfigOp::Remove { gray: (!gray.is_empty()).then_some(gray) };
+                let edit = edit(key, op, now, Author::default());
+                self.commit(ConfigImport::Edit { edit, created: now, overwrite }).await
+            }
+            ConfigItem::History(operation, mut source) => {
+                let Some(content) = source.take_content().await else { return Ok(Some(damaged_content())) };
+                self.history_limit.before_write(source.size).await;
+                let version = source.stored(now);
+                let (at, user, ip) = (version.modified, version.user.clone(), version.ip.clone());
+                let gray = source.gray.map(|rule| (rule.name().into(), rule));
+                let record =
+                    HistoryRecord { id: 0, operation, at, user, ip, version, gray, appended: Vec::new() };
+                self.commit(ConfigImport::History { key: source.key, record, content }).await
+            }
+            ConfigItem::Version(mut source) => {
+                let Some(content) = source.take_content().await else { return Ok(Some(damaged_content())) };
+                let author = source.author();
+                let SourceVersion { key, gray, md5, mut metadata, created, modified, .. } = *source;
+                let _reservation = match self.index.reserve(&key, content.len()) {
+                    Ok(reservation) => reservation,
+                    Err(exceeded) => return Ok(Some(ImportResult::refused("quota", exceeded))),
+                };
+                self.history_limit.before_write(self.largest_version(&key)).await;
+                // A publish would inherit these from the version that it replaces.
+                metadata.kind.get_or_insert_default();
+                metadata.app.get_or_insert_default();
+                metadata.tags.get_or_insert_default();
+                let metadata = Box::new(metadata);
+                let uploaded = self.uploader.upload(&self.store, &content).await?;
+                let op = match &uploaded {
+                    Some(uploaded) => uploaded.publish_op(md5, metadata, gray, None),
+                    None => ConfigOp::Publish { content, md5, metadata, gray, expected_md5: None },
+                };
+                let at = modified.unwrap_or(now);
+                let (edit, created) = (edit(key, op, at, author), created.unwrap_or(at));
+                self.commit(ConfigImport::Edit { edit, created, overwrite }).await
+            }
+        }
+    }
+
+    async fn commit(&self, import: ConfigImport) -> Result<Option<ImportResult>, PublishError> {
+        match self.store.execute(Command::ImportConfig(Box::new(import))).await? {
+            PublishOutcome::Done => Ok(None),
+            // A client wrote it after the comparison.
+            PublishOutcome::Conflict => Ok(Some(ImportStatus::Conflicting.because("written-here"))),
+            PublishOutcome::TooMany => {
+                Ok(Some(ImportResult::refused("invalid", PublishError::TooManyGrayVersions)))
+            }
+            PublishOutcome::IncompleteUpload => Err(PublishError::IncompleteUpload),
+        }
+    }
+}
+
+fn recorded_gray(record: &HistoryRecord) -> &str {
+    record.gray.as_ref().map_or("", |(name, _)| name)
+}

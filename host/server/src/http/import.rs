@@ -1,0 +1,119 @@
+//! `/v3/admin/muster/import`: the batches that `muster import` sends.
+
+use super::V3;
+use muster_access::{AccessControl, AccessItem};
+use muster_config::migration::{ConfigItem, PlannedCounts};
+use muster_config::{ConfigService, PublishError};
+use muster_core::import::ImportResult;
+use muster_protocols::access::AccessDenied;
+use muster_protocols::async_handler;
+use muster_protocols::http::error::ApiError;
+use muster_protocols::http::router::{GET, HttpResult, HttpRoutes, POST};
+use muster_protocols::http::{HttpCall, RouteHandler, Unchanged, reply};
+use muster_raft::{AuditContext, ProposeError, Store};
+use serde::Deserialize;
+use serde_json::json;
+
+const MAX_CONFIG_ITEMS: usize = 1_000;
+/// Each may cost a bcrypt verification and a commit of its own.
+const MAX_ACCESS_ITEMS: usize = 32;
+/// A batch with more writes gets one audit entry, so that an import does not fill the audit log.
+const MAX_AUDITED_WRITES: usize = 20;
+
+/// Shared state of the import routes.
+pub(super) struct ImportApi {
+    pub(super) configs: ConfigService,
+    pub(super) access: AccessControl,
+    pub(super) store: Store,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+struct Batch {
+    dry_run: bool,
+    overwrite: bool,
+    planned: PlannedCounts,
+    configs: Vec<ConfigItem>,
+    access: Vec<AccessItem>,
+}
+
+pub(super) fn routes(table: &mut HttpRoutes<'_, ImportApi>) {
+    table.write(V3, POST, "/v3/admin/muster/import", async_handler!(import));
+    // Public, because the importer asks its source too, and must not send it the target's credentials.
+    table.public(V3, GET, "/v3/admin/muster/import/cluster", RouteHandler::Immediate(cluster));
+}
+
+fn cluster(call: &HttpCall<'_, ImportApi>) -> HttpResult {
+    reply::data(&json!({ "id": call.app.store.group().map(|group| group.to_string()) }))
+}
+
+async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
+    if !call.principal.is_administrator() {
+        return Err(AccessDenied::Forbidden.into());
+    }
+    if call.head.uri.query().is_some() {
+        return Err(ApiError::illegal("send dryRun and all other options in the JSON body"));
+    }
+    // The parser's own message may quote a value, such as a password hash.
+    let Batch { dry_run, overwrite, mut planned, configs, access } = serde_json::from_slice(call.body)
+        .map_err(|error| {
+            let (line, column) = (error.line(), error.column());
+            ApiError::illegal(format!("the body is not an import batch: see line {line}, column {column}"))
+        })?;
+    if configs.len() > MAX_CONFIG_ITEMS || access.len() > MAX_ACCESS_ITEMS {
+        return Err(ApiError::illegal(format!(
+            "a batch may have at most {MAX_CONFIG_ITEMS} items in configs and {MAX_ACCESS_ITEMS} in access"
+        )));
+    }
+    call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    let mut results = call.app.configs.assess_import(&configs, &mut planned).await?;
+    if !dry_run {
+        write_configs(call.app, configs, &mut results, overwrite).await?;
+    }
+    for item in &access {
+        results.push(call.app.access.import(item, dry_run, overwrite).await?);
+    }
+    let mut response = reply::data(&json!({ "results": results, "planned": planned }))?;
+    let written = results.iter().filter(|result| !dry_run && result.status.is_written(overwrite)).count();
+    if written > 0 {
+        tracing::info!(target: "muster::audit", by = call.principal.name(), from = call.client(), written, "imported");
+    }
+    // The writes have made their own audit entries.
+    response.extensions_mut().insert(Unchanged);
+    Ok(response)
+}
+
+async fn write_configs(
+    api: &ImportApi,
+    items: Vec<ConfigItem>,
+    results: &mut [ImportResult],
+    overwrite: bool,
+) -> Result<(), ApiError> {
+    let mut items: Vec<_> = items.into_iter().enumerate().collect();
+    items.retain(|(position, _)| results[*position].status.is_written(overwrite));
+    let written = match (items.len(), AuditContext::current()) {
+        (0, _) => return Ok(()),
+        (count, Some(audit)) if count > MAX_AUDITED_WRITES => {
+            let mut keys = items.iter().filter_map(|(_, item)| item.key());
+            let range =
+                keys.next().zip(keys.next_back()).map(|(first, last)| format!(", from {first} to {last}"));
+            let note = format!("import of {count} configuration items{}", range.unwrap_or_default());
+            api.store.audit_note(audit, &note).await.map_err(PublishError::from)?;
+            let configs = api.configs.clone();
+            #[allow(clippy::disallowed_methods, reason = "awaited here; a task has no audit context")]
+            let task = tokio::spawn(async move { configs.write_import(items, overwrite).await });
+            task.await.map_err(|error| ApiError::server_error(&error))?
+        }
+        _ => api.configs.write_import(items, overwrite).await,
+    };
+    let rejected = written.map_err(|error| match error {
+        PublishError::Propose(ProposeError::Unstorable { reason }) => {
+            ApiError::illegal(format!("upgrade all members before importing configurations: {reason}"))
+        }
+        error => error.into(),
+    })?;
+    for (position, result) in rejected {
+        results[position] = result;
+    }
+    Ok(())
+}
