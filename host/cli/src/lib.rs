@@ -11,6 +11,7 @@ mod health;
 mod identity;
 mod init;
 mod local_node;
+mod import;
 mod log;
 mod lookup;
 mod naming;
@@ -165,6 +166,15 @@ enum Command {
         #[command(subcommand)]
         command: plugin::Command,
     },
+    /// Import the data of a Nacos, from a running server or an SQL dump
+    ///
+    /// Copies namespaces, configurations with their beta releases, users with their passwords, roles and
+    /// permissions. From a running server it also copies services, checks and persistent instances. It only
+    /// reads from the source.
+    ///
+    /// Without --apply or --follow, it prints the plan and writes nothing. It can be interrupted and
+    /// repeated: what is already there is not written again. It needs an administrator of Muster.
+    Import(Box<import::ImportArgs>),
     /// Back up all durable data of a running node or cluster
     ///
     /// Takes a consistent snapshot of configurations with their history and beta releases, namespaces, users,
@@ -262,6 +272,7 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Lookup { command } => lookup::run(command),
         Command::Probe { command } => probe::run(command),
         Command::Plugin { command } => plugin::run(command),
+        Command::Import(import) => import::run(&import),
         Command::Backup(backup) => backup::run(&backup),
         Command::Restore(restore) => restore::run(&restore),
         Command::Raft { command } => raft::run(command),

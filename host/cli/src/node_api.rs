@@ -39,6 +39,9 @@ pub(super) struct NodeClient {
         default_value = local_node::default_url()
     )]
     pub(super) url: Uri,
+    /// Whether to send no credentials.
+    #[arg(skip)]
+    is_anonymous: bool,
     /// PEM file with the CA certificate, if the node's certificate is not from a public CA
     #[arg(long = "ca", value_name = "FILE", env = "MUSTER_CA")]
     ca: Option<PathBuf>,
@@ -120,6 +123,20 @@ impl NodeClient {
             RequestPayload { body: form.into(), content_type, ..RequestPayload::default() },
         )
         .await
+    }
+
+    /// Sends a JSON body and returns the response's `data`.
+    ///
+    /// # Errors
+    /// See [`NodeClient::request`].
+    pub(super) async fn send_json(&self, method: Method, path: &str, body: &Value) -> Result<Value, String> {
+        let (body, content_type) = (body.to_string().into(), "application/json".into());
+        self.send(method, path, RequestPayload { body, content_type, ..RequestPayload::default() }).await
+    }
+
+    /// Returns a client for a foreign server, which must not see this node's credentials.
+    pub(super) fn for_foreign(&self, url: Uri, ca: Option<PathBuf>, cert: Option<PathBuf>) -> Self {
+        Self { ca, cert, is_anonymous: true, ..self.with_url(url) }
     }
 
     /// Logs in and returns the response, which has no envelope.
@@ -214,6 +231,11 @@ async fn exchange<T>(
         local_node::NO_CONTEXT_PATH => "",
         context_path => context_path,
     };
+    if server.is_anonymous {
+        let request = AdminRequest { method, target: format!("{context}{path}"), payload };
+        let (response, connection) = send(server, &request, &CliIdentity::Anonymous).await?;
+        return read_response(response, connection, read).await;
+    }
     let request = AdminRequest { method, target: format!("{context}{path}"), payload };
     let identity = CliIdentity::for_server(&server.url);
     let has_credentials = identity.has_credentials()

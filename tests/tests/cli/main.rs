@@ -5,6 +5,7 @@ mod config_archives;
 mod distribution;
 mod escaping;
 mod host_limits;
+mod import;
 mod naming;
 mod output;
 mod packaging;

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(super) type Pairs = BTreeMap<String, String>;
+pub(crate) type Pairs = BTreeMap<String, String>;
 
 /// A service with its checks and instances.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct ServiceState {
+pub(crate) struct ServiceState {
     pub namespace_id: String,
     pub group_name: String,
     pub service_name: String,
@@ -26,7 +26,7 @@ pub(super) struct ServiceState {
 }
 
 impl ServiceState {
-    pub(super) fn check(&self, cluster: &str) -> Option<&CheckState> {
+    pub(crate) fn check(&self, cluster: &str) -> Option<&CheckState> {
         self.checks.iter().find(|check| check.cluster_name == cluster)
     }
 }
@@ -34,7 +34,7 @@ impl ServiceState {
 /// The effective check of a service cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct CheckState {
+pub(crate) struct CheckState {
     pub cluster_name: String,
     pub health_checker: Value,
     pub port: Option<u16>,
@@ -46,11 +46,11 @@ pub(super) struct CheckState {
 
 impl CheckState {
     /// Returns whether it was set through the API.
-    pub(super) fn is_stored(&self) -> bool {
+    pub(crate) fn is_stored(&self) -> bool {
         self.source["kind"] == "api"
     }
 
-    pub(super) fn kind(&self) -> &str {
+    pub(crate) fn kind(&self) -> &str {
         self.health_checker["type"].as_str().unwrap_or_default()
     }
 }
@@ -58,7 +58,7 @@ impl CheckState {
 /// An instance with its actual health.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct InstanceState {
+pub(crate) struct InstanceState {
     pub ip: String,
     pub port: u16,
     pub cluster_name: String,
@@ -73,18 +73,18 @@ pub(super) struct InstanceState {
 
 /// The values of an instance that operators can override.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-pub(super) struct InstanceValues {
+pub(crate) struct InstanceValues {
     pub weight: f64,
     pub enabled: bool,
     pub metadata: Pairs,
 }
 
 impl InstanceState {
-    pub(super) fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         format_address(&self.ip, self.port)
     }
 
-    pub(super) fn health(&self) -> &'static str {
+    pub(crate) fn health(&self) -> &'static str {
         if self.healthy { "healthy" } else { "unhealthy" }
     }
 
@@ -97,16 +97,16 @@ impl InstanceState {
     }
 }
 
-pub(super) fn format_address(host: &str, port: u16) -> String {
+pub(crate) fn format_address(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Formats pairs as `a=1 b=2`, or `-` if there are none.
-pub(super) fn format_pairs(pairs: &Pairs) -> String {
+pub(crate) fn format_pairs(pairs: &Pairs) -> String {
     or_dash(pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
 }
 
-pub(super) fn or_dash(text: String) -> String {
+pub(crate) fn or_dash(text: String) -> String {
     if text.is_empty() { "-".into() } else { text }
 }
 
@@ -114,7 +114,7 @@ type Fields = Vec<(&'static str, String)>;
 
 /// A request about a service.
 #[derive(Clone, Debug)]
-pub(super) struct Request {
+pub(crate) struct Request {
     method: Method,
     path: &'static str,
     fields: Fields,
@@ -125,7 +125,7 @@ const INSTANCE: &str = "/v3/admin/ns/instance";
 
 impl Request {
     /// Creates a service, or replaces its threshold, metadata and selector.
-    pub(super) fn save_service(state: &ServiceState, exists: bool) -> Self {
+    pub(crate) fn save_service(state: &ServiceState, exists: bool) -> Self {
         let mut fields = vec![
             ("ephemeral", state.ephemeral.to_string()),
             ("protectThreshold", state.protect_threshold.to_string()),
@@ -135,28 +135,36 @@ impl Request {
         Self { method: if exists { Method::PUT } else { Method::POST }, path: SERVICE, fields }
     }
 
-    pub(super) fn delete_service() -> Self {
+    pub(crate) fn delete_service() -> Self {
         Self { method: Method::DELETE, path: SERVICE, fields: Vec::new() }
     }
 
     /// Sets the check of a service cluster, and keeps the metadata that the cluster has in `state`.
-    pub(super) fn set_check(state: &ServiceState, cluster: &str, check: &ClusterSettings) -> Self {
+    pub(crate) fn set_check(state: &ServiceState, cluster: &str, check: &ClusterSettings) -> Self {
         let metadata = state.check(cluster).map(|current| current.metadata.clone()).unwrap_or_default();
+        Self::replace_check(
+            cluster,
+            &ClusterSettings { metadata: metadata.iter().collect(), ..check.clone() },
+        )
+    }
+
+    /// Sets the check and the metadata of a service cluster.
+    pub(crate) fn replace_check(cluster: &str, check: &ClusterSettings) -> Self {
         let mut fields = checker_fields(cluster, &check.checker);
         fields.extend([
             ("checkPort", check.check_port.to_string()),
             ("useInstancePort4Check", check.use_instance_port.to_string()),
-            ("metadata", json!(metadata).to_string()),
+            ("metadata", json!(check.metadata).to_string()),
         ]);
         Self { method: Method::PUT, path: "/v3/admin/ns/cluster", fields }
     }
 
-    pub(super) fn remove_check(cluster: &str) -> Self {
+    pub(crate) fn remove_check(cluster: &str) -> Self {
         let fields = vec![("clusterName", cluster.to_owned())];
         Self { method: Method::DELETE, path: "/v3/admin/muster/check", fields }
     }
 
-    pub(super) fn register(instance: &InstanceState, ephemeral: bool) -> Self {
+    pub(crate) fn register(instance: &InstanceState, ephemeral: bool) -> Self {
         let InstanceValues { weight, enabled, metadata } = &instance.values;
         let mut fields = instance.fields();
         fields.extend([
@@ -169,14 +177,19 @@ impl Request {
         Self { method: Method::POST, path: INSTANCE, fields }
     }
 
-    pub(super) fn deregister(instance: &InstanceState, ephemeral: bool) -> Self {
+    /// Overrides all values of an instance, which need not be registered.
+    pub(crate) fn update(instance: &InstanceState, ephemeral: bool) -> Self {
+        Self { method: Method::PUT, ..Self::register(instance, ephemeral) }
+    }
+
+    pub(crate) fn deregister(instance: &InstanceState, ephemeral: bool) -> Self {
         let mut fields = instance.fields();
         fields.push(("ephemeral", ephemeral.to_string()));
         Self { method: Method::DELETE, path: INSTANCE, fields }
     }
 
     /// Overrides the given values of an instance.
-    pub(super) fn patch(
+    pub(crate) fn patch(
         instance: &InstanceState,
         enabled: Option<bool>,
         weight: Option<f64>,
@@ -198,14 +211,14 @@ fn checker_fields(cluster: &str, checker: &CheckerSettings) -> Fields {
 
 /// Sends requests about one service.
 #[derive(Debug)]
-pub(super) struct ServiceClient<'a> {
+pub(crate) struct ServiceClient<'a> {
     pub server: &'a NodeClient,
     pub key: ServiceKey,
 }
 
 impl ServiceClient<'_> {
     /// Returns the name, with its group and namespace unless they are the defaults.
-    pub(super) fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
         if self.key == ServiceKey::new("", "", name) {
             return name.to_owned();
@@ -213,7 +226,7 @@ impl ServiceClient<'_> {
         format!("{name} (group {group}, namespace {namespace})")
     }
 
-    pub(super) async fn send(&self, request: &Request) -> Result<Value, String> {
+    pub(crate) async fn send(&self, request: &Request) -> Result<Value, String> {
         let key = &self.key;
         let service =
             [("namespaceId", key.namespace()), ("groupName", key.group()), ("serviceName", key.name())];
@@ -229,17 +242,17 @@ impl ServiceClient<'_> {
     }
 
     /// Returns this node's view of the service, or `None` if it does not exist.
-    pub(super) async fn state(&self) -> Result<Option<ServiceState>, String> {
+    pub(crate) async fn state(&self) -> Result<Option<ServiceState>, String> {
         self.fetch(Vec::new()).await
     }
 
     /// Returns a state to base a write on: it includes every acknowledged write.
-    pub(super) async fn current_state(&self) -> Result<Option<ServiceState>, String> {
+    pub(crate) async fn current_state(&self) -> Result<Option<ServiceState>, String> {
         self.fetch(vec![("consistency", "strong".into()), ("registered", "true".into())]).await
     }
 
     /// Turns a missing service into an error.
-    pub(super) fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, String> {
+    pub(crate) fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, String> {
         state.ok_or_else(|| {
             let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
             format!("there is no service {name} in group {group} of namespace {namespace}; see `muster service list`")
@@ -247,7 +260,7 @@ impl ServiceClient<'_> {
     }
 
     /// Has the node validate a checker, and returns whether it equals the stored one.
-    pub(super) async fn validate_check(
+    pub(crate) async fn validate_check(
         &self,
         cluster: &str,
         checker: &CheckerSettings,

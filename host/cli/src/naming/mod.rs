@@ -1,7 +1,7 @@
 //! `muster service`, `muster instance` and `muster apply`.
 
 pub(super) mod apply;
-mod client;
+pub(super) mod client;
 pub(super) mod instance;
 mod scope;
 pub(super) mod service;

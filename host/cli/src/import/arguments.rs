@@ -1,0 +1,171 @@
+//! The arguments of `muster import`, and the source that they name.
+
+use super::progress::Progress;
+use crate::config::output::OutputArgs;
+use crate::node_api::NodeClient;
+use crate::{Failure, exit, identity};
+use http::Uri;
+use muster_base::clock::Clock;
+use muster_base::secret::{Secret, env_var};
+use muster_base::text::decode_bom;
+use muster_core::Millis;
+use muster_import::{Dialect, Dump, DumpOptions, Selection, Server, ServerOptions};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const DAY_MS: u64 = 24 * 3_600 * 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum ConflictPolicy {
+    /// Write nothing at all
+    Abort,
+    /// Keep what Muster has, and import the rest
+    Skip,
+    /// Replace what Muster has
+    Overwrite,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ImportArgs {
+    /// URL of a running Nacos, such as http://nacos-1:8848, or the path of an SQL dump of its database
+    #[arg(value_name = "SOURCE")]
+    pub(super) source: String,
+    /// Write the plan, and verify every MD5
+    #[arg(long)]
+    apply: bool,
+    /// Apply, then keep copying changes and seeding ephemeral instances until stopped
+    #[arg(long)]
+    pub(super) follow: bool,
+    /// Pause between two rounds of --follow
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = interval, requires = "follow")]
+    pub(super) interval: Duration,
+    /// What to do if the source differs from data that were written on Muster
+    #[arg(long, value_enum, value_name = "POLICY", default_value = "abort")]
+    pub(super) on_conflict: ConflictPolicy,
+    /// Exit with 0 even if the plan lists items that the node refuses
+    #[arg(long)]
+    pub(super) allow_partial: bool,
+    /// Import only this namespace; may be repeated [default: all]
+    #[arg(long, short, value_name = "ID")]
+    namespace: Vec<String>,
+    /// Also import the history of this many days
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
+    history: Option<u32>,
+    /// Leave out the metadata that Dubbo providers write again when they start
+    #[arg(long)]
+    skip_dubbo_metadata: bool,
+    /// Leave out users, roles and permissions
+    #[arg(long)]
+    skip_users: bool,
+    /// Time zone of the times in a dump, such as Asia/Shanghai or +08:00 [default: this machine's]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    time_zone: Option<String>,
+    /// How a dump writes backslashes: mysql or standard [default: detected]
+    #[arg(long, value_name = "DIALECT", value_parser = dialect)]
+    dialect: Option<Dialect>,
+    /// Administrator of the source. The password comes from --source-password-file, MUSTER_SOURCE_PASSWORD or
+    /// a prompt
+    #[arg(long, value_name = "NAME", env = "MUSTER_SOURCE_USER")]
+    source_user: Option<String>,
+    /// File with the password of --source-user
+    #[arg(long, value_name = "FILE", requires = "source_user")]
+    source_password_file: Option<PathBuf>,
+    /// PEM file with the CA certificate of the source, if it is not a public CA
+    #[arg(long, value_name = "FILE")]
+    source_ca: Option<PathBuf>,
+    /// PEM file with a client certificate and its key, for mutual TLS with the source
+    #[arg(long, value_name = "FILE")]
+    source_cert: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) server: NodeClient,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    let interval = crate::arguments::deadline(text)?;
+    if interval > Duration::from_secs(30) {
+        Err("at most 30s, or seeds would expire".into())
+    } else {
+        Ok(interval)
+    }
+}
+
+fn dialect(text: &str) -> Result<Dialect, &'static str> {
+    text.parse().map_err(|_| "expected mysql or standard")
+}
+
+fn usage(message: impl std::fmt::Display) -> Failure {
+    Failure::new(exit::USAGE, message)
+}
+
+impl ImportArgs {
+    /// Returns a client without credentials if the source is a server. Rejects options for the other kind of source.
+    pub(super) fn source_client(&self) -> Result<Option<NodeClient>, Failure> {
+        if !self.source.contains("://") {
+            if self.follow {
+                return Err(usage("--follow needs the URL of a running server, such as http://nacos-1:8848"));
+            }
+            if !Path::new(&self.source).exists() {
+                return Err(usage("SOURCE is neither a file nor a URL that begins with http:// or https://"));
+            }
+            return Ok(None);
+        }
+        if self.source.contains(['@', '?']) {
+            return Err(usage("the source's URL must have no password and no query: use --source-user"));
+        }
+        if self.time_zone.is_some() || self.dialect.is_some() {
+            return Err(usage("--time-zone and --dialect apply only to a dump"));
+        }
+        let url =
+            self.source.parse::<Uri>().ok().filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
+        let url = url.ok_or_else(|| usage("the source's URL must look like http://nacos-1:8848"))?;
+        Ok(Some(self.server.for_foreign(url, self.source_ca.clone(), self.source_cert.clone())))
+    }
+
+    pub(super) const fn will_apply(&self) -> bool {
+        self.apply || self.follow
+    }
+
+    pub(super) fn selection(&self) -> Selection {
+        Selection {
+            access: !self.skip_users,
+            history_since: self.history.map(|days| Clock::system().date() - Millis(u64::from(days) * DAY_MS)),
+            skip_dubbo_metadata: self.skip_dubbo_metadata,
+            namespaces: self.namespace.clone(),
+            ..Selection::default()
+        }
+    }
+
+    /// Reads and validates the whole dump.
+    pub(super) fn open_dump(&self) -> Result<Dump, String> {
+        let options = DumpOptions { time_zone: self.time_zone.clone(), dialect: self.dialect };
+        let mut progress = Progress::start();
+        let mut report = |read: u64, size: u64| {
+            progress.update(|| format!("reading: {} of {} MiB", read >> 20, size >> 20))
+        };
+        Dump::open(Path::new(&self.source), &options, &mut report).map_err(|error| error.to_string())
+    }
+
+    pub(super) async fn connect(&self) -> Result<Server, String> {
+        let login = match &self.source_user {
+            Some(user) => Some((user.clone(), self.source_password(user)?)),
+            None => None,
+        };
+        let (url, ca, cert) = (self.source.clone(), self.source_ca.clone(), self.source_cert.clone());
+        Server::connect(ServerOptions { url, login, ca, cert }).await.map_err(|error| error.to_string())
+    }
+
+    fn source_password(&self, user: &str) -> Result<Secret, String> {
+        if let Some(path) = &self.source_password_file {
+            let bytes = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+            return Ok(Secret::new(
+                String::from_utf8_lossy(&decode_bom(&bytes)).trim_end_matches(['\r', '\n']),
+            ));
+        }
+        match env_var("MUSTER_SOURCE_PASSWORD").filter(|password| !password.is_empty()) {
+            Some(password) => Ok(Secret::new(&password)),
+            None => identity::password(&format!("password of {user} at {}: ", self.source)),
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! `muster import`: copies the data of a Nacos, from a dump or over HTTP.
+
+mod arguments;
+mod entry;
+mod follow;
+mod plan;
+mod progress;
+mod report;
+mod seeds;
+mod services;
+mod spool;
+mod target;
+
+pub(super) use arguments::ImportArgs;
+
+use crate::node_api::NodeClient;
+use crate::signals::Signals;
+use crate::{Failure, eprint_line, exit, print_line, runtime};
+use arguments::ConflictPolicy;
+use follow::Follower;
+use muster_base::escape;
+use muster_core::import::ImportStatus;
+use muster_import::{Server, Source};
+use plan::{Baseline, Plan};
+use serde_json::json;
+use target::{LoopGuard, Mode};
+
+const SAME_CLUSTER: &str = "the source is the cluster that --server names: pass an address of Nacos itself, \
+                            not a name that was moved to Muster";
+
+fn failed(message: impl std::fmt::Display) -> Failure {
+    Failure::new(exit::FAILED, message)
+}
+
+pub(super) fn run(arguments: &ImportArgs) -> Result<u8, Failure> {
+    let source = arguments.source_client()?;
+    runtime()?.block_on(import(arguments, source)).map(|()| exit::OK)
+}
+
+async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<(), Failure> {
+    let unwritten = |reason: String| failed(format!("{reason}\nnothing was written"));
+    let target_id = target::cluster_id(&arguments.server).await.map_err(|reason| {
+        failed(format!("{reason}\n--server must name a running Muster of a release that has `muster import`"))
+    })?;
+    let guard = source.map(|source| LoopGuard { source, target_id });
+    let ensure_distinct = async || match &guard {
+        Some(guard) if guard.is_target().await => Err(Failure::new(exit::USAGE, SAME_CLUSTER)),
+        _ => Ok(()),
+    };
+    ensure_distinct().await?;
+    let source = match guard {
+        Some(_) => Source::Server(arguments.connect().await.map_err(unwritten)?),
+        None => Source::Dump(arguments.open_dump().map_err(unwritten)?),
+    };
+    let mode = match arguments.on_conflict {
+        ConflictPolicy::Overwrite => Mode::Overwrite,
+        ConflictPolicy::Abort | ConflictPolicy::Skip => Mode::Write,
+    };
+    let will_apply = arguments.will_apply();
+    let records = source.read(arguments.selection());
+    let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
+    ensure_distinct().await?;
+    if arguments.output.is_table() {
+        arguments.server.print(&format!(
+            "source: {}\n\n{}\n",
+            escape::line(&arguments.source),
+            plan.report.to_text()
+        ));
+    }
+    let outcome = if will_apply { apply(arguments, &mut plan).await } else { Ok(()) };
+    let refused = if will_apply { plan.report.refused.len() + plan.failed.len() } else { 0 };
+    let partial = (!plan.failed.is_empty() || (refused > 0 && !arguments.allow_partial)).then(|| {
+        let hint = if plan.failed.is_empty() { "; --allow-partial accepts that" } else { "" };
+        format!("the import is incomplete; items that were not imported: {refused}{hint}")
+    });
+    print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref())).map_err(failed)?;
+    outcome.map_err(failed)?;
+    if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
+        follow(arguments, server, guard, plan.baseline).await?;
+    }
+    partial.map_or(Ok(()), |reason| Err(failed(reason)))
+}
+
+async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), String> {
+    let conflicts = plan.report.conflicts.len();
+    if conflicts > 0 && arguments.on_conflict == ConflictPolicy::Abort {
+        return Err(format!(
+            "nothing was written, because of conflicts: {conflicts}. Pass --on-conflict skip to keep what Muster \
+             has, or --on-conflict overwrite to replace it"
+        ));
+    }
+    let applied = plan.apply().await;
+    for line in report::listed(&plan.failed) {
+        eprint_line(&escape::line(&format!("muster: failed: {line}")));
+    }
+    applied.map_err(|reason| {
+        format!("{reason}\nthe import stopped after {} writes; repeat the command to continue", plan.written)
+    })
+}
+
+fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&String>) -> Result<(), String> {
+    if arguments.output.is_table() {
+        let writes = plan.report.total(ImportStatus::New) + plan.report.total(ImportStatus::Changed);
+        let conflicts = plan.report.conflicts.len();
+        print_line(&if arguments.will_apply() {
+            format!("written: {}; MD5s verified: {}", plan.written, plan.verified)
+        } else {
+            format!("to write: {writes}; conflicts: {conflicts}. This is only the plan: --apply writes it")
+        });
+        return Ok(());
+    }
+    let mut value = plan.report.to_json();
+    value["source"] = json!(arguments.source);
+    value["server"] = json!(arguments.server.url.to_string());
+    value["applied"] = json!(arguments.will_apply() && error.is_none());
+    value["written"] = json!(plan.written);
+    value["verified"] = json!(plan.verified);
+    value["failed"] = report::list_json(&plan.failed);
+    value["error"] = json!(error);
+    if arguments.follow {
+        value["event"] = json!("imported");
+        print_line(&value.to_string());
+        return Ok(());
+    }
+    arguments.output.print(&value).map(drop)
+}
+
+async fn follow(
+    arguments: &ImportArgs,
+    source: &Server,
+    guard: &LoopGuard,
+    baseline: Baseline,
+) -> Result<(), Failure> {
+    let mut signals = Signals::new().map_err(|error| failed(format!("cannot handle signals: {error}")))?;
+    let follower = Follower {
+        server: &arguments.server,
+        source,
+        guard,
+        selection: arguments.selection(),
+        interval: arguments.interval,
+        is_text: arguments.output.is_table(),
+        status: Default::default(),
+    };
+    tokio::select! {
+        () = signals.stop() => {}
+        () = follower.run(baseline) => print_line(&if follower.is_text {
+            "the source is now this cluster, so there is nothing left to follow".to_owned()
+        } else {
+            json!({ "event": "repointed" }).to_string()
+        }),
+    }
+    let status = follower.status.into_inner();
+    if !status.has_caught_up {
+        return Err(failed("stopped before it had caught up"));
+    }
+    if status.has_refusals && !arguments.allow_partial {
+        return Err(failed("the node refused some of the source's changes; see the warnings above"));
+    }
+    Ok(())
+}

@@ -1,0 +1,298 @@
+//! Reads the whole source, compares it with the target, and writes the differences.
+
+use super::entry::{Entry, EntryId, Item, Label};
+use super::progress::Progress;
+use super::report::{Report, reason};
+use super::services::{self, DurableService, SourceServices};
+use super::spool::Spool;
+use super::target::{Batcher, Mode, Sent};
+use crate::node_api::NodeClient;
+use http::Method;
+use muster_config::migration::ConfigItem;
+use muster_core::Millis;
+use muster_core::access::ADMINISTRATOR;
+use muster_core::config::Md5;
+use muster_core::import::{ImportResult, ImportStatus};
+use muster_import::{Record, Records, ServiceName};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An entry as the source last had it.
+pub(super) struct Seen {
+    pub fingerprint: u64,
+    pub md5: Option<Md5>,
+    pub modified: Option<Millis>,
+    /// Whether the target has it too.
+    pub is_copied: bool,
+}
+
+impl Seen {
+    pub(super) fn new(entry: &Entry, is_copied: bool) -> Self {
+        let (md5, modified) =
+            entry.version().map_or((None, None), |version| (Some(version.md5), version.modified));
+        Self { fingerprint: entry.fingerprint(), md5, modified, is_copied }
+    }
+}
+
+/// What the source had when it was last read.
+#[derive(Default)]
+pub(super) struct Baseline {
+    pub entries: BTreeMap<EntryId, Seen>,
+    pub services: BTreeMap<ServiceName, DurableService>,
+}
+
+/// Returns why a role or a permission is left out, given the users and roles that are copied.
+pub(super) fn lacks_holder(id: &EntryId, entries: &BTreeMap<EntryId, Seen>) -> Option<&'static str> {
+    match id {
+        EntryId::Role(user, _) => {
+            let is_copied = entries.get(&EntryId::User(user.clone())).is_some_and(|seen| seen.is_copied);
+            (!is_copied).then_some("other-user")
+        }
+        EntryId::Permission(role, ..) => {
+            let mut roles = entries.range(EntryId::Role(String::new(), String::new())..);
+            let is_held = roles
+                .any(|(id, seen)| seen.is_copied && matches!(id, EntryId::Role(_, held) if held == role));
+            (!is_held).then_some("unused-role")
+        }
+        _ => None,
+    }
+}
+
+/// Returns whether a resource has all three parts, with no wildcard that Nacos would match across them.
+fn is_usual_pattern(resource: &str) -> bool {
+    match resource.splitn(3, ':').collect::<Vec<_>>()[..] {
+        [_, _, rest] => rest == "*" || rest.starts_with("config/") || rest.starts_with("naming/"),
+        _ => false,
+    }
+}
+
+pub(super) struct Plan<'a> {
+    server: &'a NodeClient,
+    mode: Mode,
+    pub report: Report,
+    pub baseline: Baseline,
+    /// The writes of namespaces and configurations, if they are to be applied.
+    spool: Option<Spool>,
+    access_writes: Vec<Entry>,
+    /// Counts of the writes and verifications so far.
+    pub written: u64,
+    pub verified: u64,
+    /// What was planned, but failed.
+    pub failed: Vec<(Label, String)>,
+}
+
+impl<'a> Plan<'a> {
+    /// Compares all `records` with the target. `mode` is how they would be written.
+    pub(super) async fn new(
+        server: &'a NodeClient,
+        mut records: Records,
+        mode: Mode,
+        will_apply: bool,
+    ) -> Result<Self, String> {
+        let mut plan = Self {
+            server,
+            mode,
+            report: Report::default(),
+            baseline: Baseline::default(),
+            spool: will_apply.then(Spool::new).transpose()?,
+            access_writes: Vec::new(),
+            written: 0,
+            verified: 0,
+            failed: Vec::new(),
+        };
+        let (mut batcher, mut progress) = (Batcher::new(server, Mode::Compare), Progress::start());
+        let (mut services, mut access, mut count) = (SourceServices::default(), Vec::new(), 0_u64);
+        while let Some(record) = records.next().await.map_err(|error| error.to_string())? {
+            count += 1;
+            progress.update(|| format!("comparing: {count} items"));
+            if let Record::Notice(notice) = &record {
+                let report = &mut plan.report;
+                if notice.kind.is_loss() { &mut report.losses } else { &mut report.notes }
+                    .push(notice.to_string());
+            }
+            match services.take(record).and_then(Entry::from_record) {
+                Some(entry) if entry.id.is_access() => access.push(entry),
+                Some(entry) => plan.add(batcher.push(entry).await?)?,
+                None => {}
+            }
+        }
+        plan.add(batcher.flush().await?)?;
+        plan.compare_access(access).await?;
+        plan.baseline.services = services.durable(&mut plan.report);
+        for (done, (name, service)) in plan.baseline.services.iter().enumerate() {
+            progress.update(|| format!("comparing: {done} of {} services", plan.baseline.services.len()));
+            for (id, result) in
+                services::copy(server, name, service, &DurableService::default(), Mode::Compare).await?
+            {
+                plan.report.add(services::label(name, &id), &result);
+            }
+        }
+        Ok(plan)
+    }
+
+    fn add(&mut self, sent: Vec<Sent>) -> Result<(), String> {
+        for (entry, result) in sent {
+            self.report.add(entry.id.label(), &result);
+            let is_written = result.status.is_written(self.mode.overwrites());
+            if !matches!(entry.id, EntryId::History(..)) {
+                let seen = Seen::new(&entry, is_written || result.status == ImportStatus::Unchanged);
+                self.baseline.entries.insert(entry.id.clone(), seen);
+            }
+            match &mut self.spool {
+                Some(_) if is_written && entry.id.is_access() => self.access_writes.push(entry),
+                Some(spool) if is_written => spool.push(&entry)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares users, then roles, then permissions, because each depends on what becomes of the former.
+    async fn compare_access(&mut self, mut entries: Vec<Entry>) -> Result<(), String> {
+        entries.sort_by(|left, right| left.id.cmp(&right.id));
+        let (mut batcher, mut progress) = (Batcher::new(self.server, Mode::Compare), Progress::start());
+        for stage in entries.chunk_by(|left, right| left.id.label().kind == right.id.label().kind) {
+            for entry in stage {
+                progress.update(|| format!("comparing: {}", entry.id.label()));
+                if let Some(code) = lacks_holder(&entry.id, &self.baseline.entries) {
+                    self.report.add(entry.id.label(), &ImportStatus::Skipped.because(code));
+                    continue;
+                }
+                if matches!(&entry.id, EntryId::Permission(_, resource, _) if !is_usual_pattern(resource)) {
+                    self.report.note("unusual-pattern", entry.id.label().name);
+                }
+                let sent = batcher.push(entry.clone()).await?;
+                self.add(sent)?;
+            }
+            let sent = batcher.flush().await?;
+            self.add(sent)?;
+        }
+        let administrators = self.baseline.entries.iter().filter_map(|(id, seen)| match id {
+            EntryId::Role(user, role) if role == ADMINISTRATOR && seen.is_copied => Some(user),
+            _ => None,
+        });
+        let administrators: Vec<_> = administrators.collect();
+        if !administrators.is_empty() {
+            let query = format!("role={ADMINISTRATOR}&search=accurate&pageNo=1&pageSize=1");
+            if self.server.send_form(Method::GET, "/v3/auth/role/list", query).await?["totalCount"] == 0 {
+                administrators
+                    .into_iter()
+                    .for_each(|user| self.report.note("first-administrator", user.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the plan, and verifies the MD5 of every version that the target should have.
+    pub(super) async fn apply(&mut self) -> Result<(), String> {
+        let (mut batcher, mut progress) = (Batcher::new(self.server, self.mode), Progress::start());
+        if let Some(spool) = self.spool.take() {
+            let entries = spool.into_sorted();
+            let total = entries.len();
+            for entry in entries {
+                progress.update(|| format!("writing: {} of {total} items", self.written));
+                let sent = batcher.push(entry?).await?;
+                self.count(sent);
+            }
+            let sent = batcher.flush().await?;
+            self.count(sent);
+        }
+        self.write_services(&mut progress).await?;
+        self.verify(&mut progress).await?;
+        // The first administrator ends anonymous administration, so it comes as late as possible.
+        let is_administrator = |id: &EntryId| matches!(id, EntryId::Role(_, role) if role == ADMINISTRATOR);
+        let mut access = std::mem::take(&mut self.access_writes);
+        access.sort_by_key(|entry| match &entry.id {
+            EntryId::Permission(role, ..) if role == ADMINISTRATOR => 2,
+            id => u8::from(is_administrator(id)),
+        });
+        for entry in access {
+            progress.update(|| format!("writing: {}", entry.id.label()));
+            let sent = batcher.push(entry).await?;
+            self.count(sent);
+        }
+        let sent = batcher.flush().await?;
+        self.count(sent);
+        Ok(())
+    }
+
+    fn count(&mut self, sent: Vec<Sent>) {
+        for (entry, result) in sent {
+            if !self.count_one(entry.id.label(), &result)
+                && let Some(seen) = self.baseline.entries.get_mut(&entry.id)
+            {
+                seen.is_copied = false;
+            }
+        }
+    }
+
+    /// Returns whether the write succeeded.
+    fn count_one(&mut self, label: Label, result: &ImportResult) -> bool {
+        if result.status.is_written(self.mode.overwrites()) {
+            self.written += 1;
+        } else if matches!(result.status, ImportStatus::Conflicting | ImportStatus::Refused) {
+            self.failed.push((label, reason(result).to_owned()));
+            return false;
+        }
+        true
+    }
+
+    async fn write_services(&mut self, progress: &mut Progress) -> Result<(), String> {
+        let problems = self.report.conflicts.iter().chain(&self.report.refused);
+        let reported: BTreeSet<String> = problems.map(|(label, _)| label.to_string()).collect();
+        let services = std::mem::take(&mut self.baseline.services);
+        for (done, (name, service)) in services.iter().enumerate() {
+            progress.update(|| format!("writing: {done} of {} services", services.len()));
+            for (id, result) in
+                services::copy(self.server, name, service, &DurableService::default(), self.mode).await?
+            {
+                let label = services::label(name, &id);
+                if result.status.is_written(self.mode.overwrites()) || !reported.contains(&label.to_string())
+                {
+                    self.count_one(label, &result);
+                }
+            }
+        }
+        self.baseline.services = services;
+        Ok(())
+    }
+
+    async fn verify(&mut self, progress: &mut Progress) -> Result<(), String> {
+        let mut batcher = Batcher::new(self.server, Mode::Compare);
+        let mut expected = self.baseline.entries.iter().filter_map(|(id, seen)| {
+            let (EntryId::Version(key, gray), true) = (id, seen.is_copied) else { return None };
+            let item = Item::Config(ConfigItem::Verify(key.clone(), gray.clone(), seen.md5?));
+            Some(Entry { id: id.clone(), item })
+        });
+        loop {
+            progress.update(|| format!("verifying: {} MD5s", self.verified));
+            let (sent, is_last) = match expected.next() {
+                Some(entry) => (batcher.push(entry).await?, false),
+                None => (batcher.flush().await?, true),
+            };
+            for (entry, result) in sent {
+                match result.status {
+                    ImportStatus::Unchanged => self.verified += 1,
+                    _ => self.failed.push((entry.id.label(), reason(&result).to_owned())),
+                }
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_patterns_with_all_parts_are_usual() {
+        for usual in [":*:*", "dev:*:*", "dev:G:config/a:b", "*:*:naming/orders*"] {
+            assert!(is_usual_pattern(usual), "{usual}");
+        }
+        for unusual in ["*", "dev:*", "dev:*:*orders", "users/*"] {
+            assert!(!is_usual_pattern(unusual), "{unusual}");
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! The plan of an import, as text and as JSON.
+
+use super::entry::{Kind, Label};
+use crate::explain::table;
+use muster_base::escape;
+use muster_core::import::{ImportResult, ImportStatus};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Conflicts and refusals beyond this number appear only in JSON.
+const MAX_LISTED: usize = 50;
+/// Names that a note lists in text.
+const MAX_EXAMPLES: usize = 10;
+
+const COLUMNS: [(ImportStatus, &str); 6] = [
+    (ImportStatus::New, "new"),
+    (ImportStatus::Changed, "changed"),
+    (ImportStatus::Unchanged, "unchanged"),
+    (ImportStatus::Conflicting, "conflicting"),
+    (ImportStatus::Refused, "refused"),
+    (ImportStatus::Skipped, "skipped"),
+];
+
+#[derive(Default)]
+pub(super) struct Report {
+    counts: BTreeMap<(Kind, String), BTreeMap<ImportStatus, u64>>,
+    pub conflicts: Vec<(Label, String)>,
+    pub refused: Vec<(Label, String)>,
+    /// What the source's reader cannot provide.
+    pub losses: Vec<String>,
+    pub notes: Vec<String>,
+    /// The number of items and the first names, by reason code.
+    reasons: BTreeMap<String, (usize, Vec<String>)>,
+}
+
+/// Explains a result.
+pub(super) fn reason(result: &ImportResult) -> &str {
+    match result.code.as_str() {
+        _ if !result.message.is_empty() => &result.message,
+        "written-here" => "it was written on Muster, and differs",
+        "deleted-here" => "it was deleted on Muster",
+        "newer-here" => "an earlier import brought a newer version",
+        "differs" => "it differs on Muster",
+        "default-password" => {
+            "users with the password `nacos` are locked, so clients that use it could not log in. Before the \
+             cut-over, change the password in Nacos and in those clients and import again; or set a new one with \
+             `muster access user password NAME` on a node's machine"
+        }
+        "no-password" => {
+            "users of LDAP, disabled users and users without a bcrypt hash are locked, so their clients could not \
+             log in. Set a password with `muster access user password NAME` before the cut-over"
+        }
+        "unusable-hash" => {
+            "users whose hash is not bcrypt with a cost of 4 to 12 are locked. Set a password with \
+             `muster access user password NAME` before the cut-over"
+        }
+        "own-password" => {
+            "users that would be locked keep their password on Muster, which their clients must use"
+        }
+        "other-user" => "roles of users that are not imported are not assigned",
+        "unused-role" => "permissions of roles without an imported user are left out",
+        "unusual-pattern" => {
+            "these permissions are not of the form NAMESPACE:GROUP:KIND/NAME, and may match other resources than \
+             in Nacos, because * stays within one part. Test them with `muster access check`"
+        }
+        "first-administrator" => {
+            "Muster has no administrator yet. After the import, administration from other machines needs the \
+             login of an imported one"
+        }
+        "other-name" => "namespaces that exist keep their name on Muster",
+        "expired" => "history older than config.history is left out",
+        "own-history" => "history of configurations that have later changes on Muster is left out",
+        "ephemeral-disabled" => {
+            "disabled ephemeral instances stay disabled only if --follow runs during the cut-over"
+        }
+        "ephemeral-weight" => {
+            "ephemeral instances register again with their own weight and metadata. If an operator set these \
+             weights, set them again after the cut-over"
+        }
+        "ephemeral-settings" => {
+            "settings of ephemeral services expire while they have no instances: keep --follow running until the \
+             cut-over"
+        }
+        "ephemeral-check" => "checks of ephemeral services are left out, because Nacos does not run them",
+        code => code,
+    }
+}
+
+impl Report {
+    pub(super) fn add(&mut self, label: Label, result: &ImportResult) {
+        let counts = self.counts.entry((label.kind, label.namespace.clone())).or_default();
+        *counts.entry(result.status).or_default() += 1;
+        match result.status {
+            ImportStatus::Conflicting => self.conflicts.push((label, reason(result).to_owned())),
+            ImportStatus::Refused => self.refused.push((label, reason(result).to_owned())),
+            _ if !result.code.is_empty() => self.note(&result.code, label.name),
+            _ => {}
+        }
+    }
+
+    /// Adds `name` to the note with this reason code.
+    pub(super) fn note(&mut self, code: &str, name: String) {
+        let (count, names) = self.reasons.entry(code.to_owned()).or_default();
+        *count += 1;
+        if names.len() < MAX_EXAMPLES {
+            names.push(name);
+        }
+    }
+
+    pub(super) fn total(&self, status: ImportStatus) -> u64 {
+        self.counts.values().filter_map(|counts| counts.get(&status)).sum()
+    }
+
+    fn all_notes(&self) -> Vec<String> {
+        let notes = self.reasons.iter().map(|(code, (count, names))| {
+            let more = if *count > names.len() {
+                format!(" and {} more", count - names.len())
+            } else {
+                String::new()
+            };
+            format!("{}: {}{more}", reason(&ImportStatus::Skipped.because(code)), names.join(", "))
+        });
+        self.notes.iter().cloned().chain(notes).collect()
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let counts = self.counts.iter().map(|((kind, namespace), counts)| {
+            let mut row =
+                json!({ "kind": kind.as_str(), "namespace": (!namespace.is_empty()).then_some(namespace) });
+            for (status, name) in COLUMNS {
+                row[name] = counts.get(&status).copied().unwrap_or_default().into();
+            }
+            row
+        });
+        json!({
+            "counts": counts.collect::<Value>(),
+            "conflicts": list_json(&self.conflicts),
+            "refused": list_json(&self.refused),
+            "unavailable": self.losses,
+            "notes": self.all_notes(),
+        })
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        let header = ["kind", "namespace"].into_iter().chain(COLUMNS.map(|(_, name)| name));
+        let mut rows = vec![header.map(str::to_uppercase).collect::<Vec<_>>()];
+        for ((kind, namespace), counts) in &self.counts {
+            let names =
+                [kind.as_str(), if namespace.is_empty() { "-" } else { namespace }].map(str::to_owned);
+            let numbers =
+                COLUMNS.map(|(status, _)| counts.get(&status).copied().unwrap_or_default().to_string());
+            rows.push(names.into_iter().chain(numbers).collect());
+        }
+        let mut text = table(&rows);
+        let sections = [
+            ("Conflicts", listed(&self.conflicts)),
+            ("Cannot be imported", [listed(&self.refused), self.losses.clone()].concat()),
+            ("Notes", self.all_notes()),
+        ];
+        for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
+            text.extend(["\n\n", title, ":"]);
+            lines.iter().for_each(|line| text.extend(["\n  ", &escape::line(line)]));
+        }
+        text
+    }
+}
+
+pub(super) fn list_json(items: &[(Label, String)]) -> Value {
+    let item = |(label, reason): &(Label, String)| json!({ "kind": label.kind.as_str(), "name": label.name, "reason": reason });
+    items.iter().map(item).collect()
+}
+
+pub(super) fn listed(items: &[(Label, String)]) -> Vec<String> {
+    let lines = items.iter().take(MAX_LISTED).map(|(label, reason)| format!("{label}: {reason}"));
+    let more = items.len().saturating_sub(MAX_LISTED);
+    lines.chain((more > 0).then(|| format!("and {more} more; -o json lists all"))).collect()
+}

@@ -1,0 +1,95 @@
+//! Seeds the source's ephemeral instances as last-known ones, and carries over which of them are disabled.
+
+use super::services::{SourceServices, client, instance_state};
+use crate::naming::client::{Pairs, Request, format_address};
+use crate::node_api::NodeClient;
+use http::Method;
+use muster_import::{Instance, ServiceName};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Instances and services per request, far below the node's limit.
+const BATCH_SIZE: usize = 2_000;
+
+#[derive(Default)]
+pub(super) struct Seeder {
+    /// The seeded services, and whether the last listing lacked their instances.
+    seeded: BTreeMap<ServiceName, bool>,
+    /// The instances that were disabled on the target, by address.
+    disabled: BTreeSet<(ServiceName, String)>,
+}
+
+fn seed(instance: &Instance) -> Value {
+    json!({
+        "ip": instance.ip,
+        "port": instance.port,
+        "clusterName": instance.cluster,
+        "weight": instance.weight,
+        "healthy": instance.healthy,
+        "enabled": instance.enabled,
+        "metadata": instance.metadata,
+    })
+}
+
+impl Seeder {
+    /// Sends a complete listing. Returns a warning for each seed that the node skipped.
+    pub(super) async fn send(
+        &mut self,
+        server: &NodeClient,
+        source: &SourceServices,
+    ) -> Result<Vec<String>, String> {
+        let mut lists: BTreeMap<&ServiceName, Vec<&Instance>> = BTreeMap::new();
+        for instance in source.0.values().flat_map(|(_, instances)| instances).filter(|one| one.ephemeral) {
+            lists.entry(&instance.service).or_default().push(instance);
+        }
+        let mut seeded: BTreeMap<_, _> = lists.keys().map(|name| ((*name).clone(), false)).collect();
+        // Paging can miss a service, so it counts as empty only when two listings agree.
+        for (name, was_missing) in
+            self.seeded.iter().filter(|(name, _)| !lists.contains_key(name)).collect::<Vec<_>>()
+        {
+            if *was_missing {
+                lists.insert(name, Vec::new());
+            } else {
+                seeded.insert(name.clone(), true);
+            }
+        }
+        let (mut warnings, mut batch, mut size) = (Vec::new(), Vec::new(), 0);
+        for (position, (name, instances)) in lists.iter().enumerate() {
+            size += 1 + instances.len();
+            batch.push(json!({
+                "namespaceId": name.namespace,
+                "groupName": name.group,
+                "serviceName": name.name,
+                "instances": instances.iter().copied().map(seed).collect::<Value>(),
+            }));
+            if size >= BATCH_SIZE || position + 1 == lists.len() {
+                let body = json!({ "services": std::mem::take(&mut batch) });
+                size = 0;
+                let response = server.send_json(Method::PUT, "/v3/admin/muster/seeds", &body).await?;
+                warnings.extend(response["skipped"].as_array().into_iter().flatten().map(|skipped| {
+                    let text = |name: &str| skipped[name].as_str().unwrap_or_default();
+                    let service = ["namespaceId", "groupName", "serviceName"].map(text).join("/");
+                    let name = format!("{service} {}", text("address"));
+                    format!("cannot seed {}: {}", name.trim_end(), text("message"))
+                }));
+            }
+        }
+        for instance in lists.values().flatten() {
+            let id = (instance.service.clone(), format_address(&instance.ip, instance.port));
+            if instance.enabled != self.disabled.contains(&id) {
+                continue;
+            }
+            let mut state = instance_state(instance);
+            state.values.metadata = Pairs::new();
+            match client(server, &instance.service).send(&Request::update(&state, true)).await {
+                Ok(_) if instance.enabled => drop(self.disabled.remove(&id)),
+                Ok(_) => drop(self.disabled.insert(id)),
+                Err(reason) => {
+                    warnings.push(format!("cannot enable or disable {} of {}: {reason}", id.1, id.0.name))
+                }
+            }
+        }
+        self.seeded = seeded;
+        Ok(warnings)
+    }
+}

@@ -1,0 +1,308 @@
+//! Copies the settings, checks and persistent instances of services through the ordinary naming routes.
+
+use super::entry::{Kind, Label};
+use super::report::Report;
+use super::target::Mode;
+use crate::naming::client::{
+    InstanceState, InstanceValues, Pairs, Request, ServiceClient, ServiceState, format_address,
+};
+use crate::node_api::NodeClient;
+use muster_core::ids::ServiceKey;
+use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::instance::KEY_WARNING;
+use muster_core::service::{ClusterSettings, Selector};
+use muster_core::{facts, validate};
+use muster_import::{Instance, Record, Service, ServiceName};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The services of a source with all their instances.
+#[derive(Default)]
+pub(super) struct SourceServices(pub BTreeMap<ServiceName, (Option<Service>, Vec<Instance>)>);
+
+/// A durable part of a service.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Part {
+    Settings(Settings),
+    Check(ClusterSettings),
+    Instance(InstanceState),
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Settings {
+    threshold: f32,
+    metadata: Pairs,
+    selector: Selector,
+}
+
+/// What is copied of a service. Parts are written in the order of their keys: a check precedes its instances.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct DurableService {
+    pub ephemeral: bool,
+    pub parts: BTreeMap<PartId, Part>,
+    /// Addresses of the instances that start out unhealthy. Later changes are up to Muster's own checks.
+    pub unhealthy: BTreeSet<String>,
+}
+
+/// The kind, and the cluster of a check or the address of an instance.
+pub(super) type PartId = (Kind, String);
+
+pub(super) fn label(service: &ServiceName, (kind, name): &PartId) -> Label {
+    let path = format!("{}/{}/{}", service.namespace, service.group, service.name);
+    let name = if name.is_empty() { path } else { format!("{name} of {path}") };
+    Label { kind: *kind, namespace: service.namespace.clone(), name }
+}
+
+pub(super) fn client<'a>(server: &'a NodeClient, service: &ServiceName) -> ServiceClient<'a> {
+    ServiceClient { server, key: ServiceKey::new(&service.namespace, &service.group, &service.name) }
+}
+
+/// Removes the keys that Muster's checks publish.
+fn own_metadata(metadata: &Pairs) -> Pairs {
+    let mut metadata = metadata.clone();
+    metadata.retain(|key, _| !facts::is_reserved(key) && key != KEY_WARNING);
+    metadata
+}
+
+pub(super) fn instance_state(instance: &Instance) -> InstanceState {
+    let Instance { weight, enabled, .. } = *instance;
+    InstanceState {
+        ip: instance.ip.clone(),
+        port: instance.port,
+        cluster_name: instance.cluster.clone(),
+        healthy: true,
+        values: InstanceValues { weight, enabled, metadata: own_metadata(&instance.metadata) },
+        registered: None,
+    }
+}
+
+/// Nacos lists a TCP check for every cluster. Leaving it out lets Muster's named checks apply.
+fn is_default(check: &ClusterSettings) -> bool {
+    *check == ClusterSettings { check_port: check.check_port, ..ClusterSettings::default() }
+}
+
+impl SourceServices {
+    /// Keeps a service or an instance. Returns any other record.
+    pub(super) fn take(&mut self, record: Record) -> Option<Record> {
+        match record {
+            Record::Service(service) => {
+                let entry = self.0.entry(service.name.clone()).or_default();
+                entry.0 = Some(service);
+            }
+            Record::Instance(instance) => {
+                self.0.entry(instance.service.clone()).or_default().1.push(instance)
+            }
+            other => return Some(other),
+        }
+        None
+    }
+
+    /// Returns the services that have something durable, and notes what cannot be copied.
+    pub(super) fn durable(&self, report: &mut Report) -> BTreeMap<ServiceName, DurableService> {
+        let mut services = BTreeMap::new();
+        for (name, (service, instances)) in &self.0 {
+            let mut durable = DurableService::default();
+            for instance in instances {
+                let id = (Kind::Instance, format_address(&instance.ip, instance.port));
+                if !instance.ephemeral {
+                    durable.unhealthy.extend((!instance.healthy).then(|| id.1.clone()));
+                    durable.parts.insert(id, Part::Instance(instance_state(instance)));
+                } else if !instance.enabled {
+                    report.note("ephemeral-disabled", label(name, &id).name);
+                } else if instance.weight != 1.0 {
+                    report.note("ephemeral-weight", label(name, &id).name);
+                }
+            }
+            let declared = service.as_ref().and_then(|service| service.ephemeral);
+            let checks = service.iter().flat_map(|service| &service.clusters);
+            let checks: Vec<_> = checks.filter(|(_, check)| !is_default(check)).collect();
+            durable.ephemeral =
+                durable.parts.is_empty() && declared.unwrap_or(!instances.is_empty() || checks.is_empty());
+            for (cluster, check) in checks {
+                let id = (Kind::Check, cluster.clone());
+                if durable.ephemeral {
+                    report.note("ephemeral-check", label(name, &id).name);
+                } else {
+                    durable.parts.insert(id, Part::Check(check.clone()));
+                }
+            }
+            let settings = service.as_ref().map_or_else(Settings::default, |service| Settings {
+                threshold: service.protect_threshold,
+                metadata: service.metadata.clone(),
+                selector: service.selector.clone(),
+            });
+            if durable.parts.is_empty() && settings == Settings::default() {
+                continue;
+            }
+            let id = (Kind::Service, String::new());
+            if durable.ephemeral {
+                report.note("ephemeral-settings", label(name, &id).name);
+            }
+            durable.parts.insert(id, Part::Settings(settings));
+            services.insert(name.clone(), durable);
+        }
+        services
+    }
+}
+
+/// A service on the target.
+struct TargetService<'a> {
+    client: ServiceClient<'a>,
+    state: Option<ServiceState>,
+    /// Positions in `state` by address.
+    instances: BTreeMap<String, usize>,
+}
+
+impl TargetService<'_> {
+    fn instance(&self, address: &str) -> Option<&InstanceState> {
+        self.state.as_ref()?.instances.get(*self.instances.get(address)?)
+    }
+
+    fn settings(&self) -> Option<Settings> {
+        let state = self.state.as_ref()?;
+        let text = |name: &str| state.selector[name].as_str().unwrap_or_default();
+        let selector = Selector::parse(text("type"), text("expression")).unwrap_or_default();
+        Some(Settings {
+            threshold: state.protect_threshold as f32,
+            metadata: state.metadata.clone(),
+            selector,
+        })
+    }
+
+    /// Returns whether the target has `part`, or lacks it if that is `None`. Fails for an invalid check.
+    async fn has(&self, (kind, name): &PartId, part: Option<&Part>) -> Result<bool, String> {
+        let check = self.state.as_ref().and_then(|state| state.check(name)).filter(|check| check.is_stored());
+        Ok(match part {
+            None if *kind == Kind::Service => self.settings().unwrap_or_default() == Settings::default(),
+            None if *kind == Kind::Check => check.is_none(),
+            None => self.instance(name).is_none(),
+            Some(Part::Settings(settings)) => self.settings().as_ref() == Some(settings),
+            Some(Part::Check(wanted)) => {
+                let port = (!wanted.use_instance_port).then_some(wanted.check_port);
+                self.client.validate_check(name, &wanted.checker).await?
+                    && check.is_some_and(|check| {
+                        check.port == port && json!(check.metadata) == json!(wanted.metadata)
+                    })
+            }
+            Some(Part::Instance(wanted)) => self.instance(name).is_some_and(|current| {
+                let values =
+                    InstanceValues { metadata: own_metadata(&current.values.metadata), ..current.values };
+                current.cluster_name == wanted.cluster_name && values == wanted.values
+            }),
+        })
+    }
+
+    /// Compares three ways: a part may be replaced if the target still has what was copied before.
+    async fn compare(
+        &self,
+        id: &PartId,
+        part: Option<&Part>,
+        before: Option<&Part>,
+    ) -> Result<ImportResult, String> {
+        if let Some(Part::Instance(instance)) = part {
+            let InstanceValues { weight, metadata, .. } = &instance.values;
+            validate::ip(&instance.ip).map_err(|error| error.to_string())?;
+            validate::weight(*weight).map_err(|error| error.to_string())?;
+            validate::instance(&instance.cluster_name, &metadata.iter().collect())
+                .map_err(|error| error.to_string())?;
+        }
+        let is_blank = before.is_none() && part == Some(&Part::Settings(Settings::default()));
+        Ok(if self.has(id, part).await? || (is_blank && self.state.is_some()) {
+            ImportStatus::Unchanged.into()
+        } else if !self.has(id, before).await? {
+            ImportStatus::Conflicting.because("differs")
+        } else if before.is_none() {
+            ImportStatus::New.into()
+        } else {
+            ImportStatus::Changed.into()
+        })
+    }
+
+    async fn write(&self, id: &PartId, service: &DurableService) -> Result<(), String> {
+        let (kind, name) = id;
+        let save = |Settings { threshold, metadata, selector }| {
+            let state = ServiceState {
+                ephemeral: service.ephemeral,
+                protect_threshold: f64::from(threshold),
+                metadata,
+                selector: json!(selector),
+                ..ServiceState::default()
+            };
+            Request::save_service(&state, self.state.is_some())
+        };
+        let requests = match (service.parts.get(id), self.instance(name)) {
+            (Some(Part::Settings(settings)), _) => vec![save(settings.clone())],
+            (Some(Part::Check(check)), _) => vec![Request::replace_check(name, check)],
+            (Some(Part::Instance(wanted)), current) => {
+                let healthy = current.map_or(!service.unhealthy.contains(name), |current| current.healthy);
+                let register = Request::register(&InstanceState { healthy, ..wanted.clone() }, false);
+                // An operator's update on Muster would hide the new values.
+                let is_overridden = current.is_some_and(|current| {
+                    let values =
+                        InstanceValues { metadata: own_metadata(&current.values.metadata), ..current.values };
+                    current.registered.as_ref() != Some(&values)
+                });
+                [register].into_iter().chain(is_overridden.then(|| Request::update(wanted, false))).collect()
+            }
+            (None, _) if *kind == Kind::Service => vec![save(Settings::default())],
+            (None, _) if *kind == Kind::Check => vec![Request::remove_check(name)],
+            (None, current) => Vec::from_iter(current.map(|current| Request::deregister(current, false))),
+        };
+        for request in &requests {
+            self.client.send(request).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Compares or writes the parts in which `service` differs from `before`, which is what was copied last.
+pub(super) async fn copy(
+    server: &NodeClient,
+    name: &ServiceName,
+    service: &DurableService,
+    before: &DurableService,
+    mode: Mode,
+) -> Result<Vec<(PartId, ImportResult)>, String> {
+    let mut ids: BTreeSet<&PartId> = service.parts.keys().chain(before.parts.keys()).collect();
+    ids.retain(|id| service.parts.get(id) != before.parts.get(id));
+    let refuse_all = |reason: String| {
+        Ok(ids.iter().map(|id| ((*id).clone(), ImportResult::refused("invalid", &reason))).collect())
+    };
+    let is_valid = validate::namespace(&name.namespace)
+        .and_then(|()| validate::group(&name.group))
+        .and_then(|()| validate::service(&name.name));
+    match is_valid {
+        _ if ids.is_empty() => return Ok(Vec::new()),
+        Err(error) => return refuse_all(error.to_string()),
+        Ok(()) => {}
+    }
+    let client = client(server, name);
+    let state = client.current_state().await?;
+    if let Some(state) = state.as_ref().filter(|state| state.ephemeral != service.ephemeral) {
+        let kind = if state.ephemeral { "ephemeral" } else { "persistent" };
+        return refuse_all(format!("Muster has a service of {kind} instances with this name"));
+    }
+    let instances =
+        state.iter().flat_map(|state| &state.instances).map(InstanceState::address).zip(0..).collect();
+    let target = TargetService { client, state, instances };
+    let mut results = Vec::new();
+    for id in ids {
+        let attempt = async {
+            let result = target.compare(id, service.parts.get(id), before.parts.get(id)).await?;
+            if mode != Mode::Compare && result.status.is_written(mode.overwrites()) {
+                target.write(id, service).await?;
+            }
+            Ok::<_, String>(result)
+        };
+        let result = match attempt.await {
+            Ok(result) => result,
+            Err(reason) => {
+                // It is a refusal of this part only if the node still responds.
+                target.client.current_state().await?;
+                ImportResult::refused("invalid", reason.trim_start_matches(&format!("{}: ", server.url)))
+            }
+        };
+        results.push((id.clone(), result));
+    }
+    Ok(results)
+}

@@ -1,0 +1,143 @@
+//! Sends entries to the node in batches.
+
+use super::entry::{Entry, Item};
+use crate::node_api::NodeClient;
+use http::Method;
+use muster_config::migration::PlannedCounts;
+use muster_core::import::ImportResult;
+use serde::{Deserialize, Serialize};
+
+const MAX_CONFIG_ITEMS: usize = 500;
+/// The node verifies a bcrypt hash for each user.
+const MAX_ACCESS_ITEMS: usize = 16;
+/// Well below the default of `http.max-body`. A larger item is sent by itself.
+const MAX_BATCH_BYTES: u64 = 2 << 20;
+
+/// What to do with the entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    Compare,
+    Write,
+    /// Also replaces conflicting data.
+    Overwrite,
+}
+
+impl Mode {
+    pub(super) fn overwrites(self) -> bool {
+        self == Self::Overwrite
+    }
+}
+
+/// An entry that was sent, with its result.
+pub(super) type Sent = (Entry, ImportResult);
+
+/// Collects entries and sends them in order.
+pub(super) struct Batcher<'a> {
+    server: &'a NodeClient,
+    mode: Mode,
+    planned: PlannedCounts,
+    entries: Vec<Entry>,
+    bytes: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct BatchRequest<'a> {
+    dry_run: bool,
+    overwrite: bool,
+    planned: &'a PlannedCounts,
+    configs: Vec<muster_config::migration::ConfigItem>,
+    access: Vec<muster_access::AccessItem>,
+}
+
+#[derive(Deserialize)]
+struct BatchResponse {
+    results: Vec<ImportResult>,
+    planned: PlannedCounts,
+}
+
+impl<'a> Batcher<'a> {
+    pub(super) const fn new(server: &'a NodeClient, mode: Mode) -> Self {
+        Self { server, mode, planned: PlannedCounts::new(), entries: Vec::new(), bytes: 0 }
+    }
+
+    /// Adds an entry. Returns the earlier ones if they had to be sent.
+    pub(super) async fn push(&mut self, entry: Entry) -> Result<Vec<Sent>, String> {
+        let bytes = entry.version().map_or(0, |version| {
+            let metadata = &version.metadata;
+            version.size
+                + (metadata.encrypted_key.len() + metadata.schema.as_deref().map_or(0, str::len)) as u64
+        });
+        let is_access = entry.id.is_access();
+        let is_full = self.entries.len() >= if is_access { MAX_ACCESS_ITEMS } else { MAX_CONFIG_ITEMS }
+            || self.bytes + bytes > MAX_BATCH_BYTES
+            || self.entries.last().is_some_and(|last| last.id.is_access() != is_access);
+        let sent = if is_full { self.flush().await? } else { Vec::new() };
+        self.entries.push(entry);
+        self.bytes += bytes;
+        Ok(sent)
+    }
+
+    /// Sends the remaining entries.
+    pub(super) async fn flush(&mut self) -> Result<Vec<Sent>, String> {
+        let entries = std::mem::take(&mut self.entries);
+        self.bytes = 0;
+        if entries.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (dry_run, overwrite) = (self.mode == Mode::Compare, self.mode.overwrites());
+        let (mut configs, mut access) = (Vec::new(), Vec::new());
+        for entry in &entries {
+            match if dry_run { entry.summary() } else { entry.item.clone() } {
+                Item::Config(item) => configs.push(item),
+                Item::Access(item) => access.push(item),
+            }
+        }
+        let request = BatchRequest { dry_run, overwrite, planned: &self.planned, configs, access };
+        let body = serde_json::to_vec(&request).map_err(|error| error.to_string())?;
+        let response =
+            self.server.post_file("/v3/admin/muster/import", "application/json", body.into()).await?;
+        let response = serde_json::from_value::<BatchResponse>(response).ok();
+        let BatchResponse { results, planned } = response
+            .filter(|response| response.results.len() == entries.len())
+            .ok_or_else(|| format!("{}: unexpected response to an import batch", self.server.url))?;
+        if dry_run {
+            self.planned = planned;
+        }
+        Ok(entries.into_iter().zip(results).collect())
+    }
+
+    /// Sends `entries` and all remaining ones.
+    pub(super) async fn send_all(
+        &mut self,
+        entries: impl IntoIterator<Item = Entry>,
+    ) -> Result<Vec<Sent>, String> {
+        let mut sent = Vec::new();
+        for entry in entries {
+            sent.extend(self.push(entry).await?);
+        }
+        sent.extend(self.flush().await?);
+        Ok(sent)
+    }
+}
+
+/// Returns the id of the cluster to which a node belongs.
+pub(super) async fn cluster_id(node: &NodeClient) -> Result<String, String> {
+    let response = node.send_form(Method::GET, "/v3/admin/muster/import/cluster", String::new()).await?;
+    let id = response["id"].as_str().map(str::to_owned);
+    id.ok_or_else(|| format!("{}: the node has not joined a cluster yet", node.url))
+}
+
+/// Detects that the source's address leads to the target.
+pub(super) struct LoopGuard {
+    /// Sends no credentials.
+    pub source: NodeClient,
+    pub target_id: String,
+}
+
+impl LoopGuard {
+    /// Nacos does not have the route, so a failure means another server.
+    pub(super) async fn is_target(&self) -> bool {
+        cluster_id(&self.source).await.is_ok_and(|id| id == self.target_id)
+    }
+}
