@@ -153,7 +153,10 @@ impl AccessControl {
         let result = match &current {
             None => ImportStatus::New.because(code),
             Some(_) if stored == Some(&hash) => ImportStatus::Unchanged.because(code),
-            Some(entry) if is_imported(&entry.user) => ImportStatus::Changed.because(code),
+            // A source that hides its hashes must not lock a user that a dump brought.
+            Some(entry) if is_imported(&entry.user) && source.is_some() => {
+                ImportStatus::Changed.because(code)
+            }
             // The user has the new password that the import asked for.
             Some(_) if !code.is_empty() => ImportStatus::Unchanged.because("own-password"),
             Some(_) => ImportStatus::Conflicting.because("written-here"),

@@ -277,7 +277,6 @@ fn follow_copies_changes_until_they_are_made_here() {
     has_logged("copied user ann");
     has_logged("copied instance 127.0.0.1:1");
     has_logged("deleted instance 127.0.0.1:2");
-    token_of(&log_in(&node, "ann", "old-password"));
     let instances = service()["instances"].clone();
     assert_eq!(
         json!([instances[0]["weight"], instances[0]["enabled"], instances[1]]),

@@ -14,7 +14,7 @@ use crate::{eprint_line, print_line};
 use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_core::Millis;
-use muster_core::config::{BETA, canonical_namespace};
+use muster_core::config::{BETA, ConfigKey, Md5, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_import::{Record, Selection, Server, ServiceName, Source, is_dubbo_metadata};
@@ -74,6 +74,8 @@ struct ConfigLane {
     entries: BTreeMap<EntryId, Seen>,
     /// Users, roles and permissions that the previous full read lacked.
     missing: BTreeSet<EntryId>,
+    /// Listed MD5s and times that differ from `entries`, but turned out to need no write.
+    checked: BTreeMap<ConfigKey, (Option<Md5>, Option<Millis>)>,
     next_full_read: Millis,
 }
 
@@ -89,7 +91,12 @@ impl Follower<'_> {
     pub(super) async fn run(&self, Baseline { entries, services }: Baseline) {
         let configs = async {
             let clock = Clock::system();
-            let mut lane = ConfigLane { entries, missing: BTreeSet::new(), next_full_read: Millis(u64::MAX) };
+            let mut lane = ConfigLane {
+                entries,
+                missing: BTreeSet::new(),
+                checked: BTreeMap::new(),
+                next_full_read: Millis(u64::MAX),
+            };
             // The first copy was a full read, so catching up needs only the lists.
             let mut outcome = self.copy_configs(&mut lane, &clock).await;
             lane.next_full_read = clock.now();
@@ -198,7 +205,9 @@ impl Follower<'_> {
         for (entry, result) in batcher.send_all(copied.filter_map(EntryId::deletion)).await? {
             self.report_change(&entry.id.label(), &result, true);
         }
-        deleted.iter().for_each(|id| drop(lane.entries.remove(id)));
+        for id in &deleted {
+            lane.entries.remove(id);
+        }
         Ok(())
     }
 
@@ -220,8 +229,8 @@ impl Follower<'_> {
         let mut deleted = Vec::new();
         for id in &absent {
             let is_deleted = match id {
-                EntryId::Version(key, gray) if gray.is_empty() => self.source.config(key).await?.is_none(),
-                EntryId::Version(key, gray) => gray == BETA && self.source.beta(key).await?.is_none(),
+                EntryId::Version(key, gray) if gray.is_empty() => is_gone(self.source.config(key).await)?,
+                EntryId::Version(key, gray) => gray == BETA && is_gone(self.source.beta(key).await)?,
                 _ => lane.missing.contains(id),
             };
             deleted.extend(is_deleted.then(|| id.clone()));
@@ -233,7 +242,7 @@ impl Follower<'_> {
     /// Like [`Follower::read_all`], for the formal versions whose listed MD5 or time has changed.
     async fn read_lists(
         &self,
-        lane: &ConfigLane,
+        lane: &mut ConfigLane,
     ) -> Result<(Vec<Entry>, Vec<EntryId>), muster_import::Error> {
         let Selection { namespaces: selected, skip_dubbo_metadata, .. } = &self.selection;
         let mut namespaces: BTreeSet<String> =
@@ -243,10 +252,10 @@ impl Follower<'_> {
             namespaces.insert(PUBLIC.to_owned());
         }
         let formal = lane.entries.keys().filter_map(|id| match id {
-            EntryId::Version(key, gray) if gray.is_empty() => Some(key.clone()),
+            EntryId::Version(key, gray) if gray.is_empty() => Some((key.clone(), None)),
             _ => None,
         });
-        let mut suspects: BTreeSet<_> = formal.collect();
+        let mut suspects: BTreeMap<_, _> = formal.collect();
         for namespace in &namespaces {
             for digest in self.source.digests(namespace).await? {
                 let seen = lane.entries.get(&EntryId::Version(digest.key.clone(), String::new()));
@@ -254,18 +263,33 @@ impl Follower<'_> {
                     Some(_) => digest.md5 == seen.md5,
                     None => digest.modified.is_none() || digest.modified == seen.modified,
                 });
+                let listed = (digest.md5, digest.modified);
+                let is_same = is_same || lane.checked.get(&digest.key) == Some(&listed);
                 if is_same || (*skip_dubbo_metadata && is_dubbo_metadata(&digest.key)) {
                     suspects.remove(&digest.key);
                 } else {
-                    suspects.insert(digest.key);
+                    suspects.insert(digest.key, Some(listed));
                 }
             }
         }
         let (mut changed, mut deleted) = (Vec::new(), Vec::new());
-        for key in suspects {
-            match self.source.config(&key).await?.map(Record::Config).and_then(Entry::from_record) {
-                Some(entry) => changed.extend(lane.has_changed(&entry).then_some(entry)),
-                None => deleted.push(EntryId::Version(key, String::new())),
+        for (key, listed) in suspects {
+            lane.checked.remove(&key);
+            let entry = match self.source.config(&key).await {
+                Ok(None) => {
+                    deleted.push(EntryId::Version(key, String::new()));
+                    continue;
+                }
+                Ok(Some(config)) => Entry::from_record(Record::Config(config)),
+                Err(muster_import::Error::Unusable(notice)) => {
+                    self.warn(notice.to_string());
+                    None
+                }
+                Err(error) => return Err(error),
+            };
+            match entry.filter(|entry| lane.has_changed(entry)) {
+                Some(entry) => changed.push(entry),
+                None => lane.checked.extend(listed.map(|listed| (key, listed))),
             }
         }
         Ok((changed, deleted))
@@ -315,6 +339,14 @@ impl Follower<'_> {
         lane.copied.retain(|_, service| !service.parts.is_empty());
         seeded?.into_iter().for_each(|warning| self.warn(warning));
         Ok(())
+    }
+}
+
+/// Returns whether a direct read says that the item does not exist.
+fn is_gone<T>(read: Result<Option<T>, muster_import::Error>) -> Result<bool, muster_import::Error> {
+    match read {
+        Err(muster_import::Error::Unusable(_)) => Ok(false),
+        read => Ok(read?.is_none()),
     }
 }
 
