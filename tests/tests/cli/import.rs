@@ -3,12 +3,13 @@
 use super::DEADLINE;
 use muster_tests::login::{UserSession, admin_password, log_in, start_with_auth, token_of};
 use muster_tests::node::binary;
-use muster_tests::process::{Process, wait_for_line};
+use muster_tests::process::{Process, run, wait_for_line};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Request, encode, eventually};
 use serde_json::{Value, json};
 use std::fmt::Write;
 use std::process::Command;
+use std::sync::LazyLock;
 
 /// Hashes of `old password` and of `nacos`.
 const OLD_HASH: &str = "$2a$04$abcdefghijklmnopqrstuuFkqCYl1sZhFcdBXBznR1I2LdekaY3XO";
@@ -16,6 +17,11 @@ const DEFAULT_HASH: &str = "$2y$04$abcdefghijklmnopqrstuuerq2hHYn1VxA37rxH0csAKT
 
 const CONFIG_COLUMNS: &str = "INSERT INTO config_info (id, data_id, group_id, tenant_id, content, gmt_create, \
                               gmt_modified, src_user, src_ip, app_name, c_desc, type) VALUES";
+
+/// A day within the history's retention.
+static YESTERDAY: LazyLock<String> = LazyLock::new(|| {
+    run(Command::new("date").args(["-u", "-d", "yesterday", "+%F"]), DEADLINE).trim().to_owned()
+});
 
 fn config_row(id: usize, data_id: &str, namespace: &str, content: &str, modified: &str) -> String {
     format!(
@@ -28,7 +34,8 @@ fn history_row(nid: usize, data_id: &str, content: &str, operation: char) -> Str
     format!(
         "INSERT INTO his_config_info (id, nid, data_id, group_id, tenant_id, content, gmt_create, gmt_modified, \
          src_user, src_ip, op_type) VALUES (0, {nid}, '{data_id}', 'G', '', '{content}', '2020-01-01 00:00:00', \
-         '2021-01-01 00:{:02}:{:02}', 'bob', '127.0.0.8', '{operation}');\n",
+         '{} 00:{:02}:{:02}', 'bob', '127.0.0.8', '{operation}');\n",
+        *YESTERDAY,
         nid / 60,
         nid % 60
     )
@@ -36,11 +43,6 @@ fn history_row(nid: usize, data_id: &str, content: &str, operation: char) -> Str
 
 fn url(node: &Node) -> String {
     format!("http://127.0.0.1:{}/nacos", node.port())
-}
-
-/// Starts a node that keeps the history of the dumps.
-fn target() -> Node {
-    Node::with(Config::new().text("config", "history", "876000h"))
 }
 
 fn write_dump(node: &Node, text: &str) {
@@ -93,7 +95,7 @@ fn history(node: &Node, data_id: &str) -> Vec<String> {
 
 #[test]
 fn a_dump_is_planned_applied_and_repeated() {
-    let node = target();
+    let node = Node::start();
     let large = "x".repeat(300_000);
     let dump = [
         "INSERT INTO tenant_info (kp, tenant_id, tenant_name, tenant_desc) VALUES ('1', 'dev', 'Development', '');\n",
@@ -112,14 +114,14 @@ fn a_dump_is_planned_applied_and_repeated() {
         "INSERT INTO permissions (role, resource, action) VALUES ('readers', ':*:*', 'r'), ('nobody', 'dev:*:*', 'w');\n",
     ];
     write_dump(&node, &dump.concat());
-    let plan = import(&node, 0, "dump.sql --history 36500");
-    for expected in ["password `nacos` are locked", "LDAP_lee", "no administrator yet", "to write: 12;"] {
+    let plan = import(&node, 0, "dump.sql --history 7");
+    for expected in ["password `nacos` are locked", "LDAP_lee", "no administrator yet", "to write: 13;"] {
         assert!(plan.contains(expected) && !plan.contains(&OLD_HASH[7..]), "{expected}: {plan}");
     }
     assert_eq!(content(&node, "a.yml"), None);
 
-    let applied = import_json(&node, 0, "dump.sql --history 36500 --apply");
-    assert_eq!((&applied["written"], &applied["verified"]), (&json!(12), &json!(3)), "{applied}");
+    let applied = import_json(&node, 0, "dump.sql --history 7 --apply");
+    assert_eq!((&applied["written"], &applied["verified"]), (&json!(13), &json!(3)), "{applied}");
     assert_eq!(content(&node, "large.yml&tenant=dev"), Some(large));
     let detail = node.get("/nacos/v1/cs/configs?show=all&group=G&dataId=a.yml").json();
     let fields = ["content", "createTime", "modifyTime", "createUser", "appName", "desc", "type"];
@@ -139,7 +141,7 @@ fn a_dump_is_planned_applied_and_repeated() {
     assert_eq!(log_in(&node, "nacos", "nacos").status, 403);
     assert_eq!(log_in(&node, "LDAP_lee", "old password").status, 403);
 
-    let repeated = import_json(&node, 0, "dump.sql --history 36500 --apply");
+    let repeated = import_json(&node, 0, "dump.sql --history 7 --apply");
     assert_eq!((&repeated["written"], &repeated["verified"]), (&json!(0), &json!(3)), "{repeated}");
     assert_eq!(count(&repeated, "permission", "unchanged"), 1);
     assert_eq!(
@@ -177,7 +179,7 @@ fn changes_made_here_are_conflicts_and_refused_items_fail_the_import() {
     import(&node, 0, "dump.sql --apply --on-conflict overwrite");
     assert_eq!(contents(), ["one"; 3]);
 
-    node.post("/nacos/v1/cs/capacity?tenant=small&quota=1").ok();
+    node.post("/nacos/v1/cs/capacity?tenant=small&quota=1").has(200, "true");
     let rows = [(1, "first"), (2, "second"), (3, "a name")];
     write_dump(
         &node,
@@ -196,7 +198,7 @@ fn changes_made_here_are_conflicts_and_refused_items_fail_the_import() {
 #[test]
 fn a_killed_import_is_completed_by_the_next() {
     const COUNT: usize = 1_200;
-    let node = target();
+    let node = Node::start();
     let mut dump = String::new();
     for id in 1..=COUNT {
         let name = format!("c{id}");
@@ -209,10 +211,10 @@ fn a_killed_import_is_completed_by_the_next() {
         .expect("written");
     }
     write_dump(&node, &dump);
-    let mut first = start(&node, "dump.sql --history 36500 --apply");
+    let mut first = start(&node, "dump.sql --history 7 --apply");
     eventually(DEADLINE, || ensure(!history(&node, "c1").is_empty(), || first.log.text()));
     first.kill();
-    let second = import_json(&node, 0, "dump.sql --history 36500 --apply");
+    let second = import_json(&node, 0, "dump.sql --history 7 --apply");
     assert_eq!(second["verified"], COUNT);
     assert!(count(&second, "history", "unchanged") > 0, "{second}");
     for id in (1..=COUNT).step_by(25) {
@@ -227,7 +229,9 @@ fn follow_copies_changes_until_they_are_made_here() {
     let (mut source, node) = (start_with_auth(Config::new()), Node::start());
     let token = UserSession::admin(&source).token;
     let change = |source: &Node, method: &str, target: &str| {
-        UserSession { node: source, token: token.clone() }.send(method, &format!("/nacos/v1/{target}")).ok();
+        UserSession { node: source, token: token.clone() }
+            .send(method, &format!("/nacos/v1/{target}"))
+            .has(200, "");
     };
     let set = |source: &Node, name: &str, content: &str| {
         change(source, "POST", &format!("cs/configs?group=G&dataId={name}&content={content}"));
