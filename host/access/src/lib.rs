@@ -23,8 +23,8 @@ mod users;
 
 pub use accounts::AccountIndex;
 pub use accounts::REVOCATION_PREFIX;
-pub use nacos_tokens::{NacosTokenError, NacosTokens};
 pub use migration::AccessItem;
+pub use nacos_tokens::{NacosTokenError, NacosTokens};
 pub use passwords::{MAX_PASSWORD_BYTES, PasswordError, check as check_password};
 pub use renewals::{Renewal, Renewals};
 pub use users::{AccessError, NewApiKey};

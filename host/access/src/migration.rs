@@ -1,5 +1,6 @@
 //! Copies users with their password hashes, roles and permissions from another server.
 
+use crate::nacos_tokens::PASSWORD_CHANGED;
 use crate::users::validate_name;
 use crate::{AccessControl, AccessError};
 use muster_core::access::{AccessCommand, Permission, RedactedString, User};
@@ -37,11 +38,10 @@ pub enum AccessItem {
 
 /// Returns the epoch of an imported hash. Any other password change draws a random one, which tells them apart.
 fn imported_epoch(hash: &str) -> u64 {
-    digest(&SHA256, hash.as_bytes())
-        .as_ref()
-        .iter()
-        .take(8)
-        .fold(0, |epoch, byte| epoch << 8 | u64::from(*byte))
+    let digest = digest(&SHA256, hash.as_bytes());
+    let epoch = digest.as_ref().iter().take(8).fold(0, |epoch, byte| epoch << 8 | u64::from(*byte));
+    // Anyone who knows the default password can get a token from Nacos.
+    if hash.starts_with(LOCKED_PREFIX) { epoch | PASSWORD_CHANGED } else { epoch }
 }
 
 fn is_imported(user: &User) -> bool {
@@ -200,6 +200,7 @@ mod tests {
     fn a_locked_hash_is_well_formed_and_matches_no_password() {
         let locked = locked_hash(None);
         assert!(is_acceptable(&locked));
+        assert_eq!(imported_epoch(&locked) & PASSWORD_CHANGED, PASSWORD_CHANGED);
         assert_ne!(locked, locked_hash(Some(&RedactedString("other".into()))));
         assert!(!bcrypt::verify("", &locked).unwrap());
     }

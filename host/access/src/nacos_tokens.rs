@@ -41,14 +41,14 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 /// Set in the epoch of a password that was changed here. Nacos's tokens carry neither an epoch nor an issue time,
 /// so this mark revokes them. It is part of the epoch because members of every release replicate that, and it is
 /// long enough not to occur in a random one.
-const PASSWORD_CHANGED: u64 = 0xFFFF_FF00_0000_0000;
+pub(crate) const PASSWORD_CHANGED: u64 = 0xFFFF_FF00_0000_0000;
 
 /// Returns a random epoch for a changed password.
 pub(crate) fn changed_password_epoch() -> u64 {
     rand::random::<u64>() | PASSWORD_CHANGED
 }
 
-/// Returns false if the user's password was changed here, or if the user is locked: its hash is not bcrypt's.
+/// Returns false if the user's password was changed here, or if an import locked the user.
 pub(crate) fn may_use_nacos_tokens(user: &User) -> bool {
     user.epoch & PASSWORD_CHANGED != PASSWORD_CHANGED && user.password.0.parse::<bcrypt::HashParts>().is_ok()
 }

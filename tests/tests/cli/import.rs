@@ -135,11 +135,15 @@ fn a_dump_is_planned_applied_and_repeated() {
         (&json!("a: beta"), &json!("127.0.0.77"))
     );
 
-    let ann = UserSession { node: &node, token: token_of(&log_in(&node, "ann", "old password")) };
+    // While clients need no login, a failed one gets a token that identifies nobody.
+    let session =
+        |name, password| UserSession { node: &node, token: token_of(&log_in(&node, name, password)) };
+    let (ann, me) = (session("ann", "old password"), "/nacos/v3/admin/muster/access/me");
+    assert_eq!(ann.data(me)["name"], "ann");
     let batch = Request::new("POST", "/nacos/v3/admin/muster/import").json(&json!({}));
     assert_eq!(node.send(&batch.header("Authorization", &format!("Bearer {}", ann.token))).status, 403);
-    assert_eq!(log_in(&node, "nacos", "nacos").status, 403);
-    assert_eq!(log_in(&node, "LDAP_lee", "old password").status, 403);
+    assert_eq!(session("nacos", "nacos").send("GET", me).status, 403);
+    assert_eq!(session("LDAP_lee", "old password").send("GET", me).status, 403);
 
     let repeated = import_json(&node, 0, "dump.sql --history 7 --apply");
     assert_eq!((&repeated["written"], &repeated["verified"]), (&json!(0), &json!(3)), "{repeated}");

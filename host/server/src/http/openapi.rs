@@ -17,7 +17,8 @@ macro_rules! fragments {
 }
 
 const FRAGMENTS: &[(&str, &str)] = fragments![
-    "access", "configs", "events", "facts", "import", "lookup", "members", "naming", "overview", "plugins", "seeds"
+    "access", "configs", "events", "facts", "import", "lookup", "members", "naming", "overview", "plugins",
+    "seeds"
 ];
 
 /// The sections that a fragment may add entries to.
