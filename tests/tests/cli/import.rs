@@ -58,21 +58,21 @@ fn start(node: &Node, line: &str) -> Process {
 
 /// Runs an import, asserts its exit code, and returns its output.
 #[track_caller]
-fn import(node: &Node, code: i32, line: &str) -> String {
+pub(super) fn import(node: &Node, code: i32, line: &str) -> String {
     let (status, output) = start(node, line).finish(DEADLINE);
     assert_eq!(status.code(), Some(code), "{line}: {output}");
     output
 }
 
 #[track_caller]
-fn import_json(node: &Node, code: i32, line: &str) -> Value {
+pub(super) fn import_json(node: &Node, code: i32, line: &str) -> Value {
     let output = import(node, code, &format!("{line} -o json"));
     // Progress and errors are lines of their own, which JSON indents.
     let lines = output.lines().filter(|line| line.starts_with([' ', '{', '}']));
     serde_json::from_str(&lines.collect::<String>()).expect("JSON")
 }
 
-fn count(plan: &Value, kind: &str, status: &str) -> u64 {
+pub(super) fn count(plan: &Value, kind: &str, status: &str) -> u64 {
     let rows = plan["counts"].as_array().expect("counts").iter().filter(|row| row["kind"] == kind);
     rows.map(|row| row[status].as_u64().expect("a count")).sum()
 }

@@ -6,6 +6,7 @@ mod distribution;
 mod escaping;
 mod host_limits;
 mod import;
+mod import_sources;
 mod naming;
 mod output;
 mod packaging;
