@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 pub(crate) const MAX_VALUE_CHARS: usize = 200;
 /// Actor name recorded for health transitions.
 pub const HEALTH_CHECK_ACTOR: &str = "health checks";
-/// Reason recorded after second opinions. Every other reason begins with the code of a verdict.
+/// Reason recorded after second opinions if the member's own last verdict is no failure. Every other reason
+/// begins with the code of a verdict.
 pub(crate) const CONFIRMED_BY_MEMBERS: &str = "failure confirmed by other members";
 
 /// The originator of a change.

@@ -93,6 +93,11 @@ fn target_reachable_from_another_member_stays_healthy() {
     assert!(target.script_done());
     target.set_status(503);
     wait_all_report_health(&cluster, &service, port, false);
+    let event = eventually(ELECTION_TIMEOUT, || {
+        let recent = cluster.node(0).get("/nacos/v3/admin/muster/events/recent").data().to_string();
+        ensure(recent.contains("instance.unhealthy"), || recent.clone()).map(|()| recent)
+    });
+    assert!(event.contains(r#""code":"http.unavailable""#), "the event has the check's verdict: {event}");
     target.set_status(200);
     wait_all_report_health(&cluster, &service, port, true);
 }

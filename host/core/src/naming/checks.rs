@@ -236,7 +236,13 @@ impl Naming {
             tracing::info!(%service, address, healthy = false, ?outcomes, "instance health changed, confirmed by other members");
             let check = self.resolve_check(&service, &instance.cluster);
             self.update_facts(id, (&service, &instance), &check, false);
-            self.record_transition(service, &instance, false, audit::CONFIRMED_BY_MEMBERS);
+            // Another probe may have finished while the members were asked.
+            let last = self.probes.get(id).and_then(|probe| probe.state.last.as_ref());
+            let failure =
+                last.filter(|(_, last)| matches!(last.outcome, Outcome::Failed | Outcome::FailedNow));
+            let reason = failure.map(|(_, verdict)| format!("{} {}", verdict.code, verdict.message));
+            let reason = reason.as_deref().map_or(audit::CONFIRMED_BY_MEMBERS, str::trim);
+            self.record_transition(service, &instance, false, reason);
         }
     }
 
