@@ -50,6 +50,7 @@ struct NodeReport {
     disk: DiskReport,
     registry: Option<RegistryReport>,
     quarantined_plugins: Vec<String>,
+    paused_rollouts: Vec<String>,
     plugin_failures: PluginFailuresReport,
     /// Not reported by older releases.
     access: Option<AccessStatus>,
@@ -175,7 +176,23 @@ fn findings(members: &[MemberReport]) -> Vec<StatusFinding> {
             }
         }
     }
+    result.extend(rollout_findings(members));
     result
+}
+
+/// Returns one finding for each paused rollout, however many members report it.
+fn rollout_findings(members: &[MemberReport]) -> impl Iterator<Item = StatusFinding> {
+    let reports = members.iter().filter_map(|member| member.status.as_ref());
+    let paused: BTreeSet<_> = reports.flat_map(|report| &report.paused_rollouts).collect();
+    paused.into_iter().map(|name| {
+        StatusFinding::new(
+            format!("the rollout of the plugin {name} is paused: the new version differs from the active one"),
+            format!(
+                "review the differences with `muster plugin status {name}`, then run `muster plugin accept` or \
+                 `muster plugin rollback`"
+            ),
+        )
+    })
 }
 
 /// Suggests `muster raft remove` only if it can succeed, which takes a leader with a quorum.
@@ -538,6 +555,15 @@ mod tests {
             as_text(&members, &[])
                 .ends_with("1 of 3 members run an older release that does not report its status.")
         );
+    }
+
+    #[test]
+    fn a_paused_rollout_is_reported_once() {
+        let mut members = cluster(|_| {});
+        for report in members.iter_mut().filter_map(|member| member.status.as_mut()) {
+            report.paused_rollouts = vec!["ping".into()];
+        }
+        assert_findings(&members, &["the rollout of the plugin ping is paused"]);
     }
 
     #[test]

@@ -9,8 +9,10 @@ use muster_base::member::Member;
 use muster_base::status::NodeStatus;
 use muster_cluster::RequestKind;
 use muster_core::naming::NamingCounters;
+use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
+use muster_registry::rollout::RolloutHandle;
 use muster_wasm::{PluginHost, PluginState};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -33,6 +35,7 @@ pub(crate) struct OverviewSources {
     pub(crate) data_file: PathBuf,
     pub(crate) naming: NamingHandle,
     pub(crate) plugins: PluginHost,
+    pub(crate) rollouts: RolloutHandle,
     /// The member list; this node is the first.
     pub(crate) members: Arc<ArcSwap<Vec<Member>>>,
     pub(crate) clock: Clock,
@@ -134,6 +137,11 @@ impl NodeOverview {
         json["access"] = self.0.sources.access.status();
         json["pluginFailures"] = json!(status.plugin_failures.lasting(self.0.sources.clock.date()));
         json["quarantinedPlugins"] = quarantined.map(|info| info.name).collect();
+        let views = self.0.sources.rollouts.views();
+        let paused = views.iter().filter(|view| {
+            view.candidate.as_ref().is_some_and(|candidate| candidate.rollout.stage() == RolloutStage::Paused)
+        });
+        json["pausedRollouts"] = paused.map(|view| view.name.as_str()).collect();
         json
     }
 

@@ -78,6 +78,8 @@ impl Rollouts<'_> {
                 && rollout["differences"].as_array().unwrap_or(&none).iter().any(is_expected)
                 && status["versions"][0]["sha256"] == *active
         });
+        let status = self.nodes[0].get("/nacos/v3/admin/muster/status").data();
+        assert_eq!(status["pausedRollouts"], json!(["guest"]));
     }
 
     fn command(&self, name: &str) {

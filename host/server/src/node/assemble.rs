@@ -195,6 +195,7 @@ impl OpenedNode {
             data_file: data_dir.file(DATA_FILE),
             naming: registry.naming.clone(),
             plugins: registry.plugins.clone(),
+            rollouts: registry.rollouts.clone(),
             members: registry.members.list(),
             clock: clock.clone(),
         });
