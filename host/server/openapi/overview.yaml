@@ -30,9 +30,10 @@ components:
         missingMembers: {type: array, items: {$ref: '#/components/schemas/MissingMember'}, description: Present only if the result is incomplete}
     ServiceTotals:
       type: object
-      required: [total, degraded, down, instances, unhealthyInstances, disabledInstances]
+      required: [total, healthy, degraded, down, instances, unhealthyInstances, disabledInstances]
       properties:
         total: {type: integer}
+        healthy: {type: integer, description: Services without instances are not counted}
         degraded: {type: integer}
         down: {type: integer, description: Including empty services that have subscribers}
         instances: {type: integer}

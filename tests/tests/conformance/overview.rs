@@ -102,6 +102,17 @@ fn a_protected_service_has_actual_and_effective_counts_and_is_the_incident() {
     assert_eq!(overview["incident"]["applications"], json!([{"name": "orders-app", "subscribers": 2}]));
     let totals = ["degraded", "instances", "unhealthyInstances", "disabledInstances"];
     assert_eq!(fields(&overview["services"], &totals), json!([1, 4, 2, 1]));
+    node.post(format!("/nacos/v1/ns/service?namespaceId={namespace}&serviceName=empty")).ok();
+    node.post(format!(
+        "/nacos/v1/ns/instance?namespaceId={namespace}&serviceName=fine&ip=127.0.0.1&port=1{LONG_LIVED}"
+    ))
+    .ok();
+    let overview = get(node, &format!("overview?namespaceId={namespace}"));
+    assert_eq!(
+        fields(&overview["services"], &["total", "healthy"]),
+        json!([3, 1]),
+        "an empty service is not healthy"
+    );
 
     node.get(format!("{BASE}/services/detail?namespaceId={namespace}&serviceName=unknown")).has(404, "21008");
 }

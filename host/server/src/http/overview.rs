@@ -132,6 +132,7 @@ fn service_totals(services: &[ServiceSummary]) -> Value {
     let sum = |count: fn(&ServiceSummary) -> usize| services.iter().map(count).sum::<usize>();
     json!({
         "total": services.len(),
+        "healthy": sum(|service| (service.health.status == ServiceStatus::Healthy).into()),
         "degraded": sum(|service| (service.health.status == ServiceStatus::Degraded).into()),
         "down": sum(|service| match service.health.status {
             ServiceStatus::Down => 1,

@@ -21,7 +21,7 @@ import { t } from './text';
 function Summary({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   const { problems, services, cluster, time } = overview;
   const [worst] = problems;
-  if (!worst) return <Heading tone="good" title={t.allHealthy(services?.total, cluster?.members)} />;
+  if (!worst) return <Heading tone="good" title={t.allHealthy(services?.healthy, cluster?.members)} />;
   const { title, tone, href, detail } = describeProblem(worst);
   const service = 'service' in worst ? worst.service : undefined;
   const areMembersWell = !problems.some((problem) => 'member' in problem || 'quorum' in problem);
