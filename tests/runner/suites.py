@@ -114,7 +114,7 @@ EXTENDED = [
     Suite(
         "servers",
         "bundled plugins against real third-party servers",
-        tools=("postgresql", "redis", "dns", "dnsmasq", "nginx", "python-3", "kubernetes"),
+        tools=("postgresql", "redis", "dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
         tests=("servers::*",),
     ),
     Suite(

@@ -10,8 +10,7 @@ use std::sync::{Mutex, PoisonError};
 /// Load values that Nacos reports in its metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SystemLoad {
-    /// Utilization of the available CPUs, 0 to 1: over the last minute, or in a container since the previous
-    /// sample.
+    /// Utilization of the available CPUs, 0 to 1, since the previous sample.
     pub cpu: f64,
     /// One-minute load average of the machine.
     pub load: f64,
@@ -19,10 +18,10 @@ pub struct SystemLoad {
     pub memory: f64,
 }
 
-/// Minimum interval between samples of a container's CPU time. Earlier calls return the previous value.
+/// Minimum interval between samples of the CPU time. Earlier calls return the previous value.
 const MIN_SAMPLE_INTERVAL: Millis = Millis::from_secs(1);
 
-/// Samples the system load. Keeps the previous sample, because a cgroup reports only cumulative CPU time.
+/// Samples the system load. Keeps the previous sample, because the kernel reports only cumulative CPU time.
 #[derive(Debug, Default)]
 pub struct LoadSampler(Mutex<CpuSample>);
 
@@ -40,12 +39,17 @@ impl LoadSampler {
         let text = |path| fs::read_to_string(path).unwrap_or_default();
         // Accounts for both CPU quotas and CPU sets.
         let available = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let total_cpus = processors(&text("/proc/stat")).max(available);
+        let stat = text("/proc/stat");
+        let total_cpus = processors(&stat).max(available);
         let cgroup = Cgroup::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
         let load = load_average(&text("/proc/loadavg"));
         let cpu = match cgroup.cpu_time() {
             Some(time) if available < total_cpus => self.cpu_utilization(now, time, available),
-            _ => (load / to_f64(total_cpus)).min(1.0),
+            _ => {
+                let micros = busy_ticks(&stat)
+                    .saturating_mul(1_000_000 / rustix::param::clock_ticks_per_second().max(1));
+                self.cpu_utilization(now, micros, total_cpus)
+            }
         };
         SystemLoad { cpu, load, memory: cgroup.memory().unwrap_or_else(|| memory(&text("/proc/meminfo"))) }
     }
@@ -122,6 +126,14 @@ fn field(text: &str, name: &str) -> Option<u64> {
 fn processors(stat: &str) -> usize {
     let is_cpu_line = |line: &&str| line.strip_prefix("cpu").is_some_and(|rest| !rest.starts_with(' '));
     stat.lines().filter(is_cpu_line).count()
+}
+
+/// Sums the machine's CPU time in proc_stat(5), except for idle time and I/O wait.
+fn busy_ticks(stat: &str) -> u64 {
+    let line = stat.lines().find_map(|line| line.strip_prefix("cpu ")).unwrap_or_default();
+    // The guest times after the eighth column are included in the user times.
+    let columns = line.split_whitespace().take(8).enumerate();
+    columns.filter(|(at, _)| !matches!(at, 3 | 4)).filter_map(|(_, ticks)| ticks.parse::<u64>().ok()).sum()
 }
 
 fn load_average(text: &str) -> f64 {
@@ -210,6 +222,7 @@ mod tests {
         assert_eq!(memory("MemTotal:   1000 kB\nMemFree: 1 kB\nMemAvailable:    250 kB\n"), 0.75);
         assert_eq!((load_average(""), memory("")), (0.0, 0.0));
         assert_eq!(processors("cpu  9 9\ncpu0 4 4\ncpu1 5 5\nintr 1\n"), 2);
+        assert_eq!(busy_ticks("cpu  1 2 4 900 800 8 16 32 700 600\ncpu0 1 1\n"), 63);
     }
 
     fn read_cgroup(membership: &str, files: &[(&str, &str)]) -> (Option<u64>, Option<f64>) {

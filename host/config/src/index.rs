@@ -1,5 +1,6 @@
 //! In-memory index of configurations and their listeners.
 
+use crate::gauge::{ListenerCounts, ListenerGauges};
 use arcstr::ArcStr;
 use dashmap::DashMap;
 use muster_core::config::{
@@ -85,6 +86,7 @@ pub struct ConfigIndex {
     namespaces: RwLock<BTreeMap<String, Namespace>>,
     quotas: RwLock<Quotas>,
     listeners: DashMap<ConfigKey, ListenerMap>,
+    pub(crate) gauges: Arc<ListenerGauges>,
     next_listener_id: AtomicU64,
     existence_callback: OnceLock<Box<ExistenceCallback>>,
     closing: CancellationToken,
@@ -183,6 +185,11 @@ impl ConfigIndex {
     /// Returns the number of configurations that have listeners.
     pub fn listened_count(&self) -> usize {
         self.listeners.len()
+    }
+
+    /// Returns the numbers of listening clients.
+    pub fn listener_counts(&self) -> ListenerCounts {
+        self.gauges.read()
     }
 
     /// Returns the configurations that have listeners.

@@ -8,6 +8,7 @@ pub mod archive;
 mod cache;
 pub mod encoding;
 mod error;
+mod gauge;
 pub mod grpc;
 mod guards;
 mod history;
@@ -28,6 +29,7 @@ mod upload;
 mod write;
 
 pub use error::{PublishError, ReadError};
+pub use gauge::ListenerCounts;
 pub use index::{ConfigIndex, ConfigListener, ListenerClient, ListenerInfo};
 pub use options::ConfigOptions;
 pub use poll::{PollClient, WatchedConfig};

@@ -111,6 +111,7 @@ impl ConfigIndex {
         watched: Vec<WatchedConfig>,
         timeout: Duration,
     ) -> Vec<usize> {
+        let _counted = self.gauges.long_polls.guard();
         let poll = Arc::new(LongPoll { client, watched, sorted: OnceLock::new(), notify: Notify::new() });
         let registration = PollRegistration { index: self, id: self.new_listener_id(), poll };
         let poll = &registration.poll;

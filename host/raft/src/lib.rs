@@ -73,6 +73,7 @@
 pub mod backup;
 mod consensus;
 mod error;
+mod failures;
 mod membership;
 pub mod offline;
 mod schema;
@@ -89,6 +90,7 @@ pub use consensus::options::RaftOptions;
 pub use error::{
     MembershipError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError, StoreFailure,
 };
+pub use failures::FailureKind;
 pub use membership::group::RaftGroupId;
 pub use membership::identity::{IdentityClaim, IdentityError, IdentityRejection, Incarnation, PeerGuard};
 pub use schema::records::Member;

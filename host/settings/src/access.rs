@@ -12,6 +12,8 @@ pub struct AccessSettings {
     pub clients: AccessMode,
     /// Whether remote administration requires authentication while no administrator exists yet.
     pub administration: AccessMode,
+    /// Whether the metrics can be scraped without credentials even if clients must authenticate.
+    pub anonymous_metrics: bool,
     /// Lifetime of a login token. Source: Nacos `nacos.core.auth.plugin.nacos.token.expire.seconds`.
     pub token_ttl: Duration,
     /// Password of the initial administrator, `nacos`: a literal or `secret:NAME`.
@@ -38,6 +40,7 @@ impl Default for AccessSettings {
         Self {
             clients: AccessMode::Open,
             administration: AccessMode::Login,
+            anonymous_metrics: false,
             token_ttl: Duration::from_secs(5 * 3600),
             bootstrap_password: None,
             nacos_token_secret: None,
@@ -54,6 +57,7 @@ impl AccessSettings {
         Self {
             clients: section.get("clients", default.clients),
             administration: section.get("administration", default.administration),
+            anonymous_metrics: section.get("anonymous-metrics", default.anonymous_metrics),
             token_ttl: section.within(
                 "token-ttl",
                 default.token_ttl,

@@ -58,6 +58,7 @@ mod overview;
 mod persistence;
 mod plugin_failures;
 mod privileged_checks;
+mod prometheus;
 mod query;
 mod route_permissions;
 mod service;

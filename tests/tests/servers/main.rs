@@ -1,4 +1,4 @@
-//! Bundled plugins against real third-party servers, which each test starts on loopback.
+//! The node and its bundled plugins against real third-party servers, which each test starts on loopback.
 
 mod dns_interface;
 mod dnsmasq;
@@ -7,4 +7,5 @@ mod fixture;
 mod kubernetes;
 mod nginx;
 mod postgres;
+mod prometheus;
 mod redis;

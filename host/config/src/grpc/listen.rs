@@ -3,6 +3,7 @@
 //! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
 
 use super::{ConfigGrpcService, MAX_NOTIFY_ATTEMPTS, invalid, reader, validated_key};
+use crate::gauge::{GaugeGuard, ListenerGauges};
 use crate::index::visible_md5;
 use crate::listener_limit::ListenerLease;
 use crate::{ConfigIndex, ConfigListener, ListenerInfo};
@@ -171,6 +172,8 @@ pub(super) struct ConnectionListener {
     registrations: Mutex<HashMap<ConfigKey, Vec<ListenerRegistration>>>,
     /// One lease per key of `registrations`, modified only under its lock.
     leases: Mutex<Vec<ListenerLease>>,
+    gauges: Arc<ListenerGauges>,
+    _counted: GaugeGuard,
 }
 
 impl std::fmt::Debug for ConnectionListener {
@@ -206,6 +209,8 @@ impl ConnectionListener {
             clock,
             registrations: Mutex::default(),
             leases: Mutex::default(),
+            gauges: index.gauges.clone(),
+            _counted: index.gauges.connections.guard(),
         })
     }
 
@@ -305,7 +310,13 @@ impl ConfigListener for ConnectionListener {
                 let (tenant, clock) = (registration.tenant.clone(), self.clock.clone());
                 connection.send_request(
                     self.clock.now(),
-                    Arc::new(ChangeNotification { key: key.clone(), tenant, attempts: 1, clock }),
+                    Arc::new(ChangeNotification {
+                        key: key.clone(),
+                        tenant,
+                        attempts: 1,
+                        clock,
+                        _counted: self.gauges.notifications.guard(),
+                    }),
                 );
             }
         }
@@ -342,6 +353,7 @@ struct ChangeNotification {
     tenant: Option<ArcStr>,
     attempts: u8,
     clock: Clock,
+    _counted: GaugeGuard,
 }
 
 #[derive(Serialize)]

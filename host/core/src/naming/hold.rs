@@ -11,6 +11,11 @@ use crate::time::Millis;
 use std::sync::Arc;
 
 impl Naming {
+    /// Returns whether the restart hold is still in effect.
+    pub fn is_in_restart_hold(&self, now: Millis) -> bool {
+        now < self.hold_until()
+    }
+
     /// Returns the end of the restart hold.
     pub(super) fn hold_until(&self) -> Millis {
         self.options.started + self.options.restart_hold

@@ -84,6 +84,11 @@ impl PushScheduler {
         }
     }
 
+    /// Returns the number of services whose push is not due yet.
+    pub(super) fn pending(&self) -> usize {
+        self.pending.len()
+    }
+
     pub(super) fn next_deadline(&self) -> Option<Millis> {
         self.by_time.keys().next().copied()
     }

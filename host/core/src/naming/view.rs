@@ -44,6 +44,8 @@ pub struct NamingCounters {
     pub warned: Vec<(ServiceKey, usize)>,
     /// Probes skipped because the previous one was still running.
     pub checks_overlapped: u64,
+    /// Services whose push waits for the push delay or for a retry.
+    pub pending_pushes: usize,
     /// Pushes of empty lists held back during the restart hold.
     pub held_empty_pushes: u64,
     /// Services whose empty list is currently held back.
@@ -103,6 +105,7 @@ impl Naming {
             damped_total: self.probes.suppressions,
             warned: self.probes.warned.first(MAX_WARNED_SERVICES),
             checks_overlapped: self.probes.overlaps,
+            pending_pushes: self.pushes.pending(),
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
             last_known: self.registry.last_known.count(),

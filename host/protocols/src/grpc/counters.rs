@@ -46,6 +46,7 @@ pub struct GrpcMetrics {
     pub(super) handshakes_failed: AtomicU64,
     pub(super) resets: AtomicU64,
     latency: DurationHistogram,
+    max_latency: AtomicU64,
 }
 
 impl Default for GrpcMetrics {
@@ -57,6 +58,7 @@ impl Default for GrpcMetrics {
             handshakes_failed: AtomicU64::default(),
             resets: AtomicU64::default(),
             latency: DurationHistogram::new(LATENCY_BOUNDS.map(Duration::from_millis)),
+            max_latency: AtomicU64::default(),
         }
     }
 }
@@ -75,6 +77,14 @@ impl GrpcMetrics {
     /// Records an acknowledged push and the time since its change.
     pub fn record_ack(&self, latency: Millis) {
         self.latency.observe(Duration::from_millis(latency.0));
+        if latency.0 > self.max_latency.load(Ordering::Relaxed) {
+            self.max_latency.fetch_max(latency.0, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the longest latency since the previous call.
+    pub fn take_max_latency(&self) -> Millis {
+        Millis(self.max_latency.swap(0, Ordering::Relaxed))
     }
 
     /// Returns the times from a change to the acknowledgement of its push.
@@ -110,5 +120,6 @@ mod tests {
         [10, 11, 20_000].into_iter().for_each(|latency| metrics.record_ack(Millis(latency)));
         assert_eq!(metrics.snapshot().acknowledged, 3);
         assert_eq!(metrics.latency().percentile(50), Duration::from_millis(50));
+        assert_eq!([metrics.take_max_latency(), metrics.take_max_latency()], [Millis(20_000), Millis(0)]);
     }
 }

@@ -1,6 +1,6 @@
 //! The read-only view of the routes that request handlers get.
 
-use muster_base::request_stats::RequestStatsSnapshot;
+use muster_base::request_stats::{RequestStatsSnapshot, RequestTotals};
 use muster_core::access::AccessRequirement;
 
 /// Metric labels of the status classes.
@@ -14,6 +14,8 @@ pub struct RouteStats<'a> {
     pub route: &'a str,
     /// Statistics by [`STATUS_CLASSES`].
     pub snapshot: RequestStatsSnapshot<{ STATUS_CLASSES.len() }>,
+    /// Totals by status code. All of 2xx count as 200.
+    pub statuses: Vec<(u16, RequestTotals)>,
 }
 
 /// Version of the Nacos API. Names, booleans and required parameters differ between versions.

@@ -8,12 +8,12 @@ use super::error::{ApiError, ErrorFormat};
 use super::reply::HttpResponse;
 use crate::rate_limit::{RateLimiter, RateLimits};
 use http::{Method, StatusCode};
-use muster_base::request_stats::RequestStats;
+use muster_base::request_stats::{RequestStats, RequestTotals};
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The future response of a long poll.
@@ -124,12 +124,33 @@ impl MethodSet {
 
 /// Response statistics by status class.
 #[derive(Debug, Default)]
-pub struct ResponseStats(RequestStats<{ STATUS_CLASSES.len() }>);
+pub struct ResponseStats {
+    classes: RequestStats<{ STATUS_CLASSES.len() }>,
+    /// Totals by status code, from 300 up. A successful request takes no lock.
+    unsuccessful: Mutex<BTreeMap<u16, RequestTotals>>,
+}
 
 impl ResponseStats {
     /// Records a response.
     pub fn record(&self, status: StatusCode, elapsed: Duration) {
-        self.0.add(usize::from(status.as_u16() / 100).saturating_sub(2), elapsed);
+        let class = usize::from(status.as_u16() / 100).saturating_sub(2);
+        self.classes.add(class, elapsed);
+        if class > 0 {
+            *self.unsuccessful().entry(status.as_u16()).or_default() +=
+                RequestTotals { count: 1, time: elapsed };
+        }
+    }
+
+    fn unsuccessful(&self) -> MutexGuard<'_, BTreeMap<u16, RequestTotals>> {
+        self.unsuccessful.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn read<'a>(&self, method: &'static str, route: &'a str) -> Option<RouteStats<'a>> {
+        let snapshot = self.classes.read()?;
+        let [successful, ..] = snapshot.totals();
+        let successful = (successful.count > 0).then_some((200, successful));
+        let statuses = successful.into_iter().chain(self.unsuccessful().clone()).collect();
+        Some(RouteStats { method, route, snapshot, statuses })
     }
 }
 
@@ -415,7 +436,7 @@ impl Router {
     pub fn route_stats(&self) -> impl Iterator<Item = RouteStats<'_>> {
         let all = self.routes.iter().map(|route| (route.methods.label(), &*route.path, &route.stats));
         let all = all.chain([("ANY", "unmatched", &self.unmatched)]);
-        all.filter_map(|(method, route, stats)| Some(RouteStats { method, route, snapshot: stats.0.read()? }))
+        all.filter_map(|(method, route, stats)| stats.read(method, route))
     }
 }
 

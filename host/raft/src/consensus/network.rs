@@ -8,6 +8,7 @@
 use crate::consensus::member_state::MemberReport;
 use crate::consensus::snapshot_progress::{Chunk, TransferLog};
 use crate::error::ProposeError;
+use crate::failures::FailureKind;
 use crate::membership::group::RaftGroupId;
 use crate::schema::records::LogIdRecord;
 use crate::types::{EncodedCommand, Fatal, LogId, Node, NodeId, Snapshot, TypeConfig, Vote};
@@ -333,9 +334,13 @@ impl RaftNetwork<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> RpcResult<AppendEntriesResponse<NodeId>> {
         if !request.entries.is_empty() {
-            return self.send(request).await;
+            return self.send(request).await.inspect_err(|error| match error {
+                RPCError::Unreachable(_) => FailureKind::MemberUnreachable.record(),
+                _ => FailureKind::Replication.record(),
+            });
         }
-        match self.request(RaftRequest::Append(request), &option).await? {
+        let response = self.request(RaftRequest::Append(request), &option).await;
+        match response.inspect_err(|_| FailureKind::Heartbeat.record())? {
             RaftResponse::Append(response) => self.remote(response),
             _ => self.unexpected_response(),
         }

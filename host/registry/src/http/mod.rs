@@ -10,6 +10,7 @@ mod gate;
 mod long_reply;
 mod lookup;
 mod ops;
+mod prometheus;
 pub mod survey;
 mod v1;
 mod v2;
@@ -144,6 +145,7 @@ pub fn routes(
     v1::routes(&mut naming_routes);
     v2::routes(&mut naming_routes);
     v3::routes(&mut naming_routes);
+    prometheus::routes(&mut naming_routes);
     v3::plugin_routes(&mut table.scope(plugins, ResourceKind::Plugins));
     lookup::routes(&mut table.scope(lookup, ResourceKind::Members));
 }

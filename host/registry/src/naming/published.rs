@@ -71,6 +71,11 @@ impl PublishedServices {
         self.services.iter().map(|entry| entry.value().clone()).collect()
     }
 
+    /// Returns whether any service is ephemeral.
+    pub(crate) fn has_ephemeral(&self) -> bool {
+        self.services.iter().any(|entry| entry.snapshot.ephemeral)
+    }
+
     /// Returns the current index of a namespace.
     pub(crate) fn index(&self, namespace: &str) -> NamespaceIndex {
         self.lock_index().get(namespace).cloned().unwrap_or_default()

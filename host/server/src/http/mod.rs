@@ -17,7 +17,7 @@ mod web;
 pub(crate) use backup::BackupApi;
 pub(crate) use core::CoreApi;
 pub(crate) use loader::LoaderApi;
-pub(crate) use metrics::{MetricsApi, PATH as METRICS};
+pub(crate) use metrics::{DailyCounts, MetricsApi, PATH as METRICS};
 pub(crate) use openapi::OpenApi;
 pub(crate) use overview::OverviewApi;
 pub(crate) use status::StatusApi;
@@ -80,7 +80,7 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     let (configs, access) = (states.configs.configs().clone(), (*states.access).clone());
     let importer = Arc::new(import::ImportApi { configs, access, store: (*states.store).clone() });
     import::routes(&mut table.scope(&importer, ResourceKind::Users));
-    metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node));
+    metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node), states.metrics.is_public);
     openapi::routes(&mut table.scope(&states.openapi, ResourceKind::Node));
     table.serve_without_data(without_data::has_route);
     table.build(rate_limits)

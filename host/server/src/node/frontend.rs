@@ -3,7 +3,8 @@
 use super::registry::RunningRegistry;
 use super::setup::{self, StartContext};
 use crate::http::{
-    self, BackupApi, CoreApi, MetricsApi, OpenApi, OverviewApi, RouteStates, StatusApi, WebConsole,
+    self, BackupApi, CoreApi, DailyCounts, MetricsApi, OpenApi, OverviewApi, RouteStates, StatusApi,
+    WebConsole,
 };
 use crate::overview::NodeOverview;
 use crate::survey::cluster::Surveyor;
@@ -118,6 +119,10 @@ fn route_states(
             grpc: grpc.clone(),
             plugins: plugins.clone(),
             rollouts: rollouts.clone(),
+            clock: clock.clone(),
+            machine: Arc::default(),
+            daily: DailyCounts::new(jiff::tz::TimeZone::system()).into(),
+            is_public: context.settings.access.anonymous_metrics,
         }),
     }
 }

@@ -1,6 +1,7 @@
 //! The data file as redb's storage backend.
 
 use super::page_checksums::PageChecksums;
+use crate::failures::FailureKind;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
 use std::fs::File;
@@ -14,6 +15,10 @@ static FSYNCS: AtomicU64 = AtomicU64::new(0);
 /// Returns the number of fsyncs of data files in this process.
 pub fn fsyncs() -> u64 {
     FSYNCS.load(Ordering::Relaxed)
+}
+
+fn count_failure(_: &io::Error) {
+    FailureKind::DiskWrite.record();
 }
 
 /// Called with a description when a page has changed on the disk.
@@ -58,16 +63,16 @@ impl StorageBackend for DataFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.checksums.truncate(len);
-        self.file.set_len(len)
+        self.file.set_len(len).inspect_err(count_failure)
     }
 
     fn sync_data(&self) -> io::Result<()> {
         FSYNCS.fetch_add(1, Ordering::Relaxed);
-        self.file.sync_data()
+        self.file.sync_data().inspect_err(count_failure)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let written = self.file.write(offset, data);
+        let written = self.file.write(offset, data).inspect_err(count_failure);
         match written {
             Ok(()) => self.checksums.record_write(offset, data),
             // The pages' content is now unknown, but not corrupt: redb fails from here on and is reopened.

@@ -25,8 +25,11 @@ metrics! { CURRENT:
     // Registry.
     SERVICES = Gauge "muster_services" [] "Services";
     INSTANCES = Gauge "muster_instances" [] "Registered instances";
+    UNHEALTHY = Gauge "muster_unhealthy_instances" [] "Instances that are enabled and unhealthy";
+    SERVICES_DOWN = Gauge "muster_services_down" [] "Services that have enabled instances, but no healthy one";
     SUBSCRIPTIONS = Gauge "muster_subscriptions" [] "Subscriptions of clients";
     CLIENTS = Gauge "muster_clients" [] "Clients that published or subscribed: connections, and addresses over HTTP";
+    PUSHES_PENDING = Gauge "muster_pushes_pending" [] "Services whose push waits for the push delay or for a retry";
     HELD_EMPTY_PUSHES = Counter "muster_held_empty_pushes_total" [] "Pushes of empty lists held back during the restart hold";
     HELD_SERVICES = Gauge "muster_held_services" [] "Services whose empty list is currently held back";
     LAST_KNOWN = Gauge "muster_remembered_instances" [] "Last-known instances, from before a restart or seeded by an import, that have not registered yet";
@@ -38,6 +41,8 @@ metrics! { CURRENT:
     // Configurations.
     CONFIGS = Gauge "muster_configurations" [] "Configurations with a regular version or a beta release";
     CONFIGS_LISTENED = Gauge "muster_configurations_listened" [] "Configurations that a client of this node listens to";
+    CONFIG_CLIENTS = Gauge "muster_configuration_clients" ["protocol"] "Clients that listen to configurations: long polls for http, connections for grpc";
+    CONFIG_NOTIFICATIONS = Gauge "muster_configuration_notifications_pending" [] "Change notifications over gRPC that are queued or not acknowledged yet";
 
     // Health checks.
     CHECK_TARGETS = Gauge "muster_check_targets" [] "Health-check targets on this node";
@@ -156,4 +161,16 @@ metrics! { FORMER:
     PLUGIN_P50_US = Gauge "muster_plugin_p50_microseconds" ["kind", "plugin", "version", "role"] "muster_plugin_p50_seconds, in microseconds";
     PLUGIN_P99_US = Gauge "muster_plugin_p99_microseconds" ["kind", "plugin", "version", "role"] "muster_plugin_p99_seconds, in microseconds";
     PLUGIN_CPU_MS = Counter "muster_plugin_cpu_milliseconds_total" ["kind", "plugin", "version", "role"] "muster_plugin_cpu_seconds_total, in milliseconds";
+}
+
+metrics! { NACOS:
+    NACOS_MONITOR = Gauge "nacos_monitor" ["module", "name"] "Counts of Nacos's modules";
+    NACOS_SUBSCRIBERS = Gauge "nacos_config_subscriber" ["version"] "Clients that listen to configurations: long polls for v1, gRPC connections for v2";
+    NACOS_TIMER = Summary "nacos_timer_seconds" ["module", "name"] "Duration of configuration reads and publishes";
+    NACOS_EXCEPTIONS = Counter "nacos_exception_total" ["module", "name"] "Failures by kind";
+    NACOS_HTTP = Summary "http_server_requests_seconds" ["method", "outcome", "status", "uri"] "HTTP requests, except long polls";
+    NACOS_GRPC = Summary "grpc_server_requests_seconds" ["requestClass", "success"] "Unary gRPC requests";
+    NACOS_EXECUTOR = Gauge "grpc_server_executor" ["module", "name", "type"] "The threads that handle requests, which HTTP and gRPC share";
+    SYSTEM_CPU = Gauge "system_cpu_usage" [] "Recent CPU utilization of the machine, or of a container with a CPU limit, from 0 to 1";
+    SYSTEM_LOAD = Gauge "system_load_average_1m" [] "One-minute load average of the machine";
 }

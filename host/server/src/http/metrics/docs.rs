@@ -1,6 +1,6 @@
-//! Checks the metrics reference and the example alerts against the metric definitions.
+//! Checks the metrics reference, the example alerts and the dashboard against the metric definitions.
 
-use super::all::{CURRENT, FORMER};
+use super::all::{CURRENT, FORMER, NACOS};
 use super::text::{Metric, MetricKind};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -40,20 +40,20 @@ fn metrics_reference_is_up_to_date() {
         "host/docs/reference/metrics.md should have this table between its markers:\n{table}"
     );
     assert!(
-        FORMER.iter().all(|metric| page.contains(metric.name)),
-        "the page must also list the former names"
+        FORMER.iter().chain(NACOS).all(|metric| page.contains(metric.name)),
+        "the page must also list the former names and Nacos's"
     );
 }
 
 #[test]
-fn example_alerts_use_existing_metrics() {
-    let rules = read("examples/prometheus/alerts.yml");
+fn example_alerts_and_dashboard_use_existing_metrics() {
+    let rules = read("examples/prometheus/alerts.yml") + &read("examples/prometheus/dashboard.json");
     let used = names(&rules);
     assert!(used.len() > 5, "{used:?}");
     for name in used {
         let defines = |metric: &&&Metric| match metric.kind {
             MetricKind::Histogram => name.strip_prefix(metric.name).is_some_and(|suffix| suffix == "_bucket"),
-            MetricKind::Counter | MetricKind::Gauge => name == metric.name,
+            MetricKind::Counter | MetricKind::Gauge | MetricKind::Summary => name == metric.name,
         };
         assert!(CURRENT.iter().any(|metric| defines(&metric)), "{name} is not a current metric name");
     }
@@ -61,7 +61,7 @@ fn example_alerts_use_existing_metrics() {
 
 #[test]
 fn metric_names_are_unique_and_conventional() {
-    let all: Vec<&Metric> = CURRENT.iter().chain(FORMER).copied().collect();
+    let all: Vec<&Metric> = CURRENT.iter().chain(FORMER).chain(NACOS).copied().collect();
     let names: BTreeSet<&str> = all.iter().map(|metric| metric.name).collect();
     assert_eq!(names.len(), all.len());
     for metric in all {

@@ -1,17 +1,20 @@
-//! Serves metrics in the Prometheus text format, at `/metrics` and at Nacos's path.
+//! Serves metrics in the Prometheus text format, at `/metrics` and at Nacos's path, which adds Nacos's names.
 //!
 //! An overloaded node still responds: sources that time out are omitted.
 
 mod all;
+mod daily;
 #[cfg(test)]
 mod docs;
+mod nacos;
 mod text;
 
 use crate::overview::{DiskUsage, NodeOverview, RaftOverview};
 use http::StatusCode;
+use muster_base::clock::Clock;
 use muster_base::histogram::DurationHistogram;
 use muster_base::log_dedup;
-use muster_base::machine::{self, ProcessStats};
+use muster_base::machine::{self, LoadSampler, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{LinkCounters, MemberLinks, MemberRoster};
 use muster_config::ConfigService;
@@ -29,7 +32,7 @@ use muster_protocols::http::{HttpCall, reply};
 use muster_raft::Store;
 use muster_registry::dns::DnsResponder;
 use muster_registry::lookup::{LookupHandle, LookupProgress};
-use muster_registry::naming::NamingHandle;
+use muster_registry::naming::{NamingHandle, PublishedServices};
 use muster_registry::rollout::{CandidateView, RolloutHandle, RolloutView};
 use muster_registry::udp::{PushCounters, UdpPush};
 use muster_wasm::{PluginHost, PluginInfo, PluginState};
@@ -39,12 +42,15 @@ use std::time::Duration;
 use text::{Metric, Scrape};
 use tokio::time::timeout;
 
+pub(crate) use daily::DailyCounts;
+
 const PLAIN: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Text);
 const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The scrape path, served with and without the context path.
 pub(crate) const PATH: &str = "/metrics";
+const NACOS_PATH: &str = "/actuator/prometheus";
 
 /// The sources of the metrics.
 pub(crate) struct MetricsApi {
@@ -62,11 +68,21 @@ pub(crate) struct MetricsApi {
     pub(crate) grpc: Arc<grpc::GrpcServer>,
     pub(crate) plugins: PluginHost,
     pub(crate) rollouts: RolloutHandle,
+    pub(crate) clock: Clock,
+    /// Not shared with other routes, so that it measures from scrape to scrape.
+    pub(crate) machine: Arc<LoadSampler>,
+    pub(crate) daily: std::sync::Mutex<DailyCounts>,
+    /// Whether scrapes need no credentials.
+    pub(crate) is_public: bool,
 }
 
-pub(super) fn routes(table: &mut HttpRoutes<'_, MetricsApi>) {
-    for path in [PATH, "/actuator/prometheus"] {
-        table.read(PLAIN, GET, path, async_handler!(metrics));
+pub(super) fn routes(table: &mut HttpRoutes<'_, MetricsApi>, is_public: bool) {
+    for path in [PATH, NACOS_PATH] {
+        if is_public {
+            table.public(PLAIN, GET, path, async_handler!(metrics));
+        } else {
+            table.read(PLAIN, GET, path, async_handler!(metrics));
+        }
     }
 }
 
@@ -76,9 +92,11 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let app = call.app;
     let naming_counters =
         app.naming.step(|naming, _| (naming.counters(), naming.distro_counters(), naming.fact_samples()));
-    let process = tokio::task::spawn_blocking(machine::process);
-    let (naming_counters, process, durable) =
-        tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), process, app.overview.durable());
+    let published = app.naming.published().clone();
+    let measured = tokio::task::spawn_blocking(move || (machine::process(), HealthCounts::of(&published)));
+    let (naming_counters, measured, durable) =
+        tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), measured, app.overview.durable());
+    let (process, health) = measured.map_err(|error| ApiError::internal(&error))?;
     let naming_counters = naming_counters.ok().and_then(Result::ok);
     write_node(&mut scrape, &app.status, &durable);
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
@@ -89,9 +107,10 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
             write_distro(&mut scrape, distro);
         }
     }
+    scrape.add_single(&all::UNHEALTHY, health.unhealthy_instances);
+    scrape.add_single(&all::SERVICES_DOWN, health.services_down);
     write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), app.naming.check_lateness());
-    scrape.add_single(&all::CONFIGS, app.configs.index().len());
-    scrape.add_single(&all::CONFIGS_LISTENED, app.configs.index().listened_count());
+    write_configs(&mut scrape, &app.configs);
     write_raft(&mut scrape, &durable);
     scrape.add_single(&all::RAFT_FSYNCS, muster_raft::fsyncs());
     scrape.add_single(&all::RAFT_QUARANTINED, app.store.quarantined());
@@ -116,8 +135,56 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     write_plugins(&mut scrape, &PluginSeries::collect(app.plugins.list(), &app.rollouts.views()));
     write_rollouts(&mut scrape, &app.rollouts);
     write_events(&mut scrape, &app.events);
-    write_process(&mut scrape, &process.unwrap_or_default());
+    write_process(&mut scrape, &process);
+    if call.path.starts_with(NACOS_PATH) {
+        let (machine, now) = (app.machine.clone(), app.clock.now());
+        let load = tokio::task::spawn_blocking(move || machine.load(now)).await;
+        let sources = nacos::Sources {
+            load: load.map_err(|error| ApiError::internal(&error))?,
+            naming: naming_counters.as_ref().map(|(counters, ..)| counters),
+            configs: app.status.data_loaded.failure().is_none().then(|| app.configs.index().len()),
+            listeners: app.configs.index().listener_counts(),
+            durable: &durable,
+            http: call.router.route_stats().collect(),
+            grpc: &app.grpc,
+            udp: app.pushes.counters(),
+            plugins: app.plugins.list(),
+        };
+        let mut daily = app.daily.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        daily.advance(app.clock.date());
+        nacos::write(&mut scrape, &sources, &mut daily);
+    }
     Ok(reply::text(StatusCode::OK, scrape.finish().map_err(|error| ApiError::internal(&error))?))
+}
+
+#[derive(Default)]
+struct HealthCounts {
+    unhealthy_instances: usize,
+    services_down: usize,
+}
+
+impl HealthCounts {
+    /// Visits every instance, so it runs on a blocking thread.
+    fn of(published: &PublishedServices) -> Self {
+        let mut counts = Self::default();
+        for service in published.all() {
+            let enabled = || service.snapshot.instances.iter().filter(|instance| instance.enabled);
+            let unhealthy = enabled().filter(|instance| !instance.healthy).count();
+            counts.unhealthy_instances += unhealthy;
+            counts.services_down += usize::from(unhealthy > 0 && unhealthy == enabled().count());
+        }
+        counts
+    }
+}
+
+fn write_configs(scrape: &mut Scrape, configs: &ConfigService) {
+    scrape.add_single(&all::CONFIGS, configs.index().len());
+    scrape.add_single(&all::CONFIGS_LISTENED, configs.index().listened_count());
+    let listeners = configs.index().listener_counts();
+    let mut clients = scrape.metric(&all::CONFIG_CLIENTS);
+    clients.add(&["http"], listeners.long_polls);
+    clients.add(&["grpc"], listeners.connections);
+    scrape.add_single(&all::CONFIG_NOTIFICATIONS, listeners.notifications);
 }
 
 fn write_node(scrape: &mut Scrape, status: &NodeStatus, durable: &RaftOverview) {
@@ -140,6 +207,7 @@ fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
     scrape.add_single(&all::INSTANCES, counters.instances);
     scrape.add_single(&all::SUBSCRIPTIONS, counters.subscriptions);
     scrape.add_single(&all::CLIENTS, counters.clients);
+    scrape.add_single(&all::PUSHES_PENDING, counters.pending_pushes);
     scrape.add_single(&all::HELD_EMPTY_PUSHES, counters.held_empty_pushes);
     scrape.add_single(&all::HELD_SERVICES, counters.held_services);
     scrape.add_single(&all::LAST_KNOWN, counters.last_known);

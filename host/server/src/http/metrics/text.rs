@@ -1,6 +1,7 @@
 //! Collects the samples of one scrape for the Prometheus text encoder.
 
 use muster_base::histogram::DurationHistogram;
+use muster_base::request_stats::RequestTotals;
 use prometheus::TextEncoder;
 use prometheus::proto::{self, MetricFamily, MetricType};
 use std::time::Duration;
@@ -10,6 +11,8 @@ pub(super) enum MetricKind {
     Counter,
     Gauge,
     Histogram,
+    /// A count and a sum, without quantiles.
+    Summary,
 }
 
 /// The definition of a metric.
@@ -85,6 +88,7 @@ impl Scrape {
             MetricKind::Counter => MetricType::COUNTER,
             MetricKind::Gauge => MetricType::GAUGE,
             MetricKind::Histogram => MetricType::HISTOGRAM,
+            MetricKind::Summary => MetricType::SUMMARY,
         });
         self.families.push(family);
         Samples { family: self.families.last_mut(), metric }
@@ -122,6 +126,16 @@ impl Samples<'_> {
     pub(super) fn histogram(&mut self, labels: &[&str], histogram: &DurationHistogram, unit: Duration) {
         let mut sample = proto::Metric::default();
         sample.set_histogram(histogram.snapshot(unit));
+        self.push(labels, sample);
+    }
+
+    /// Adds a summary, in seconds.
+    pub(super) fn summary(&mut self, labels: &[&str], totals: RequestTotals) {
+        let mut summary = proto::Summary::default();
+        summary.set_sample_count(totals.count);
+        summary.set_sample_sum(totals.time.as_secs_f64());
+        let mut sample = proto::Metric::default();
+        sample.set_summary(summary);
         self.push(labels, sample);
     }
 
