@@ -1,6 +1,7 @@
 //! `muster completion` and `muster man`, both generated from the command definitions.
 
 use super::{Failure, exit};
+use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -18,8 +19,27 @@ pub(super) fn print_completion(
 }
 
 pub(super) fn write_man_pages(directory: &Path, command: clap::Command) -> Result<u8, Failure> {
-    let written =
-        std::fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(command, directory));
+    let mut command = command.disable_help_subcommand(true);
+    command.build();
+    let written = fs::create_dir_all(directory).and_then(|()| write_pages(directory, &command));
     written.map_err(|error| Failure::new(exit::FAILED, format!("{}: {error}", directory.display())))?;
     Ok(exit::OK)
+}
+
+fn write_pages(directory: &Path, command: &clap::Command) -> io::Result<()> {
+    let (man, mut page) = (clap_mangen::Man::new(command.clone()), Vec::new());
+    man.render(&mut page)?;
+    // The generated title omits an empty date, which shifts the later fields. Long words such as JSON
+    // examples cannot be justified, so align to the left.
+    let name = command.get_display_name().unwrap_or(command.get_name()).to_uppercase();
+    let title =
+        format!(".TH {name} 1 \"\" \"muster {}\" \"Muster Manual\"\n.ad l", env!("CARGO_PKG_VERSION"));
+    let page = String::from_utf8_lossy(&page);
+    let lines: Vec<&str> =
+        page.lines().map(|line| if line.starts_with(".TH ") { &title } else { line }).collect();
+    fs::write(directory.join(man.get_filename()), lines.join("\n") + "\n")?;
+    command
+        .get_subcommands()
+        .filter(|child| !child.is_hide_set())
+        .try_for_each(|child| write_pages(directory, child))
 }

@@ -231,6 +231,7 @@ fn completions_and_man_pages_cover_the_commands_and_name_no_file_of_the_reposito
     assert!(pages.join("muster.1").exists() && pages.join("muster-raft-remove.1").exists());
     for page in pages.read_dir().expect("pages").map(|entry| entry.expect("an entry").path()) {
         let text = std::fs::read_to_string(&page).expect("a page");
+        assert!(text.contains("\n.TH MUSTER"), "{page:?}");
         assert!(["host/", "examples/", "sdk/"].iter().all(|path| !text.contains(path)), "{page:?}");
     }
 }
