@@ -4,6 +4,7 @@ mod access;
 mod arguments;
 mod backup;
 mod check_config;
+mod columns;
 mod config;
 mod documentation;
 mod explain;
@@ -343,7 +344,7 @@ mod tests {
         const ACTIONS: &str = "serve init completion man health login logout backup restore create update delete \
             service/check register deregister enable disable set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
-            accept rollout quarantine bind unbind label unlabel rebuild recover";
+            accept rollout quarantine bind unbind label unlabel rebuild recover check-config";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();
             let is_action = |action| action == name || action == format!("{parent}/{name}");

@@ -1,6 +1,6 @@
 //! Output formats: table, JSON and YAML.
 
-use crate::explain::table;
+use crate::columns::table;
 use crate::print_line;
 use muster_base::date::format_utc;
 use muster_core::Millis;

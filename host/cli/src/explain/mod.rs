@@ -7,6 +7,7 @@ mod subscriber;
 use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
 use crate::arguments::parse_host_port;
+pub(super) use crate::columns::table;
 use crate::config::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
@@ -162,22 +163,6 @@ pub(super) fn check_source(source: &Value) -> String {
         }
         _ => "default".into(),
     }
-}
-
-/// Formats rows as aligned columns.
-pub(super) fn table(rows: &[Vec<String>]) -> String {
-    let escaped =
-        |row: &Vec<String>| row.iter().map(|cell| muster_base::escape::line(cell).into_owned()).collect();
-    let rows: Vec<Vec<String>> = rows.iter().map(escaped).collect();
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width =
-        |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
-    let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// Formats a duration in a readable unit.
