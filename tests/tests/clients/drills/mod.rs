@@ -5,6 +5,7 @@
 //! convergence time, and the longest gap between durable writes.
 
 mod configs;
+mod cutover;
 mod data_dirs;
 mod links;
 mod load;
