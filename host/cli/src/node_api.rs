@@ -48,12 +48,15 @@ pub(super) struct NodeClient {
     /// PEM file with a client certificate and its key, for mutual TLS
     #[arg(long = "cert", value_name = "FILE", env = "MUSTER_CERT")]
     cert: Option<PathBuf>,
+    /// The member whose stored login is used, if it is not this one.
+    #[arg(skip)]
+    login_url: Option<Uri>,
 }
 
 impl NodeClient {
-    /// Returns a client for another node with the same TLS options.
+    /// Returns a client for another member with the same TLS options and login.
     pub(super) fn with_url(&self, url: Uri) -> Self {
-        Self { url, ..self.clone() }
+        Self { url, login_url: Some(self.url.clone()), ..self.clone() }
     }
 
     /// Sends a request and returns the response's `data`. `path` is relative to the context path and may have
@@ -237,7 +240,7 @@ async fn exchange<T>(
         return read_response(response, connection, read).await;
     }
     let request = AdminRequest { method, target: format!("{context}{path}"), payload };
-    let identity = CliIdentity::for_server(&server.url);
+    let identity = CliIdentity::for_server(server.login_url.as_ref().unwrap_or(&server.url));
     let has_credentials = identity.has_credentials()
         || request.payload.headers.iter().any(|(name, _)| *name == AUTHORIZATION.as_str());
     let (response, connection) = send(server, &request, &identity).await?;

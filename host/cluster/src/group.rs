@@ -4,7 +4,8 @@
 //! belongs to a group, and all see the same members. The leader then admits listed members one at a time. A
 //! node with an empty data directory at the address of another member (after a disk replacement) replaces
 //! that member. Otherwise only an operator removes members: an absent member may return, and a group that
-//! shrinks automatically can split in two.
+//! shrinks automatically can split in two. A removed member that still runs is disconnected, and refused when it
+//! reconnects.
 
 use super::frame::StatusReport;
 use super::hub::ClusterHub;
@@ -152,7 +153,9 @@ impl ClusterHub {
         loop {
             let status = self.store().status();
             self.options().members.set_info("raftMetaData", raft_info(&status));
-            let action = self.membership_snapshot(&status).next_action();
+            let mut snapshot = self.membership_snapshot(&status);
+            self.exclude_removed_members(&mut snapshot).await;
+            let action = snapshot.next_action();
             match &action {
                 MembershipAction::Nothing => {}
                 MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {
@@ -192,6 +195,28 @@ impl ClusterHub {
             }
             last_action = action;
             sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Disconnects removed members, and keeps those that may have been removed from being admitted again.
+    async fn exclude_removed_members(&self, snapshot: &mut MembershipSnapshot<'_>) {
+        if snapshot.group.is_none() {
+            return;
+        }
+        for &id in &snapshot.linked {
+            let peer = snapshot.others.iter_mut().flatten().find(|peer| peer.id.0 == id);
+            let is_member = snapshot.status.members.iter().any(|member| member.id == id);
+            if is_member || peer.as_ref().is_some_and(|peer| peer.report.group != snapshot.group) {
+                continue;
+            }
+            let was_removed = self.store().was_removed(id).await;
+            if let Some(peer) = peer.filter(|_| was_removed != Some(false)) {
+                peer.linked = false;
+            }
+            if let Some(link) = self.links().get(NodeId(id)).filter(|_| was_removed == Some(true)) {
+                tracing::info!(member = id, "disconnecting a member that was removed from the raft group");
+                self.links().remove(&link);
+            }
         }
     }
 

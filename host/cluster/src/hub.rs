@@ -142,6 +142,8 @@ impl ClusterHub {
     /// # Errors
     /// See [`HubError`].
     pub async fn start(self: &Arc<Self>, listener: TcpListener) -> Result<(), HubError> {
+        // The group task may run first, and must not bootstrap as if this node were the only member.
+        self.state().members.set_addresses(&self.listed_addresses());
         let hub = self.clone();
         self.tasks.spawn("member listener", |stop| async move {
             tokio::select! {
@@ -298,11 +300,14 @@ impl ClusterHub {
         }
     }
 
+    fn listed_addresses(&self) -> Vec<String> {
+        self.options.members.list().load().iter().map(|member| member.address.clone()).collect()
+    }
+
     /// Adopts the latest member list, publishes the members' states and notifies the naming loop.
     async fn sync_members(self: &Arc<Self>) -> Result<(), DeliveryError> {
         let _in_order = self.sync_lock.lock().await;
-        let list = self.options.members.list().load_full();
-        let addresses: Vec<String> = list.iter().map(|member| member.address.clone()).collect();
+        let addresses = self.listed_addresses();
         let view = {
             let mut state = self.state();
             state.members.set_addresses(&addresses);

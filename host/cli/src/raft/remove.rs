@@ -59,6 +59,10 @@ impl RemoveMemberArgs {
     }
 
     async fn find_leader(&self) -> Result<Option<NodeClient>, String> {
+        // The local key file is only used for a loopback address, so keep the address that was given.
+        if self.server.request(Method::GET, RAFT_PATH, Bytes::new()).await?["role"] == "leader" {
+            return Ok(Some(self.server.clone()));
+        }
         let members = self.server.request(Method::GET, CLUSTER_STATUS_PATH, Bytes::new()).await?;
         let mut members = members.as_array().into_iter().flatten();
         let leader = members.find(|member| member["status"]["raft"]["role"] == "leader");

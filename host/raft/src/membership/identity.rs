@@ -211,6 +211,11 @@ impl IdentityRegistry {
         self.peers().contains_key(&node)
     }
 
+    /// Returns whether an applied entry removed `node` from the group.
+    pub(crate) async fn is_retired(&self, node: NodeId) -> Result<bool, DbError> {
+        Ok(blocking(&self.db, move |db| db.read(|txn| retired(txn, node))).await?.is_some())
+    }
+
     /// See [`Store::verify_peer`](crate::Store::verify_peer). `ping` sends a request over the current
     /// connection to the member, and returns whether it got a response in time.
     pub(crate) async fn verify_peer<F: Future<Output = bool>>(

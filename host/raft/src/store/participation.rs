@@ -72,6 +72,27 @@ impl Store {
         })
     }
 
+    /// Returns whether [`Store::verify_peer`] rejects `id` as a removed member. Returns `None` if that is not
+    /// known, as while a membership change is being applied.
+    pub fn was_removed(&self, id: u64) -> BoxFuture<'_, Option<bool>> {
+        Box::pin(async move {
+            self.ensure_intact().ok()?;
+            let is_settled = {
+                let engine = self.0.engine.load();
+                let metrics = engine.metrics.borrow();
+                let membership = &metrics.membership_config;
+                if membership.membership().get_node(&id).is_some() {
+                    return Some(false);
+                }
+                *membership.log_id() <= metrics.last_applied
+            };
+            let identity = &self.0.context.identity;
+            // Older releases present no claim, so they are never rejected.
+            let is_removed = identity.has_claim_from(id) && identity.is_retired(id).await.ok()?;
+            (is_removed || is_settled).then_some(is_removed)
+        })
+    }
+
     /// Call before closing peer connections, so that a waiting copy is not accepted in place of its original.
     pub fn begin_disconnect(&self) {
         self.0.context.identity.stopping();
