@@ -20,6 +20,10 @@ def example_probes() -> None:
     run("examples/probes/build", env={"CARGO_TARGET_DIR": str(TARGET)})
 
 
+def deployment() -> None:
+    run("tests/deploy/run")
+
+
 def drill_table() -> None:
     run("tests/drills")
 

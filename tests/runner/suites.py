@@ -118,6 +118,12 @@ EXTENDED = [
         tests=("servers::*",),
     ),
     Suite(
+        "deploy",
+        "the tarball, the Debian package, the image, the Compose file and the Helm chart",
+        tools=("kubernetes", "packaging"),
+        after=(scenarios.deployment,),
+    ),
+    Suite(
         "console",
         "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
         tools=("console",),

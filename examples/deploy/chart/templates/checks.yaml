@@ -1,0 +1,49 @@
+{{- /* Refuses values that would not work or would endanger the quorum. Renders nothing. */}}
+{{- $name := include "muster.fullname" . }}
+{{- $count := int .Values.replicaCount }}
+
+{{- if and (eq .Values.service.type "NodePort") (not .Values.service.nodePort) }}
+{{- fail "set service.nodePort: SDKs expect gRPC on the HTTP port plus 1000, so Kubernetes cannot choose the node ports" }}
+{{- end }}
+{{- if and (eq .Values.service.type "ClusterIP") (or .Values.service.nodePort .Values.service.externalTrafficPolicy) }}
+{{- fail "service.nodePort and service.externalTrafficPolicy need the service.type NodePort or LoadBalancer" }}
+{{- end }}
+{{- if and .Values.nacosService.enabled (has .Values.nacosService.name (list $name (printf "%s-headless" $name))) }}
+{{- fail (printf "the release already has a Service named %s: turn nacosService off" .Values.nacosService.name) }}
+{{- end }}
+{{- if and .Values.ingress.enabled (not .Values.ingress.hosts) }}
+{{- fail "set ingress.hosts" }}
+{{- end }}
+{{- with .Values.metrics.serviceMonitor }}
+{{- if and .enabled (eq $.Values.access.clients "login") (not .tokenSecret) }}
+{{- fail "set metrics.serviceMonitor.tokenSecret to a Secret whose key `token` is the output of: muster access key add prometheus --allow 'node/*=r'" }}
+{{- end }}
+{{- end }}
+{{- if and (eq $count 2) (not .Values.persistence.enabled) }}
+{{- fail "two members without persistence lose their quorum for good when one pod is replaced: run one or three" }}
+{{- end }}
+
+{{- /*
+The Raft group never shrinks by itself, so a member must be removed from it before its pod is deleted.
+A removed member is not ready, which is how the chart can tell.
+*/}}
+{{- $serving := list }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- range $ordinal := untilStep $count $running 1 }}
+{{- $pod := printf "%s-%d" $name $ordinal }}
+{{- range lookup "v1" "Pod" $.Release.Namespace $pod | dig "status" "conditions" list }}
+{{- if and (eq .type "Ready") (eq .status "True") }}
+{{- $serving = prepend $serving $pod }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if $serving }}
+{{- $exec := printf "kubectl exec --namespace %s" .Release.Namespace }}
+{{- $lines := list (printf "replicaCount %d would delete members that still count towards the quorum. Find the leader's pod:" $count) }}
+{{- $lines = append $lines (printf "  %s %s-0 -- muster raft status" $exec $name) }}
+{{- $lines = append $lines "Remove them from the Raft group, the leader last:" }}
+{{- range $serving }}
+{{- $lines = append $lines (printf "  %s LEADER -- muster raft remove %s.%s:7848" $exec . (include "muster.domain" $)) }}
+{{- end }}
+{{- fail (append $lines "Repeat this upgrade as soon as their pods are no longer ready." | join "\n") }}
+{{- end }}

@@ -1,0 +1,125 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "muster.fullname" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "muster.labels" . | nindent 4 }}
+spec:
+  replicas: {{ int .Values.replicaCount }}
+  serviceName: {{ include "muster.fullname" . }}-headless
+  {{- /* The first members become ready only together. Updates still replace one pod at a time. */}}
+  podManagementPolicy: Parallel
+  minReadySeconds: {{ int .Values.minReadySeconds }}
+  selector:
+    matchLabels: {{- include "muster.selectorLabels" . | nindent 6 }}
+  {{- /* Nothing below may depend on replicaCount, so that scaling restarts no member. */}}
+  template:
+    metadata:
+      labels: {{- merge (include "muster.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      annotations:
+        checksum/settings: {{ sha256sum .Values.settings | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      serviceAccountName: {{ include "muster.serviceAccountName" . }}
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- range $key := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "affinity" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- end }}
+      topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+        - topologyKey: {{ . }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "muster.selectorLabels" $ | nindent 14 }}
+        {{- end }}
+        {{- end }}
+      containers:
+        - name: muster
+          image: {{ include "muster.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: [serve]
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - {name: MUSTER_CONFIG, value: /etc/muster/muster.toml}
+            - {name: MUSTER_NODE__ADDRESS, value: "$(POD_NAME).{{ include "muster.domain" . }}"}
+            {{- /* A subdirectory, because the node cannot make the volume's root private. */}}
+            - {name: MUSTER_NODE__DATA_DIR, value: /var/lib/muster/data}
+            - {name: MUSTER_LOOKUP__TYPE, value: file}
+            {{- /* Allows a single member. A longer list still bootstraps only with all of its members. */}}
+            - {name: MUSTER_CLUSTER__BOOTSTRAP_EXPECT, value: "1"}
+            - {name: MUSTER_CLUSTER__SECRET, value: "secret:cluster"}
+            - {name: MUSTER_SECRETS__CLUSTER__FILE, value: /run/secrets/muster/cluster-secret}
+            - {name: MUSTER_ACCESS__CLIENTS, value: {{ .Values.access.clients }}}
+            - {name: MUSTER_ACCESS__BOOTSTRAP_PASSWORD, value: "secret:admin"}
+            - {name: MUSTER_SECRETS__ADMIN__FILE, value: /run/secrets/muster/admin-password}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          ports:
+            - {name: http, containerPort: 8848}
+            - {name: grpc, containerPort: 9848}
+            - {name: members, containerPort: 9849}
+          {{- /* The command follows the context path and TLS of the settings. */}}
+          startupProbe:
+            exec: {command: [muster, health, --live]}
+            {{- toYaml .Values.startupProbe | nindent 12 }}
+          livenessProbe:
+            exec: {command: [muster, health, --live]}
+            {{- toYaml .Values.livenessProbe | nindent 12 }}
+          readinessProbe:
+            exec: {command: [muster, health]}
+            {{- toYaml .Values.readinessProbe | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/muster}
+            - {name: settings, mountPath: /etc/muster, readOnly: true}
+            - {name: secrets, mountPath: /run/secrets/muster, readOnly: true}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: settings
+          configMap: {name: {{ include "muster.fullname" . }}}
+        - name: secrets
+          secret:
+            secretName: {{ include "muster.secretName" . }}
+            defaultMode: 288 # 0440
+        {{- if not .Values.persistence.enabled }}
+        - {name: data, emptyDir: {}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  {{- if .Values.persistence.enabled }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size }}
+  {{- end }}

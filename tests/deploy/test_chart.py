@@ -1,0 +1,128 @@
+"""The Helm chart, installed by Helm into a real API server."""
+
+import re
+import unittest
+
+from containers import find_leader
+from kube import CORE, NAMESPACE, ApiServer, Release
+from support import DEPLOY, eventually, http, refusal, run, version
+
+DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+MONITORS = f"/apis/monitoring.coreos.com/v1/namespaces/{NAMESPACE}/servicemonitors"
+BUDGETS = f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets"
+
+
+class Values(unittest.TestCase):
+    def test_the_chart_has_the_version_of_the_binary(self):
+        self.assertIn(f"appVersion: {version()}\n", run("helm", "show", "chart", DEPLOY / "chart"))
+
+    def test_wrong_values_are_refused_by_name(self):
+        for values, message in {
+            "replicaCuont=3": "replicaCuont",
+            "persistence.sise=1Gi": "sise",
+            "access.clients=opne": "clients",
+            "image.repository=": "set image.repository",
+            "service.type=NodePort": "set service.nodePort",
+            "metrics.serviceMonitor.enabled=true": "tokenSecret",
+            "replicaCount=2,persistence.enabled=false": "lose their quorum",
+        }.items():
+            with self.subTest(values):
+                command = ["helm", "template", DEPLOY / "chart", "--set=image.repository=registry.invalid/muster"]
+                self.assertIn(message, refusal(*command, f"--set={values}"))
+
+
+class Installed(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.api = ApiServer()
+        cls.addClassCleanup(cls.api.stop)
+
+    def test_every_option_is_accepted_beside_another_release(self):
+        schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+        definition = {
+            "group": "monitoring.coreos.com",
+            "scope": "Namespaced",
+            "names": {"plural": "servicemonitors", "kind": "ServiceMonitor"},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+        }
+        self.api.call("POST", DEFINITIONS, {"metadata": {"name": "servicemonitors.monitoring.coreos.com"}, "spec": definition})
+        plain, full = Release(self.api, "plain"), Release(self.api, "full")
+        run(*plain.helm_upgrade("replicaCount=1", "persistence.enabled=false", "existingSecret=own"))
+        eventually(lambda: "servicemonitors" in self.api.request("GET", "/apis/monitoring.coreos.com/v1")[1], str)
+        options = [
+            "service.type=NodePort,service.nodePort=30848,service.externalTrafficPolicy=Local,nacosService.enabled=true",
+            "ingress.enabled=true,ingress.className=web,ingress.hosts={muster.example},ingress.tls[0].secretName=tls",
+            "metrics.serviceMonitor.enabled=true,metrics.serviceMonitor.tokenSecret=key,metrics.serviceMonitor.labels.team=a",
+            "imagePullSecrets[0].name=pull,nodeSelector.disk=ssd,tolerations[0].operator=Exists,podLabels.a=b,podAnnotations.c=d",
+            "extraEnv[0].name=A,extraEnv[0].value=b,extraEnvFrom[0].secretRef.name=more,persistence.storageClass=fast",
+            "extraVolumes[0].name=tls,extraVolumes[0].secret.secretName=tls",
+            "extraVolumeMounts[0].name=tls,extraVolumeMounts[0].mountPath=/run/tls",
+        ]
+        run(*full.helm_upgrade(*options))
+        for release in (plain, full):
+            self.api.call("POST", f"{CORE}/pods?fieldValidation=Strict", release.pod(0))
+
+        def ports(service, key):
+            return [port[key] for port in self.api.call("GET", f"{CORE}/services/{service}")["spec"]["ports"]]
+
+        self.assertEqual(ports("full-muster", "nodePort"), [30848, 31848])
+        self.assertEqual(ports("nacos-cs", "port"), [8848, 9848])
+        self.assertEqual(self.api.call("GET", f"{BUDGETS}/full-muster")["spec"]["maxUnavailable"], 1)
+        self.assertEqual(self.api.request("GET", f"{BUDGETS}/plain-muster")[0], 404)
+        self.assertEqual(self.api.request("GET", f"{CORE}/secrets/plain-muster")[0], 404)
+        selector = self.api.call("GET", f"{MONITORS}/full-muster")["spec"]["selector"]["matchLabels"]
+        services = [item["metadata"] for item in self.api.call("GET", f"{CORE}/services")["items"]]
+        scraped = [service["name"] for service in services if selector.items() <= service["labels"].items()]
+        self.assertEqual(scraped, ["full-muster-headless"])
+
+        # The server does refuse a misspelt field, and a pod that is not restricted.
+        self.assertIn("runAsUsr", refusal(*plain.helm_upgrade("podSecurityContext.runAsUsr=1")))
+        pod = full.pod(1)
+        del pod["spec"]["containers"][0]["securityContext"]["capabilities"]
+        self.assertIn("violates PodSecurity", self.api.request("POST", f"{CORE}/pods", pod)[1])
+
+    def test_pods_form_a_cluster_and_keep_their_data_through_restarts_and_scaling(self):
+        release = Release(self.api, "muster")
+        pods = release.pods
+        self.addCleanup(lambda: [pod.stop() for pod in pods.values()])
+        notes = run(*release.helm_upgrade())
+        release.reconcile()
+        template, secret = release.stateful_set()["spec"]["template"], release.secret("muster")
+        login = f"username=nacos&password={secret['admin-password'].decode()}"
+        eventually(lambda: http(f"{pods[1].url}/v1/auth/login", login)[0] == 200, pods[1].log)
+        self.assertEqual(http(f"{pods[1].url}/v1/cs/configs?dataId=a&group=g")[0], 403)
+        first_steps = re.findall(r"kubectl exec .* muster-0 -- (.*)", notes)
+        self.assertEqual(len(first_steps), 4, notes)
+        for command in first_steps:
+            pods[0].run(*command.replace("'", "").split(), stdin="a long user password")
+        pods[2].run("muster", "config", "set", "before", stdin="three members")
+
+        # A replaced pod has another address and is the same member. This also moves the leadership to a pod that will leave.
+        members = pods[0].raft()["members"]
+        release.delete(0)
+        release.reconcile()
+        self.assertEqual(pods[0].raft()["members"], members)
+
+        instructions = refusal(*release.helm_upgrade("replicaCount=1"))
+        self.assertEqual(release.stateful_set()["spec"]["replicas"], 3)
+        removals = {int(ordinal): command for command, ordinal in re.findall(r"LEADER -- (.* muster-(\d)\S+)", instructions)}
+        self.assertEqual(list(removals), [2, 1], instructions)
+        leader = find_leader(list(pods.values()))
+        for ordinal in sorted(removals, key=lambda ordinal: pods[ordinal] is leader):
+            leader.run("muster", "config", "set", f"without-{ordinal}", stdin="during the scale-down")
+            leader.run(*removals[ordinal].split())
+            release.wait_ready(ordinal, is_ready=False)
+        run(*release.helm_upgrade("replicaCount=1"))
+        release.reconcile()
+        self.assertEqual((release.stateful_set()["spec"]["template"], release.secret("muster")), (template, secret))
+        release.delete(0)
+        release.reconcile()
+        pods[0].run("muster", "config", "set", "after", stdin="one member")
+
+        for ordinal in removals:
+            release.delete_volume(ordinal)
+        run(*release.helm_upgrade())
+        release.reconcile()
+        during = dict.fromkeys(["without-1", "without-2"], "during the scale-down")
+        for name, content in {"before": "three members", **during, "after": "one member"}.items():
+            self.assertEqual(pods[2].run("muster", "config", "get", name).strip(), content)
