@@ -7,7 +7,19 @@ import subprocess
 import sys
 import unittest
 
-from support import DEPLOY, ENVIRONMENT, PACKAGES, PLUGIN_CACHE, TIMEOUT, artefact, http, new_directory, refusal, run, set_up_network
+from support import (
+    DEPLOY,
+    ENVIRONMENT,
+    PACKAGES,
+    PLUGIN_CACHE,
+    TIMEOUT,
+    artefact,
+    http,
+    new_directory,
+    refusal,
+    run,
+    set_up_network,
+)
 
 # Installs the package into a copy-on-write view of this machine, in a mount namespace.
 IN_OVERLAY = """
@@ -113,7 +125,10 @@ class Packages(unittest.TestCase):
         self.assertIn("data remains in /var/lib/muster", output)
 
     def test_lintian_reports_no_error_or_warning(self):
-        run("nice", "lintian", "--fail-on", "error,warning", "--allow-root", artefact(".deb"))
+        # The tests' package is not compressed, and looking for typing errors in its binary takes long.
+        skipped = ["--suppress-tags=uses-no-compression-for-control-tarball,uses-no-compression-for-data-tarball"]
+        skipped += ["--dont-check-part=binaries/spelling"]
+        run("lintian", "--fail-on=error,warning", "--allow-root", *skipped, artefact(".deb"))
 
     def test_systemd_accepts_the_unit_and_rates_it_as_hardened(self):
         root = unpacked_deb()
