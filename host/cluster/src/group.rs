@@ -150,11 +150,12 @@ impl ClusterHub {
     /// Bootstraps the group and admits members until shutdown.
     pub(super) async fn maintain_group(self: &Arc<Self>) {
         let mut last_action = MembershipAction::Nothing;
+        let mut disconnected = BTreeSet::new();
         loop {
             let status = self.store().status();
             self.options().members.set_info("raftMetaData", raft_info(&status));
             let mut snapshot = self.membership_snapshot(&status);
-            self.exclude_removed_members(&mut snapshot).await;
+            self.exclude_removed_members(&mut snapshot, &mut disconnected).await;
             let action = snapshot.next_action();
             match &action {
                 MembershipAction::Nothing => {}
@@ -198,24 +199,31 @@ impl ClusterHub {
         }
     }
 
-    /// Disconnects removed members, and keeps those that may have been removed from being admitted again.
-    async fn exclude_removed_members(&self, snapshot: &mut MembershipSnapshot<'_>) {
-        if snapshot.group.is_none() {
-            return;
-        }
+    /// Keeps removed members from being admitted over a connection that predates their removal.
+    ///
+    /// Each is disconnected once and recorded in `disconnected`. The handshake decides whether it may return.
+    async fn exclude_removed_members(
+        &self,
+        snapshot: &mut MembershipSnapshot<'_>,
+        disconnected: &mut BTreeSet<u64>,
+    ) {
+        let members = &snapshot.status.members;
+        let is_member = |id: u64| members.iter().any(|member| member.id == id);
+        disconnected.retain(|id| !is_member(*id));
         for &id in &snapshot.linked {
-            let peer = snapshot.others.iter_mut().flatten().find(|peer| peer.id.0 == id);
-            let is_member = snapshot.status.members.iter().any(|member| member.id == id);
-            if is_member || peer.as_ref().is_some_and(|peer| peer.report.group != snapshot.group) {
+            if snapshot.group.is_none() || is_member(id) || disconnected.contains(&id) {
                 continue;
             }
             let was_removed = self.store().was_removed(id).await;
-            if let Some(peer) = peer.filter(|_| was_removed != Some(false)) {
-                peer.linked = false;
+            if was_removed == Some(false) {
+                continue;
             }
-            if let Some(link) = self.links().get(NodeId(id)).filter(|_| was_removed == Some(true)) {
+            let peers = snapshot.others.iter_mut().flatten();
+            peers.filter(|peer| peer.id.0 == id).for_each(|peer| peer.linked = false);
+            if let (Some(true), Some(link)) = (was_removed, self.links().get(NodeId(id))) {
                 tracing::info!(member = id, "disconnecting a member that was removed from the raft group");
                 self.links().remove(&link);
+                disconnected.insert(id);
             }
         }
     }

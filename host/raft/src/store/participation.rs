@@ -72,8 +72,8 @@ impl Store {
         })
     }
 
-    /// Returns whether [`Store::verify_peer`] rejects `id` as a removed member. Returns `None` if that is not
-    /// known, as while a membership change is being applied.
+    /// Returns whether `id` was removed from the group, or `None` if that is not known, as while a membership
+    /// change is being applied.
     pub fn was_removed(&self, id: u64) -> BoxFuture<'_, Option<bool>> {
         Box::pin(async move {
             self.ensure_intact().ok()?;
@@ -86,9 +86,7 @@ impl Store {
                 }
                 *membership.log_id() <= metrics.last_applied
             };
-            let identity = &self.0.context.identity;
-            // Older releases present no claim, so they are never rejected.
-            let is_removed = identity.has_claim_from(id) && identity.is_retired(id).await.ok()?;
+            let is_removed = self.0.context.identity.is_retired(id).await.ok()?;
             (is_removed || is_settled).then_some(is_removed)
         })
     }
