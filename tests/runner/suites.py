@@ -172,6 +172,7 @@ DEFAULT_THREADS = 2
 # Tests that keep a core busy run after the others of their program, so that they do not delay timers that those observe.
 CPU_HEAVY = (
     "cli::host_limits::the_plugin_pool_fits*",
+    "cli::import::a_killed_import_*",
     "clients::drills::*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",

@@ -4,6 +4,7 @@ use super::DEADLINE;
 use muster_tests::login::{UserSession, admin_password, log_in, start_with_auth, token_of};
 use muster_tests::node::binary;
 use muster_tests::process::{Process, run, wait_for_line};
+use muster_tests::proxy::Proxy;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Request, encode, eventually};
 use serde_json::{Value, json};
@@ -306,4 +307,32 @@ fn follow_copies_changes_until_they_are_made_here() {
     follower.terminate();
     let (status, output) = follower.finish(DEADLINE);
     assert!(status.success(), "{output}");
+}
+
+#[test]
+fn follow_keeps_an_ephemeral_instance_disabled_and_ends_when_the_name_moves() {
+    let (source, node) = (Node::start(), Node::start());
+    let name = Proxy::for_clients(source.port());
+    let no_expiry =
+        encode(r#"{"preserved.heart.beat.timeout":"600000","preserved.ip.delete.timeout":"600000"}"#);
+    let instance = |port: u16| {
+        format!("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port={port}&metadata={no_expiry}")
+    };
+    source.post(instance(1)).ok();
+    source.post(instance(2)).ok();
+    source.put(format!("{}&enabled=false", instance(2))).ok();
+    let ports = || {
+        let list = node.get("/nacos/v1/ns/instance/list?serviceName=web").json();
+        list["hosts"].as_array().expect("hosts").iter().map(|host| host["port"].clone()).collect::<Value>()
+    };
+    let mut follower = start(&node, &format!("http://127.0.0.1:{} --follow --interval 100ms", name.port()));
+    wait_for_line(&follower.log, "caught up", DEADLINE);
+    assert_eq!(ports(), json!([1]));
+
+    name.repoint(node.port());
+    let (status, output) = follower.finish(DEADLINE);
+    assert!(status.success() && output.contains("the source is now this cluster"), "{output}");
+    node.post(instance(2)).ok();
+    node.post(instance(1)).ok();
+    assert_eq!(ports(), json!([1]));
 }
