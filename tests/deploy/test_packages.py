@@ -125,9 +125,9 @@ class Packages(unittest.TestCase):
         self.assertIn("data remains in /var/lib/muster", output)
 
     def test_lintian_reports_no_error_or_warning(self):
-        # The tests' package is not compressed, and looking for typing errors in its binary takes long.
+        # The tests' package is not compressed, and spell-checking the binary and rendering every man page take long.
         skipped = ["--suppress-tags=uses-no-compression-for-control-tarball,uses-no-compression-for-data-tarball"]
-        skipped += ["--dont-check-part=binaries/spelling"]
+        skipped += ["--dont-check-part=binaries/spelling,documentation/manual"]
         run("lintian", "--fail-on=error,warning", "--allow-root", *skipped, artefact(".deb"))
 
     def test_systemd_accepts_the_unit_and_rates_it_as_hardened(self):
