@@ -39,12 +39,10 @@ QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", 
 DEFAULT = [
     Suite(
         "lint",
-        "rustfmt, clippy, rustdoc, frozen interfaces, module cycles, coverage of Nacos's behaviour",
+        "rustfmt, clippy, frozen interfaces, module cycles, coverage of Nacos's behaviour",
         background=(
             checks.rustfmt,
             checks.clippy,
-            checks.rustdoc,
-            checks.core_without_io,
             checks.frozen_interfaces,
             checks.unified_features,
             checks.module_cycles,
@@ -76,9 +74,18 @@ DEFAULT = [
 EXTENDED = [
     Suite(
         "checks",
-        "licences and sources of crates; Python, shell and TypeScript linters; alert rules; links in the docs",
+        "rustdoc; core without I/O; licences and sources of crates; Python, shell and TypeScript linters; alert rules; links in the docs",
         tools=("linters",),
-        background=(checks.dependencies, checks.python, checks.shell, checks.typescript, checks.alert_rules, checks.links),
+        background=(
+            checks.rustdoc,
+            checks.core_without_io,
+            checks.dependencies,
+            checks.python,
+            checks.shell,
+            checks.typescript,
+            checks.alert_rules,
+            checks.links,
+        ),
         needs_build=False,
     ),
     Suite(
