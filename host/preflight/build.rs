@@ -1,7 +1,4 @@
-//! Stops the build early if the WebAssembly target of the bundled plugins is missing.
-//!
-//! Cargo first compiles the crates that most others depend on, so `plugins/bundle` would notice only
-//! minutes later.
+//! Fails if the WebAssembly target of the bundled plugins is missing.
 
 #![allow(clippy::print_stdout, reason = "build scripts communicate with Cargo through stdout")]
 
