@@ -3,6 +3,7 @@
 import argparse
 import time
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from . import programs, suites
@@ -37,9 +38,15 @@ def main() -> int:
         for suite in chosen:
             for step in suite.background:
                 background.submit(suite.name, partial(run_step, step))
-        for suite in chosen:
-            announce(suite.name, began)
-            results.append((suite.name, run_suite(suite, built, background)))
+        with ThreadPoolExecutor() as pool:
+            idle = []
+            for suite in chosen:
+                announce(suite.name, began)
+                if suite.is_idle:
+                    idle.append((suite.name, pool.submit(run_suite, suite, built, background)))
+                else:
+                    results.append((suite.name, run_suite(suite, built, background)))
+            results += [(name, future.result()) for name, future in idle]
         results += background.results()
     except CheckError as error:
         print(f"FAILED {error}", flush=True)

@@ -29,6 +29,8 @@ class Suite:
     # steps without a deadline, which run beside the tests of all suites
     background: tuple[Step, ...] = ()
     needs_build: bool = True
+    # Its tests only wait, so the following suites start at once.
+    is_idle: bool = False
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
@@ -102,6 +104,7 @@ EXTENDED = [
             "conformance::service::n147_an_*",
             *(f"conformance::udp::{name}_*" for name in ("n200", "n201")),
         ),
+        is_idle=True,
     ),
     Suite(
         "sdks",
