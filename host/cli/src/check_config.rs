@@ -1,6 +1,7 @@
 //! `muster check-config`: validates the settings without opening a port or writing a file.
 
 use super::{Failure, exit, print_line, runtime};
+use crate::output::OutputArgs;
 use muster_events::hooks::HookRunner;
 use muster_registry::filters::PushFilters;
 use muster_registry::lookup::{LookupGrants, PluginSource};
@@ -10,71 +11,88 @@ use muster_registry::secrets::SecretStore;
 use muster_server::node::member_key;
 use muster_settings::Settings;
 use muster_wasm::{PluginHost, PluginHostOptions};
+use serde_json::json;
 use std::path::Path;
 
-/// Collected error messages.
+/// Messages about the settings.
 #[derive(Default)]
-struct ValidationErrors(Vec<String>);
+struct Findings {
+    hints: Vec<String>,
+    warnings: Vec<String>,
+    errors: Vec<String>,
+}
 
-impl ValidationErrors {
+impl Findings {
     fn record<T, E: std::fmt::Display>(&mut self, result: Result<T, E>) -> Option<T> {
-        result.map_err(|error| self.0.push(error.to_string())).ok()
+        result.map_err(|error| self.errors.push(error.to_string())).ok()
     }
 }
 
-pub(super) fn run(file: Option<&Path>) -> Result<u8, Failure> {
-    let settings = Settings::discover(file).map_err(|error| Failure::new(exit::USAGE, error))?;
-    let file = settings.file.as_deref().unwrap_or(Path::new("environment"));
-    for hint in &settings.hints {
-        print_line(&format!("{}: hint: {hint}", file.display()));
+pub(super) fn run(file: Option<&Path>, output: OutputArgs) -> Result<u8, Failure> {
+    let mut findings = Findings::default();
+    let settings = findings.record(Settings::discover(file));
+    if let Some(settings) = &settings {
+        validate(settings, &mut findings)?;
     }
-    let mut errors = ValidationErrors::default();
-    let secrets = errors.record(SecretStore::load(&settings.secrets));
-    let secrets = secrets.map(|secrets| secrets.with_grants(settings.plugins.granted_secrets()));
-    errors.record(muster_server::node::grpc_tls(&settings));
-    errors.record(muster_server::node::http_tls(&settings));
-    errors.record(muster_server::node::rate_limits(&settings));
-    if let Some(secrets) = &secrets {
-        errors.record(member_key(&settings, secrets));
-        errors.record(muster_server::node::bootstrap_password(&settings, secrets));
-        if let Some(tokens) = errors.record(muster_server::node::nacos_tokens(&settings, secrets)).flatten() {
-            let date = muster_base::clock::Clock::system().date();
-            print_line(&format!("{}: warning: {}", file.display(), tokens.describe(date)));
-        }
+    let Findings { hints, warnings, errors } = findings;
+    if output.is_structured() {
+        let errors: Vec<_> = errors.iter().flat_map(|error| error.lines()).collect();
+        let report =
+            json!({"valid": errors.is_empty(), "errors": errors, "warnings": warnings, "hints": hints});
+        print_line(&output.format(&report));
+        return Ok(if errors.is_empty() { exit::OK } else { exit::USAGE });
     }
-    runtime()?.block_on(validate_plugins(file, &settings, secrets, &mut errors));
-    if !errors.0.is_empty() {
-        return Err(Failure::new(exit::USAGE, errors.0.join("\n")));
+    let file = settings.as_ref().and_then(|settings| settings.file.as_deref());
+    let file = file.unwrap_or(Path::new("environment")).display();
+    hints.iter().for_each(|hint| print_line(&format!("{file}: hint: {hint}")));
+    warnings.iter().for_each(|warning| print_line(&format!("{file}: warning: {warning}")));
+    if !errors.is_empty() {
+        return Err(Failure::new(exit::USAGE, errors.join("\n")));
     }
-    print_line(&format!("{}: valid", file.display()));
+    print_line(&format!("{file}: valid"));
     Ok(exit::OK)
 }
 
+fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure> {
+    findings.hints.extend(settings.hints.iter().map(ToString::to_string));
+    let secrets = findings.record(SecretStore::load(&settings.secrets));
+    let secrets = secrets.map(|secrets| secrets.with_grants(settings.plugins.granted_secrets()));
+    findings.record(muster_server::node::grpc_tls(settings));
+    findings.record(muster_server::node::http_tls(settings));
+    findings.record(muster_server::node::rate_limits(settings));
+    if let Some(secrets) = &secrets {
+        findings.record(member_key(settings, secrets));
+        findings.record(muster_server::node::bootstrap_password(settings, secrets));
+        if let Some(tokens) = findings.record(muster_server::node::nacos_tokens(settings, secrets)).flatten()
+        {
+            let date = muster_base::clock::Clock::system().date();
+            findings.warnings.push(tokens.describe(date));
+        }
+    }
+    runtime()?.block_on(validate_plugins(settings, secrets, findings));
+    Ok(())
+}
+
 /// Validates the plugins, then the named checks, filters and member lookup if the plugins and secrets loaded.
-async fn validate_plugins(
-    file: &Path,
-    settings: &Settings,
-    secrets: Option<SecretStore>,
-    errors: &mut ValidationErrors,
-) {
+async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, findings: &mut Findings) {
     // Compile without a cache: this command must not write to the node's.
     let options = PluginHostOptions { cache_dir: None, ..plugins::host_options(settings) };
-    let Some(host) = errors.record(PluginHost::new(options)) else { return };
+    let Some(host) = findings.record(PluginHost::new(options)) else { return };
     let Some(PluginSelection { components, skipped: skipped_files, .. }) =
-        errors.record(PluginSelection::from_settings(settings))
+        findings.record(PluginSelection::from_settings(settings))
     else {
         return;
     };
     for skipped in skipped_files {
-        print_line(&format!("{}: warning: the node will skip this file: {}", file.display(), skipped.error));
+        findings.warnings.push(format!("the node will skip this file: {}", skipped.error));
     }
     let granted = LookupGrants::from_components(&components, &settings.lookup.kind);
-    let loaded = errors.record(plugins::load(&host, components).await);
+    let loaded = findings.record(plugins::load(&host, components).await);
     let Some((secrets, _)) = secrets.zip(loaded) else { return };
-    errors.record(muster_registry::named_checks::validate(settings, &host, &secrets).await);
-    errors.record(PushFilters::load(&host, &secrets, &settings.filters, &settings.subscribers).await);
-    errors.record(
+    findings.record(muster_registry::named_checks::validate(settings, &host, &secrets).await);
+    findings.record(PushFilters::load(&host, &secrets, &settings.filters, &settings.subscribers).await);
+    findings.record(
         HookRunner { plugins: host.clone(), secrets: secrets.clone() }.validate(&settings.hooks).await,
     );
-    errors.record(PluginSource::new(&host, &secrets, settings, granted, "127.0.0.1", 8848).await);
+    findings.record(PluginSource::new(&host, &secrets, settings, granted, "127.0.0.1", 8848).await);
 }

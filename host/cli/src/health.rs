@@ -1,8 +1,8 @@
 //! `muster health`: probes the node on this machine, for container runtimes and scripts.
 
-use super::config::output::OutputArgs;
 use super::node_api::request_over;
 use super::{Failure, arguments, exit, local_node, print_line, runtime};
+use crate::output::OutputArgs;
 use http::Request;
 use http::header::HOST;
 use http_body_util::Full;

@@ -17,6 +17,7 @@ mod log;
 mod lookup;
 mod naming;
 mod node_api;
+mod output;
 mod plugin;
 mod plugin_failures;
 mod probe;
@@ -95,6 +96,8 @@ enum Command {
         /// Settings file. Default: the settings that serve would use
         #[arg(value_name = "FILE")]
         file: Option<PathBuf>,
+        #[command(flatten)]
+        output: output::OutputArgs,
     },
     /// Check whether the node on this machine is ready
     ///
@@ -259,7 +262,7 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Serve { config } => serve::run(config.as_deref(), release_memory),
         Command::Init(init) => init::run(&init),
         Command::Health(health) => health::run(&health),
-        Command::CheckConfig { file } => check_config::run(file.as_deref()),
+        Command::CheckConfig { file, output } => check_config::run(file.as_deref(), output),
         Command::Status(status) => status::run(&status),
         Command::Explain { command } => explain::run(command),
         Command::Service { command } => naming::service::run(&command),
@@ -341,10 +344,10 @@ mod tests {
     #[test]
     fn commands_that_print_data_have_an_output_format() {
         /// Commands that print only progress, a confirmation, or the content of a file.
-        const ACTIONS: &str = "serve init completion man health login logout backup restore create update delete \
+        const ACTIONS: &str = "serve init completion man login logout backup restore create update delete \
             service/check register deregister enable disable set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
-            accept rollout quarantine bind unbind label unlabel rebuild recover check-config";
+            accept rollout quarantine bind unbind label unlabel rebuild recover";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();
             let is_action = |action| action == name || action == format!("{parent}/{name}");

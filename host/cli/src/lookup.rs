@@ -1,8 +1,8 @@
 //! `muster lookup`: tries the lookup in each member's settings file, and switches to it.
 
-use super::config::output::{OutputArgs, rows};
 use super::node_api::NodeClient;
 use super::{Failure, escaped, exit, print_line, runtime};
+use crate::output::{OutputArgs, rows};
 use http::Method;
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 use super::arguments::{deadline, parse_host_port, parse_plugin_settings};
 use super::plugin::load;
 use super::{Failure, exit, print_line, runtime};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Outcome, Target, Verdict};
 use muster_registry::secrets::SecretStore;

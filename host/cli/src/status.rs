@@ -4,7 +4,7 @@ use super::access::lockouts::{self, AccessStatus};
 use super::node_api::NodeClient;
 use super::plugin_failures::PluginFailuresReport;
 use super::{Failure, exit, print_line, runtime};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_server::{MAX_LAG_ENTRIES, MIN_FREE_BYTES};

@@ -36,6 +36,7 @@ fn commands_print_json() {
     for (code, line, pointer, expected) in [
         (0, "status", "/well", json!(true)),
         (0, "raft status", "/leader", node.get("/nacos/v3/admin/core/ops/raft").data()["leader"].clone()),
+        (2, "check-config two", "/valid", json!(false)),
         (0, "plugin filters", "", json!([])),
         (0, "plugin labels", "", json!([])),
         (0, "plugin status TCP", "/0/name", json!("TCP")),

@@ -1,8 +1,8 @@
 //! `muster audit`: prints the audit log.
 
 use super::{form, run_async};
-use crate::config::output::{OutputArgs, date};
 use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, date};
 use crate::{Failure, exit, print_line};
 use http::Method;
 use serde_json::Value;

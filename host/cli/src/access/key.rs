@@ -1,8 +1,8 @@
 //! `muster access key`.
 
 use super::form;
-use crate::config::output::{OutputArgs, date, rows};
 use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, date, rows};
 use crate::{eprint_line, print_line};
 use http::Method;
 use serde_json::Value;

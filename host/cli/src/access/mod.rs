@@ -12,7 +12,7 @@ pub(super) use login::{LoginArgs, LogoutArgs, log_in, log_out};
 
 use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use form_urlencoded::Serializer;
 use http::Method;
 use muster_server::permissions::{ApiPermission, apis};

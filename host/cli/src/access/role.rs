@@ -1,8 +1,8 @@
 //! `muster access role`.
 
 use super::form;
-use crate::config::output::{OutputArgs, rows};
 use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, rows};
 use crate::print_line;
 use http::Method;
 use serde_json::Value;

@@ -1,9 +1,9 @@
 //! `muster access user`.
 
 use super::form;
-use crate::config::output::{OutputArgs, rows};
 use crate::identity::password;
 use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, rows};
 use crate::print_line;
 use http::Method;
 use serde_json::{Value, json};

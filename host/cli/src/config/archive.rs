@@ -1,7 +1,7 @@
 //! Export and import of configuration archives.
 
-use super::output::OutputArgs;
 use super::{ConfigScopeArgs, PATH, encode_query, namespace, read_bytes};
+use crate::output::OutputArgs;
 use crate::{eprint_line, print_line};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;

@@ -1,8 +1,8 @@
 //! Reads, publishes, deletes and rolls back a single configuration.
 
-use super::output::{OutputArgs, print_raw};
 use super::{ConfigKeyArgs, PATH, encode_query, list, namespace, read_text};
 use crate::node_api::{Headers, read_envelope};
+use crate::output::{OutputArgs, print_raw};
 use crate::print_line;
 use http::Method;
 use muster_core::config::{ConfigType, GrayRule, check_rule, split_list};

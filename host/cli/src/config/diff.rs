@@ -1,8 +1,8 @@
 //! `muster config diff`.
 
-use super::output::{OutputArgs, print_raw};
 use super::{ConfigKeyArgs, content, list, read_text};
 use crate::exit;
+use crate::output::{OutputArgs, print_raw};
 use serde_json::json;
 use similar::TextDiff;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
 //! `muster config list`, `search` and `history`.
 
-use super::output::{OutputArgs, date, rows};
 use super::{ConfigKeyArgs, ConfigScopeArgs, PATH, encode_query};
 use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, date, rows};
 use crate::print_line;
 use http::Method;
 use hyper::body::Bytes;

@@ -1,7 +1,7 @@
 //! `muster config listen`: long-polls for changes, like a client.
 
-use super::output::{WatchFormat, date};
 use super::{ConfigKeyArgs, encode_query};
+use crate::output::{WatchFormat, date};
 use crate::print_line;
 use http::{Method, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};

@@ -6,16 +6,15 @@ mod diff;
 mod list;
 mod listen;
 mod namespace;
-pub(super) mod output;
 mod quota;
 
 use super::node_api::NodeClient;
 use super::{Failure, exit, runtime};
+use crate::output::OutputArgs;
 use form_urlencoded::Serializer;
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::config::canonical_namespace;
-use output::OutputArgs;
 use serde_json::Value;
 use std::io;
 use std::path::{Path, PathBuf};

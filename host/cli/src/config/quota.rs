@@ -1,7 +1,7 @@
 //! `muster config quota`.
 
-use super::output::{OutputArgs, rows};
 use super::{ConfigScopeArgs, Fields, PATH, encode_query};
+use crate::output::{OutputArgs, rows};
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::ids::PUBLIC;

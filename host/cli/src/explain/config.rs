@@ -1,8 +1,8 @@
 //! `muster explain config` and `muster explain listener`.
 
 use super::{display_value, exit_code, format_duration, table};
-use crate::config::output::OutputArgs;
 use crate::node_api::NodeClient;
+use crate::output::OutputArgs;
 use crate::{Failure, exit, print_line, runtime};
 use form_urlencoded::Serializer;
 use http::Method;

@@ -8,7 +8,7 @@ use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
 use crate::arguments::parse_host_port;
 pub(super) use crate::columns::table;
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC};

@@ -1,8 +1,8 @@
 //! The arguments of `muster import`, and the source that they name.
 
 use super::progress::Progress;
-use crate::config::output::OutputArgs;
 use crate::node_api::NodeClient;
+use crate::output::OutputArgs;
 use crate::{Failure, exit, identity};
 use http::Uri;
 use muster_base::clock::Clock;

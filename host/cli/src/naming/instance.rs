@@ -4,8 +4,8 @@ use super::client::{
     InstanceState, InstanceValues, Request, ServiceClient, ServiceState, format_address, format_pairs,
 };
 use super::scope::{ServiceArgs, pair};
-use crate::config::output::{OutputArgs, rows};
 use crate::explain::table;
+use crate::output::{OutputArgs, rows};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use muster_core::facts;
 use muster_core::ids::DEFAULT_CLUSTER;

@@ -3,8 +3,8 @@
 use super::client::{CheckState, Pairs, Request, ServiceState, format_pairs, or_dash};
 use super::scope::{NamingScopeArgs, ServiceArgs, pair};
 use super::watch;
-use crate::config::output::{OutputArgs, WatchFormat, rows};
 use crate::explain::{check_source, display_value, table};
+use crate::output::{OutputArgs, WatchFormat, rows};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use http::Method;
 use muster_core::config::WildcardPattern;

@@ -1,8 +1,8 @@
 //! `muster service watch`: prints the changes of a service's instances.
 
 use super::client::{InstanceState, ServiceClient, format_pairs};
-use crate::config::output::{WatchFormat, print_raw};
 use crate::eprint_line;
+use crate::output::{WatchFormat, print_raw};
 use muster_base::clock::Clock;
 use muster_base::date::format_utc;
 use muster_base::escape;

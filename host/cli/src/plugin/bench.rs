@@ -5,7 +5,7 @@ use super::check::{SECRET_MARKER, closing_target};
 use super::list::CandidateList;
 use super::{Failure, failed, load_one};
 use crate::arguments::parse_plugin_settings;
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::{PluginKind, Settings};
 use muster_wasm::{CheckCall, LiveCall, LookupCall, LookupFiles, LookupNames, PluginHost, PluginHostOptions};

@@ -1,7 +1,7 @@
 //! `muster plugin diff`: compares the capabilities of two versions.
 
 use super::{Failure, PluginLocation, failed, load_component, locate};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_registry::plugins::PluginComponent;
 use muster_trust::{Capabilities, CapabilityChange, CapabilityDifference, Package, differences};

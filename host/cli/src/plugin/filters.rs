@@ -5,7 +5,7 @@ use super::super::{Failure, exit, print_line, runtime};
 use super::failed;
 use super::versions::{PATH, encode};
 use crate::arguments::deadline;
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use serde_json::Value;

@@ -12,7 +12,7 @@
 use super::call::LoadedPlugin;
 use super::run::read;
 use super::{Failure, failed, usage};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use muster_wasm::{CallTrace, TargetFault, TraceEnd, TraceInput, TraceStep};

@@ -4,7 +4,7 @@ use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
 use super::failed;
 use super::versions::{PATH, encode};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! `muster plugin inspect` and `list`: describe plugins without running them.
 
 use super::{Failure, PluginLocation, failed, host, load_component, locate};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use crate::{eprint_line, exit, print_line, runtime};
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
 use muster_registry::plugins::{self, PluginComponent};

@@ -4,7 +4,7 @@ use super::super::Failure;
 use super::super::node_api::NodeClient;
 use super::filters::{ListFormat, request_and_print};
 use super::versions::encode;
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use http::Method;
 use serde_json::{Map, Value};
 

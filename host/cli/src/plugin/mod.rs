@@ -25,7 +25,7 @@ mod versions;
 mod wit;
 
 use super::{Failure, exit};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use muster_core::plugin::PluginKind;
 use muster_registry::plugins::{self, PluginComponent};
 use muster_settings::Settings;

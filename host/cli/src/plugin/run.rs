@@ -2,7 +2,7 @@
 
 use super::call::{LoadedPlugin, PluginCallArgs, as_json, as_text, code};
 use super::{Failure, failed, usage};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! `muster plugin keygen`, `sign` and `verify`.
 
 use super::{Failure, PluginLocation, failed, load_component, locate, usage};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_base::atomic_file::{self, Fsync};
 use muster_settings::Settings;

@@ -7,7 +7,7 @@ use super::version_text::{
     all_as_text, as_text, decision_lines, display_value, history_lines, members_as_text, rollback_reason,
     waiting_for,
 };
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use http::Method;
 use hyper::body::Bytes;
 use muster_registry::rollout::PluginPackage;

@@ -2,7 +2,7 @@
 
 use super::super::{Failure, exit, print_line};
 use super::{DataDirArgs, format_index};
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use muster_raft::OpenError;
 use muster_raft::offline::{self, DataFileFacts, Examination, Finding, FindingKind};
 use std::fmt::Write;

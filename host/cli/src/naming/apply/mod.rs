@@ -3,8 +3,8 @@
 mod plan;
 
 use super::client::ServiceClient;
-use crate::config::output::OutputArgs;
 use crate::node_api::NodeClient;
+use crate::output::OutputArgs;
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use muster_base::escape;
 use muster_settings::declaration::{self, DeclaredService};

@@ -13,7 +13,7 @@ mod targets;
 use super::Failure;
 use super::call::LoadedPlugin;
 use crate::arguments::parse_plugin_settings;
-use crate::config::output::OutputArgs;
+use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::PluginKind;
 use serde_json::{Value, json};
