@@ -76,7 +76,7 @@ DEFAULT = [
 EXTENDED = [
     Suite(
         "checks",
-        "rustdoc; core without I/O; licences and sources of crates; Python, shell and TypeScript linters; alert rules; links in the docs",
+        "rustdoc, core without I/O, licences of crates, linters for other languages, alert rules, links in the docs",
         tools=("linters",),
         background=(
             checks.rustdoc,
