@@ -103,6 +103,9 @@ class Packages(unittest.TestCase):
         finally:
             node.terminate()
             self.assertEqual(node.wait(TIMEOUT), 0, (directory / "log").read_text())
+        licences = (prefix / "share/doc/muster/third-party.txt").read_text()
+        for name in ("wasmtime", "postgres-protocol", "preact"):
+            self.assertIn(name, licences)
         self.assertIn("serve", run("zcat", prefix / "share/man/man1/muster.1.gz"))
         run("bash", "-c", '. "$0" && complete -p muster', prefix / "share/bash-completion/completions/muster")
 
