@@ -1,7 +1,9 @@
 //! Checks that this crate has no I/O: its dependencies and its use of `std` are restricted.
 
-/// For shared strings, hex digests, networks, port formatting, serialization, errors and logging.
-const ALLOWED: [&str; 8] = ["arcstr", "hex", "ipnet", "itoa", "serde", "serde_json", "thiserror", "tracing"];
+/// The build check, which has no code; then shared strings, hex digests, networks, port formatting,
+/// serialization, errors and logging.
+const ALLOWED: [&str; 9] =
+    ["muster-preflight", "arcstr", "hex", "ipnet", "itoa", "serde", "serde_json", "thiserror", "tracing"];
 
 #[test]
 fn core_depends_on_nothing_that_does_io() {

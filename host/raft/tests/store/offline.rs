@@ -99,8 +99,8 @@ async fn export_has_one_line_per_row() {
     assert_eq!(fields(of_kind("config-text")[0]), "dataId group id kind namespace value");
     assert_eq!(fields(of_kind("past-text")[0]), "id kind value");
     let kinds = ["config", "config-text", "past", "past-text", "past-place", "config-counters", "namespace"];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 2, 4, 6, 4, 1, 1]);
-    assert_eq!(of_kind("past-appended").len(), 2);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 2, 4, 7, 4, 1, 1]);
+    assert_eq!(of_kind("past-appended").len(), 3);
     let kinds = [
         "access-policy",
         "user",
@@ -114,7 +114,7 @@ async fn export_has_one_line_per_row() {
         "group-quota",
     ];
     assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 21 + 11);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 23 + 11);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
