@@ -37,7 +37,7 @@ fn needs_no_data(method: &str, path: &str, permission: &str) -> bool {
         .contains(&path),
         (_, "read members" | "write members") => true,
         (_, "open") if path.ends_with("/metrics") => path == "/v1/ns/operator/metrics",
-        (_, "open") => !path.contains("/auth/"),
+        (_, "open") => !path.contains("/auth/") && !path.ends_with("/import/cluster"),
         (_, "read node") => {
             ["/metrics", "/actuator/prometheus"].contains(&path)
                 || path.starts_with("/v1/ns/operator/") && ends_with_any(&["/metrics", "/status", "/servers"])
