@@ -17,6 +17,7 @@ Installs what the chosen suites need, builds, and runs them. Each test runs once
 
   tests/run             the default suites
   tests/run extended    the extended suites
+  tests/run full        the default, extended and slow suites
   tests/run SUITE...    only these"""
 
 
@@ -62,7 +63,7 @@ def main() -> int:
 
 
 def parse_arguments() -> tuple[list[Suite], bool]:
-    tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.ON_REQUEST}
+    tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "slow": suites.SLOW, "other": suites.ON_REQUEST}
     listing = "\n\n".join(
         f"{tier} suites:\n" + "\n".join(f"  {suite.name:12}{suite.summary}" for suite in members)
         for tier, members in tiers.items()
@@ -70,10 +71,10 @@ def parse_arguments() -> tuple[list[Suite], bool]:
     parser = argparse.ArgumentParser(
         prog="tests/run", description=DESCRIPTION, epilog=listing, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite, `default` or `extended`")
+    parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite, a tier, or `full`")
     parser.add_argument("--install", action="store_true", help="only install what the suites need")
     known = {suite.name: [suite] for members in tiers.values() for suite in members}
-    known |= {"default": suites.DEFAULT, "extended": suites.EXTENDED}
+    known |= {**tiers, "full": suites.DEFAULT + suites.EXTENDED + suites.SLOW}
     arguments = parser.parse_args()
     names = arguments.names or ["default"]
     for name in names:

@@ -1,6 +1,6 @@
 """Which tests and checks belong to which suite, and how many tests of a program run at once.
 
-Tests are named by shell patterns over `PROGRAM::TEST`. A test that no extended suite names is in the default tier, so none
+Tests are named by shell patterns over `PROGRAM::TEST`. A test that no other suite names is in the default tier, so none
 can be left out.
 """
 
@@ -22,7 +22,7 @@ class Suite:
     # arguments of tests/install
     tools: tuple[str, ...] = ()
     tests: tuple[str, ...] = ()
-    # like `tests`, without those that an extended suite names
+    # like `tests`, without those that an extended or slow suite names
     remaining_tests: tuple[str, ...] = ()
     before: tuple[Step, ...] = ()
     after: tuple[Step, ...] = ()
@@ -107,14 +107,6 @@ EXTENDED = [
         is_idle=True,
     ),
     Suite(
-        "sdks",
-        "nine unmodified SDKs in five languages, the admin SDK, and the compatibility matrix",
-        tools=(*SDKS, "java-2.3", "java-maintainer"),
-        tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
-        before=(scenarios.clear_sdk_results,),
-        after=(scenarios.compatibility_matrix,),
-    ),
-    Suite(
         "spring",
         "Spring Cloud Alibaba applications, and the syntax check against Java's parsers",
         tools=("spring-cloud",),
@@ -141,13 +133,6 @@ EXTENDED = [
         after=(console.browser_tests,),
     ),
     Suite(
-        "languages",
-        "plugins in Rust, C, Go, JavaScript and Python",
-        tools=("toolchains",),
-        tests=("probes::*",),
-        background=(scenarios.example_probes,),
-    ),
-    Suite(
         "authoring",
         "the plugin tutorial and templates; shipping plugins through a real OCI registry",
         tools=("oci-registry",),
@@ -161,6 +146,25 @@ EXTENDED = [
         after=(scenarios.drill_table,),
     ),
     Suite("bench", "the benchmarks' short form, which shows that they run", after=(scenarios.short_benchmarks,)),
+]
+
+# Too slow for CI, which must stay under 65 minutes.
+SLOW = [
+    Suite(
+        "sdks",
+        "nine unmodified SDKs in five languages, the admin SDK, and the compatibility matrix",
+        tools=(*SDKS, "java-2.3", "java-maintainer"),
+        tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
+        before=(scenarios.clear_sdk_results,),
+        after=(scenarios.compatibility_matrix,),
+    ),
+    Suite(
+        "languages",
+        "plugins in Rust, C, Go, JavaScript and Python",
+        tools=("toolchains",),
+        tests=("probes::*",),
+        background=(scenarios.example_probes,),
+    ),
 ]
 
 ON_REQUEST = [
@@ -204,10 +208,10 @@ def select(suite: Suite, program: Program) -> list[str]:
     """Returns the tests of `program` that `suite` runs."""
     # Earlier default suites take their share of the remaining tests first.
     earlier = DEFAULT[: DEFAULT.index(suite)] if suite in DEFAULT else []
-    taken = [p for other in EXTENDED for p in other.tests] + [p for other in earlier for p in other.remaining_tests]
+    taken = [p for other in EXTENDED + SLOW for p in other.tests] + [p for other in earlier for p in other.remaining_tests]
     remaining = set(program.matching(suite.remaining_tests)) - set(program.matching(taken))
     return sorted(remaining | set(program.matching(suite.tests)))
 
 
 def all_patterns() -> list[str]:
-    return [*CPU_HEAVY, *(pattern for suite in DEFAULT + EXTENDED for pattern in suite.tests)]
+    return [*CPU_HEAVY, *(pattern for suite in DEFAULT + EXTENDED + SLOW for pattern in suite.tests)]
