@@ -4,7 +4,7 @@ import json
 import re
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -76,14 +76,16 @@ def list_tests(executable: Path, directory: Path) -> tuple[str, ...]:
 def run_tests(program: Program, tests: Sequence[str], threads: int, label: str) -> Totals:
     """Runs each of `tests` once, and prints one line; after a failure, also the output of the failed tests."""
     command = [str(program.executable), f"--test-threads={threads}", "--exact", *tests]
-    return run_logged(command, program.directory, label, expected=len(tests))
+    # Cargo sets this for tests. Cargo itself must not get it, or it compiles ring and all that depends on it again.
+    environment = {"CARGO_MANIFEST_DIR": str(program.directory)}
+    return run_logged(command, program.directory, environment, label, expected=len(tests))
 
 
 def run_doc_tests() -> Totals:
-    return run_logged(["cargo", "test", "--workspace", "--locked", "--doc"], ROOT, "doc-tests", expected=None)
+    return run_logged(["cargo", "test", "--workspace", "--locked", "--doc"], ROOT, {}, "doc-tests", expected=None)
 
 
-def run_logged(command: Sequence[str], directory: Path, label: str, expected: int | None) -> Totals:
+def run_logged(command: Sequence[str], directory: Path, env: Mapping[str, str], label: str, expected: int | None) -> Totals:
     """Runs a command that prints libtest's summary. A crash, or a test without a result, counts as a failure."""
     LOGS.mkdir(parents=True, exist_ok=True)
     log = LOGS / f"{re.sub('[^a-zA-Z0-9_-]+', '.', label)}.log"
@@ -93,7 +95,7 @@ def run_logged(command: Sequence[str], directory: Path, label: str, expected: in
             status = subprocess.run(
                 command,
                 cwd=directory,
-                env={**ENVIRONMENT, "CARGO_MANIFEST_DIR": str(directory)},
+                env={**ENVIRONMENT, **env},
                 stdin=subprocess.DEVNULL,
                 stdout=file,
                 stderr=subprocess.STDOUT,
