@@ -117,9 +117,10 @@ impl InitArgs {
         port.checked_add(GRPC_OFFSET).ok_or(format!("port {port} leaves no room for gRPC, 1000 above it"))?;
         let path = self.directory.join(SETTINGS_FILE);
         let steps = format!(
-            "Start the node:\n  muster serve --config {0}\n\nThen, in another shell, create the administrator:\n  \
-             export MUSTER_CONFIG={0}\n  muster access bootstrap",
-            quoted(&path)
+            "Start the node:\n  muster serve --config {}\n\nThen, in another shell, create the administrator:\n  \
+             export MUSTER_SERVER='http://{}'\n  muster access bootstrap",
+            quoted(&path),
+            crate::local_node::reachable(self.bind)
         );
         Ok((vec![NewFile { path, text: settings(self.bind, None), mode: DEFAULT_MODE }], steps))
     }
@@ -157,8 +158,8 @@ impl InitArgs {
         }
         steps += &format!(
             "\nThe cluster forms once all are running. Then, beside the first member:\n  \
-             export MUSTER_CONFIG={}\n  muster status\n  muster access bootstrap",
-            quoted(&files[0].path)
+             export MUSTER_SERVER='http://{}'\n  muster status\n  muster access bootstrap",
+            crate::local_node::reachable(self.members[0].bind())
         );
         if self.members.len() == 2 {
             steps +=

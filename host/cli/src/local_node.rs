@@ -1,16 +1,18 @@
 //! Locates the node that runs on this machine, from the settings that `muster serve` would use.
 
-use muster_settings::Settings;
+use muster_settings::{Settings, is_container};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
 
 /// The path in a node's URL that stands for an empty context path. An empty path means `/nacos`.
 pub(super) const NO_CONTEXT_PATH: &str = "/.";
 
-/// Returns the default of `--server`. Settings that this user cannot load count as the default ones.
+/// Returns the default of `--server`. It follows the settings only in the container image: elsewhere, scripts
+/// rely on the fixed address, and a machine may run several nodes.
 pub(super) fn default_url() -> &'static str {
     static URL: LazyLock<String> = LazyLock::new(|| {
-        let url = Settings::discover(None).ok().and_then(|settings| url(&settings).ok());
+        let settings = is_container().then(|| Settings::discover(None).ok()).flatten();
+        let url = settings.and_then(|settings| url(&settings).ok());
         url.unwrap_or_else(|| "http://127.0.0.1:8848/nacos".to_owned())
     });
     &URL
@@ -36,11 +38,16 @@ pub(super) fn address(settings: &Settings) -> Result<SocketAddr, String> {
         let bound = line.split_whitespace().find_map(|field| field.strip_prefix("http=")?.parse().ok());
         address = bound.ok_or_else(|| format!("{}: no HTTP address", file.display()))?;
     }
+    Ok(reachable(address))
+}
+
+/// Replaces a wildcard address with loopback.
+pub(super) fn reachable(mut address: SocketAddr) -> SocketAddr {
     // `[::]` accepts IPv4 too, and containers often have no `::1`.
     if address.ip().is_unspecified() {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
-    Ok(address)
+    address
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ const DEFAULT_CONTEXT_PATH: &str = "/nacos";
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct NodeClient {
     /// URL of the node: `http://HOST:PORT` or `https://HOST:PORT`, plus its http.context-path if that is not
-    /// /nacos (`/.` for none). The default follows the settings that serve would use
+    /// /nacos (`/.` for none). In the container image, the default follows the node's settings
     #[arg(
         long = "server",
         value_name = "URL",

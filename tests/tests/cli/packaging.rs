@@ -105,7 +105,8 @@ fn node_runs_without_a_settings_file_and_notifies_systemd() {
     assert!(systemd.wait_for("RELOADING=1").contains("\nMONOTONIC_USEC="));
     systemd.wait_for("READY=1");
     assert_outcome(&local, &["health", "--timeout", "60s", "-o", "json"], 0, "\"ok\": true");
-    assert_outcome(&local, &["raft", "status"], 0, "leader");
+    // Outside the image, the node's settings do not redirect other commands.
+    assert_outcome(&local, &["status", "--help"], 0, "[default: http://127.0.0.1:8848/nacos]");
     node.terminate();
     systemd.wait_for("STOPPING=1");
     let (status, log) = node.finish(DEADLINE);
@@ -139,14 +140,16 @@ fn init_writes_a_cluster_whose_first_member_starts_alone() {
     assert_outcome(&first, &["health", "--timeout", "60s", "--live"], 0, "live");
     let (_second, mut last) = (serve(&second), serve(&third));
     systemd.wait_for("STATUS=serving");
-    wait_for_success(&first, &["status"]);
+    let server = format!("http://{}", members[0]);
+    let client = [("MUSTER_SERVER", server.as_str())];
+    wait_for_success(&client, &["status"]);
     wait_for_success(&third, &["health"]);
 
     // The address that `muster status` shows names a member too.
     last.terminate();
     last.wait(DEADLINE);
-    wait_for_success(&first, &["config", "set", "written-by-two", &files[0]]);
-    assert_outcome(&first, &["raft", "remove", &members[2]], 0, "2 voters remain");
+    wait_for_success(&client, &["config", "set", "written-by-two", &files[0]]);
+    assert_outcome(&client, &["raft", "remove", &members[2]], 0, "2 voters remain");
 }
 
 #[test]
@@ -154,7 +157,14 @@ fn init_writes_a_single_node() {
     let (_root, root) = directory();
     let file = format!("{root}/new/muster.toml");
     let bind = format!("127.0.0.1:{}", free_port());
-    assert_outcome(&[], &["init", &format!("{root}/new"), "--bind", &bind], 0, &format!("--config {file}"));
+    assert_outcome(
+        &[],
+        &["init", &format!("{root}/new"), "--bind", &bind],
+        0,
+        &format!(
+            "--config {file}\n\nThen, in another shell, create the administrator:\n  export MUSTER_SERVER='http://{bind}'"
+        ),
+    );
     let node = serve(&[("MUSTER_CONFIG", &file)]);
     assert!(node.log.text().contains(&format!("http={bind}")));
     assert!(Path::new(&root).join("new/data/muster.redb").exists());
