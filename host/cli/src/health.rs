@@ -9,9 +9,7 @@ use http_body_util::Full;
 use hyper_util::rt::TokioIo;
 use muster_settings::Settings;
 use muster_trust::ship::connector;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use rustls::ClientConfig;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -76,47 +74,8 @@ impl HealthArgs {
         }
         let verifying = connector(None, self.cert.as_deref()).map_err(|error| error.to_string())?;
         let mut config = ClientConfig::clone(verifying.config());
-        config.dangerous().set_certificate_verifier(Arc::new(AnyCertificate));
+        // As in the kubelet's probes: a node's certificate rarely names its local address, and no secret is sent.
+        config.dangerous().set_certificate_verifier(muster_wasm::accept_any_certificate());
         Ok(Arc::new(config).into())
-    }
-}
-
-/// Accepts every server, as the kubelet's probes do. A node's certificate rarely names its local address, and
-/// the probe sends no secret.
-#[derive(Debug)]
-struct AnyCertificate;
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        rustls::crypto::ring::default_provider().signature_verification_algorithms.supported_schemes()
     }
 }

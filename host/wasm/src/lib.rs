@@ -56,6 +56,7 @@ pub use muster_core::plugin::{
     Settings, Target, Verdict,
 };
 pub use net::resolver::{ResolveError, resolve};
+pub use net::tls::verifier::any as accept_any_certificate;
 pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,
     PluginManifest, PluginSection,

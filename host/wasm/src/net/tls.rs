@@ -4,7 +4,7 @@
 mod config_cache;
 mod errors;
 mod pem;
-mod verifier;
+pub(crate) mod verifier;
 
 use config_cache::CONFIGS;
 use muster_core::plugin::{SettingError, Settings};

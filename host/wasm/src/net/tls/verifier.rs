@@ -32,7 +32,7 @@ pub(super) fn private(trusted: Vec<CertificateDer<'static>>, any_name: bool) -> 
 }
 
 /// Trusts any certificate.
-pub(super) fn any() -> Verifier {
+pub fn any() -> Arc<dyn ServerCertVerifier> {
     Arc::new(AnyCertificate)
 }
 
