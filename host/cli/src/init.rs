@@ -226,7 +226,7 @@ data-dir = "data"
 bind = "{bind}"
 
 [access]
-# "open": whoever reaches the ports can register services, and read and change configurations.
+# "open": anyone who reaches the ports can register services, and read and change configurations.
 # "login": clients need a user; create one with `muster access user add`.
 clients = "open"
 {cluster}"#

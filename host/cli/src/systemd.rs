@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 /// Interval between checks for a changed status, and between extensions of the start timeout.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
-/// How long systemd waits for the next extension.
+/// Length of each extension of systemd's start timeout.
 const START_EXTENSION: Duration = Duration::from_secs(60);
 
 pub(super) struct Notifier {

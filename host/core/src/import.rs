@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How an item compares with the stored data.
+/// Status of an item relative to the stored data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ImportStatus {
@@ -23,7 +23,7 @@ pub enum ImportStatus {
 /// The result for one item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportResult {
-    /// How the item compared with the data before the request.
+    /// Status before the request.
     pub status: ImportStatus,
     /// Identifies the reason.
     #[serde(default, skip_serializing_if = "String::is_empty")]

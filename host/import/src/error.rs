@@ -13,7 +13,7 @@ pub enum Error {
     Dump {
         /// The line, counted from 1.
         line: u64,
-        /// What is wrong.
+        /// Description of the error.
         reason: String,
     },
     /// The dump changed after it was opened.
@@ -41,7 +41,7 @@ pub enum Error {
     Request {
         /// Method, path and query.
         request: String,
-        /// What went wrong.
+        /// Description of the error.
         reason: String,
     },
     /// A single item exists, but cannot be imported.

@@ -1,4 +1,4 @@
-//! What the operator should know about a source, with counts.
+//! Warnings and notes about a source, with counts.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -51,7 +51,7 @@ pub struct Namespace {
     pub declared: bool,
 }
 
-/// What formal versions, gray releases and history entries have in common. Absent text is empty.
+/// Fields shared by formal versions, beta releases and history entries. Absent text is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
     /// The key, with a canonical namespace.
@@ -141,7 +141,7 @@ pub struct User {
     pub enabled: bool,
 }
 
-/// What is known about a user's password.
+/// A user's password in the source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Password {
     /// A well-formed bcrypt hash. It may be that of a well-known password.

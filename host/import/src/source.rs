@@ -7,10 +7,10 @@ use crate::selection::Selection;
 use crate::sql::Dump;
 use tokio::sync::mpsc;
 
-/// How many records a reader may be ahead of its consumer. Each may hold 10 MiB.
+/// Maximum number of buffered records. Each may hold 10 MiB.
 const READ_AHEAD: usize = 32;
 
-/// Where records come from.
+/// A source of records.
 #[derive(Clone, Debug)]
 pub enum Source {
     /// An SQL dump.

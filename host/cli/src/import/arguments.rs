@@ -39,7 +39,7 @@ pub(crate) struct ImportArgs {
     /// Pause between two rounds of --follow
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = interval, requires = "follow")]
     pub(super) interval: Duration,
-    /// What to do if the source differs from data that were written on Muster
+    /// Action for items that differ from data written on Muster
     #[arg(long, value_enum, value_name = "POLICY", default_value = "abort")]
     pub(super) on_conflict: ConflictPolicy,
     /// Exit with 0 even if the plan lists items that the node refuses
@@ -60,7 +60,7 @@ pub(crate) struct ImportArgs {
     /// Time zone of the times in a dump, such as Asia/Shanghai or +08:00 [default: this machine's]
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
     time_zone: Option<String>,
-    /// How a dump writes backslashes: mysql or standard [default: detected]
+    /// SQL dialect of a dump's backslash escapes: mysql or standard [default: detected]
     #[arg(long, value_name = "DIALECT", value_parser = dialect)]
     dialect: Option<Dialect>,
     /// Administrator of the source. The password comes from --source-password-file, MUSTER_SOURCE_PASSWORD or

@@ -33,7 +33,7 @@ impl Seen {
     }
 }
 
-/// What the source had when it was last read.
+/// Snapshot of the source at the last read.
 #[derive(Default)]
 pub(super) struct Baseline {
     pub entries: BTreeMap<EntryId, Seen>,
@@ -76,7 +76,7 @@ pub(super) struct Plan<'a> {
     /// Counts of the writes and verifications so far.
     pub written: u64,
     pub verified: u64,
-    /// What was planned, but failed.
+    /// Planned writes that failed, with their errors.
     pub failed: Vec<(Label, String)>,
 }
 

@@ -26,7 +26,7 @@ pub(super) struct Report {
     counts: BTreeMap<(Kind, String), BTreeMap<ImportStatus, u64>>,
     pub conflicts: Vec<(Label, String)>,
     pub refused: Vec<(Label, String)>,
-    /// What the source's reader cannot provide.
+    /// Notices about data that cannot be read from the source.
     pub losses: Vec<String>,
     pub notes: Vec<String>,
     /// The number of items and the first names, by reason code.

@@ -35,7 +35,7 @@ pub(super) struct Settings {
     selector: Selector,
 }
 
-/// What is copied of a service. Parts are written in the order of their keys: a check precedes its instances.
+/// The durable parts of a service. Parts are written in the order of their keys: a check precedes its instances.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct DurableService {
     pub ephemeral: bool,

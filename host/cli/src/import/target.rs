@@ -13,7 +13,7 @@ const MAX_ACCESS_ITEMS: usize = 16;
 /// Well below the default of `http.max-body`. A larger item is sent by itself.
 const MAX_BATCH_BYTES: u64 = 2 << 20;
 
-/// What to do with the entries.
+/// The write mode of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
     Compare,

@@ -147,7 +147,7 @@ pub struct ConfigVersion {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "notes")]
     pub annotations: Option<Box<ConfigAnnotations>>,
-    /// Whether an import wrote it, and nobody has changed it since. A later import may replace it.
+    /// Whether it is unmodified since an import wrote it. A later import may replace it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
 }

@@ -19,7 +19,7 @@ const ENTRY_BYTES: usize = 256;
 /// If the source still lists a provider this long after it was last registered here, it has moved back.
 const MOVED_FOR: Millis = Millis::from_secs(300);
 
-/// How long seeds are listed.
+/// Expiry times of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeedLifetime {
     /// After the last refresh.

@@ -26,7 +26,7 @@ impl ConfigEdit {
 
 type ApplyOutput = (Reply, Vec<RowChange>);
 
-/// Where an edit comes from.
+/// Origin of an edit: a local client or an import.
 #[derive(Clone, Copy)]
 pub(super) enum Origin {
     Local,

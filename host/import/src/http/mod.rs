@@ -26,7 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use transport::Transport;
 
-/// How to reach a server.
+/// Connection options for a server.
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
     /// `http(s)://HOST:PORT`, and the context path if it is neither `/nacos` nor empty.

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// Large enough to get all instances of a cluster in one consistent page.
 const ALL_INSTANCES: &str = "1000000";
-/// What Muster returns in place of a health check's secret.
+/// Placeholder that Muster returns for a health check's secret.
 const REDACTED: &str = "******";
 
 pub(super) struct ServiceDetail {

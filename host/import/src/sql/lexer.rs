@@ -25,7 +25,7 @@ pub(super) enum Token {
     End,
 }
 
-/// What the syntax so far says about the dialect.
+/// Syntax seen so far that indicates the dialect.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Hints {
     /// By a `SET` statement.

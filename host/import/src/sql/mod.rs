@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use time::Zone;
 
-/// How to read a dump.
+/// Options for reading a dump.
 #[derive(Clone, Debug, Default)]
 pub struct DumpOptions {
     /// The time zone of the dump's times: an IANA name or an offset. The default is this machine's.

@@ -18,7 +18,7 @@ const HARMLESS: [&str; 13] = [
 const NOT_COLUMNS: [&str; 10] =
     ["primary", "unique", "key", "index", "constraint", "foreign", "check", "fulltext", "generated", "not"];
 
-/// What happens if a row's key exists.
+/// Action on a duplicate key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnConflict {
     Fail,

@@ -9,7 +9,7 @@ use crate::record::Version;
 use memchr::{memchr, memmem};
 use muster_core::config::{ConfigKey, Md5};
 
-/// Where a content is in the dump, and how to read it.
+/// Position and encoding of a content in the dump.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Content {
     /// The number of the event that has it.

@@ -5,7 +5,7 @@ use memchr::{memchr, memchr2};
 use std::fmt;
 use std::str::FromStr;
 
-/// How a backslash in a string literal is read.
+/// SQL dialect, which decides whether a backslash is an escape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// It starts an escape sequence, as in MySQL and MariaDB.
@@ -44,7 +44,7 @@ impl FromStr for Dialect {
     }
 }
 
-/// How a value is written.
+/// Syntax of a literal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Syntax {
     /// `NULL`, or a column that the statement omits.
@@ -64,7 +64,7 @@ pub(super) enum Syntax {
     Copy,
 }
 
-/// How the line ends that are written as such, not as escape sequences, are read.
+/// Conversion of unescaped line ends in a literal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LineEnds {
     Unchanged,

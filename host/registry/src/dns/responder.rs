@@ -93,7 +93,7 @@ impl DnsResponder {
     /// Returns the instances that an SDK would choose from.
     fn select(&self, snapshot: &ServiceSnapshot) -> Vec<Arc<Instance>> {
         let mut result = snapshot.select(&self.lists.query("", false));
-        // Nacos also applies a threshold of 0, which nobody chose, once no instance is healthy.
+        // Nacos also applies the default threshold of 0 once no instance is healthy.
         let has_threshold =
             snapshot.metadata.as_ref().is_some_and(|metadata| metadata.protect_threshold > 0.0);
         let is_protected = result.protected && has_threshold;

@@ -27,7 +27,7 @@ const START_OF_AUTHORITY: u16 = 6;
 /// ANY, zone transfers and the other types that ask for more than one kind of record.
 const META_TYPES: RangeInclusive<u16> = 128..=255;
 
-/// How a query arrived.
+/// Transport of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
     /// As a datagram.
@@ -36,7 +36,7 @@ pub enum Transport {
     Tcp,
 }
 
-/// What the node knows about a name.
+/// Result of looking up a name.
 #[derive(Clone, Debug)]
 pub enum Lookup {
     /// The name exists, with these instances to serve.

@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 
 const DEFAULT_GROUP: &str = "default_group";
 
-/// What a name refers to.
+/// Result of matching a name against the services.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NameMatch {
     /// A service that has instances.

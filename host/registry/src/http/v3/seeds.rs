@@ -101,7 +101,7 @@ pub(crate) struct SeedRequest {
     lifetime: SeedLifetime,
 }
 
-/// What a member did with a [`SeedRequest`].
+/// A member's response to a [`SeedRequest`].
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct SeedResponse {
     listed: usize,
