@@ -6,8 +6,6 @@
 
 #![allow(clippy::print_stdout, reason = "build scripts communicate with Cargo through stdout")]
 
-mod bindings;
-
 use std::env;
 use std::fmt::Write as _;
 use std::fs;
@@ -56,7 +54,6 @@ fn run() -> Result<(), BuildError> {
     let out = PathBuf::from(env_var("OUT_DIR")?);
     let plugins = find_plugins(&root.join("plugins"))?;
     watch_inputs(&root, &plugins);
-    bindings::write(&root, &out.join("bindings"))?;
     let build_dir = outer_target_dir(&out).join("plugins");
     compile(&root, &build_dir, &plugins)?;
     let mut list = String::from("&[\n");
@@ -111,7 +108,6 @@ fn watch_inputs(root: &Path, plugins: &[PluginCrate]) {
         }
     }
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rerun-if-changed=bindings.rs");
 }
 
 /// Returns the target directory of the outer build, so that all profiles and Clippy share one build of the

@@ -8,23 +8,60 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use wit_bindgen_core::{Files, WorldGenerator as _, wit_parser::Resolve};
+use wit_bindgen_rust::{Opts, WithOption};
 
-const MODULES: [&str; 5] = ["about", "filter", "hook", "lookup", "prober"];
+const TYPES: (&str, &str) = ("muster:plugin/types@0.1.5", "crate::bindings::about::muster::plugin::types");
+const TLS: (&str, &str) = ("muster:plugin/tls@0.1.5", "crate::bindings::prober::muster::plugin::tls");
+const FETCH: (&str, &str) = ("muster:plugin/fetch@0.1.5", "crate::bindings::prober::muster::plugin::fetch");
 
-fn committed_path(module: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk/src/bindings").join(format!("{module}.rs"))
+/// The modules to generate, each with the interfaces that it reuses from other modules.
+const MODULES: [(&str, &[(&str, &str)]); 5] = [
+    ("about", &[]),
+    ("prober", &[TYPES]),
+    ("lookup", &[TYPES, TLS, FETCH]),
+    ("filter", &[TYPES]),
+    ("hook", &[TYPES, TLS, FETCH]),
+];
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-fn generated(module: &str) -> String {
-    fs::read_to_string(Path::new(env!("OUT_DIR")).join("bindings").join(format!("{module}.rs"))).unwrap()
+fn committed_path(module: &str) -> PathBuf {
+    root().join("sdk/src/bindings").join(format!("{module}.rs"))
+}
+
+fn generate(module: &str, with: &[(&str, &str)]) -> String {
+    let mut resolve = Resolve::default();
+    let mut packages = Vec::new();
+    for dir in ["wit/since_v0.1.5", "sdk/wit"] {
+        packages.push(resolve.push_path(root().join(dir)).unwrap().0);
+    }
+    let world = resolve.select_world(&packages, Some(&format!("muster:sdk/{module}-part"))).unwrap();
+    let path = |&(name, path): &(&str, &str)| (name.to_owned(), WithOption::Path(path.to_owned()));
+    let options = Opts {
+        format: true,
+        pub_export_macro: true,
+        generate_all: true,
+        default_bindings_module: Some(format!("muster_sdk::bindings::{module}")),
+        runtime_path: Some("crate::rt".to_owned()),
+        additional_derive_attributes: vec!["PartialEq".to_owned()],
+        with: with.iter().map(path).collect(),
+        ..Opts::default()
+    };
+    let mut files = Files::default();
+    options.build().generate(&mut resolve, world, &mut files).unwrap();
+    let (_, text) = files.iter().next().unwrap();
+    String::from_utf8(text.to_vec()).unwrap()
 }
 
 #[test]
 fn committed_bindings_are_up_to_date() {
-    for module in MODULES {
+    for (module, with) in MODULES {
         let text = fs::read_to_string(committed_path(module)).unwrap();
         assert!(
-            text == generated(module),
+            text == generate(module, with),
             "{} is out of date: see the comment at the top of this file",
             committed_path(module).display()
         );
@@ -34,7 +71,7 @@ fn committed_bindings_are_up_to_date() {
 #[test]
 #[ignore = "writes sdk/src/bindings"]
 fn regenerate_bindings() {
-    for module in MODULES {
-        fs::write(committed_path(module), generated(module)).unwrap();
+    for (module, with) in MODULES {
+        fs::write(committed_path(module), generate(module, with)).unwrap();
     }
 }
