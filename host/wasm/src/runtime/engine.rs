@@ -58,9 +58,7 @@ fn config(PoolSize { slots, is_compact }: PoolSize) -> Config {
         .epoch_interruption(true)
         .memory_init_cow(true)
         .max_wasm_stack(WASM_STACK_BYTES)
-        .async_stack_size(FIBER_STACK_BYTES)
-        // Parallel compilation would take every core while clients are being served.
-        .parallel_compilation(false);
+        .async_stack_size(FIBER_STACK_BYTES);
     if is_compact {
         config
             .memory_reservation(MAX_MEMORY_BYTES)
