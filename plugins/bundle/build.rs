@@ -17,7 +17,8 @@ const PROFILE: &str = "plugin";
 
 /// Variables that the wasm build must not inherit: native flags, the Clippy wrapper and the outer target
 /// directory.
-const CLEARED_ENV_VARS: [&str; 10] = [
+const CLEARED_ENV_VARS: [&str; 11] = [
+    "CARGO_BUILD_BUILD_DIR",
     "CARGO_BUILD_RUSTFLAGS",
     "CARGO_BUILD_TARGET",
     "CARGO_BUILD_TARGET_DIR",

@@ -9,11 +9,10 @@ use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::sync::OnceLock;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Timeout for startup. The very first start compiles the bundled plugins.
+/// Timeout for startup. It includes compiling the plugins that the node needs.
 pub const START_DEADLINE: Duration = Duration::from_secs(300);
 
 /// Timeout for graceful shutdown.
@@ -305,16 +304,6 @@ pub fn command(config: &Config, dir: &Path) -> Command {
 }
 
 fn launch(config: &Config, dir: &Path) -> (Process, Http) {
-    // One node fills the shared plugin cache first. Otherwise all that start together would compile the same plugins.
-    static CACHE_IS_WARM: OnceLock<()> = OnceLock::new();
-    CACHE_IS_WARM.get_or_init(|| {
-        let dir = TempDir::with_prefix("muster-node-").expect("a temporary directory");
-        start_and_wait(&Config::new().with_port(free_port), dir.path());
-    });
-    start_and_wait(config, dir)
-}
-
-fn start_and_wait(config: &Config, dir: &Path) -> (Process, Http) {
     let mut process = Process::start(&mut command(config, dir), Some(dir));
     let log = process.log.clone();
     let line = eventually(START_DEADLINE, || {

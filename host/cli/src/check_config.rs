@@ -87,7 +87,7 @@ async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, fin
         findings.warnings.push(format!("the node will skip this file: {}", skipped.error));
     }
     let granted = LookupGrants::from_components(&components, &settings.lookup.kind);
-    let loaded = findings.record(plugins::load(&host, components).await);
+    let loaded = findings.record(plugins::load_deferring_bundled(&host, components).await);
     let Some((secrets, _)) = secrets.zip(loaded) else { return };
     findings.record(muster_registry::named_checks::validate(settings, &host, &secrets).await);
     findings.record(PushFilters::load(&host, &secrets, &settings.filters, &settings.subscribers).await);

@@ -167,7 +167,7 @@ impl PluginKind {
 }
 
 /// Schema of one plugin setting.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingSpec {
     /// Name of the setting.
     pub key: String,
@@ -196,7 +196,7 @@ impl SettingSpec {
 }
 
 /// Value type of a setting.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettingKind {
     /// Any text.
     Text,
@@ -221,7 +221,7 @@ pub struct SettingError {
 }
 
 /// A plugin's self-description.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Descriptor {
     /// Name that selects the plugin.
     pub name: String,

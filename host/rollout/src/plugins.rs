@@ -1,8 +1,8 @@
 //! Loads components into the plugin host. [`PluginSelection`](crate::PluginSelection) decides which.
 
 use bytes::Bytes;
-use futures_util::future::try_join_all;
-use muster_core::plugin::PluginKind;
+use futures_util::future::{TryFutureExt as _, try_join_all};
+use muster_core::plugin::{Descriptor, PluginKind};
 use muster_settings as settings;
 use muster_trust::{Package, PackageError, TrustError};
 use muster_wasm::{
@@ -224,7 +224,7 @@ pub(crate) fn grant_member_file(
     }
 }
 
-/// Loads `components` concurrently.
+/// Compiles and loads `components` concurrently.
 ///
 /// # Errors
 /// [`PluginsError::Load`].
@@ -235,6 +235,33 @@ pub async fn load(
     let loading = components.into_iter().map(|component| async move {
         let PluginComponent { origin, wasm, manifest } = component;
         host.load(wasm, manifest).await.map_err(|source| PluginsError::Load { path: origin, source })
+    });
+    try_join_all(loading).await
+}
+
+/// Like [`load`], but leaves each bundled plugin uncompiled until it is first called.
+///
+/// # Errors
+/// [`PluginsError::Load`].
+pub async fn load_deferring_bundled(
+    host: &PluginHost,
+    components: Vec<PluginComponent>,
+) -> Result<Vec<PluginInfo>, PluginsError> {
+    // A test keeps the file current. A plugin that it lacks is compiled like any other.
+    let recorded: Vec<Descriptor> =
+        serde_json::from_str(muster_plugins_bundle::DESCRIPTORS).unwrap_or_default();
+    let recorded_for = |wasm: &[u8]| {
+        // By address: a file with the same bytes is not bundled.
+        let plugin =
+            muster_plugins_bundle::plugins().iter().find(|plugin| std::ptr::eq(plugin.wasm, wasm))?;
+        recorded.iter().find(|descriptor| descriptor.name == plugin.name).cloned()
+    };
+    let loading = components.into_iter().map(|PluginComponent { origin, wasm, manifest }| {
+        let loaded = match recorded_for(&wasm) {
+            Some(descriptor) => host.load_deferred(wasm, manifest, descriptor),
+            None => host.load(wasm, manifest),
+        };
+        loaded.map_err(|source| PluginsError::Load { path: origin, source })
     });
     try_join_all(loading).await
 }

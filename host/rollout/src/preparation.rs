@@ -67,6 +67,10 @@ impl PreparationStep {
             }
             Self::Validate(version, active, users) => {
                 users.validate_settings(&version, &secrets).await?;
+                if let Some(active) = &active {
+                    // A bundled version may never have been called, and waiting for it is no difference.
+                    active.compile().await.map_err(|error| error.to_string())?;
+                }
                 let comparison = users.compare(&version, active.as_ref(), &secrets, registry).await?;
                 Ok(StepOutput::Validated(users.has_instances && active.is_some(), comparison))
             }

@@ -108,7 +108,7 @@ impl PluginSelection {
         for file in &self.skipped {
             tracing::warn!(error = %file.error, "skipping file in plugins.directory");
         }
-        plugins::load(host, self.components.clone()).await?;
+        plugins::load_deferring_bundled(host, self.components.clone()).await?;
         for ((kind, name), _) in self.store.all().filter(|(_, entry)| entry.disabled) {
             if let Some(version) = host.active(*kind, name) {
                 version.set_disabled(true);

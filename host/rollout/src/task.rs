@@ -53,6 +53,20 @@ pub struct RolloutContext {
     pub clock: Clock,
 }
 
+impl RolloutContext {
+    /// Compiles the health checks that stored services use, so that their first probes do not wait.
+    pub async fn compile_checks_in_use(&self) {
+        for name in crate::validation::checks_in_use(&*self.registry) {
+            if let Some(version) = self.plugins.active(PluginKind::HealthCheck, &name)
+                && let Err(error) = version.compile().await
+            {
+                // A broken plugin must not stop the node. Its checks are inconclusive.
+                tracing::warn!(plugin = name, %error, "failed to compile a health check");
+            }
+        }
+    }
+}
+
 impl std::fmt::Debug for RolloutContext {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RolloutContext").finish_non_exhaustive()

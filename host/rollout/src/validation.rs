@@ -16,7 +16,7 @@ use muster_core::service::CheckerSettings;
 use muster_settings as settings;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
 use muster_wasm::PluginVersion;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The distinct settings that a plugin is used with, each with one of its users.
@@ -141,6 +141,19 @@ impl PluginUsers {
         }
         Ok(())
     }
+}
+
+/// Returns the names of the health checks that services select.
+pub(crate) fn checks_in_use(registry: &dyn RolloutRegistry) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for service in registry.services(&ServiceScope::default()) {
+        for_each_checker(&service, registry.check_rules(), &mut |_, checker, _| {
+            if !names.contains(&checker.kind) {
+                names.insert(checker.kind.clone());
+            }
+        });
+    }
+    names
 }
 
 /// Visits the check of each cluster that has stored settings or checked instances.

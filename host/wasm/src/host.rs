@@ -8,6 +8,7 @@ use crate::kinds::push_filter::PushFilter;
 use crate::net::egress::{HostGrants, HostRule};
 use crate::policy::manifest::PluginManifest;
 use crate::policy::operator_limits::PluginLimitCaps;
+use crate::runtime::code::{Compiler, LazyCode, run_on_new_thread};
 use crate::runtime::code_cache::CodeCache;
 use crate::runtime::engine::{self, EpochTicker};
 use crate::runtime::loader;
@@ -19,19 +20,18 @@ use crate::sandbox::world::PluginWorld;
 use crate::version::PluginVersion;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use muster_core::plugin::PluginKind;
+use muster_core::plugin::{Descriptor, PluginKind};
 use rustix::process::setpriority_process;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
     path::PathBuf,
     sync::{Arc, Mutex, Weak},
-    thread,
     time::Duration,
 };
 use tokio::{
     runtime::{Builder, Handle, Runtime},
-    sync::{Semaphore, oneshot},
+    sync::Semaphore,
     time::Instant,
 };
 
@@ -135,18 +135,35 @@ impl PluginHost {
         wasm: Bytes,
         manifest: PluginManifest,
     ) -> BoxFuture<'_, Result<PluginInfo, LoadError>> {
+        Box::pin(async move { Ok(self.activate_loaded(&self.prepare(wasm, manifest).await?)) })
+    }
+
+    /// Like [`PluginHost::load`], but compiles the component only when it is first called. The caller vouches
+    /// that it compiles, and that `descriptor` is what it reports.
+    ///
+    /// # Errors
+    /// Returns [`LoadError`] and leaves the previous version active.
+    pub fn load_deferred(
+        &self,
+        wasm: Bytes,
+        manifest: PluginManifest,
+        descriptor: Descriptor,
+    ) -> BoxFuture<'_, Result<PluginInfo, LoadError>> {
         Box::pin(async move {
-            let version = self.prepare(wasm, manifest).await?;
-            let info = version.info();
-            drop(self.activate(&version));
-            tracing::info!(
-                plugin = info.name,
-                version = info.version,
-                sha256 = info.inspection.sha256,
-                "plugin loaded"
-            );
-            Ok(info)
+            Ok(self.activate_loaded(&self.prepare_version(wasm, manifest, Some(descriptor)).await?))
         })
+    }
+
+    fn activate_loaded(&self, version: &PluginVersion) -> PluginInfo {
+        let info = version.info();
+        drop(self.activate(version));
+        tracing::info!(
+            plugin = info.name,
+            version = info.version,
+            sha256 = info.inspection.sha256,
+            "plugin loaded"
+        );
+        info
     }
 
     /// Compiles a component and fetches its descriptor. Until [`PluginHost::activate`], it can be called only
@@ -159,26 +176,33 @@ impl PluginHost {
         wasm: Bytes,
         manifest: PluginManifest,
     ) -> BoxFuture<'_, Result<PluginVersion, LoadError>> {
-        Box::pin(async move {
-            let inner = Arc::clone(&self.0);
-            let loading = async move {
-                Ok::<_, LoadError>(match manifest.plugin.kind {
-                    PluginKind::HealthCheck => {
-                        PluginVersion::check(inner.load(&inner.checks, wasm, manifest).await?, inner)
-                    }
-                    PluginKind::MemberLookup => {
-                        PluginVersion::lookup(inner.load(&inner.lookups, wasm, manifest).await?, inner)
-                    }
-                    PluginKind::PushFilter => {
-                        PluginVersion::filter(inner.load(&inner.filters, wasm, manifest).await?, inner)
-                    }
-                    PluginKind::EventHook => {
-                        PluginVersion::hook(inner.load(&inner.hooks, wasm, manifest).await?, inner)
-                    }
-                })
-            };
-            self.0.handle.spawn(loading).await.map_err(|_| LoadError::Stopped)?
-        })
+        Box::pin(self.prepare_version(wasm, manifest, None))
+    }
+
+    async fn prepare_version(
+        &self,
+        wasm: Bytes,
+        manifest: PluginManifest,
+        known: Option<Descriptor>,
+    ) -> Result<PluginVersion, LoadError> {
+        let inner = Arc::clone(&self.0);
+        let loading = async move {
+            Ok::<_, LoadError>(match manifest.plugin.kind {
+                PluginKind::HealthCheck => {
+                    PluginVersion::check(inner.load(&inner.checks, wasm, manifest, known).await?, inner)
+                }
+                PluginKind::MemberLookup => {
+                    PluginVersion::lookup(inner.load(&inner.lookups, wasm, manifest, known).await?, inner)
+                }
+                PluginKind::PushFilter => {
+                    PluginVersion::filter(inner.load(&inner.filters, wasm, manifest, known).await?, inner)
+                }
+                PluginKind::EventHook => {
+                    PluginVersion::hook(inner.load(&inner.hooks, wasm, manifest, known).await?, inner)
+                }
+            })
+        };
+        self.0.handle.spawn(loading).await.map_err(|_| LoadError::Stopped)?
     }
 
     /// Makes `version` the active version. Returns the previous one, which finishes its in-flight calls and
@@ -264,44 +288,65 @@ impl HostInner {
         all
     }
 
+    /// Verifies a component. Unless its descriptor is `known`, also compiles it and asks it for one.
     async fn load<W: PluginWorld>(
         self: &Arc<Self>,
         registry: &PluginRegistry<W>,
         wasm: Bytes,
         manifest: PluginManifest,
+        known: Option<Descriptor>,
     ) -> Result<Arc<LoadedPlugin<W>>, LoadError> {
         // The semaphore is never closed.
         let permit = self.loading.acquire().await;
         let inner = Arc::clone(self);
-        // Compile at low priority while another version is serving.
         let in_background = slot(registry, &manifest.plugin.name).is_some();
-        let preparing = move || {
+        let plugin = run_on_new_thread(move || {
+            let inspection = loader::verify_component(&wasm, &manifest)?;
+            let compiler =
+                inner.compiler::<W>(wasm, manifest.clone(), inspection.sha256.clone(), in_background);
+            Ok(LoadedPlugin::<W>::new(
+                Arc::clone(&inner.shared),
+                manifest,
+                inspection,
+                LazyCode::new(compiler),
+            ))
+        })
+        .await?;
+        let descriptor = match known {
+            Some(descriptor) => descriptor,
+            None => {
+                plugin.code.get().await?;
+                drop(permit);
+                loader::describe(&plugin).await?
+            }
+        };
+        loader::finish(plugin, descriptor).map(Arc::new)
+    }
+
+    /// Returns the function that compiles a component; at low priority if another version is serving.
+    fn compiler<W: PluginWorld>(
+        self: &Arc<Self>,
+        wasm: Bytes,
+        manifest: PluginManifest,
+        digest: String,
+        in_background: bool,
+    ) -> Compiler<W::Pre> {
+        // The host owns its plugins.
+        let host = Arc::downgrade(self);
+        Box::new(move || {
+            let host = host.upgrade().ok_or(LoadError::Stopped)?;
             if in_background {
                 // If this is not permitted, compilation just runs at normal priority.
                 let _ = setpriority_process(None, BACKGROUND_NICENESS);
             }
-            let inspection = loader::verify_component(&wasm, &manifest)?;
-            let prepared =
-                loader::prepare::<W>(&inner.shared, inner.cache.as_ref(), &wasm, manifest, inspection)?;
-            if let Some(cache) = &inner.cache {
-                let in_use = || inner.list().into_iter().map(|info| info.inspection.sha256).collect();
-                cache.evict(&inner.shared.engine, in_use);
+            let code = loader::compile::<W>(&host.shared, host.cache.as_ref(), &wasm, &manifest, &digest)?;
+            if let Some(cache) = &host.cache {
+                let in_use = || host.list().into_iter().map(|info| info.inspection.sha256).collect();
+                cache.evict(&host.shared.engine, in_use);
             }
-            Ok::<_, LoadError>(prepared)
-        };
-        let prepared = run_on_new_thread(preparing).await.ok_or(LoadError::Stopped)??;
-        drop(permit);
-        Ok(Arc::new(loader::describe(prepared).await?))
+            Ok(code)
+        })
     }
-}
-
-/// Runs slow work on a dedicated thread, so that its priority affects nothing else. Returns `None` if the
-/// thread cannot be spawned or panics.
-async fn run_on_new_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let (sender, result) = oneshot::channel();
-    let work = move || drop(sender.send(work()));
-    thread::Builder::new().name("plugin-compiler".into()).spawn(work).ok()?;
-    result.await.ok()
 }
 
 fn runtime(threads: usize) -> Result<Runtime, HostError> {

@@ -98,6 +98,14 @@ impl PluginVersion {
         each!(&self.plugin, plugin => Arc::clone(&plugin.descriptor))
     }
 
+    /// Compiles this version, unless that has happened already. See [`crate::PluginHost::load_deferred`].
+    ///
+    /// # Errors
+    /// Returns [`PluginError`] if compiling or linking failed.
+    pub fn compile(&self) -> BoxFuture<'_, Result<(), PluginError>> {
+        Box::pin(async move { each!(&self.plugin, plugin => plugin.compile().await) })
+    }
+
     /// Validates settings against the schema, then with the plugin. Secrets are masked.
     ///
     /// # Errors

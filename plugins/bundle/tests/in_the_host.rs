@@ -8,7 +8,7 @@ mod server;
 
 use bytes::Bytes;
 use muster_core::ServiceKey;
-use muster_plugins_bundle::plugins;
+use muster_plugins_bundle::{DESCRIPTORS, plugins};
 use muster_wasm::*;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -19,16 +19,37 @@ use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(5);
 
+fn empty_host() -> PluginHost {
+    PluginHost::new(PluginHostOptions { pool: 32, max_in_flight: 16, ..PluginHostOptions::default() })
+        .unwrap()
+}
+
+/// Loads the plugins as a node does: each is compiled when it is first called.
 async fn host() -> PluginHost {
-    let host =
-        PluginHost::new(PluginHostOptions { pool: 32, max_in_flight: 16, ..PluginHostOptions::default() })
-            .unwrap();
+    let host = empty_host();
+    let descriptors: Vec<Descriptor> = serde_json::from_str(DESCRIPTORS).unwrap();
+    assert_eq!(descriptors.len(), plugins().len());
+    for (plugin, descriptor) in plugins().iter().zip(descriptors) {
+        let manifest = PluginManifest::parse(plugin.manifest).unwrap();
+        host.load_deferred(Bytes::from_static(plugin.wasm), manifest, descriptor).await.unwrap();
+    }
+    host
+}
+
+#[tokio::test]
+async fn every_plugin_compiles_and_reports_its_recorded_descriptor() {
+    let (host, mut reported) = (empty_host(), Vec::new());
     for plugin in plugins() {
         let manifest = PluginManifest::parse(plugin.manifest).unwrap();
         let info = host.load(Bytes::from_static(plugin.wasm), manifest).await.unwrap();
         assert_eq!((info.name.as_str(), info.kind.world()), (plugin.name, plugin.kind));
+        reported.push(serde_json::to_string(&info.descriptor).unwrap());
     }
-    host
+    let text = format!("[\n{}\n]\n", reported.join(",\n"));
+    if text != DESCRIPTORS {
+        std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/descriptors.json"), text).unwrap();
+        panic!("plugins/bundle/descriptors.json was outdated and has been rewritten: review and commit it");
+    }
 }
 
 fn settings(pairs: &[(&str, &str)]) -> Arc<Settings> {

@@ -56,6 +56,7 @@ mod operator;
 mod overridden_plugins;
 mod overview;
 mod persistence;
+mod plugin_compilation;
 mod plugin_failures;
 mod privileged_checks;
 mod prometheus;

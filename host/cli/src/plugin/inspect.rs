@@ -39,7 +39,8 @@ pub(super) fn list(config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Fa
         plugins::bundled().map_err(failed)?
     };
     let listed: Vec<_> = components.clone();
-    let infos = runtime()?.block_on(async { plugins::load(&host()?, components).await.map_err(failed) })?;
+    let infos = runtime()?
+        .block_on(async { plugins::load_deferring_bundled(&host()?, components).await.map_err(failed) })?;
     let pairs = || listed.iter().zip(&infos);
     print_line(&if output.is_structured() {
         output.format(&pairs().map(|(component, info)| describe_json(component, info)).collect())

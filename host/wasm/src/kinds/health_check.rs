@@ -89,7 +89,8 @@ impl HealthCheck {
     /// Runs the check on the guest threads.
     ///
     /// A timeout while the guest waits for its target is the target's failure: `failed` with the code
-    /// `timed-out`. Anything else that prevents a verdict is a [`PluginError`].
+    /// `timed-out`. Anything else that prevents a verdict is a [`PluginError`], including a compilation
+    /// on first use that takes longer than the deadline.
     pub fn check(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
         Box::pin(async move {
             let (plugin, use_cache) = (self.version.current(), self.uses_replay_cache());
@@ -118,6 +119,11 @@ impl HealthCheck {
 }
 
 async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bool) -> CheckRun {
+    if !plugin.code.is_compiled() && tokio::time::timeout(call.deadline, plugin.compile()).await.is_err() {
+        let (plugin, text) = (plugin.name.to_string(), "the plugin is still being compiled".to_owned());
+        let result = Err(PluginError::Overloaded { plugin, text });
+        return CheckRun { result, took: Duration::ZERO, trace: Vec::new() };
+    }
     // A traced call must execute the guest.
     let use_cache = use_cache && !call.trace;
     let pooled = plugin.take_connection(&call);

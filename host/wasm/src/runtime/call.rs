@@ -32,15 +32,19 @@ pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
     request: CallRequest,
     export: &E,
 ) -> CallReport<E::Output> {
-    let arrived = Instant::now();
-    if request.tape.is_some() {
-        return call_uncounted(plugin, request, arrived, export).await;
-    }
     // Return the pooled connection for the next call.
     let reject = |error: PluginError, pooled| {
         plugin.meter.record_failure(&error, Duration::ZERO);
         CallReport { pooled, ..CallReport::not_started(error) }
     };
+    // Compilation does not count towards the deadline.
+    if let Err(error) = plugin.compile().await {
+        return reject(error, request.pooled);
+    }
+    let arrived = Instant::now();
+    if request.tape.is_some() {
+        return call_uncounted(plugin, request, arrived, export).await;
+    }
     let admitted = match plugin.admit(arrived, request.caller) {
         Ok(admitted) => admitted,
         Err(error) => return reject(error, request.pooled),

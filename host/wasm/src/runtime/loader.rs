@@ -1,7 +1,8 @@
 //! The load pipeline: from bytes and a manifest to a callable plugin.
 //!
 //! Each step sees only what passed the previous one: size and format, digest, kind and version, imports
-//! against grants (all before compiling), then compilation, linking and the descriptor.
+//! against grants (all before compiling), then compilation, linking and the descriptor. A plugin whose
+//! descriptor is known in advance is compiled and linked at its first call instead.
 
 use crate::input::sealed_secrets::SealedSecrets;
 use crate::runtime::call::{self, CallFailure, CallRequest, DescribeCall};
@@ -12,7 +13,8 @@ use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use crate::sandbox::linker;
 use crate::sandbox::world::PluginWorld;
 use crate::{ComponentInfo, LoadError, PluginManifest};
-use std::sync::{Arc, PoisonError};
+use muster_core::plugin::Descriptor;
+use std::sync::PoisonError;
 use wasmtime::component::Component;
 
 /// Runs all checks that do not require compiling.
@@ -46,23 +48,22 @@ pub(crate) fn verify_component(wasm: &[u8], manifest: &PluginManifest) -> Result
 
 /// Compiles the component, or loads it from the cache, and links it. Blocks for a long time: do not call on
 /// async threads.
-pub(crate) fn prepare<W: PluginWorld>(
-    shared: &Arc<HostShared>,
+pub(crate) fn compile<W: PluginWorld>(
+    shared: &HostShared,
     cache: Option<&CodeCache>,
     wasm: &[u8],
-    manifest: PluginManifest,
-    inspection: ComponentInfo,
-) -> Result<LoadedPlugin<W>, LoadError> {
+    manifest: &PluginManifest,
+    digest: &str,
+) -> Result<W::Pre, LoadError> {
     let fail = |error: wasmtime::Error| LoadError::Compile {
         plugin: manifest.plugin.name.clone(),
         text: crate::sanitize::one_line(&format!("{error:#}"), 512),
     };
-    let component = load_or_compile(shared, cache, wasm, &inspection.sha256).map_err(fail)?;
-    let pre = linker::linker(&shared.engine, &manifest)
+    let component = load_or_compile(shared, cache, wasm, digest).map_err(fail)?;
+    linker::linker(&shared.engine, manifest)
         .and_then(|linker| linker.instantiate_pre(&component))
         .and_then(W::prepare)
-        .map_err(fail)?;
-    Ok(LoadedPlugin::new(Arc::clone(shared), manifest, inspection, pre))
+        .map_err(fail)
 }
 
 fn load_or_compile(
@@ -88,9 +89,9 @@ fn load_or_compile(
 }
 
 /// Fetches and validates the plugin's descriptor.
-pub(crate) async fn describe<W: PluginWorld>(plugin: LoadedPlugin<W>) -> Result<LoadedPlugin<W>, LoadError> {
+pub(crate) async fn describe<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> Result<Descriptor, LoadError> {
     let invalid = |text| LoadError::InvalidDescriptor { plugin: plugin.name.to_string(), text };
-    let report = call::call(&plugin, CallRequest::for_metadata(), &DescribeCall).await;
+    let report = call::call(plugin, CallRequest::for_metadata(), &DescribeCall).await;
     let reported = match report.result {
         Ok(reported) => reported,
         Err(CallFailure::Plugin(error)) => return Err(LoadError::Describe(error)),
@@ -98,7 +99,14 @@ pub(crate) async fn describe<W: PluginWorld>(plugin: LoadedPlugin<W>) -> Result<
             return Err(invalid("describe timed out waiting for I/O".into()));
         }
     };
-    let descriptor = descriptor::validate(reported, &plugin.name).map_err(invalid)?;
+    descriptor::validate(reported, &plugin.name).map_err(invalid)
+}
+
+/// Checks the manifest against the descriptor, and returns the complete plugin.
+pub(crate) fn finish<W: PluginWorld>(
+    plugin: LoadedPlugin<W>,
+    descriptor: Descriptor,
+) -> Result<LoadedPlugin<W>, LoadError> {
     let sealed = SealedSecrets::new(&plugin.manifest.grants.sealed_secrets, &descriptor)
         .map_err(LoadError::Manifest)?;
     // A misspelt key would leave the setting unprotected.

@@ -1,6 +1,5 @@
 //! A loaded plugin version: its code, limits, idle instances, quarantine state and metrics.
 
-use crate::PluginError;
 use crate::input::requests::CheckCall;
 use crate::input::sealed_secrets::SealedSecrets;
 use crate::net::egress::{EgressPolicy, HostGrants};
@@ -8,12 +7,14 @@ use crate::policy::call_scope::EgressContext;
 use crate::policy::manifest::{InstanceMode, ManifestLimits, PluginManifest};
 use crate::policy::operator_limits::{CappedLimits, PluginLimitCaps, apply_caps};
 use crate::runtime::circuit_breaker::{CallOutcome, CircuitBreakers, PluginCaller, QuarantineScope};
+use crate::runtime::code::LazyCode;
 use crate::runtime::engine::EpochTicker;
 use crate::runtime::metrics::PluginMeter;
 use crate::sandbox::connection_pool::{PooledConnection, ProbeConnectionPool};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::ProbeReplayCache;
 use crate::sandbox::world::PluginWorld;
+use crate::{FaultKind, PluginError};
 use muster_core::{Millis, plugin::Descriptor};
 use std::{
     collections::BTreeMap,
@@ -90,7 +91,7 @@ pub(crate) struct LoadedPlugin<W: PluginWorld> {
     pub(crate) replay_cache: ProbeReplayCache,
     /// Connections pooled by its probes.
     pool: ProbeConnectionPool,
-    pre: W::Pre,
+    pub(crate) code: Arc<LazyCode<W::Pre>>,
     breakers: Mutex<CircuitBreakers>,
     idle: Mutex<Vec<Box<GuestInstance<W>>>>,
     /// Replaced by another version; nothing is pooled any more.
@@ -115,7 +116,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         shared: Arc<HostShared>,
         mut manifest: PluginManifest,
         inspection: crate::ComponentInfo,
-        pre: W::Pre,
+        code: Arc<LazyCode<W::Pre>>,
     ) -> Self {
         let requested = manifest.limits.clone();
         let caps = shared.limit_caps.get(&manifest.plugin.name).copied().unwrap_or_default();
@@ -147,7 +148,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
             sealed: SealedSecrets::default(),
             replay_cache: ProbeReplayCache::new(is_pure),
             pool: ProbeConnectionPool::new(),
-            pre,
+            code,
             breakers: Mutex::default(),
             idle: Mutex::default(),
             retired: AtomicBool::new(false),
@@ -166,6 +167,15 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         // Sealed secrets never enter an instance.
         let has_secrets = !sealed.covers_all(&descriptor);
         Self { descriptor: Arc::new(descriptor), sealed, has_secrets, meter: PluginMeter::default(), ..self }
+    }
+
+    /// Waits until the plugin is compiled.
+    pub(crate) async fn compile(&self) -> Result<(), PluginError> {
+        self.code.get().await.map(drop).map_err(|error| PluginError::Fault {
+            plugin: self.name.to_string(),
+            kind: FaultKind::Internal,
+            message: error.to_string(),
+        })
     }
 
     /// Returns the error for a timeout of an endpoint other than a check's target.
@@ -201,7 +211,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         store.epoch_deadline_callback(|mut store| tick(&mut store.data_mut().call));
         store.set_epoch_deadline(1);
         store.data_mut().begin_call(call);
-        let exports = W::instantiate(&self.pre, &mut store).await?;
+        let exports = W::instantiate(self.code.get().await?, &mut store).await?;
         Ok(Box::new(GuestInstance { store, exports, calls: 0, idle_since: self.shared.started, tenant }))
     }
 
