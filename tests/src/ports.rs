@@ -1,9 +1,25 @@
 //! Allocation of ports that stay free while unbound.
 
 use socket2::{Domain, SockRef, Socket, Type};
+use std::fs::File;
 use std::net::{Shutdown, SocketAddr, TcpListener};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+/// First ports of the blocks. Each has 4,000 ports, below the ephemeral range and apart from the console's tests.
+const BLOCKS: [u32; 4] = [10_000, 14_000, 22_000, 26_000];
+/// Number of main ports in a block: the even ports of its first and third thousand. The others are for gRPC.
+const PORTS_PER_BLOCK: u32 = 1_000;
+
+/// This process's block, and the lock that keeps other test programs out of it. They would take the port of a
+/// node that is restarting. If all blocks are locked, one is shared.
+static BLOCK: LazyLock<(u32, Option<File>)> = LazyLock::new(|| {
+    let claim = |first: u32| {
+        let lock = File::create(crate::process::cache_dir().join(format!("ports-{first}.lock"))).ok()?;
+        lock.try_lock().ok().map(|()| (first, Some(lock)))
+    };
+    BLOCKS.into_iter().find_map(claim).unwrap_or((BLOCKS[std::process::id() as usize % BLOCKS.len()], None))
+});
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
 /// Returns a new free port whose gRPC ports (+1000, +1001) are free as well.
@@ -13,9 +29,11 @@ static NEXT: AtomicU32 = AtomicU32::new(0);
 /// # Panics
 /// If there is none.
 pub fn free_port() -> u16 {
-    // Concurrent test runs start at different offsets.
+    // Programs of other checkouts start at other offsets.
     let start = std::process::id() * 97;
-    let ports = (0..4000).map(|_| 10_000 + (start + NEXT.fetch_add(3, Ordering::Relaxed)) % 20_000);
+    let indices =
+        (0..PORTS_PER_BLOCK).map(|_| (start + NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS_PER_BLOCK);
+    let ports = indices.map(|index| BLOCK.0 + index / 500 * 2000 + index % 500 * 2);
     let mut ports = ports.filter_map(|port| u16::try_from(port).ok());
     ports.find(|port| [0, 1000, 1001].iter().all(|offset| is_free(port + offset))).expect("a free port")
 }
