@@ -1,12 +1,14 @@
 """Static checks. Each function raises `CheckError` when it finds a problem."""
 
-import json
 import re
 from pathlib import Path
 
 from .commands import ROOT, CheckError, output, run, source_files
+from .programs import packages
 
 LINT = ROOT / "tests" / "lint"
+# Each plugin is a component of its own, so two of them may use different versions of a crate.
+PLUGIN_EXCEPTIONS = ("--allow=duplicate", "--allow=unmatched-skip", "--allow=unnecessary-skip", "--allow=license-not-encountered")
 
 
 def rustfmt() -> None:
@@ -44,8 +46,7 @@ def unified_features() -> None:
         return {line.removesuffix(" (*)") for line in lines if line and not line.startswith("muster")}
 
     workspace = features("--workspace")
-    metadata = json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))
-    selections = [["--package", package["name"]] for package in metadata["packages"]] + [["--edges=no-dev"]]
+    selections = [["--package", package["name"]] for package in packages()] + [["--edges=no-dev"]]
     rebuilt = {line.split()[0] for selection in selections for line in features(*selection) - workspace}
     if rebuilt:
         wanted = "\n".join(sorted(line for line in workspace if line.split()[0] in rebuilt))
@@ -60,9 +61,22 @@ def statements() -> None:
     print(output("tests/statements", "--check").splitlines()[-1], flush=True)
 
 
+def cargo_deny(*checks: str) -> None:
+    """Checks the crates of the node, and those of the bundled plugins, which a nested build compiles."""
+    plugins = [path.parent.name for path in sorted(ROOT.glob("plugins/*/plugin.toml"))]
+    others = {package["name"] for package in packages()} - {f"muster-{plugin}" for plugin in plugins}
+    node = ["--manifest-path=host/cli/Cargo.toml", "--target=x86_64-unknown-linux-gnu"]
+    run("cargo-deny", "--locked", *node, "check", "--config", LINT / "deny.toml", *checks)
+    bundled = ["--workspace", "--target=wasm32-wasip2", *(f"--exclude={name}" for name in sorted(others - {"muster-sdk"}))]
+    run("cargo-deny", "--locked", *bundled, "check", "--config", LINT / "deny.toml", *PLUGIN_EXCEPTIONS, *checks)
+
+
 def dependencies() -> None:
-    node = "--manifest-path=host/cli/Cargo.toml"
-    run("cargo-deny", "--locked", node, "check", "--config", LINT / "deny.toml", "licenses", "bans", "sources")
+    cargo_deny("licenses", "bans", "sources")
+
+
+def crate_advisories() -> None:
+    cargo_deny("advisories")
 
 
 def new_files(suffixes: tuple[str, ...], interpreter: str | None = None) -> list[str]:

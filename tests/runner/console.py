@@ -16,6 +16,11 @@ def console_sources() -> None:
     run("npm", "run", "--silent", "check", cwd=CONSOLE)
 
 
+def npm_advisories() -> None:
+    """Checks the packages that end up in the console's assets."""
+    run("npm", "audit", "--omit=dev", cwd=CONSOLE)
+
+
 def files(directory: Path) -> set[Path]:
     return {path.relative_to(directory) for path in directory.rglob("*") if path.is_file()}
 

@@ -4,16 +4,19 @@ import json
 import re
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Any
 
 from .commands import ENVIRONMENT, ROOT, TARGET, CheckError, output
 
+END_TO_END = "muster-tests"
 LOGS = TARGET / "test-logs"
 # A program that takes longer than this hangs.
 TIMEOUT_SECONDS = 20 * 60
+DOC_EXAMPLE = re.compile(r"^\s*//[/!] *```|doc = include_str!", re.MULTILINE)
 RESULT = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
 
 
@@ -49,19 +52,41 @@ class Totals:
         return f"{self.passed} passed, {self.failed} failed" + (f", {self.skipped} skipped" if self.skipped else "")
 
 
-def build() -> list[Program]:
-    """Builds the node and all test programs."""
+def packages() -> list[dict[str, Any]]:
+    """Returns Cargo's description of each package of the workspace."""
+    return list(json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))["packages"])
+
+
+def end_to_end_names() -> list[str]:
+    """Returns the programs in tests/tests, which test the binary."""
+    targets = next(package["targets"] for package in packages() if package["name"] == END_TO_END)
+    return [target["name"] for target in targets if target["kind"] == ["test"]]
+
+
+def build_node() -> None:
     output("cargo", "build", "--locked")
-    messages = output("cargo", "test", "--workspace", "--locked", "--no-run", "--message-format=json-render-diagnostics")
-    metadata = json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))
-    packages = {package["id"]: package["name"] for package in metadata["packages"]}
+
+
+def build_end_to_end(names: Sequence[str]) -> list[Program]:
+    return build_tests(f"--package={END_TO_END}", *(f"--test={name}" for name in names))
+
+
+def build_crate_tests() -> list[Program]:
+    """Builds all other test programs, except those of the benchmarks, which the suite `bench` runs."""
+    harness = build_tests(f"--package={END_TO_END}", "--lib")
+    return harness + build_tests("--workspace", f"--exclude={END_TO_END}", "--exclude=muster-bench", "--tests")
+
+
+def build_tests(*selection: str) -> list[Program]:
+    messages = output("cargo", "test", "--locked", "--no-run", "--message-format=json-render-diagnostics", *selection)
+    names = {package["id"]: package["name"] for package in packages()}
     programs = []
     for message in map(json.loads, messages.splitlines()):
         if not (message.get("executable") and message["profile"]["test"]):
             continue
-        package, target = packages[message["package_id"]], message["target"]
+        package, target = names[message["package_id"]], message["target"]
         name = target["name"] if target["kind"] == ["test"] else "lib"
-        if package != "muster-tests" or name == "lib":
+        if package != END_TO_END or name == "lib":
             name = f"{package}/{name}"
         executable, directory = Path(message["executable"]), Path(message["manifest_path"]).parent
         programs.append(Program(name, executable, directory, list_tests(executable, directory)))
@@ -82,7 +107,14 @@ def run_tests(program: Program, tests: Sequence[str], threads: int, label: str) 
 
 
 def run_doc_tests() -> Totals:
-    return run_logged(["cargo", "test", "--workspace", "--locked", "--doc"], ROOT, {}, "doc-tests", expected=None)
+    """Runs rustdoc only on the packages that have a code block in a doc comment: it takes seconds for each."""
+
+    def has_examples(target: dict[str, Any]) -> bool:
+        sources = Path(target["src_path"]).parent.rglob("*.rs")
+        return bool(target["doctest"]) and any(DOC_EXAMPLE.search(path.read_text()) for path in sources)
+
+    selection = [f"--package={package['name']}" for package in packages() if any(map(has_examples, package["targets"]))]
+    return run_logged(["cargo", "test", "--locked", "--doc", *selection], ROOT, {}, "doc-tests", expected=None)
 
 
 def run_logged(command: Sequence[str], directory: Path, env: Mapping[str, str], label: str, expected: int | None) -> Totals:
@@ -122,8 +154,8 @@ def run_logged(command: Sequence[str], directory: Path, env: Mapping[str, str], 
     return totals
 
 
-def require_matches(programs: Sequence[Program], patterns: Sequence[str]) -> None:
+def require_matches(programs: Sequence[Program], not_built: Collection[str], patterns: Sequence[str]) -> None:
     """Raises `CheckError` for a pattern that names no test, so that a renamed test cannot change its suite unnoticed."""
     for pattern in patterns:
-        if not any(program.matching([pattern]) for program in programs):
+        if pattern.partition("::")[0] not in not_built and not any(program.matching([pattern]) for program in programs):
             raise CheckError(f"tests/runner/suites.py: no test matches {pattern}")

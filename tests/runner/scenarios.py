@@ -1,11 +1,15 @@
 """Steps that need more than running a test program."""
 
+import functools
 import shutil
 
+from . import programs
 from .commands import MUSTER, ROOT, TARGET, run
+from .programs import Program, Totals
 
 # The rolling-upgrade drill starts from this commit.
-LAST_RELEASE = "2651325"
+LAST_RELEASE = "79605e55"
+LAST_RELEASE_BINARY = TARGET / "releases" / LAST_RELEASE / "muster"
 
 
 def clear_sdk_results() -> None:
@@ -28,22 +32,41 @@ def drill_table() -> None:
     run("tests/drills")
 
 
-def short_benchmarks() -> None:
+def build_benchmarks() -> None:
     run("cargo", "build", "--quiet", "--locked", "--workspace", "--bin", "muster-bench")
+    benchmark_programs()
+
+
+@functools.cache
+def benchmark_programs() -> list[Program]:
+    return programs.build_tests("--package=muster-bench")
+
+
+def benchmark_tests() -> Totals:
+    totals = Totals()
+    for program in benchmark_programs():
+        totals.add(programs.run_tests(program, program.tests, 2, f"bench {program.name}"))
+    return totals
+
+
+def short_benchmarks() -> None:
     run(MUSTER.with_name("muster-bench"), "--quick", "--muster", MUSTER)
 
 
-def rolling_upgrade() -> None:
-    """Builds the last release once, with its own unoptimised profile, and upgrades a cluster of it under load."""
-    source = TARGET / "releases" / LAST_RELEASE
-    if not (source / "muster").exists():
-        source.mkdir(parents=True, exist_ok=True)
-        run("git", "archive", f"--output={source}.tar", LAST_RELEASE)
-        run("tar", "-xf", f"{source}.tar", cwd=source)
-        build = {"CARGO_TARGET_DIR": str(source / "target")}
-        run("cargo", "build", "--locked", "--profile", "quick", cwd=source, env=build)
-        shutil.copy(source / "target" / "quick" / "muster", source / "muster")
-    programs = ["--test", "clients", "--test", "conformance", "--test", "cluster"]
-    test = ["cargo", "test", "--locked", "--package", "muster-tests", *programs, "--"]
-    names = ["drills::upgrade::", "overridden_plugins::", "facts::"]
-    run(*test, "--ignored", *names, env={"MUSTER_RELEASE_BIN": str(source / "muster")}, cwd=ROOT)
+def build_last_release() -> None:
+    """Builds the last release once, from its own sources."""
+    if LAST_RELEASE_BINARY.exists():
+        return
+    source = LAST_RELEASE_BINARY.parent
+    source.mkdir(parents=True, exist_ok=True)
+    run("git", "archive", f"--output={source}.tar", LAST_RELEASE)
+    run("tar", "-xf", f"{source}.tar", cwd=source)
+    run("cargo", "build", "--locked", cwd=source, env={"CARGO_TARGET_DIR": str(source / "target")})
+    shutil.move(source / "target" / "debug" / "muster", LAST_RELEASE_BINARY)
+
+
+def rolling_upgrade() -> Totals:
+    """Runs the end-to-end tests that are ignored because they need the last release."""
+    selection = ["--package=muster-tests", "--test=clients", "--test=conformance", "--test=cluster"]
+    command = ["cargo", "test", "--locked", "--no-fail-fast", *selection, "--", "--ignored", "--test-threads=1"]
+    return programs.run_logged(command, ROOT, {"MUSTER_RELEASE_BIN": str(LAST_RELEASE_BINARY)}, "upgrade", expected=None)

@@ -6,11 +6,25 @@ can be left out.
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from enum import Enum, auto
 
 from . import checks, console, programs, scenarios
 from .programs import Program, Totals
 
 Step = Callable[[], Totals | None]
+
+
+class Lane(Enum):
+    """Suites of one lane run in order, beside those of the other lanes."""
+
+    # Tests of real processes, which mostly wait for them.
+    WAITING = auto()
+    # Tests that keep a core busy.
+    COMPUTING = auto()
+    # Tests that only wait for timers.
+    IDLE = auto()
+    # Steps without a deadline, at the lowest priority.
+    BACKGROUND = auto()
 
 
 @dataclass(frozen=True)
@@ -19,18 +33,23 @@ class Suite:
 
     name: str
     summary: str
+    lane: Lane
     # arguments of tests/install
     tools: tuple[str, ...] = ()
+    # end-to-end tests
     tests: tuple[str, ...] = ()
-    # like `tests`, without those that an extended or slow suite names
-    remaining_tests: tuple[str, ...] = ()
+    # also the end-to-end tests that no extended suite names
+    runs_remaining_tests: bool = False
+    # the tests of all other packages
+    runs_crate_tests: bool = False
+    # before any suite starts, before this suite's tests, and after them
+    build: tuple[Step, ...] = ()
     before: tuple[Step, ...] = ()
-    after: tuple[Step, ...] = ()
-    # steps without a deadline, which run beside the tests of all suites
-    background: tuple[Step, ...] = ()
-    needs_build: bool = True
-    # Its tests only wait, so the following suites start at once.
-    is_idle: bool = False
+    steps: tuple[Step, ...] = ()
+
+    @property
+    def needs_node(self) -> bool:
+        return self.lane is not Lane.BACKGROUND
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
@@ -41,44 +60,39 @@ QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", 
 DEFAULT = [
     Suite(
         "lint",
-        "rustfmt, clippy, frozen interfaces, module cycles, coverage of Nacos's behaviour",
-        background=(
-            checks.rustfmt,
-            checks.clippy,
-            checks.frozen_interfaces,
-            checks.unified_features,
-            checks.module_cycles,
-            checks.statements,
-        ),
-        needs_build=False,
+        "rustfmt, frozen interfaces, module cycles, coverage of Nacos's behaviour",
+        Lane.BACKGROUND,
+        steps=(checks.rustfmt, checks.frozen_interfaces, checks.unified_features, checks.module_cycles, checks.statements),
     ),
     Suite(
         "unit",
         "each crate's tests: properties, simulations, kills of the store, plugins in the real host, fuzz targets",
+        Lane.COMPUTING,
         tools=("mariadb",),
-        remaining_tests=("muster*",),
-        background=(programs.run_doc_tests,),
+        runs_crate_tests=True,
+        steps=(programs.run_doc_tests,),
     ),
     Suite(
         "node",
-        "the real binary: conformance, clusters, command line, kills, MariaDB, the README, two SDKs, three drills",
+        "the real binary: conformance, kills, MariaDB, the README, two SDKs, a leader kill",
+        Lane.WAITING,
         tools=("mariadb", "python-http", "python-3"),
         tests=(
             *(f"clients::{sdk}::{scenario}" for sdk in ("python_http", "python_3") for scenario in QUICK_SCENARIOS),
             "clients::drills::writes_resume_after_the_leader_is_killed",
-            "clients::drills::data_dirs::clone_of_the_leader_is_rejected",
-            "clients::drills::data_dirs::leader_with_a_full_disk_steps_down",
         ),
-        remaining_tests=("*",),
+        runs_remaining_tests=True,
     ),
 ]
 
 EXTENDED = [
     Suite(
         "checks",
-        "rustdoc, core without I/O, licences of crates, linters for other languages, alert rules, links in the docs",
+        "clippy, rustdoc, core without I/O, licences of crates, linters for other languages, alert rules, links in the docs",
+        Lane.BACKGROUND,
         tools=("linters",),
-        background=(
+        steps=(
+            checks.clippy,
             checks.rustdoc,
             checks.core_without_io,
             checks.dependencies,
@@ -88,11 +102,11 @@ EXTENDED = [
             checks.alert_rules,
             checks.links,
         ),
-        needs_build=False,
     ),
     Suite(
         "realtime",
         "Nacos's default timers, of up to three minutes, in real time",
+        Lane.IDLE,
         tests=(
             *(f"conformance::heartbeats::{name}_*" for name in ("n096", "n106", "n107", "paused_node")),
             "conformance::config_listen::c055_*",
@@ -104,66 +118,82 @@ EXTENDED = [
             "conformance::service::n147_an_*",
             *(f"conformance::udp::{name}_*" for name in ("n200", "n201")),
         ),
-        is_idle=True,
     ),
     Suite(
-        "spring",
-        "Spring Cloud Alibaba applications, and the syntax check against Java's parsers",
-        tools=("spring-cloud",),
-        tests=("spring_cloud::*", "java_parsers::*"),
-    ),
-    Suite("dubbo", "Dubbo 3 providers and consumers", tools=("dubbo",), tests=("dubbo::*",)),
-    Suite(
-        "servers",
-        "bundled plugins against real third-party servers",
-        tools=("postgresql", "redis", "dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
-        tests=("servers::*",),
+        "cluster",
+        "three processes as one cluster: kills, partitions, restarts, member lookups, rollouts",
+        Lane.WAITING,
+        tools=("faketime",),
+        tests=("cluster::*",),
     ),
     Suite(
-        "deploy",
-        "the tarball, the Debian package, the image, the Compose file and the Helm chart",
-        tools=("kubernetes", "packaging"),
-        after=(scenarios.deployment,),
-    ),
-    Suite(
-        "console",
-        "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
-        tools=("console",),
-        background=(console.console_sources, console.console_assets),
-        after=(console.browser_tests,),
-    ),
-    Suite(
-        "authoring",
-        "the plugin tutorial and templates; shipping plugins through a real OCI registry",
-        tools=("oci-registry",),
-        tests=("tutorial::*", "cli::distribution::*"),
+        "sdks",
+        "nine unmodified SDKs in five languages, the admin SDK, and the compatibility matrix",
+        Lane.WAITING,
+        tools=(*SDKS, "java-2.3", "java-maintainer"),
+        tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
+        before=(scenarios.clear_sdk_results,),
+        steps=(scenarios.compatibility_matrix,),
     ),
     Suite(
         "drills",
         "clusters under load while members are killed, cut off, replaced and added",
+        Lane.WAITING,
         tools=("java-2", "java-3", "go-grpc", "python-http", "python-3"),
         tests=("clients::drills::*",),
-        after=(scenarios.drill_table,),
+        steps=(scenarios.drill_table,),
     ),
-    Suite("bench", "the benchmarks' short form, which shows that they run", after=(scenarios.short_benchmarks,)),
-]
-
-# Too slow for CI, which must stay under 65 minutes.
-SLOW = [
     Suite(
-        "sdks",
-        "nine unmodified SDKs in five languages, the admin SDK, and the compatibility matrix",
-        tools=(*SDKS, "java-2.3", "java-maintainer"),
-        tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
-        before=(scenarios.clear_sdk_results,),
-        after=(scenarios.compatibility_matrix,),
+        "servers",
+        "bundled plugins against real third-party servers",
+        Lane.WAITING,
+        tools=("postgresql", "redis", "dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
+        tests=("servers::*",),
     ),
+    Suite(
+        "cli",
+        "the command line, shipping plugins through a real OCI registry, and the commands of the manual",
+        Lane.COMPUTING,
+        tools=("oci-registry",),
+        tests=("cli::*", "manual::*"),
+    ),
+    Suite(
+        "console",
+        "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
+        Lane.COMPUTING,
+        tools=("console",),
+        steps=(console.console_sources, console.console_assets, console.browser_tests),
+    ),
+    Suite(
+        "deploy",
+        "the tarball, the Debian package, the image, the Compose file and the Helm chart",
+        Lane.COMPUTING,
+        tools=("kubernetes", "packaging"),
+        steps=(scenarios.deployment,),
+    ),
+    Suite(
+        "spring",
+        "Spring Cloud Alibaba applications, and the syntax check against Java's parsers",
+        Lane.COMPUTING,
+        tools=("spring-cloud",),
+        tests=("spring_cloud::*", "java_parsers::*"),
+    ),
+    Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),
+    Suite("authoring", "the plugin tutorial and templates", Lane.COMPUTING, tests=("tutorial::*",)),
     Suite(
         "languages",
         "plugins in Rust, C, Go, JavaScript and Python",
+        Lane.COMPUTING,
         tools=("toolchains",),
         tests=("probes::*",),
-        background=(scenarios.example_probes,),
+        before=(scenarios.example_probes,),
+    ),
+    Suite(
+        "bench",
+        "the benchmarks' own tests, and their short form, which shows that they run",
+        Lane.COMPUTING,
+        build=(scenarios.build_benchmarks,),
+        steps=(scenarios.benchmark_tests, scenarios.short_benchmarks),
     ),
 ]
 
@@ -171,13 +201,19 @@ ON_REQUEST = [
     Suite(
         "upgrade",
         f"a rolling upgrade under load from {scenarios.LAST_RELEASE}, which it builds first",
+        Lane.WAITING,
         tools=("java-3", "go-grpc"),
-        after=(scenarios.rolling_upgrade,),
+        build=(scenarios.build_last_release,),
+        steps=(scenarios.rolling_upgrade,),
+    ),
+    Suite(
+        "advisories",
+        "known vulnerabilities in the crates and npm packages; needs the internet",
+        Lane.BACKGROUND,
+        tools=("cargo-deny", "npm"),
+        steps=(checks.crate_advisories, console.npm_advisories),
     ),
 ]
-
-# These programs run cargo or the examples' build scripts, whose directories the background steps use too.
-AFTER_BACKGROUND = ("manual", "probes", "readme", "tutorial")
 
 # Tests that mostly wait run many at a time.
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}
@@ -204,14 +240,22 @@ CPU_HEAVY = (
 HEAVY_THREADS = 2
 
 
+EXTENDED_TESTS = [pattern for suite in EXTENDED for pattern in suite.tests]
+
+
+def needs_program(suite: Suite, name: str) -> bool:
+    """Returns whether `suite` may run a test of this end-to-end program."""
+    has_remaining = suite.runs_remaining_tests and f"{name}::*" not in EXTENDED_TESTS
+    return has_remaining or any(pattern.startswith(f"{name}::") for pattern in suite.tests)
+
+
 def select(suite: Suite, program: Program) -> list[str]:
     """Returns the tests of `program` that `suite` runs."""
-    # Earlier default suites take their share of the remaining tests first.
-    earlier = DEFAULT[: DEFAULT.index(suite)] if suite in DEFAULT else []
-    taken = [p for other in EXTENDED + SLOW for p in other.tests] + [p for other in earlier for p in other.remaining_tests]
-    remaining = set(program.matching(suite.remaining_tests)) - set(program.matching(taken))
+    if suite.runs_crate_tests:
+        return list(program.tests)
+    remaining = set(program.tests) - set(program.matching(EXTENDED_TESTS)) if suite.runs_remaining_tests else set()
     return sorted(remaining | set(program.matching(suite.tests)))
 
 
 def all_patterns() -> list[str]:
-    return [*CPU_HEAVY, *(pattern for suite in DEFAULT + EXTENDED + SLOW for pattern in suite.tests)]
+    return [*CPU_HEAVY, *(pattern for suite in DEFAULT + EXTENDED for pattern in suite.tests)]

@@ -1,0 +1,8 @@
+//! The fuzz targets, in one program so that the node is linked once.
+
+mod configs;
+mod dns;
+mod dumps;
+mod payload;
+mod requests;
+mod stream;

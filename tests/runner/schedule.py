@@ -1,0 +1,108 @@
+"""Builds what the chosen suites need, and runs them: the lanes side by side, the suites of a lane in order."""
+
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import TypeVar
+
+from . import programs, suites
+from .commands import CheckError
+from .programs import Program, Totals
+from .suites import Lane, Step, Suite
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class SuiteResult:
+    """The outcome of a suite, and how long it ran."""
+
+    name: str
+    totals: Totals
+    seconds: float
+
+
+def clock_time(seconds: float) -> str:
+    return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
+
+
+def run_suites(chosen: Sequence[Suite]) -> list[SuiteResult]:
+    """Raises `CheckError` if a build fails."""
+    began = time.monotonic()
+    end_to_end: list[Program] = []
+    if any(suite.needs_node for suite in chosen):
+        timed("build the node", programs.build_node)
+    names = programs.end_to_end_names()
+    if needed := [name for name in names if any(suites.needs_program(suite, name) for suite in chosen)]:
+        end_to_end = timed("build the end-to-end tests", lambda: programs.build_end_to_end(needed))
+    programs.require_matches(end_to_end, set(names) - set(needed), suites.all_patterns())
+    for step in (step for suite in chosen for step in suite.build):
+        timed(step.__name__, step)
+
+    def build_crate_tests() -> list[Program]:
+        is_needed = any(suite.runs_crate_tests for suite in chosen)
+        return timed("build the crates' tests", programs.build_crate_tests) if is_needed else []
+
+    def run_lane(lane: Lane, crate_tests: Future[list[Program]]) -> list[SuiteResult]:
+        if lane is Lane.BACKGROUND:
+            # Cargo builds one thing at a time, and no test must wait for a linter.
+            crate_tests.result()
+            lower_priority()
+        results = []
+        for suite in (suite for suite in chosen if suite.lane is lane):
+            built = crate_tests.result() if suite.runs_crate_tests else end_to_end
+            print(f"==> [{clock_time(time.monotonic() - began)}] {suite.name}", flush=True)
+            results.append(run_suite(suite, built))
+        return results
+
+    # The end-to-end tests need no crate of the node, so they run while the crates' tests compile.
+    with ThreadPoolExecutor(1, initializer=lower_priority) as builder, ThreadPoolExecutor(len(Lane)) as pool:
+        crate_tests = builder.submit(build_crate_tests)
+        lanes = [pool.submit(run_lane, lane, crate_tests) for lane in Lane]
+        return [result for lane in lanes for result in lane.result()]
+
+
+def lower_priority() -> None:
+    # On Linux a priority belongs to one thread, and the processes that it starts inherit it.
+    if sys.platform == "linux":
+        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)
+
+
+def timed(label: str, work: Callable[[], T]) -> T:
+    began = time.monotonic()
+    result = work()
+    print(f"ok     {label} ({time.monotonic() - began:.0f} s)", flush=True)
+    return result
+
+
+def run_suite(suite: Suite, built: Sequence[Program]) -> SuiteResult:
+    began, totals = time.monotonic(), Totals()
+    for step in suite.before:
+        totals.add(run_step(step))
+    for program in built:
+        tests = suites.select(suite, program)
+        heavy = set(program.matching(suites.CPU_HEAVY))
+        label = f"{suite.name} {program.name}"
+        if light := [test for test in tests if test not in heavy]:
+            totals.add(programs.run_tests(program, light, suites.THREADS.get(program.name, suites.DEFAULT_THREADS), label))
+        if rest := [test for test in tests if test in heavy]:
+            totals.add(programs.run_tests(program, rest, suites.HEAVY_THREADS, f"{label} (heavy)"))
+    for step in suite.steps:
+        totals.add(run_step(step))
+    return SuiteResult(suite.name, totals, time.monotonic() - began)
+
+
+def run_step(step: Step) -> Totals:
+    began = time.monotonic()
+    try:
+        totals = step()
+    except CheckError as error:
+        print(f"FAILED {step.__name__}: {error}", flush=True)
+        return Totals(failed=1)
+    if totals is None:
+        print(f"ok     {step.__name__} ({time.monotonic() - began:.0f} s)", flush=True)
+    return totals or Totals(passed=1)
