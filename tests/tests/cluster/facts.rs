@@ -82,7 +82,7 @@ fn facts_are_served_after_a_restart_before_any_check() {
 
 #[test]
 #[ignore = "needs the last release, which `tests/run upgrade` builds"]
-fn facts_are_published_once_every_member_is_upgraded() {
+fn facts_stay_published_during_a_rolling_upgrade() {
     #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
     let release = PathBuf::from(std::env::var("MUSTER_RELEASE_BIN").expect("run by tests/run upgrade"));
     let mut cluster =
@@ -91,21 +91,18 @@ fn facts_are_published_once_every_member_is_upgraded() {
     wait_for_leader(&cluster, 3);
     let target = HttpTarget::open(200);
     let instance = register(cluster.node(0), &target);
-    // The checking member is upgraded first, so that it tries to publish.
+    // The checking member is upgraded first, so that the older members receive its facts.
     let explain = format!("/nacos/v3/admin/muster/explain?{instance}&aggregation=false");
     let first = eventually(ELECTION_TIMEOUT, || {
         let checks = |index: &usize| cluster.node(*index).get(&explain).value()["data"]["judgedHere"] == true;
         cluster.running().find(checks).ok_or_else(|| "no member checks it".to_owned())
     });
-    for offset in 0..3 {
-        let probes = target.requests().len();
-        eventually(ELECTION_TIMEOUT, || {
-            ensure(target.requests().len() > probes + 10, || "few probes".into())
-        });
-        wait_all_list(&cluster, &json!({}));
+    wait_all_list(&cluster, &json!({"muster.fact.status": "200"}));
+    for (offset, status) in [404, 200, 404].into_iter().enumerate() {
         cluster.upgrade((first + offset) % 3);
         wait_for_leader(&cluster, 3);
         wait_all_up(&cluster);
+        target.set_status(status);
+        wait_all_list(&cluster, &json!({"muster.fact.status": status.to_string()}));
     }
-    wait_all_list(&cluster, &json!({"muster.fact.status": "200"}));
 }
