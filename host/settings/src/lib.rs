@@ -25,6 +25,7 @@ mod plugins;
 mod reader;
 mod renamed;
 mod secrets;
+mod shared;
 mod tree;
 mod values;
 

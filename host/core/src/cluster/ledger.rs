@@ -135,6 +135,13 @@ impl VersionLedger {
         self.digests.get(&writer).map_or_else(|| vec![0; BUCKETS], |digests| digests.buckets.to_vec())
     }
 
+    /// Returns a checksum of each bucket over all writers, without visiting the publications.
+    pub fn checksums(&self) -> Vec<u32> {
+        let checksum =
+            |bucket: usize| self.digests.values().fold(0, |sum, writer| sum ^ writer.buckets[bucket]);
+        (0..BUCKETS).map(|bucket| u32::try_from(checksum(bucket) >> 32).unwrap_or_default()).collect()
+    }
+
     /// Returns the live publications in `buckets` last written by `writer`. Scans all publications.
     pub fn versions(&self, writer: NodeId, buckets: &BTreeSet<u8>) -> Vec<(PublicationKey, Version)> {
         let matches = |(key, entry): &(&PublicationKey, &LedgerEntry)| {
@@ -222,6 +229,7 @@ mod tests {
             shuffled.sort_by_key(|(_, position)| **position);
             shuffled.iter().chain(shuffled.iter().take(7)).for_each(|(write, _)| put(&mut right, **write));
             prop_assert_eq!(&left.entries, &right.entries);
+            prop_assert_eq!(left.checksums(), right.checksums());
             for writer in [1, 2, 3].map(NodeId) {
                 prop_assert_eq!(left.digest(writer), right.digest(writer));
                 prop_assert_eq!(left.buckets(writer), right.buckets(writer));
@@ -243,6 +251,7 @@ mod tests {
             let (a, b) = (left.buckets(NodeId(1)), right.buckets(NodeId(1)));
             let differing: BTreeSet<u8> = (0..=255).filter(|at| a[usize::from(*at)] != b[usize::from(*at)]).collect();
             prop_assert_eq!(differing.len(), 1);
+            prop_assert_ne!(left.checksums(), right.checksums());
             prop_assert!(right.versions(NodeId(1), &differing).iter().any(|(found, _)| *found == key(1_000)));
         }
     }

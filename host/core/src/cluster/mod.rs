@@ -6,8 +6,10 @@
 //! The unit of replication is a *publication*: one client's instances in one service ([`record`]). Every
 //! write has a [`version`] and the highest wins, so records may arrive late, twice or out of order. A removal
 //! leaves a tombstone in the [`ledger`]. An [`outbox`] per member retransmits unacknowledged records, and
-//! periodic comparison of digests (anti-entropy) repairs what was still lost.
+//! periodic comparison of digests (anti-entropy) repairs what was still lost. [`agreement`] checks that
+//! the members end up equal.
 
+pub mod agreement;
 pub mod ledger;
 pub mod members;
 pub mod message;

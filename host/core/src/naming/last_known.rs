@@ -112,6 +112,11 @@ fn take_address(
 }
 
 impl Naming {
+    /// Returns the number of last-known instances, including seeds.
+    pub fn last_known_count(&self) -> usize {
+        self.registry.last_known.count()
+    }
+
     /// Lists last-known instances until they register again or the restart hold ends. Call this before any
     /// registration.
     pub fn restore_last_known(

@@ -196,6 +196,11 @@ impl Naming {
         })
     }
 
+    /// Returns checksums of the ephemeral publications, or `None` on a standalone node and during the initial load.
+    pub fn ephemeral_checksums(&self) -> Option<Vec<u32>> {
+        self.distro.as_ref().filter(|distro| distro.load.is_done()).map(|distro| distro.ledger.checksums())
+    }
+
     /// Handles a message from another member.
     pub fn receive(&mut self, now: Millis, from: NodeId, message: DistroMessage) {
         if self.distro.is_none() {
