@@ -52,6 +52,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is disconnected from at least one member"
 
+      - alert: MusterMembersDiffer
+        expr: muster_member_differences{topic!~"settings|plugins|last-known|older-release|unknown"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} sees members that differ in {{ $labels.topic }}"
+          description: Run `muster status` for the members and the fix.
+
       - alert: MusterLookupFails
         expr: muster_lookup_healthy == 0
         labels: {severity: warning}

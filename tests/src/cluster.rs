@@ -153,12 +153,18 @@ impl Cluster {
 
     /// Atomically writes the member list of each of these nodes, listing all of them.
     fn write_member_lists(&self, all: &[usize]) {
-        for &node in all {
-            let new = self.member_lists.path().join("new");
-            let list: Vec<&str> = all.iter().map(|other| self.addresses[node][*other].as_str()).collect();
-            std::fs::write(&new, list.join("\n")).expect("the list is written");
-            std::fs::rename(new, self.member_list_path(node)).expect("the list is renamed into place");
-        }
+        all.iter().for_each(|node| self.write_member_list(*node, all));
+    }
+
+    /// Replaces the member list of one node.
+    ///
+    /// # Panics
+    /// If the file cannot be written.
+    pub fn write_member_list(&self, node: usize, members: &[usize]) {
+        let new = self.member_lists.path().join("new");
+        let list: Vec<&str> = members.iter().map(|other| self.addresses[node][*other].as_str()).collect();
+        std::fs::write(&new, list.join("\n")).expect("the list is written");
+        std::fs::rename(new, self.member_list_path(node)).expect("the list is renamed into place");
     }
 
     fn member_list_path(&self, node: usize) -> PathBuf {

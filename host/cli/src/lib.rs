@@ -19,7 +19,6 @@ mod naming;
 mod node_api;
 mod output;
 mod plugin;
-mod plugin_failures;
 mod probe;
 mod raft;
 #[cfg(test)]

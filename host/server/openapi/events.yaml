@@ -175,7 +175,7 @@ components:
     EventKind:
       type: string
       enum: [instance.unhealthy, instance.healthy, instance.added, instance.removed, instance.metadata, instance.changed,
-        service.down, service.up, service.changed, member.down, member.up, member.changed,
+        service.down, service.up, service.changed, member.down, member.up, member.changed, member.diverged, member.converged,
         rollout.paused, rollout.activated, rollout.rolled-back, plugin.changed,
         config.published, config.deleted, namespace.changed, access.changed]
     HealthCause:
@@ -198,8 +198,8 @@ components:
         healthy: {type: integer, description: Enabled instances of the service that are healthy afterwards.}
         total: {type: integer, description: Enabled instances of the service afterwards.}
         cause: {$ref: '#/components/schemas/HealthCause'}
-        code: {type: string, description: 'The code of a check (`http.status`) or of a rollback.'}
-        message: {type: string, description: The message of a check or a rollback.}
+        code: {type: string, description: 'The code of a check (`http.status`) or of a rollback, or the topic of a difference between members.'}
+        message: {type: string, description: The message of a check or a rollback; what differs between members.}
         changes:
           type: array
           description: '`instance.metadata`: metadata keys. `instance.changed`: `weight` and `enabled`.'

@@ -10,8 +10,10 @@ paths:
     get:
       tags: [Members]
       summary: 'Get the status of this member, or of all'
-      parameters: [{name: scope, in: query, schema: {type: string, enum: [node, cluster]}}]
-      responses: {'200': {description: Success, content: {application/json: {schema: {type: object, required: [code, message, data], properties: {code: {type: integer}, message: {type: string}, data: {oneOf: [{type: object, additionalProperties: true}, {type: array, items: {type: object, additionalProperties: true}}]}}}}}}}
+      parameters:
+        - {name: scope, in: query, schema: {type: string, enum: [node, cluster]}}
+        - {name: problems, in: query, description: 'With scope=cluster: returns a ClusterHealth', schema: {type: boolean}}
+      responses: {'200': {description: Success, content: {application/json: {schema: {type: object, required: [code, message, data], properties: {code: {type: integer}, message: {type: string}, data: {oneOf: [{$ref: '#/components/schemas/ClusterHealth'}, {$ref: '#/components/schemas/NodeStatus'}, {type: array, items: {type: object, additionalProperties: true}}]}}}}}}}
   /v3/admin/muster/backup:
     get:
       tags: [Members]
@@ -151,6 +153,7 @@ paths:
       responses: {'200': {description: Success, content: {application/json: {schema: {$ref: '#/components/schemas/OkResponse'}}}}}
 components:
   schemas:
+    NodeStatus: {type: object, required: [status], properties: {status: {type: string}}, additionalProperties: true}
     MissingMember:
       type: object
       description: A member whose part of a result is missing

@@ -83,11 +83,14 @@ components:
         quorum: {$ref: '#/components/schemas/Quorum'}
     MemberProblem:
       type: object
-      required: [code, severity, since, member, value, detail]
+      required: [code, severity, since, member, value, detail, advice]
       properties:
         code:
           type: string
-          enum: [member-down, member-not-ready, member-lagging, member-unlisted, data-corrupt, writes-failing, disk-low, commands-quarantined, lookup-failing]
+          enum: [member-down, member-not-ready, member-lagging, member-unlisted, data-corrupt, writes-failing, disk-low, commands-quarantined, lookup-failing,
+            member-stale, member-unknown, member-not-voter, groups-differ, data-file-missing, certificate-expired, certificate-expiring,
+            member-list-differs, member-unreachable, voters-differ, member-behind, instances-differ, last-known-differ, clock-differs,
+            plugins-differ, settings-differ, member-not-compared]
         severity: {$ref: '#/components/schemas/Severity'}
         since: {type: [integer, 'null']}
         member: {type: string}
@@ -95,6 +98,7 @@ components:
           type: [integer, 'null']
           description: 'Entries behind (member-lagging), free bytes (disk-low), commands (commands-quarantined) or consecutive failures (lookup-failing)'
         detail: {type: [string, 'null'], description: 'The cause as the member reports it, in English'}
+        advice: {type: string, description: 'How to fix it, in English'}
     PluginProblem:
       type: object
       required: [code, severity, since, plugin, members, detail]
@@ -117,6 +121,27 @@ components:
         groupName: {type: string}
         dataId: {type: string}
         listeners: {type: integer}
+    ClusterHealth:
+      type: object
+      description: What `muster status` shows. It follows from the same rules as the problems of the overview
+      required: [well, agreed, findings, warnings, warningCount, members]
+      properties:
+        well: {type: boolean, description: Whether there are no findings}
+        agreed: {type: boolean, description: 'Whether, in addition, all members were compared and none has a lasting difference'}
+        findings: {type: array, items: {$ref: '#/components/schemas/Finding'}, description: Problems of the cluster; worst first}
+        warnings:
+          type: array
+          items: {$ref: '#/components/schemas/Finding'}
+          description: What is normal during a rolling change, then at most 100 other warnings, such as the problems of services
+        warningCount: {type: integer, description: Including those that are not listed}
+        members: {type: array, items: {type: object, additionalProperties: true}}
+    Finding:
+      type: object
+      required: [code, what, do]
+      properties:
+        code: {type: string, description: 'The code of a Problem, or services-unknown'}
+        what: {type: string}
+        do: {type: string, description: How to fix it}
     Incident:
       type: object
       required: [service, protectThreshold, since, instances, subscribers, applications]

@@ -8,4 +8,7 @@ mod survey;
 mod without_data;
 
 pub use http::ConsoleFiles;
-pub use survey::problem::{MAX_LAG_ENTRIES, MIN_FREE_BYTES};
+pub use survey::health::{ClusterHealth, CodedFinding};
+pub use survey::problem::Finding;
+pub use survey::rules::format_size;
+pub use survey::status::MemberReport;

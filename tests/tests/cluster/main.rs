@@ -2,6 +2,7 @@
 
 mod access;
 mod aggregation;
+mod agreement;
 mod backup;
 mod checks;
 mod configs;

@@ -27,7 +27,7 @@ export function ProblemList({
         {problems.slice(0, SHOWN).map((problem) => {
           const { detail, ...step } = describeProblem(problem);
           return (
-            <Step key={step.href + problem.code} {...step} aside={problem.since && ago(problem.since)}>
+            <Step key={step.href + problem.code + detail} {...step} aside={problem.since && ago(problem.since)}>
               {detail}
             </Step>
           );

@@ -53,6 +53,14 @@ export const eventTitles: Record<Schemas['EventKind'], Title> = {
     (s: string) => `Member ${s} changed`,
     (s) => `节点 ${s} 已变更`,
   ),
+  'member.diverged': tr(
+    (s: string) => `Member ${s} differs from the others`,
+    (s) => `节点 ${s} 与其他节点不一致`,
+  ),
+  'member.converged': tr(
+    (s: string) => `Member ${s} agrees with the others again`,
+    (s) => `节点 ${s} 已恢复一致`,
+  ),
   'rollout.paused': tr(
     (s: string) => `${s} needs a decision`,
     (s) => `${s} 等待确认`,

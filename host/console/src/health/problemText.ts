@@ -73,6 +73,74 @@ export const namedProblems = {
     (n) => `The member lookup fails on ${n}`,
     (n) => `${n} 的节点发现失败`,
   ),
+  'member-stale': sentence(
+    (n) => `${n} is stuck with old data`,
+    (n) => `${n} 的数据已过时且停止同步`,
+  ),
+  'member-unknown': sentence(
+    (n) => `The state of ${n} is not known`,
+    (n) => `${n} 的状态未知`,
+  ),
+  'member-not-voter': sentence(
+    (n) => `${n} is not a voter yet`,
+    (n) => `${n} 尚未成为投票节点`,
+  ),
+  'groups-differ': sentence(
+    (n) => `${n} belongs to another Raft group`,
+    (n) => `${n} 属于另一个 Raft 组`,
+  ),
+  'data-file-missing': sentence(
+    (n) => `The data file of ${n} was deleted`,
+    (n) => `${n} 的数据文件已被删除`,
+  ),
+  'certificate-expired': sentence(
+    (n) => `A certificate of ${n} has expired`,
+    (n) => `${n} 的证书已过期`,
+  ),
+  'certificate-expiring': sentence(
+    (n) => `A certificate of ${n} expires soon`,
+    (n) => `${n} 的证书即将过期`,
+  ),
+  'member-list-differs': sentence(
+    (n) => `${n} has a different member list`,
+    (n) => `${n} 的节点列表与其他节点不一致`,
+  ),
+  'member-unreachable': sentence(
+    (n) => `${n} does not reach all members`,
+    (n) => `${n} 无法连接部分节点`,
+  ),
+  'voters-differ': sentence(
+    (n) => `${n} has different voters`,
+    (n) => `${n} 的投票节点与其他节点不一致`,
+  ),
+  'member-behind': sentence(
+    (n) => `${n} has not applied recent writes`,
+    (n) => `${n} 尚未应用最近的写入`,
+  ),
+  'instances-differ': sentence(
+    (n) => `${n} has different instances`,
+    (n) => `${n} 的实例与其他节点不一致`,
+  ),
+  'last-known-differ': sentence(
+    (n) => `${n} has different last-known instances`,
+    (n) => `${n} 的最后已知实例与其他节点不一致`,
+  ),
+  'clock-differs': sentence(
+    (n) => `The clock of ${n} differs from the others`,
+    (n) => `${n} 的时钟与其他节点不一致`,
+  ),
+  'plugins-differ': sentence(
+    (n) => `${n} runs different plugin versions`,
+    (n) => `${n} 的插件版本与其他节点不一致`,
+  ),
+  'settings-differ': sentence(
+    (n) => `${n} has different settings`,
+    (n) => `${n} 的设置与其他节点不一致`,
+  ),
+  'member-not-compared': sentence(
+    (n) => `${n} runs an older release`,
+    (n) => `${n} 运行的是较旧的版本`,
+  ),
   'plugin-quarantined': sentence(
     (n) => `Plugin ${n} is quarantined`,
     (n) => `插件 ${n} 已被隔离`,

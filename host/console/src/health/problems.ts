@@ -9,7 +9,7 @@ export interface Described {
   title: string;
   tone: Tone;
   href: string;
-  /** The node's own words. */
+  /** The node's own words: the cause and the fix. */
   detail?: string | null;
 }
 
@@ -36,5 +36,6 @@ export function describeProblem(problem: Schemas['Problem']): Described {
     'member' in problem
       ? [problem.member, href('members', { member: problem.member })]
       : [problem.plugin, href('plugins', { name: problem.plugin })];
-  return { title: namedProblems[problem.code](name, since), tone, href: target, detail: problem.detail };
+  const detail = 'advice' in problem ? [problem.detail, problem.advice].filter(Boolean).join(' → ') : problem.detail;
+  return { title: namedProblems[problem.code](name, since), tone, href: target, detail };
 }

@@ -43,6 +43,8 @@ pub enum Subject {
     },
     /// A member, by address.
     Member(Box<str>),
+    /// A member, by address, and the topic and details of its difference from the others.
+    Difference(Box<str>, Reason),
     /// A plugin.
     Plugin(Box<PluginEvent>),
     /// A configuration.
@@ -129,7 +131,7 @@ impl Event {
             Subject::Instance(InstanceEvent { service, .. }) | Subject::Service { service, .. } => {
                 service.into()
             }
-            Subject::Member(_) => ResourceRef::global(ResourceKind::Members, "*"),
+            Subject::Member(_) | Subject::Difference(..) => ResourceRef::global(ResourceKind::Members, "*"),
             Subject::Plugin(plugin) => ResourceRef::global(ResourceKind::Plugins, &plugin.name),
             Subject::Config { key, .. } => key.into(),
             Subject::Namespace(id) => ResourceRef::global(ResourceKind::Namespaces, id),
@@ -189,7 +191,7 @@ impl Event {
                 put("port", instance.port.into());
                 put("clusterName", instance.cluster.as_str().into());
             }
-            Subject::Member(address) => put("member", (**address).into()),
+            Subject::Member(address) | Subject::Difference(address, _) => put("member", (**address).into()),
             Subject::Plugin(plugin) => {
                 put("plugin", plugin.name.as_str().into());
                 put("pluginKind", plugin.kind.world().into());
@@ -232,6 +234,7 @@ impl Event {
                 reason.as_ref()
             }
             Subject::Plugin(plugin) => plugin.reason.as_ref(),
+            Subject::Difference(_, reason) => Some(reason),
             _ => None,
         }
     }

@@ -27,6 +27,10 @@ pub enum EventKind {
     MemberUp,
     /// A member was added or removed, or changed its state otherwise.
     MemberChanged,
+    /// A member has a lasting difference from the others.
+    MemberDiverged,
+    /// That difference has ended.
+    MemberConverged,
     /// A rollout needs a decision.
     RolloutPaused,
     /// A plugin version became active.
@@ -47,7 +51,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::InstanceAdded,
@@ -60,6 +64,8 @@ impl EventKind {
         Self::MemberDown,
         Self::MemberUp,
         Self::MemberChanged,
+        Self::MemberDiverged,
+        Self::MemberConverged,
         Self::RolloutPaused,
         Self::RolloutActivated,
         Self::RolloutRolledBack,
@@ -99,6 +105,8 @@ impl EventKind {
             Self::MemberDown => "member.down",
             Self::MemberUp => "member.up",
             Self::MemberChanged => "member.changed",
+            Self::MemberDiverged => "member.diverged",
+            Self::MemberConverged => "member.converged",
             Self::RolloutPaused => "rollout.paused",
             Self::RolloutActivated => "rollout.activated",
             Self::RolloutRolledBack => "rollout.rolled-back",

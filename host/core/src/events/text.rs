@@ -27,7 +27,7 @@ impl Event {
         match &self.subject {
             Subject::Instance(event) => format!("Instance {} of {name}", event.instance.address()),
             Subject::Service { .. } => format!("Service {name}"),
-            Subject::Member(address) => format!("Member {address}"),
+            Subject::Member(address) | Subject::Difference(address, _) => format!("Member {address}"),
             Subject::Plugin(plugin) => match &plugin.version {
                 Some(version) => format!("Plugin {} {version}", plugin.name),
                 None => format!("Plugin {}", plugin.name),
@@ -54,6 +54,8 @@ impl Event {
             EventKind::ServiceDown => "has no healthy instance left",
             EventKind::MemberDown => "is down",
             EventKind::MemberUp => "is up again",
+            EventKind::MemberDiverged => "differs from the others",
+            EventKind::MemberConverged => "agrees with the others again",
             EventKind::RolloutPaused => "is paused and needs a decision",
             EventKind::RolloutActivated => "is now active",
             EventKind::RolloutRolledBack => "was rolled back",

@@ -3,8 +3,8 @@
 use super::V3;
 use crate::survey::activity::View;
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember, Surveyor};
-use crate::survey::problem;
 use crate::survey::status::Status;
+use crate::survey::{problem, rules};
 use muster_cluster::Aggregated;
 use muster_protocols::async_handler;
 use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
@@ -21,8 +21,8 @@ async fn members(call: &HttpCall<'_, Surveyor>) -> HttpResult {
     let raft = survey.authority().map(|status| &status.raft);
     let term = raft.map_or(0, |raft| raft.term);
     let led = leader.and_then(|leader| leader.activity.as_ref()?.led).filter(|(led, _)| *led == term);
-    let mut problems = problem::of_members(&survey);
-    problems.extend(problem::of_quorum(&survey));
+    let mut problems = rules::of_members(&survey);
+    problems.extend(rules::of_quorum(&survey));
     problem::sort(&mut problems);
     let mut members: Vec<_> = survey.members.iter().collect();
     members.sort_by_key(|member| (&member.listed.ip, member.listed.port));

@@ -20,7 +20,6 @@ pub(crate) use loader::LoaderApi;
 pub(crate) use metrics::{DailyCounts, MetricsApi, PATH as METRICS};
 pub(crate) use openapi::OpenApi;
 pub(crate) use overview::OverviewApi;
-pub(crate) use status::StatusApi;
 pub use web::ConsoleFiles;
 pub(crate) use web::WebConsole;
 
@@ -54,7 +53,6 @@ pub(crate) struct RouteStates {
     pub(crate) core: Arc<CoreApi>,
     pub(crate) loader: Arc<LoaderApi>,
     pub(crate) store: Arc<Store>,
-    pub(crate) cluster: Arc<StatusApi>,
     pub(crate) overview: Arc<OverviewApi>,
     pub(crate) backup: Arc<BackupApi>,
     pub(crate) metrics: Arc<MetricsApi>,
@@ -72,7 +70,7 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     console::routes(&mut table.scope(&states.core, ResourceKind::Node));
     loader::routes(&mut table.scope(&states.loader, ResourceKind::Members));
     raft::routes(&mut table.scope(&states.store, ResourceKind::Members));
-    status::routes(&mut table.scope(&states.cluster, ResourceKind::Members));
+    status::routes(&mut table.scope(&states.overview, ResourceKind::Members));
     members::routes(&mut table.scope(&states.overview.surveyor, ResourceKind::Members));
     // Every caller may list namespaces. The route filters each of its parts.
     overview::routes(&mut table.scope(&states.overview, ResourceKind::Namespaces));

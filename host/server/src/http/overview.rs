@@ -3,7 +3,9 @@
 use super::V3;
 use crate::survey::activity::{LoadSample, View};
 use crate::survey::cluster::{ClusterSurvey, Surveyor};
-use crate::survey::problem::{self, Code, Problem, Subject};
+use crate::survey::problem::{self, Problem, Subject};
+use crate::survey::rules;
+use muster_base::status::NodeStatus;
 use muster_cluster::{Aggregated, MissingMember};
 use muster_config::ConfigIndex;
 use muster_core::Millis;
@@ -24,13 +26,14 @@ use std::sync::Arc;
 
 const MAX_PROBLEMS: usize = 100;
 
-/// Shared state of the overview route.
+/// Shared state of the overview and status routes.
 pub(crate) struct OverviewApi {
     pub(crate) surveyor: Arc<Surveyor>,
     pub(crate) services: Arc<NamingApi>,
     pub(crate) configs: Arc<ConfigIndex>,
     pub(crate) rollouts: RolloutHandle,
     pub(crate) events: Events,
+    pub(crate) status: Arc<NodeStatus>,
 }
 
 type Call<'a> = HttpCall<'a, OverviewApi>;
@@ -47,25 +50,7 @@ async fn overview(call: &Call<'_>) -> HttpResult {
     let Aggregated { value: summaries, mut missing } = summaries?;
 
     let namespace = call.params.get("namespaceId");
-    let is_visible =
-        |key: &ConfigKey| namespace.is_none_or(|one| one == key.namespace()) && call.may_read(key);
-    let (mut problems, stale_listeners) = problem::of_configs(&survey, is_visible);
-    problems.extend(
-        summaries
-            .iter()
-            .filter_map(|service| Problem::of_service(service, || since(&call.app.events, service))),
-    );
-    // Everybody's writes fail without a quorum.
-    problems.extend(problem::of_quorum(&survey));
-    if may_read(ResourceKind::Members) {
-        problems.extend(problem::of_members(&survey));
-    }
-    // The members' status names failing plugins too.
-    let may_see_failures = |plugin: &str| may_read(ResourceKind::Members) || may_read_plugin(call, plugin);
-    problems.extend(problem::of_plugins(&survey, may_see_failures));
-    problems.extend(paused_rollouts(call));
-    problem::sort(&mut problems);
-
+    let (problems, stale_listeners) = problems(call, &survey, &summaries);
     let worst = problems.iter().find_map(|problem| match &problem.subject {
         Subject::Service { service } => Some((service.clone(), problem.since)),
         _ => None,
@@ -89,6 +74,34 @@ async fn overview(call: &Call<'_>) -> HttpResult {
     reply::data(&Aggregated { value, missing: MissingMember::merge(missing) })
 }
 
+/// Returns the problems that the caller may see, worst first, and the number of stale listeners.
+pub(super) fn problems(
+    call: &Call<'_>,
+    survey: &ClusterSurvey,
+    services: &[ServiceSummary],
+) -> (Vec<Problem>, u64) {
+    let may_read_members =
+        call.principal.satisfies(AccessRequirement::Permission(Action::Read, ResourceKind::Members));
+    let namespace = call.params.get("namespaceId");
+    let is_visible =
+        |key: &ConfigKey| namespace.is_none_or(|one| one == key.namespace()) && call.may_read(key);
+    let (mut problems, stale_listeners) = rules::of_configs(survey, is_visible);
+    problems.extend(
+        services.iter().filter_map(|service| rules::of_service(service, || since(&call.app.events, service))),
+    );
+    // Everybody's writes fail without a quorum.
+    problems.extend(rules::of_quorum(survey));
+    if may_read_members {
+        problems.extend(rules::of_members(survey));
+    }
+    // The members' status names these plugins too.
+    let may_see_plugin = |plugin: &str| may_read_members || may_read_plugin(call, plugin);
+    problems.extend(rules::of_plugins(survey, may_see_plugin));
+    problems.extend(rules::of_rollouts(survey, may_see_plugin, |plugin| paused_since(call, plugin)));
+    problem::sort(&mut problems);
+    (problems, stale_listeners)
+}
+
 /// Returns when this node saw the service get into its state; `None` if it found it so at startup.
 fn since(events: &Events, service: &ServiceSummary) -> Option<Millis> {
     let (history, key) = (events.history(), &service.name.0);
@@ -109,17 +122,14 @@ fn may_read_plugin(call: &Call<'_>, name: &str) -> bool {
     call.may_read(ResourceRef::global(ResourceKind::Plugins, name))
 }
 
-/// A pause is replicated, so this node's view is that of all members.
-fn paused_rollouts(call: &Call<'_>) -> Vec<Problem> {
+/// Returns when this node saw a rollout pause.
+fn paused_since(call: &Call<'_>, plugin: &str) -> Option<Millis> {
     let views = call.app.rollouts.views();
-    let paused = views.iter().filter(|view| may_read_plugin(call, &view.name)).filter_map(|view| {
-        let rollout = &view.candidate.as_ref()?.rollout;
-        let since = call.app.surveyor.clock.date_of(rollout.entered_at());
-        let subject = Subject::Plugin { plugin: view.name.clone(), members: Vec::new(), detail: None };
-        (rollout.stage() == RolloutStage::Paused)
-            .then(|| Problem::new(Code::RolloutPaused, Some(since), subject))
-    });
-    paused.collect()
+    let candidates =
+        views.iter().filter(|view| view.name == plugin).filter_map(|view| view.candidate.as_ref());
+    let paused =
+        candidates.map(|one| &one.rollout).find(|rollout| rollout.stage() == RolloutStage::Paused)?;
+    Some(call.app.surveyor.clock.date_of(paused.entered_at()))
 }
 
 fn truncated(survey: &ClusterSurvey) -> impl Iterator<Item = MissingMember> {

@@ -1,57 +1,55 @@
-//! `/v3/admin/muster/status`: the status of this node or of all members.
+//! `/v3/admin/muster/status`: the status of this node or of all members, and the problems of the cluster.
 
 use super::V3;
-use crate::overview::{NodeOverview, STATUS};
-use muster_cluster::{MemberLinks, MemberRoster, PeerRequestError};
+use super::overview::{self, OverviewApi};
+use crate::survey::activity::View;
+use crate::survey::health::ClusterHealth;
 use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
-use serde_json::{Value, json};
+use muster_registry::http::survey as services;
 use std::time::Duration;
+use tokio::time::timeout;
 
-/// Timeout of a request to another member.
-const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The status is needed most when the node is overloaded, so it does not wait long for the services.
+const SERVICES_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Shared state of the status route.
-pub(crate) struct StatusApi {
-    pub(crate) overview: NodeOverview,
-    pub(crate) members: MemberRoster,
-    /// `None` on a standalone node.
-    pub(crate) links: Option<MemberLinks>,
-}
+type Call<'a> = HttpCall<'a, OverviewApi>;
 
-pub(super) fn routes(table: &mut HttpRoutes<'_, StatusApi>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
     table.read(V3, GET, "/v3/admin/muster/status", async_handler!(status));
 }
 
-/// Returns this node's status, or with `scope=cluster` that of every member, this node first.
-async fn status(call: &HttpCall<'_, StatusApi>) -> HttpResult {
-    match call.params.or("scope", "node") {
-        "node" => reply::data(&call.app.overview.to_json().await),
-        "cluster" => reply::data(&member_statuses(call).await),
-        other => Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
+/// Returns this node's status, or with `scope=cluster` that of every member, this node first. `problems=true` wraps
+/// the latter in a [`ClusterHealth`].
+async fn status(call: &Call<'_>) -> HttpResult {
+    let with_problems = call.params.flag("problems", call.bool_syntax())?.unwrap_or(false);
+    match (call.params.or("scope", "node"), with_problems) {
+        ("node", false) => reply::data(&call.app.surveyor.overview.to_json().await),
+        ("node", true) => Err(ApiError::illegal("problems: needs scope=cluster")),
+        ("cluster", false) => reply::data(&call.app.surveyor.reports().await),
+        ("cluster", true) => reply::data(&health(call).await),
+        (other, _) => Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
     }
 }
 
-async fn member_statuses(call: &HttpCall<'_, StatusApi>) -> Vec<Value> {
-    let members = call.app.members.members(|_| true);
-    let requests = members.iter().enumerate().map(async |(index, member)| {
-        let status = match (index, call.app.links.as_ref().zip(member.id)) {
-            (0, _) => Ok(call.app.overview.to_json().await),
-            (_, Some((links, id))) => links.request(id, STATUS, &(), MEMBER_TIMEOUT).await,
-            (_, None) => Err(PeerRequestError::NeverReached),
-        };
-        json!({
-            "member": member.address,
-            "id": member.id,
-            "state": member.state,
-            "version": member.extend_info.get("version"),
-            "older": status.as_ref().err() == Some(&PeerRequestError::Unsupported),
-            "error": status.as_ref().err().map(PeerRequestError::to_string),
-            "status": status.ok(),
-        })
-    });
-    futures_util::future::join_all(requests).await
+async fn health(call: &Call<'_>) -> ClusterHealth {
+    let naming = call.with_state(&*call.app.services);
+    let (survey, summaries) = tokio::join!(
+        call.app.surveyor.survey(View::Overview),
+        timeout(SERVICES_TIMEOUT, services::services(&naming))
+    );
+    let summaries = match summaries {
+        _ if call.app.status.data_loaded.failure().is_some() => Err("this node has not loaded its data"),
+        Ok(Ok(summaries)) => Ok(summaries.value),
+        Ok(Err(_)) | Err(_) => Err("this node is overloaded or shutting down"),
+    };
+    let (problems, _) = overview::problems(call, &survey, summaries.as_deref().unwrap_or_default());
+    let mut health = ClusterHealth::new(problems, survey.reports);
+    if let Err(reason) = summaries {
+        health.warn_of_unknown_services(reason);
+    }
+    health
 }

@@ -199,7 +199,8 @@ impl OpenedNode {
             members: registry.members.list(),
             clock: clock.clone(),
         });
-        let hub = members::join(&context, &registry, &configs, &overview, cluster).await?;
+        let agreement = members::agreement_monitor(&context, &registry);
+        let hub = members::join(&context, &registry, &configs, &overview, &agreement, cluster).await?;
 
         access.wait_initialized().await;
         // Apply the stored filter bindings before any list is served.
@@ -207,7 +208,8 @@ impl OpenedNode {
         registry.binder.sync_bindings().await;
         let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;
         let console = settings.http.console.then(|| WebConsole::new(&settings.http.context_path, console));
-        let frontend = frontend::frontend(&context, &registry, &configs, overview, console);
+        let frontend =
+            frontend::frontend(&context, &registry, &configs, overview, agreement.clone(), console);
         let mut dns_address = None;
         if let Some((address, responder)) = settings.dns.bind.zip(registry.dns.as_ref()) {
             let sockets = DnsSockets::bind(address).await;
@@ -217,6 +219,7 @@ impl OpenedNode {
         let listener = ports::listen("http.bind", http_socket, http)?;
         durable::update_status(&store, &status);
         events::start_observer(&context, &registry).await;
+        agreement.start(&stages.front);
         registry.members.mark_ready();
         hub.iter().for_each(muster_cluster::ClusterHub::ready);
         durable::update_status(&store, &status);

@@ -3,10 +3,10 @@
 use super::registry::RunningRegistry;
 use super::setup::{self, StartContext};
 use crate::http::{
-    self, BackupApi, CoreApi, DailyCounts, MetricsApi, OpenApi, OverviewApi, RouteStates, StatusApi,
-    WebConsole,
+    self, BackupApi, CoreApi, DailyCounts, MetricsApi, OpenApi, OverviewApi, RouteStates, WebConsole,
 };
 use crate::overview::NodeOverview;
+use crate::survey::agreement::AgreementMonitor;
 use crate::survey::cluster::Surveyor;
 use muster_access::AccessControl;
 use muster_config::ConfigService;
@@ -20,9 +20,10 @@ pub(super) fn frontend(
     registry: &RunningRegistry,
     configs: &ConfigService,
     overview: NodeOverview,
+    agreement: Arc<AgreementMonitor>,
     console: Option<WebConsole>,
 ) -> HttpFrontend {
-    let states = route_states(context, registry, configs, overview);
+    let states = route_states(context, registry, configs, overview, agreement);
     let limits = setup::param_limits(context.settings);
     let gate = NamingGate { naming: registry.naming.clone(), status: context.status.clone(), limits };
     let settings = setup::http_settings(context.settings);
@@ -42,6 +43,7 @@ fn route_states(
     registry: &RunningRegistry,
     configs: &ConfigService,
     overview: NodeOverview,
+    agreement: Arc<AgreementMonitor>,
 ) -> RouteStates {
     let StartContext { clock, status, store, links, port, access, .. } = context;
     let RunningRegistry {
@@ -81,22 +83,20 @@ fn route_states(
         loader: registry.loader.clone(),
         openapi: Arc::new(OpenApi::new(&context.settings.http.context_path)),
         store: Arc::new(store.clone()),
-        cluster: Arc::new(StatusApi {
-            overview: overview.clone(),
-            members: roster.clone(),
-            links: links.clone(),
-        }),
         overview: Arc::new(OverviewApi {
             surveyor: Arc::new(Surveyor {
                 peers: registry.services.peers.clone(),
+                links: links.clone(),
                 roster: roster.clone(),
                 overview: overview.clone(),
                 activity: registry.activity.clone(),
+                agreement: agreement.clone(),
                 clock: clock.clone(),
             }),
             services: registry.services.clone(),
             configs: configs.index().clone(),
             events: context.events.clone(),
+            status: status.clone(),
             rollouts: rollouts.clone(),
         }),
         backup: Arc::new(BackupApi {
@@ -108,6 +108,7 @@ fn route_states(
             events,
             status: status.clone(),
             overview,
+            agreement,
             store: store.clone(),
             naming: naming.clone(),
             configs: configs.clone(),

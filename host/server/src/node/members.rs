@@ -6,6 +6,7 @@ use super::registry::RunningRegistry;
 use super::renewals;
 use super::setup::StartContext;
 use crate::overview::{NodeOverview, STATUS};
+use crate::survey::agreement::{AgreementMonitor, AgreementSources};
 use muster_cluster::{ClusterHub, HubOptions, MemberLinks, Psk, RequestHandlers};
 use muster_config::ConfigService;
 use muster_config::listening::LISTENER_QUERY;
@@ -22,6 +23,7 @@ pub(super) async fn join(
     registry: &RunningRegistry,
     configs: &ConfigService,
     overview: &NodeOverview,
+    agreement: &Arc<AgreementMonitor>,
     cluster: Option<(BoundPort, Psk, MemberLinks)>,
 ) -> Result<Option<Arc<ClusterHub>>, StartError> {
     let Some(((socket, address), psk, links)) = cluster else { return Ok(None) };
@@ -35,7 +37,7 @@ pub(super) async fn join(
         members: registry.members.clone(),
         store: context.store.clone(),
         bootstrap_expect: context.settings.cluster.bootstrap_expect.map(NonZeroUsize::get),
-        handlers: member_handlers(context, registry, configs, overview.clone()),
+        handlers: member_handlers(context, registry, configs, overview.clone(), agreement),
     };
     let replication = Arc::new(registry.naming.clone());
     let hub = ClusterHub::new(options, replication, context.clock.clone(), context.stages.work.clone());
@@ -45,18 +47,37 @@ pub(super) async fn join(
     Ok(Some(hub))
 }
 
+/// Creates the monitor that compares this node with the other members.
+pub(super) fn agreement_monitor(
+    context: &StartContext<'_>,
+    registry: &RunningRegistry,
+) -> Arc<AgreementMonitor> {
+    AgreementMonitor::new(AgreementSources {
+        roster: registry.roster.clone(),
+        links: context.links.clone(),
+        store: context.store.clone(),
+        naming: registry.naming.clone(),
+        rollouts: registry.rollouts.clone(),
+        settings: context.settings.shared_digests(),
+        events: context.events.clone(),
+        clock: context.clock.clone(),
+    })
+}
+
 /// Registers the handlers for requests from other members.
 fn member_handlers(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
     overview: NodeOverview,
+    agreement: &Arc<AgreementMonitor>,
 ) -> RequestHandlers {
     let mut handlers = RequestHandlers::default();
     muster_registry::http::member_requests(&mut handlers, &registry.services);
     registry.loader.member_requests(&mut handlers);
     registry.lookup.member_requests(&mut handlers);
     registry.activity.member_requests(&mut handlers);
+    agreement.member_requests(&mut handlers);
     renewals::register_handler(&mut handlers, context.access.clone());
     let targets = Arc::new(context.settings.health.targets.clone());
     let prober = SecondOpinionProber::new(registry.plugins.clone(), context.secrets.clone(), targets);

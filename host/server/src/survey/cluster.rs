@@ -1,31 +1,42 @@
 //! Collects the members' reports, and derives the leader and the quorum from them.
 
 use super::activity::{ACTIVITY, Activity, ActivityMonitor, View};
-use super::status::{RaftMember, Status};
+use super::agreement::{AgreementMonitor, MEMBER_TIMEOUT, distinct_members};
+use super::status::{MemberReport, RaftMember, Status};
 use crate::overview::{NodeOverview, STATUS};
+use futures_util::future::join_all;
 use muster_base::clock::Clock;
 use muster_base::member::{Member, MemberState};
-use muster_cluster::{MemberClient, MemberRoster, MissingMember, PeerResponse, raft_address};
+use muster_cluster::{
+    MemberClient, MemberLinks, MemberRoster, MissingMember, PeerRequestError, PeerResponse, raft_address,
+};
 use muster_core::Millis;
+use muster_core::cluster::agreement::Comparison;
 use muster_core::cluster::quorum::Quorum;
+use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Where the reports come from.
 pub(crate) struct Surveyor {
     pub(crate) peers: MemberClient,
+    /// `None` on a standalone node.
+    pub(crate) links: Option<MemberLinks>,
     pub(crate) roster: MemberRoster,
     pub(crate) overview: NodeOverview,
     pub(crate) activity: Arc<ActivityMonitor>,
+    pub(crate) agreement: Arc<AgreementMonitor>,
     pub(crate) clock: Clock,
 }
 
 /// The reports of all members.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ClusterSurvey {
     /// This node first.
     pub(crate) members: Vec<SurveyedMember>,
+    /// The statuses as they were received.
+    pub(crate) reports: Vec<MemberReport>,
+    pub(crate) comparison: Arc<Comparison>,
     pub(crate) missing: Vec<MissingMember>,
 }
 
@@ -33,39 +44,70 @@ pub(crate) struct ClusterSurvey {
 pub(crate) struct SurveyedMember {
     pub(crate) listed: Member,
     pub(crate) status: Option<Status>,
+    /// Why there is no status.
+    pub(crate) error: Option<String>,
+    pub(crate) connect_failure: Option<String>,
     pub(crate) activity: Option<Activity>,
+    /// Whether its release does not report a status.
+    pub(crate) is_older: bool,
     /// Whether it responded, if only to say that it does not support the request.
     pub(crate) is_up: bool,
 }
 
 impl Surveyor {
     pub(crate) async fn survey(&self, view: View) -> ClusterSurvey {
-        let own_status = async { serde_json::from_value(self.overview.to_json().await).ok() };
-        let (mut statuses, mut activities) = tokio::join!(
-            self.peers.gather::<Status>(STATUS, &(), own_status),
+        let listed = distinct_members(&self.roster);
+        let (responses, mut activities, comparison) = tokio::join!(
+            self.request_reports(&listed),
             self.peers.gather(ACTIVITY, &view, self.activity.report(view)),
+            self.agreement.compare(),
         );
-        let mut listed = self.roster.members(|_| true);
-        // A member may be listed under several addresses.
-        let mut seen = BTreeSet::new();
-        listed.retain(|member| member.id.is_none_or(|id| seen.insert(id)));
-        let members = listed.into_iter().map(|listed| {
-            let (status, activity) =
-                (take(&mut statuses.value, &listed), take(&mut activities.value, &listed));
-            let is_older =
-                statuses.missing.iter().any(|one| one.member == listed.address && one.is_older_release());
-            SurveyedMember {
-                is_up: status.is_some() || activity.is_some() || is_older,
-                listed,
-                status,
-                activity,
-            }
+        let (reports, missing): (Vec<_>, Vec<_>) = responses.into_iter().unzip();
+        let members = listed.into_iter().zip(&reports).map(|(listed, report)| {
+            let activity = take(&mut activities.value, &listed);
+            SurveyedMember::new(listed, report, activity)
         });
         let members = members.collect();
-        ClusterSurvey {
-            members,
-            missing: MissingMember::merge([statuses.missing, activities.missing].concat()),
-        }
+        let missing = MissingMember::merge(missing.into_iter().flatten().chain(activities.missing).collect());
+        ClusterSurvey { members, reports, comparison, missing }
+    }
+
+    /// Returns the status of every member, this node first.
+    pub(crate) async fn reports(&self) -> Vec<MemberReport> {
+        let responses = self.request_reports(&distinct_members(&self.roster)).await;
+        responses.into_iter().map(|(report, _)| report).collect()
+    }
+
+    async fn request_reports(&self, members: &[Member]) -> Vec<(MemberReport, Option<MissingMember>)> {
+        let requests: Vec<_> = members
+            .iter()
+            .enumerate()
+            .map(|(index, member)| self.request_report(member, index == 0))
+            .collect();
+        join_all(requests).await
+    }
+
+    async fn request_report(&self, member: &Member, is_local: bool) -> (MemberReport, Option<MissingMember>) {
+        let status = match self.links.as_ref().zip(member.id) {
+            _ if is_local => Ok(self.overview.to_json().await),
+            Some((links, id)) => links.request(id, STATUS, &(), MEMBER_TIMEOUT).await,
+            None => Err(PeerRequestError::NeverReached),
+        };
+        let (status, missing) = match status {
+            Ok(status) => (status, None),
+            Err(error) => (Value::Null, Some(MissingMember::failed(&member.address, error))),
+        };
+        let report = MemberReport {
+            member: member.address.clone(),
+            id: member.id,
+            state: member.state,
+            version: member.extend_info.get("version").and_then(Value::as_str).map(str::to_owned),
+            older: missing.as_ref().is_some_and(MissingMember::is_older_release),
+            error: missing.as_ref().map(|missing| missing.reason.clone()),
+            connect_failure: None,
+            status,
+        };
+        (report, missing)
     }
 }
 
@@ -75,6 +117,16 @@ fn take<T>(responses: &mut Vec<PeerResponse<T>>, member: &Member) -> Option<T> {
 }
 
 impl SurveyedMember {
+    fn new(listed: Member, report: &MemberReport, activity: Option<Activity>) -> Self {
+        let (status, error) = match Option::<Status>::deserialize(&report.status) {
+            Ok(status) => (status, report.error.clone()),
+            Err(error) => (None, Some(format!("its response cannot be read: {error}"))),
+        };
+        let is_up = !report.status.is_null() || activity.is_some() || report.older;
+        let connect_failure = report.connect_failure.clone();
+        Self { listed, status, error, connect_failure, activity, is_older: report.older, is_up }
+    }
+
     /// Returns the state. The member list learns of a change only with the next periodic report.
     pub(crate) fn state(&self) -> MemberState {
         match self.listed.state {
@@ -103,6 +155,20 @@ impl SurveyedMember {
 }
 
 impl ClusterSurvey {
+    /// Creates a survey from the statuses alone.
+    pub(crate) fn from_reports(reports: &[MemberReport]) -> Self {
+        let member = |report: &MemberReport| {
+            let (host, port) = report.member.rsplit_once(':').unwrap_or_default();
+            let listed = Member::new(host, port.parse().unwrap_or_default(), report.state);
+            SurveyedMember::new(
+                Member { id: report.id, address: report.member.clone(), ..listed },
+                report,
+                None,
+            )
+        };
+        Self { members: reports.iter().map(member).collect(), ..Self::default() }
+    }
+
     /// Returns the leader of the newest term, unless it or the majority is down.
     pub(crate) fn leader(&self) -> Option<&SurveyedMember> {
         self.named_leader().filter(|_| self.quorum().available)
@@ -145,7 +211,7 @@ impl ClusterSurvey {
         self.members.iter().filter_map(|member| member.activity.as_ref())
     }
 
-    fn statuses(&self) -> impl Iterator<Item = &Status> {
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = &Status> {
         self.members.iter().filter_map(|member| member.status.as_ref())
     }
 }

@@ -1,10 +1,13 @@
-//! The state of the whole cluster, for the console's overview and member list.
+//! The state and the problems of the whole cluster, for `muster status` and the console.
 //!
 //! Nothing here needs a quorum: every member is asked directly, and those that do not respond are named.
 
 pub(crate) mod activity;
+pub(crate) mod agreement;
 pub(crate) mod cluster;
+pub(crate) mod health;
 pub(crate) mod problem;
+pub(crate) mod rules;
 mod stale;
 pub(crate) mod status;
 mod timeline;

@@ -80,6 +80,8 @@ metrics! { CURRENT:
 
     // Members.
     MEMBERS = Gauge "muster_members" [] "Members in the member list, including this node";
+    MEMBER_DIFFERENCES = Gauge "muster_member_differences" ["topic"] "Members that have a lasting difference from the others or cannot be compared, as this node sees it; see muster status";
+    MEMBER_CLOCK_OFFSET = Gauge "muster_member_clock_offset_seconds" ["address"] "How far each member's system clock is ahead of this node's";
     PEERS_CONNECTED = Gauge "muster_peers_connected" [] "Other members that this node is connected to";
     PEER_SENT = Counter "muster_peer_sent_bytes_total" [] "Bytes sent to other members, before encryption";
     PEER_RECEIVED = Counter "muster_peer_received_bytes_total" [] "Bytes received from other members, after decryption";

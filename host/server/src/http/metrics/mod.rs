@@ -2,6 +2,7 @@
 //!
 //! An overloaded node still responds: sources that time out are omitted.
 
+mod agreement;
 mod all;
 mod daily;
 #[cfg(test)]
@@ -10,6 +11,7 @@ mod nacos;
 mod text;
 
 use crate::overview::{DiskUsage, NodeOverview, RaftOverview};
+use crate::survey::agreement::AgreementMonitor;
 use http::StatusCode;
 use muster_base::clock::Clock;
 use muster_base::histogram::DurationHistogram;
@@ -56,6 +58,7 @@ const NACOS_PATH: &str = "/actuator/prometheus";
 pub(crate) struct MetricsApi {
     pub(crate) status: Arc<NodeStatus>,
     pub(crate) overview: NodeOverview,
+    pub(crate) agreement: Arc<AgreementMonitor>,
     pub(crate) events: Arc<EventsApi>,
     pub(crate) store: Store,
     pub(crate) naming: NamingHandle,
@@ -119,6 +122,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     write_lookup(&mut scrape, app.lookup.progress());
     if let Some(links) = &app.links {
         write_links(&mut scrape, &links.counters());
+        agreement::write(&mut scrape, &app.agreement.latest());
     }
     write_http(&mut scrape, call.router);
     write_udp(&mut scrape, &app.pushes.counters());

@@ -1,0 +1,201 @@
+use super::*;
+use muster_core::cluster::NodeId;
+use muster_core::cluster::agreement::{Comparison, Difference, Topic};
+use std::sync::Arc;
+
+fn report(id: u64) -> Value {
+    let ok = json!({"ok": true, "reason": null});
+    let voter = |id: u64| json!({"id": id, "address": format!("127.0.0.{id}:7848"), "voter": true});
+    let (role, lag) = if id == 1 { ("leader", json!({"2": 0, "3": 7})) } else { ("follower", json!({})) };
+    json!({
+        "member": format!("127.0.0.{id}:8848"), "id": id, "state": "UP", "version": "muster-0.3.0",
+        "older": false, "error": null,
+        "status": {
+            "ready": ok, "dataCurrent": ok, "writesPossible": ok,
+            "raft": {
+                "group": "00ab", "role": role, "term": 4, "lag": lag, "lastLog": 2_000,
+                "leader": voter(1), "members": [voter(1), voter(2), voter(3)],
+            },
+            "disk": {"fileBytes": 1_600_000, "freeBytes": 1_u64 << 40},
+        },
+    })
+}
+
+fn reports(change: impl FnOnce(&mut Value)) -> Value {
+    let mut reports = json!([report(1), report(2), report(3)]);
+    change(&mut reports);
+    reports
+}
+
+fn health(change: impl FnOnce(&mut Value)) -> ClusterHealth {
+    ClusterHealth::from_response(reports(change)).unwrap()
+}
+
+fn compared(comparison: Comparison, change: impl FnOnce(&mut Value)) -> ClusterHealth {
+    let members: Vec<MemberReport> = serde_json::from_value(reports(change)).unwrap();
+    let survey = ClusterSurvey { comparison: Arc::new(comparison), ..ClusterSurvey::from_reports(&members) };
+    ClusterHealth::new(rules::of_members(&survey), members)
+}
+
+fn differing(topic: Topic) -> Comparison {
+    let difference = Difference { topic, member: "127.0.0.3:8848".into(), detail: "detail".into() };
+    Comparison { differences: vec![difference], ..Comparison::default() }
+}
+
+fn mark_down(report: &mut Value) {
+    (report["status"], report["error"]) = (Value::Null, "unreachable".into());
+}
+
+fn failing(reason: &str) -> Value {
+    json!({"ok": false, "reason": reason})
+}
+
+/// Checks that each finding, written as `code: what -> advice`, contains its expected text.
+#[track_caller]
+fn assert_findings(health: &ClusterHealth, expected: &[&str]) -> String {
+    let line = |one: &CodedFinding| format!("{}: {} -> {}", one.code, one.finding.what, one.finding.advice);
+    let lines: Vec<_> = health.findings.iter().map(line).collect();
+    assert_eq!((lines.len(), health.well), (expected.len(), expected.is_empty()), "{lines:#?}");
+    assert!(lines.iter().zip(expected).all(|(line, expected)| line.contains(expected)), "{lines:#?}");
+    lines.join("\n")
+}
+
+#[test]
+fn members_agree_only_if_they_were_compared() {
+    let older = health(|_| ());
+    assert!(older.well && !older.agreed && older.warnings[0].code == "member-not-compared", "{older:?}");
+    let current = compared(Comparison::default(), |_| ());
+    assert!(current.agreed && current.warnings.is_empty(), "{current:?}");
+    assert!(ClusterHealth::from_response(json!(current)).unwrap().agreed);
+}
+
+#[test]
+fn only_what_is_normal_in_a_rolling_change_is_a_warning() {
+    for topic in Topic::ALL {
+        let health = compared(differing(topic), |_| ());
+        let is_normal =
+            matches!(topic, Topic::Settings | Topic::Plugins | Topic::LastKnown | Topic::OlderRelease);
+        assert_eq!(
+            (health.well, health.agreed, health.warning_count),
+            (is_normal, false, is_normal.into()),
+            "{topic:?}"
+        );
+    }
+}
+
+#[test]
+fn a_member_that_is_down_is_one_problem_but_an_older_release_is_none() {
+    let down = compared(differing(Topic::Unknown), |all| mark_down(&mut all[2]));
+    let text = assert_findings(&down, &["member-down: 127.0.0.3:8848 is DOWN: unreachable"]);
+    assert!(text.contains("raft remove"), "{text}");
+    let older = health(|all| {
+        mark_down(&mut all[2]);
+        all[2]["older"] = true.into();
+    });
+    assert_findings(&older, &[]);
+}
+
+#[test]
+fn removal_is_not_suggested_for_a_member_that_others_reach() {
+    let reached = || Comparison { reached: [NodeId(3)].into(), ..Comparison::default() };
+    let unlisted = compared(reached(), |all| all.as_array_mut().unwrap().truncate(2));
+    let down = compared(reached(), |all| mark_down(&mut all[2]));
+    let text = assert_findings(&unlisted, &["member-unlisted: 3 at"]) + &assert_findings(&down, &["is DOWN"]);
+    assert!(!text.contains("raft remove"), "{text}");
+}
+
+#[test]
+fn a_lost_quorum_is_reported_once_and_nobody_can_be_removed() {
+    let health = health(|all| {
+        mark_down(&mut all[2]);
+        for index in [0, 1] {
+            all[index]["status"]["writesPossible"] = failing("no leader");
+            all[index]["status"]["raft"]["leader"] = Value::Null;
+        }
+    });
+    let expected =
+        ["no-quorum: durable writes fail through 127.0.0.1:8848, 127.0.0.2:8848: no leader", "is DOWN"];
+    let text = assert_findings(&health, &expected);
+    assert!(text.contains("raft recover") && !text.contains("raft remove"), "{text}");
+}
+
+#[test]
+fn what_a_member_reports_is_a_problem_with_advice() {
+    let full = muster_raft::ProposeError::DiskFull { reason: "the disk of this node is full".into() };
+    let no = failing("because");
+    let disk = |file: Option<u64>, free: u64| json!({"fileBytes": file, "freeBytes": free});
+    let cases: [(Value, &[&str]); 11] = [
+        (json!({"ready": no}), &["member-not-ready: 127.0.0.3:8848 is not ready: because"]),
+        (
+            json!({"ready": no, "dataLoaded": no}),
+            &["not ready", "refuses requests for durable data: because"],
+        ),
+        (json!({"ready": no, "dataCurrent": no}), &["not ready", "before it started: because"]),
+        (json!({"writesPossible": no}), &["through 127.0.0.3:8848: because -> check the logs"]),
+        (json!({"writesPossible": failing(&full.to_string())}), &["-> free space on the disk"]),
+        (
+            json!({"lag": "withdrawn", "dataFresh": no, "ready": no, "writesPossible": no}),
+            &["is stale and has sent"],
+        ),
+        (
+            json!({"lag": "serving", "dataFresh": no, "writesPossible": no}),
+            &["is stale and serves old data: because"],
+        ),
+        (json!({"disk": disk(None, 1 << 40)}), &["data-file-missing"]),
+        (json!({"disk": disk(Some(1), 1_024)}), &["1.0 KB left"]),
+        (json!({"quarantinedPlugins": ["HTTP"]}), &["has quarantined the plugin HTTP"]),
+        (
+            json!({"certificates": [{"port": "grpc", "notAfter": 0, "secondsLeft": 0}]}),
+            &["grpc.tls expired at 1970"],
+        ),
+    ];
+    for (fields, expected) in cases {
+        let fields = fields.as_object().unwrap().clone();
+        assert_findings(&health(|all| all[2]["status"].as_object_mut().unwrap().extend(fields)), expected);
+    }
+}
+
+#[test]
+fn a_certificate_that_expires_soon_is_a_warning() {
+    for (days, warnings) in [(13, 1), (14, 0)] {
+        let certificates = json!([{"port": "http", "notAfter": 0, "secondsLeft": days * 24 * 3600}]);
+        let health = compared(Comparison::default(), |all| all[2]["status"]["certificates"] = certificates);
+        assert_eq!((health.agreed, health.warning_count), (true, warnings));
+    }
+}
+
+#[test]
+fn problems_of_the_raft_group_are_reported() {
+    let with = |index: usize, change: fn(&mut Value)| health(|all| change(&mut all[index]["status"]["raft"]));
+    assert_findings(&with(2, |raft| raft["quarantined"] = 2.into()), &["could not apply 2"]);
+    assert_findings(
+        &with(2, |raft| raft["group"] = "other".into()),
+        &["2 different Raft groups; 127.0.0.3:8848"],
+    );
+    assert_findings(
+        &with(0, |raft| raft["lag"]["3"] = 1_001.into()),
+        &["127.0.0.3:8848 is 1001 log entries behind"],
+    );
+    assert_findings(
+        &with(0, |raft| raft["members"][2]["voter"] = false.into()),
+        &["127.0.0.3:8848 is not a voter"],
+    );
+    let replaced = with(0, |raft| raft["members"][2]["id"] = 9.into());
+    assert_findings(&replaced, &["127.0.0.3:8848 is not a voter", "muster raft remove 9"]);
+    let corrupt = health(|all| {
+        all[2]["status"]["raft"]["corruption"] =
+            json!({"what": "muster.redb is damaged", "remedy": "rebuild it"});
+        (all[2]["status"]["ready"], all[2]["status"]["writesPossible"]) = (failing("x"), failing("x"));
+    });
+    assert_findings(
+        &corrupt,
+        &["127.0.0.3:8848 serves no durable data: muster.redb is damaged -> rebuild it"],
+    );
+}
+
+#[test]
+fn a_paused_rollout_is_reported_once() {
+    let health =
+        health(|all| (0..3).for_each(|index| all[index]["status"]["pausedRollouts"] = json!(["ping"])));
+    assert_findings(&health, &["the rollout of the plugin ping is paused"]);
+}

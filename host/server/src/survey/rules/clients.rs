@@ -1,0 +1,69 @@
+//! Problems of services and of configuration listeners.
+
+use crate::survey::cluster::ClusterSurvey;
+use crate::survey::problem::{Code, Finding, Problem, Severity, Subject};
+use muster_core::Millis;
+use muster_core::config::ConfigKey;
+use muster_core::naming::ServiceStatus;
+use muster_registry::http::survey::ServiceSummary;
+use std::collections::BTreeMap;
+
+/// Returns the problem of a service, if it has one. `since` is when it got into its state; an empty service has
+/// such a time only if it was seen to lose its instances.
+pub(crate) fn of_service(
+    service: &ServiceSummary,
+    since: impl FnOnce() -> Option<Millis>,
+) -> Option<Problem> {
+    const EXPLAIN: &str = "see why with `muster explain instance`";
+    let (key, health) = (&service.name.0, &service.health);
+    let failing =
+        || format!("has unhealthy instances: {} of {}", health.unhealthy(), health.total - health.disabled);
+    let (code, state, advice) = match health.status {
+        ServiceStatus::Down => (Code::ServiceDown, "has no healthy instance".to_owned(), EXPLAIN),
+        ServiceStatus::Degraded if health.protected => (
+            Code::ServiceProtected,
+            format!("{}; its protection threshold lists them as healthy", failing()),
+            EXPLAIN,
+        ),
+        ServiceStatus::Degraded => (Code::ServiceDegraded, failing(), EXPLAIN),
+        ServiceStatus::Empty if service.subscribers > 0 => (
+            Code::ServiceEmpty,
+            "has subscribers but no enabled instance".to_owned(),
+            "start its providers, or check the name that its subscribers use",
+        ),
+        ServiceStatus::Empty | ServiceStatus::Healthy => return None,
+    };
+    let what = format!("the service {}/{}/{} {state}", key.namespace(), key.group(), key.name());
+    let subject = Subject::Service { service: service.clone() };
+    let mut problem = Problem::new(code, subject, vec![Finding::new(what, advice)]).with_since(since());
+    if code == Code::ServiceEmpty && problem.since.is_some() {
+        problem.severity = Severity::Critical;
+    }
+    Some(problem)
+}
+
+/// Returns one problem per configuration, and the total number of stale listeners.
+pub(crate) fn of_configs(
+    survey: &ClusterSurvey,
+    is_visible: impl Fn(&ConfigKey) -> bool,
+) -> (Vec<Problem>, u64) {
+    let mut found = BTreeMap::<&ConfigKey, (u64, Millis)>::new();
+    for stale in
+        survey.activities().flat_map(|activity| &activity.stale.items).filter(|one| is_visible(&one.key))
+    {
+        let (listeners, since) = found.entry(&stale.key).or_insert((0, stale.since));
+        (*listeners, *since) = (listeners.saturating_add(stale.listeners), stale.since.min(*since));
+    }
+    let total = found.values().fold(0, |total: u64, (listeners, _)| total.saturating_add(*listeners));
+    let problems = found.into_iter().map(|(key, (listeners, since))| {
+        let [namespace_id, group_name, data_id] =
+            [key.namespace(), key.group(), key.data_id()].map(str::to_owned);
+        let finding = Finding::new(
+            format!("the configuration {namespace_id}/{group_name}/{data_id} is out of date on {listeners} of its listeners"),
+            "find them with `muster explain config`",
+        );
+        let subject = Subject::Config { namespace_id, group_name, data_id, listeners };
+        Problem::new(Code::ConfigStale, subject, vec![finding]).with_since(Some(since))
+    });
+    (problems.collect(), total)
+}

@@ -1,0 +1,78 @@
+//! Problems of the Raft group.
+
+use super::member::write_failure;
+use crate::survey::cluster::ClusterSurvey;
+use crate::survey::problem::{Code, Finding, Problem, Subject};
+use crate::survey::status::RaftMember;
+use muster_core::cluster::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) fn of_quorum(survey: &ClusterSurvey) -> Option<Problem> {
+    let quorum = survey.quorum();
+    if quorum.available {
+        return None;
+    }
+    let mut unwritable = BTreeMap::<&str, Vec<&str>>::new();
+    for member in &survey.members {
+        let intact = member.status.as_ref().filter(|status| status.raft.corruption.is_none());
+        if let Some(reason) = intact.and_then(|status| status.writes_possible.failure()) {
+            unwritable.entry(reason).or_default().push(&member.listed.address);
+        }
+    }
+    let mut findings: Vec<_> =
+        unwritable.into_iter().map(|(reason, members)| write_failure(&members.join(", "), reason)).collect();
+    // A leader takes a moment to notice that its majority is gone.
+    if findings.is_empty() {
+        let what = format!(
+            "there is no leader with a quorum; {} of the {} voters respond",
+            quorum.up, quorum.voters
+        );
+        findings.push(Finding::new(what, "start or repair the members that have a problem"));
+    }
+    let since = survey.activities().filter_map(|activity| activity.leaderless_since).min();
+    Some(Problem::new(Code::NoQuorum, Subject::Quorum { quorum }, findings).with_since(since))
+}
+
+pub(super) fn problems(survey: &ClusterSurvey) -> Vec<Problem> {
+    let mut problems = foreign_members(survey);
+    // A member that was never reached may be in the group under another address.
+    if survey.members.iter().all(|member| member.listed.id.is_some()) {
+        let is_listed = |other: &&RaftMember| survey.members.iter().any(|member| member.is(other));
+        problems.extend(
+            survey.group().iter().filter(|other| !is_listed(other)).map(|other| unlisted(survey, other)),
+        );
+    }
+    problems
+}
+
+/// Returns a problem for each member of another Raft group.
+fn foreign_members(survey: &ClusterSurvey) -> Vec<Problem> {
+    let grouped = survey
+        .members
+        .iter()
+        .filter_map(|member| Some((&member.listed.address, member.status.as_ref()?.raft.group.as_ref()?)));
+    let groups: BTreeSet<_> = grouped.clone().map(|(_, group)| group).collect();
+    let main = survey.authority().and_then(|status| status.raft.group.as_ref()).or(groups.first().copied());
+    let problems = grouped.filter(|(_, group)| Some(*group) != main).map(|(member, group)| {
+        Problem::of_member(
+            Code::GroupsDiffer,
+            member,
+            format!("the members belong to {} different Raft groups; {member} is in {group}", groups.len()),
+            "save the data of each group with `muster backup` or `muster raft export`; only then keep one group, and start \
+             the members of the others with empty data directories",
+        )
+    });
+    problems.collect()
+}
+
+fn unlisted(survey: &ClusterSurvey, RaftMember { id, address, .. }: &RaftMember) -> Problem {
+    let advice = if survey.comparison.reached.contains(&NodeId(*id)) {
+        "other members are in contact with it: add it to this member's list, and check that its name resolves correctly".into()
+    } else if survey.quorum().available {
+        format!("if it is permanently lost, remove it: muster raft remove {id}")
+    } else {
+        "add it to the member list; no member can be removed until there is a quorum again".into()
+    };
+    let what = format!("{id} at {address} belongs to the Raft group but is not in the member list");
+    Problem::of_member(Code::MemberUnlisted, address, what, advice)
+}

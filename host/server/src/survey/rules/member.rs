@@ -1,0 +1,191 @@
+//! Problems that a member reports about itself, or that the leader reports about it.
+
+use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
+use crate::survey::problem::{Code, Finding, Problem};
+use crate::survey::status::Lag;
+use crate::survey::status::{Certificate, Condition, Corruption, Status};
+use muster_base::date::format_utc;
+
+/// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
+/// snapshot transfer.
+const MAX_LAG_ENTRIES: u64 = 1_000;
+/// Minimum free space for the data directory. A new snapshot is written before the old one is deleted.
+const MIN_FREE_BYTES: u64 = 1 << 30;
+/// Consecutive failures from which a lookup is reported.
+const MIN_LOOKUP_FAILURES: u32 = 3;
+/// Remaining validity below which a certificate is reported. Automatic renewal usually leaves 30 days.
+const MIN_CERTIFICATE_SECONDS: u64 = 14 * 24 * 3600;
+
+pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<Problem> {
+    let name = member.listed.address.as_str();
+    let Some(status) = &member.status else {
+        return (!member.is_older).then(|| silence(survey, member)).into_iter().collect();
+    };
+    if let Some(Corruption { what, remedy }) = &status.raft.corruption {
+        // All its other problems follow from the corruption.
+        let text = format!("{name} serves no durable data: {what}");
+        return vec![Problem::of_member(Code::DataCorrupt, name, text, remedy).with_detail(Some(what))];
+    }
+    let replication = match staleness(name, status) {
+        Some(stale) => vec![Some(stale)],
+        None => vec![readiness(name, status), writes(survey, name, status), progress(survey, member)],
+    };
+    let local = [quarantine(name, status), disk(name, status), lookup(member)];
+    let certificates = status.certificates.iter().map(|one| certificate(name, one));
+    replication.into_iter().chain(local).chain(certificates).flatten().collect()
+}
+
+fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
+    const START: &str = "check its log and start it, with its data directory if that still exists";
+    let (name, reason) = (&member.listed.address, member.error.as_deref().unwrap_or("no response"));
+    if member.is_up {
+        let what = format!("{name} did not report its status: {reason}");
+        return Problem::of_member(
+            Code::MemberUnknown,
+            name,
+            what,
+            "check its load, its network and its log",
+        );
+    }
+    // Removing a member takes a quorum, and is wrong for one that runs.
+    let advice = if let Some(cause) = &member.connect_failure {
+        cause.clone()
+    } else if member.listed.id.is_some_and(|id| survey.comparison.reached.contains(&id)) {
+        format!("{START}; if it runs, check the network between it and this member")
+    } else if survey.quorum().available {
+        format!(
+            "{START}; if it is permanently lost, remove it from the member list and run `muster raft remove`"
+        )
+    } else {
+        format!("{START}; no member can be removed until there is a quorum again")
+    };
+    Problem::of_member(Code::MemberDown, name, format!("{name} is DOWN: {reason}"), advice)
+        .with_since(member.last_report())
+        .with_detail(member.connect_failure.as_ref().map(|_| reason))
+}
+
+fn staleness(name: &str, status: &Status) -> Option<Problem> {
+    let consequence = match status.lag {
+        Lag::None => return None,
+        Lag::Serving => "serves old data",
+        Lag::Withdrawn => "has sent its clients to the others",
+    };
+    let reason = status.data_fresh.reason.as_deref().unwrap_or("it makes no progress");
+    let what = format!("{name} is stale and {consequence}: {reason}");
+    let advice = "remove the cause, and it recovers by itself; see \"Recover a stale member\" in the manual";
+    Some(Problem::of_member(Code::MemberStale, name, what, advice).with_detail(Some(reason)))
+}
+
+fn readiness(name: &str, status: &Status) -> Option<Problem> {
+    let data = match (status.data_loaded.as_ref().and_then(Condition::failure), status.data_current.failure())
+    {
+        (Some(reason), _) => Some(Finding::new(
+            format!("{name} refuses requests for durable data: {reason}"),
+            "clients use the other members meanwhile; its log shows the progress or the cause",
+        )),
+        (None, Some(reason)) => Some(Finding::new(
+            format!("{name} may serve stale persistent instances from before it started: {reason}"),
+            "make sure that it can reach a leader",
+        )),
+        (None, None) => None,
+    };
+    let reason = status.ready.failure().or_else(|| status.data_current.failure())?;
+    let what = format!("{name} is not ready: {reason}");
+    let mut problem = Problem::of_member(Code::MemberNotReady, name, what, "wait, or check its log");
+    problem.findings.extend(data);
+    Some(problem.with_detail(Some(reason)))
+}
+
+/// Without a quorum, the failures of all members are one problem.
+fn writes(survey: &ClusterSurvey, name: &str, status: &Status) -> Option<Problem> {
+    let reason = status.writes_possible.failure().filter(|_| survey.quorum().available)?;
+    let Finding { what, advice } = write_failure(name, reason);
+    Some(Problem::of_member(Code::WritesFailing, name, what, advice).with_detail(Some(reason)))
+}
+
+/// Describes failing durable writes. Members report the reason as text, which varies by release.
+pub(super) fn write_failure(members: &str, reason: &str) -> Finding {
+    let advice = if reason.starts_with("no room") {
+        "free space on the disk, or delete configurations, which works on a full disk; writes resume automatically"
+    } else if ["no leader", "nobody leads"].iter().any(|prefix| reason.starts_with(prefix)) {
+        "start the members that are down; only if the quorum is permanently lost, run `muster raft recover` on one \
+         remaining member"
+    } else {
+        "check the logs of these members"
+    };
+    Finding::new(format!("durable writes fail through {members}: {reason}"), advice)
+}
+
+fn progress(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Problem> {
+    let name = &member.listed.address;
+    // Only the leader has the authoritative membership.
+    survey.leader()?;
+    if !survey.group().iter().any(|other| other.voter && member.is(other)) {
+        let advice = "wait for it to catch up; if that takes more than a minute, check the leader's log";
+        return Some(Problem::of_member(
+            Code::MemberNotVoter,
+            name,
+            format!("{name} is not a voter yet"),
+            advice,
+        ));
+    }
+    let (lag, _) = survey.progress(member).filter(|(lag, _)| *lag > MAX_LAG_ENTRIES)?;
+    let what = format!("{name} is {lag} log entries behind");
+    let advice = "wait; if the lag does not shrink, check its disk and network";
+    Some(Problem::of_member(Code::MemberLagging, name, what, advice).with_value(lag))
+}
+
+fn quarantine(name: &str, status: &Status) -> Option<Problem> {
+    let count = Some(status.raft.quarantined).filter(|count| *count > 0)?;
+    let what = format!("{name} could not apply {count} committed commands");
+    let advice = "list them with `muster raft status`, and see \"Troubleshooting\" in the manual";
+    Some(Problem::of_member(Code::CommandsQuarantined, name, what, advice).with_value(count))
+}
+
+fn disk(name: &str, status: &Status) -> Option<Problem> {
+    if status.disk.file_bytes.is_none() {
+        return Some(Problem::of_member(
+            Code::DataFileMissing,
+            name,
+            format!("the data file of {name} was deleted; its data is lost when the process exits"),
+            "restart it: it replicates all data from the others if they have a quorum; otherwise restore a backup",
+        ));
+    }
+    let free = status.disk.free_bytes.filter(|free| *free < MIN_FREE_BYTES)?;
+    let what = format!("{name} has {} left on its data volume", format_size(free));
+    let advice = "free disk space: a node with a full disk rejects new durable data";
+    Some(Problem::of_member(Code::DiskLow, name, what, advice).with_value(free))
+}
+
+fn lookup(member: &SurveyedMember) -> Option<Problem> {
+    let (name, failures) = (&member.listed.address, member.activity.as_ref()?.details.lookup.failures);
+    (failures >= MIN_LOOKUP_FAILURES).then(|| {
+        let what = format!("the member lookup has failed {failures} times in a row on {name}");
+        Problem::of_member(Code::LookupFailing, name, what, "try it with `muster lookup show`")
+            .with_value(failures.into())
+    })
+}
+
+fn certificate(name: &str, Certificate { port, not_after, seconds_left }: &Certificate) -> Option<Problem> {
+    let (code, verb) = match seconds_left {
+        0 => (Code::CertificateExpired, "expired"),
+        1..MIN_CERTIFICATE_SECONDS => (Code::CertificateExpiring, "expires"),
+        _ => return None,
+    };
+    let detail = format!("the certificate of {port}.tls {verb} at {}", format_utc(*not_after, "%F %T UTC"));
+    let advice = "replace the certificate, and send SIGHUP to the node";
+    Some(Problem::of_member(code, name, format!("on {name}, {detail}"), advice).with_detail(Some(&detail)))
+}
+
+/// Formats a byte count for operators.
+pub fn format_size(bytes: u64) -> String {
+    let units = [(1 << 30, "GB"), (1 << 20, "MB"), (1 << 10, "KB")];
+    let unit = units.into_iter().find(|(unit, _)| bytes >= *unit);
+    unit.map_or_else(
+        || format!("{bytes} B"),
+        |(unit, name)| {
+            let tenths = bytes.saturating_mul(10) / unit;
+            format!("{}.{} {name}", tenths / 10, tenths % 10)
+        },
+    )
+}

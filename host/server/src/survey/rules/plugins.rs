@@ -1,0 +1,123 @@
+//! Problems of plugins.
+
+use crate::survey::cluster::ClusterSurvey;
+use crate::survey::problem::{Code, Finding, Problem, Subject};
+use muster_base::date::format_utc;
+use muster_base::plugin_failures::{FailureKind, PluginFailure};
+use muster_core::Millis;
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the members report about one plugin.
+#[derive(Default)]
+struct Reports {
+    members: BTreeSet<String>,
+    /// The date and message of the oldest failure.
+    oldest: Option<(Millis, String)>,
+    findings: Vec<Finding>,
+}
+
+impl Reports {
+    fn add(&mut self, member: &str, finding: Finding) {
+        self.members.insert(member.to_owned());
+        self.findings.push(finding);
+    }
+}
+
+/// Returns one problem per plugin and kind, with the members that report it.
+pub(crate) fn of_plugins(survey: &ClusterSurvey, is_visible: impl Fn(&str) -> bool) -> Vec<Problem> {
+    let mut found = BTreeMap::<(Code, String), Reports>::new();
+    for member in &survey.members {
+        let (name, Some(status)) = (&member.listed.address, &member.status) else { continue };
+        for plugin in &status.quarantined_plugins {
+            found
+                .entry((Code::PluginQuarantined, plugin.clone()))
+                .or_default()
+                .add(name, quarantine(name, plugin));
+        }
+        let items = status.plugin_failures.items.iter();
+        let failures: Vec<_> = items.filter_map(|item| PluginFailure::deserialize(item).ok()).collect();
+        let unlisted = status.plugin_failures.total.saturating_sub(failures.len());
+        for (index, failure) in failures.iter().enumerate() {
+            let is_quarantined = status.quarantined_plugins.contains(&failure.plugin);
+            let code = if is_quarantined { Code::PluginQuarantined } else { Code::PluginFailing };
+            let reports = found.entry((code, failure.plugin.clone())).or_default();
+            reports.add(name, describe(name, failure));
+            reports.oldest =
+                reports.oldest.take().into_iter().chain([(failure.since, failure.message.clone())]).min();
+            if unlisted > 0 && index + 1 == failures.len() {
+                reports.add(
+                    name,
+                    Finding::new(
+                        format!("{name} has {unlisted} more lasting plugin failures"),
+                        "see its log",
+                    ),
+                );
+            }
+        }
+    }
+    let problems =
+        found.into_iter().filter(|((_, plugin), _)| is_visible(plugin)).map(|((code, plugin), reports)| {
+            let (since, detail) = reports.oldest.unzip();
+            let subject = Subject::Plugin { plugin, members: reports.members.into_iter().collect(), detail };
+            Problem::new(code, subject, reports.findings).with_since(since)
+        });
+    problems.collect()
+}
+
+/// Returns one problem for each paused rollout, however many members report it.
+pub(crate) fn of_rollouts(
+    survey: &ClusterSurvey,
+    is_visible: impl Fn(&str) -> bool,
+    since: impl Fn(&str) -> Option<Millis>,
+) -> Vec<Problem> {
+    let paused: BTreeSet<_> = survey.statuses().flat_map(|status| &status.paused_rollouts).collect();
+    let problems = paused.into_iter().filter(|name| is_visible(name)).map(|name| {
+        let finding = Finding::new(
+            format!("the rollout of the plugin {name} is paused: the new version differs from the active one"),
+            format!(
+                "review the differences with `muster plugin status {name}`, then run `muster plugin accept` or \
+                 `muster plugin rollback`"
+            ),
+        );
+        let subject = Subject::Plugin { plugin: name.clone(), members: Vec::new(), detail: None };
+        Problem::new(Code::RolloutPaused, subject, vec![finding]).with_since(since(name))
+    });
+    problems.collect()
+}
+
+fn quarantine(member: &str, plugin: &str) -> Finding {
+    Finding::new(
+        format!(
+            "{member} has quarantined the plugin {plugin}, after repeated faults or at an operator's request"
+        ),
+        format!(
+            "see `muster plugin status {plugin}` for the reason; its instances keep their current health"
+        ),
+    )
+}
+
+fn describe(member: &str, failure: &PluginFailure) -> Finding {
+    let PluginFailure { plugin, message, count, .. } = failure;
+    let (service, target) = (failure.service().unwrap_or_default(), failure.target.as_deref().unwrap_or("-"));
+    let (subject, advice) = match failure.kind {
+        FailureKind::Lookup => (
+            format!("the lookup {plugin}"),
+            "the last member list stays in use; fix its source or settings, and try them with `muster lookup show`",
+        ),
+        FailureKind::Check => (
+            format!("the check {plugin} of instance {target} of {service}"),
+            "the instance keeps its last health, unchecked; see `muster explain instance` and `muster plugin status`",
+        ),
+        FailureKind::Filter => (
+            format!("the filter {plugin} for subscriber {target} of {service}"),
+            "the subscriber gets the list that on-fault selects; see `muster explain subscriber` and `muster plugin status`",
+        ),
+        FailureKind::Hook => (
+            format!("the hook {target} ({plugin})"),
+            "events are not delivered; check its endpoint and settings",
+        ),
+    };
+    let since = format_utc(failure.since, "%F %T UTC");
+    Finding::new(format!("on {member}, {subject} has failed {count} times since {since}: {message}"), advice)
+}

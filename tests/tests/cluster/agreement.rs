@@ -1,0 +1,179 @@
+//! The members compare notes, and `muster status`, the console, the metrics and the events report what differs.
+
+use muster_tests::node::binary;
+use muster_tests::observe::{ports, wait_all_list_ports, wait_for_leader};
+use muster_tests::openapi::OpenApi;
+use muster_tests::wait::{ensure, never};
+use muster_tests::{Cluster, Node, eventually};
+use serde_json::{Value, json};
+use std::cell::Cell;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+const DEADLINE: Duration = Duration::from_secs(90);
+
+/// Runs `muster status -o json`, and checks that the exit code matches the result.
+fn status(node: &Node) -> Result<Value, String> {
+    let server = format!("http://127.0.0.1:{}", node.port());
+    let output = Command::new(binary())
+        .args(["status", "-o", "json", "--server", &server])
+        .output()
+        .expect("muster starts");
+    let status: Value = serde_json::from_slice(&output.stdout)
+        .map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())?;
+    assert_eq!(output.status.code(), Some((status["well"] != true).into()), "{status}");
+    Ok(status)
+}
+
+/// Returns the items of `list` whose `key` is `value`.
+fn select<'a>(list: &'a Value, key: &str, value: &str) -> Vec<&'a Value> {
+    list.as_array().into_iter().flatten().filter(|item| item[key] == value).collect()
+}
+
+#[track_caller]
+fn wait_status(node: &Node, holds: impl Fn(&Value) -> bool) -> Value {
+    eventually(DEADLINE, || {
+        let status = status(node)?;
+        ensure(holds(&status), || format!("{} {}", status["findings"], status["warnings"])).map(|()| status)
+    })
+}
+
+#[track_caller]
+fn wait_agreed(cluster: &Cluster) {
+    for node in cluster.all() {
+        wait_status(node, |status| status["agreed"] == true);
+    }
+}
+
+#[track_caller]
+fn wait_event(node: &Node, kind: &str) {
+    eventually(DEADLINE, || {
+        let events = node.get("/nacos/v3/admin/muster/events/recent").data();
+        ensure(!select(&events["items"], "kind", kind).is_empty(), || events.to_string())
+    });
+}
+
+fn instance(service: &str, port: u16) -> String {
+    let lifetime = muster_tests::encode(
+        r#"{"preserved.heart.beat.timeout":"600000","preserved.ip.delete.timeout":"600000"}"#,
+    );
+    format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.1&port={port}&metadata={lifetime}")
+}
+
+#[test]
+fn followers_that_forget_each_other_are_reported_by_the_leader() {
+    let mut cluster = Cluster::start(3);
+    let leader = wait_for_leader(&cluster, 3);
+    let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    wait_agreed(&cluster);
+    cluster.write_member_list(one, &[leader, one]);
+    cluster.write_member_list(other, &[leader, other]);
+    for follower in [one, other] {
+        wait_status(cluster.node(follower), |status| {
+            let unlisted = select(&status["findings"], "code", "member-unlisted");
+            unlisted.len() == 1 && !unlisted[0].to_string().contains("raft remove")
+        });
+    }
+    for (index, port) in [(leader, 1), (one, 2), (other, 3)] {
+        cluster.node(index).post(instance("split", port)).ok();
+    }
+
+    let node = cluster.node(leader);
+    let status = wait_status(node, |status| {
+        let count = |code| select(&status["findings"], "code", code).len();
+        count("member-list-differs") == 2 && count("instances-differ") > 0
+    });
+    assert_ne!(ports(cluster.node(one), "split"), ports(cluster.node(other), "split"));
+    assert!(node.metric(r#"muster_member_differences{topic="member-list"}"#) > 0.5);
+    wait_event(node, "member.diverged");
+    let route = "/nacos/v3/admin/muster/overview";
+    let overview = OpenApi::of(node).data("GET", route, &node.get(route));
+    let shown = select(&overview["problems"], "code", "member-list-differs");
+    assert_eq!(shown[0]["advice"], select(&status["findings"], "code", "member-list-differs")[0]["do"]);
+
+    cluster.grow(3);
+    wait_all_list_ports(&cluster, "split", &[1, 2, 3], DEADLINE);
+    wait_agreed(&cluster);
+    wait_event(cluster.node(leader), "member.converged");
+}
+
+#[test]
+fn a_broken_link_between_two_others_is_reported() {
+    let cluster = Cluster::start(3);
+    let leader = wait_for_leader(&cluster, 3);
+    wait_agreed(&cluster);
+    cluster.cut_link((leader + 1) % 3, (leader + 2) % 3);
+    wait_status(cluster.node(leader), |status| {
+        select(&status["findings"], "code", "member-unreachable").len() == 2
+    });
+    cluster.heal((leader + 1) % 3);
+    wait_agreed(&cluster);
+}
+
+#[test]
+fn a_different_setting_is_a_warning_that_names_its_member_and_key() {
+    let is_first = Cell::new(true);
+    let cluster = Cluster::start_with(3, |config| {
+        config.text("naming", "protection", if is_first.replace(false) { "off" } else { "nacos" })
+    });
+    for node in cluster.all() {
+        let status = wait_status(node, |status| status["well"] == true);
+        let own_address = format!("127.0.0.1:{}", cluster.ports()[0]);
+        let mut members = status["members"].as_array().unwrap().iter();
+        let odd = members.find(|member| member["status"]["address"] == own_address.as_str()).unwrap();
+        let odd = odd["member"].as_str().unwrap();
+        let what = format!("{odd} differs from the others: its settings differ in naming.protection");
+        let warning = &status["warnings"][0];
+        assert_eq!(
+            json!([status["agreed"], status["warningCount"], warning["code"], warning["what"]]),
+            json!([false, 1, "settings-differ", what])
+        );
+    }
+}
+
+#[test]
+fn constant_writes_through_all_members_raise_no_alarm() {
+    /// Stops the writers also if the test fails.
+    struct StopOnDrop<'a>(&'a AtomicBool);
+    impl Drop for StopOnDrop<'_> {
+        fn drop(&mut self) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+    let cluster = Cluster::start(3);
+    wait_agreed(&cluster);
+    let stop = &AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let _stop = StopOnDrop(stop);
+        for http in cluster.all().map(Node::http) {
+            scope.spawn(move || {
+                for step in (0..=u16::MAX).cycle().take_while(|_| !stop.load(Ordering::Relaxed)) {
+                    http.post(instance("churn", 1 + step % 50)).ok();
+                    http.delete(instance("churn", 1 + step / 3 % 50)).ok();
+                    // An election on a busy machine may fail a write.
+                    http.post(format!("/nacos/v1/cs/configs?dataId=churn&group=G&content={step}"));
+                }
+            });
+        }
+        never(Duration::from_secs(14), || {
+            let alarms = cluster.all().map(Node::log).find(|log| log.contains("differs from the others"));
+            alarms.map_or(Ok(()), Err)
+        });
+    });
+    wait_agreed(&cluster);
+}
+
+#[test]
+fn a_service_that_is_down_is_a_warning() {
+    let node = Node::start();
+    node.post(format!("{}&healthy=false", instance("stock", 1))).ok();
+    let status = wait_status(&node, |status| status["warnings"][0]["code"] == "service-down");
+    assert_eq!(
+        status["warnings"][0]["what"],
+        "the service public/DEFAULT_GROUP/stock has no healthy instance"
+    );
+    assert_eq!(json!([status["well"], status["agreed"], status["findings"]]), json!([true, true, []]));
+    let route = "/nacos/v3/admin/muster/status?scope=cluster&problems=true";
+    assert_eq!(OpenApi::of(&node).data("GET", route, &node.get(route))["warnings"], status["warnings"]);
+}
