@@ -89,7 +89,7 @@ test('a beta is previewed, published, promoted and stopped', async ({ page }) =>
   await page.getByLabel('Beta rule').fill('127.0.6.12');
   await expect(page.getByText('1 of 2 listeners match now')).toBeVisible();
   await expectAccessible(page);
-  await publish(page, 'Publish to 1 client');
+  await publish(page, 'Publish the beta to 1 client');
   expect([await config.content(), await config.content('beta')]).toEqual([ORIGINAL, 'beta: 1\n']);
 
   await button(page, 'Publish to everyone').click();

@@ -7,17 +7,31 @@ import {
   type ConfigKey,
   type ConfigState,
   type ConfigType,
+  editable,
   published,
   resource,
   typeOfName,
 } from './model';
+
+/** A version as it was when a draft took its content. */
+export interface Snapshot {
+  md5: string;
+  content: string;
+  type: ConfigType;
+}
 
 export interface Draft {
   key: ConfigKey;
   content: string;
   type: ConfigType;
   /** The published version from which the draft began. */
-  base: { md5: string; content: string; type: ConfigType };
+  base: Snapshot;
+  /** The `betasOf` the configuration when the draft began. */
+  betas: string;
+  /** The beta whose content the draft began with. */
+  source?: Snapshot & { name: string; rule: BetaRule };
+  /** The published version from which that beta was started, if another one has replaced it. */
+  forkedFrom?: Snapshot;
   /** Limits the publish to some clients. */
   rule?: BetaRule;
   /** The beta version that ends when the draft is published to everyone. */
@@ -51,14 +65,28 @@ export function removePublishedDraft({ key, content }: Draft): void {
   if (drafts.value[resource(key)]?.content === content) setDraft(key, undefined);
 }
 
+/** Returns a text that changes whenever a beta starts, changes or ends. */
+export function betasOf({ versions }: ConfigState): string {
+  return JSON.stringify(
+    versions.flatMap(({ name, rule, md5, type }) => (rule ? [name, rule.expression, md5, type] : [])),
+  );
+}
+
+/** Returns the beta `name`, given the response to a request for its content. */
+export function betaSource(response: ConfigState, name: string): Draft['source'] {
+  const version = response.versions.find((one) => one.name === name);
+  if (!version?.rule || version.encrypted || response.content === null) return undefined;
+  return { name, rule: version.rule, md5: version.md5, content: response.content, type: editable(version.type) };
+}
+
 /** Returns a draft without changes. */
 export function newDraft(key: ConfigKey, state: ConfigState): Draft {
   const version = published(state);
-  const stored = version?.type ?? typeOfName(key.dataId);
-  const [content, type] = [state.content ?? '', stored === 'unset' ? 'text' : stored];
-  return { key, content, type, base: { md5: version?.md5 ?? ABSENT, content, type } };
+  const [content, type] = [state.content ?? '', editable(version?.type ?? typeOfName(key.dataId))];
+  return { key, content, type, base: { md5: version?.md5 ?? ABSENT, content, type }, betas: betasOf(state) };
 }
 
-export function isChanged({ content, type, base, promotes }: Draft): boolean {
-  return content !== base.content || type !== base.type || promotes !== undefined;
+/** A rule counts as a change, so that a draft keeps its audience whatever its text is. */
+export function isChanged({ content, type, base, rule, promotes }: Draft): boolean {
+  return content !== base.content || type !== base.type || rule !== undefined || promotes !== undefined;
 }

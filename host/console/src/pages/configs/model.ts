@@ -34,6 +34,11 @@ export function typeOfName(dataId: string): ConfigType {
   return TYPES.find((type) => type === (extension === 'yml' ? 'yaml' : extension)) ?? 'text';
 }
 
+/** Returns the type with which the editor opens a version. */
+export function editable(type: ConfigType): ConfigType {
+  return type === 'unset' ? 'text' : type;
+}
+
 export function named({ namespaceId, groupName, dataId }: ConfigKey): Named {
   return { namespace: namespaceId, group: groupName, name: dataId };
 }

@@ -1,19 +1,16 @@
 import { ApiError, call } from '../../api/client';
+import { findConflict } from './conflict';
 import type { Draft } from './draft';
-import { ABSENT, type ConfigKey, type ConfigState, published, ruleParameters } from './model';
+import { ABSENT, type ConfigKey, ruleParameters } from './model';
 import { text } from './text';
 
 const CONFLICT = 20005;
 
-export function isOutdated(draft: Draft, state: ConfigState): boolean {
-  return draft.base.md5 !== (published(state)?.md5 ?? ABSENT);
-}
-
-/** Publishes a draft, unless the version that it replaces no longer has the MD5 `replacedMd5`. */
-export async function publish(key: ConfigKey, draft: Draft, replacedMd5: string): Promise<void> {
-  // Compare-and-set notices neither a deletion nor, for a beta, a change of the version for all clients.
+/** Publishes a draft as the version `name`, unless that would overwrite a change that the draft lacks. */
+export async function publish(key: ConfigKey, draft: Draft, name: string): Promise<void> {
+  // Compare-and-set notices neither a deletion nor a change of another version.
   const state = await call('get', '/v3/admin/muster/config', { ...key, consistency: 'strong' });
-  if (isOutdated(draft, state)) throw new Error(text.changedMeanwhile);
+  if (findConflict(draft, state)) throw new Error(text.changedMeanwhile);
   const { content, type, rule } = draft;
   try {
     await call('post', '/v3/admin/cs/config', {
@@ -21,7 +18,7 @@ export async function publish(key: ConfigKey, draft: Draft, replacedMd5: string)
       content,
       type,
       ...ruleParameters(rule),
-      casMd5: replacedMd5,
+      casMd5: state.versions.find((version) => version.name === name)?.md5 ?? ABSENT,
       keepNotes: true,
     });
   } catch (error) {

@@ -38,6 +38,11 @@ export const text = {
   unified: tr('Unified', '合并显示'),
   draftBadge: tr('Draft, not published', '草稿，未发布'),
   newBadge: tr('Not published', '未发布'),
+  forEveryone: tr('For everyone', '面向全部客户端'),
+  forBeta: tr(
+    (rule: string) => `Beta, only for ${rule || '…'}`,
+    (rule) => `灰度，仅面向 ${rule || '…'}`,
+  ),
   published: tr('Published', '已发布'),
   byAt: tr(
     (user: string, time: string) => `by ${user}, ${time}`,
@@ -97,9 +102,23 @@ export const text = {
     (user: string, time: string) => `${user} published another version at ${time}.`,
     (user, time) => `${user} 于 ${time} 发布了另一个版本。`,
   ),
+  changedSinceBeta: tr(
+    (user: string, time: string) => `${user} published another version at ${time}, after the beta was started.`,
+    (user, time) => `灰度开始后，${user} 于 ${time} 发布了另一个版本。`,
+  ),
+  betaChangedSince: tr(
+    (user: string, time: string) => `${user} changed the beta at ${time}.`,
+    (user, time) => `${user} 于 ${time} 修改了灰度版本。`,
+  ),
+  betaStoppedSince: tr('The beta was stopped since you began.', '你开始编辑后，灰度已被停止。'),
+  betasChangedSince: tr(
+    'A beta was started, changed or stopped since you began.',
+    '你开始编辑后，有灰度被开始、修改或停止。',
+  ),
+  keepDraft: tr('Continue with my draft', '继续使用草稿'),
   deletedSince: tr('It was deleted since you began.', '你开始编辑后，此配置已被删除。'),
   draftKept: tr('Your draft is kept.', '你的草稿已保留。'),
-  mergeFirst: tr('Merge the newer version first', '请先合并较新的版本'),
+  mergeFirst: tr('Resolve the concurrent change first', '请先处理他人的修改'),
   changedMeanwhile: tr(
     'Not published: somebody changed it just now. Your draft is kept.',
     '未发布：刚刚有人修改了此配置。你的草稿已保留。',
@@ -139,9 +158,9 @@ export const text = {
   ),
   betasStay: tr('Clients that match a running beta keep it.', '匹配现有灰度的客户端继续使用灰度版本。'),
   betaEnds: tr('The beta ends with this publish.', '发布后灰度将结束。'),
-  publishTo: tr(
-    (count: number) => `Publish to ${plural(count, 'client')}`,
-    (count) => `发布到 ${count} 个客户端`,
+  publishBetaTo: tr(
+    (count: number) => `Publish the beta to ${plural(count, 'client')}`,
+    (count) => `发布灰度到 ${count} 个客户端`,
   ),
   publishAll: tr('Publish to everyone', '全量发布'),
   publishBeta: tr('Publish the beta', '发布灰度'),

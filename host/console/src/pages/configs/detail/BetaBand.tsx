@@ -1,3 +1,4 @@
+import { useQuery } from '@tanstack/preact-query';
 import { FlaskConical } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -7,7 +8,10 @@ import { dotted, time } from '../../../lib/format';
 import { hrefWith } from '../../../lib/router';
 import { Button } from '../../../ui/Button';
 import { Dialog } from '../../../ui/Dialog';
+import { ErrorNotice } from '../../../ui/ErrorState';
 import { Notice } from '../../../ui/Notice';
+import { findFork } from '../conflict';
+import { betaSource, betasOf } from '../draft';
 import { type BetaRule, type ConfigVersion, published } from '../model';
 import { text } from '../text';
 import { BETA_PREFIX } from './CompareTab';
@@ -27,9 +31,15 @@ export function BetaBand({
 }): JSX.Element {
   const { config, state, missing } = editing;
   const [isStopping, setStopping] = useState(false);
-  const content = useApi('/v3/admin/muster/config', { ...config, version: beta.name }).data?.content;
+  const response = useApi('/v3/admin/muster/config', { ...config, version: beta.name }).data;
+  const source = response && betasOf(response) === betasOf(state) ? betaSource(response, beta.name) : undefined;
+  const current = published(state);
+  const fork = useQuery({
+    queryKey: ['fork', config, beta, current],
+    queryFn: async () => ({ forkedFrom: await findFork(config, beta, current) }),
+  });
   const listeners = useListeners(config).data?.items.filter(({ expected }) => expected === beta.name);
-  const from = content && !beta.encrypted ? { content, type: beta.type } : undefined;
+  const from = source && fork.data && { content: source.content, type: source.type, source, ...fork.data };
   const actions = (
     <div class="row">
       <Button href={hrefWith({ tab: 'compare', with: BETA_PREFIX + beta.name })}>{text.compare}</Button>
@@ -56,6 +66,7 @@ export function BetaBand({
           )}
         </span>
       </Notice>
+      <ErrorNotice error={fork.error} />
       {isStopping && (
         <Dialog
           title={text.betaFor(rule.expression)}

@@ -2,10 +2,10 @@ import type { JSX } from 'preact';
 import { hrefWith } from '../../../lib/router';
 import { errorText } from '../../../ui/ErrorState';
 import { Status } from '../../../ui/Status';
+import { findConflict } from '../conflict';
 import { hasMixedEndings } from '../editor/lines';
 import { hasConflictMarkers } from '../editor/merge';
 import { isChecked, TYPE_NAMES } from '../model';
-import { isOutdated } from '../publish';
 import { text } from '../text';
 import { useListeners } from './queries';
 import type { Editing } from './useEditing';
@@ -13,7 +13,7 @@ import type { Editing } from './useEditing';
 /** Returns the reasons why the draft cannot be published. */
 export function obstacles({ draft, state, syntax }: Editing): string[] {
   return [
-    isOutdated(draft, state) && text.mergeFirst,
+    findConflict(draft, state) && text.mergeFirst,
     draft.content.trim() === '' && text.blank,
     hasConflictMarkers(draft.content) && text.unresolved,
     syntax.result?.rejected && text.rejected,
@@ -44,7 +44,7 @@ export function Checks({ editing }: { editing: Editing }): JSX.Element {
           {reason}
         </Status>
       ))}
-      {!isOutdated(draft, state) && <Status tone="good">{text.unchangedSince}</Status>}
+      {!findConflict(draft, state) && <Status tone="good">{text.unchangedSince}</Status>}
       {draft.type !== draft.base.type && (
         <Status tone="warning">{text.typeChanges(TYPE_NAMES[draft.base.type], TYPE_NAMES[draft.type])}</Status>
       )}

@@ -13,8 +13,12 @@ import { diffLayout, type Editing } from './useEditing';
 
 const LAYOUTS = (['edit', 'split', 'unified'] as const).map((id) => ({ id, label: text[id] }));
 
+function shorten(rule: string): string {
+  return rule.length > 30 ? `${rule.slice(0, 29)}…` : rule;
+}
+
 export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }): JSX.Element {
-  const { config, state, hasDraft, layout, setLayout, missing } = editing;
+  const { config, state, draft, hasDraft, layout, setLayout, missing } = editing;
   const tabs = [
     { id: 'content', label: text.content },
     {
@@ -30,6 +34,11 @@ export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }):
     <div class="config-head">
       <h1>{config.dataId}</h1>
       {hasDraft ? <Badge tone="warning">{text.draftBadge}</Badge> : !published(state) && <Badge>{text.newBadge}</Badge>}
+      {(hasDraft || state.versions.some(({ rule }) => rule)) && tab === 'content' && (
+        <Badge tone={draft.rule && 'accent'}>
+          {draft.rule ? text.forBeta(shorten(draft.rule.expression)) : text.forEveryone}
+        </Badge>
+      )}
       <Tabs tabs={tabs} current={tab} clears={['view', 'change', 'against', 'with']} />
       {tab === 'content' && (
         <div class="row">

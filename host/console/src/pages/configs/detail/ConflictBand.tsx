@@ -1,39 +1,59 @@
 import type { JSX } from 'preact';
+import { useApi } from '../../../api/query';
 import { time } from '../../../lib/format';
 import { Button } from '../../../ui/Button';
+import { ErrorNotice } from '../../../ui/ErrorState';
 import { Notice } from '../../../ui/Notice';
-import { newDraft } from '../draft';
-import { merge } from '../editor/merge';
+import { type Conflict, mergeBetas, mergePublished } from '../conflict';
+import { betasOf } from '../draft';
 import { published } from '../model';
 import { text } from '../text';
 import { DiscardButton } from './DiscardButton';
 import type { Editing } from './useEditing';
 
-/** Shown when the published version is no longer the one from which the draft began. */
-export function ConflictBand({ editing: { config, state, draft, change } }: { editing: Editing }): JSX.Element {
-  const version = published(state);
-  function rebase(): void {
-    const { base } = newDraft(config, state);
-    if (!version) change({ base });
-    else
-      change({
-        base,
-        content: merge(draft.base.content, draft.content, base.content),
-        type: draft.type === draft.base.type ? base.type : draft.type,
-      });
+/** Returns what has happened, and the label of the button that resolves it. */
+function describe({ state, draft }: Editing, conflict: Conflict): [message: string, action: string] {
+  if (conflict === 'beta') {
+    const beta = state.versions.find(({ name }) => name === draft.source?.name);
+    if (draft.source && !beta) return [text.betaStoppedSince, text.keepDraft];
+    if (!beta || beta.md5 === draft.source?.md5) return [text.betasChangedSince, text.keepDraft];
+    return [text.betaChangedSince(beta.user ?? text.anonymous, time(beta.modified)), text.merge];
   }
+  const version = published(state);
+  if (!version) return [text.deletedSince, text.recreate];
+  const message = conflict === 'fork' ? text.changedSinceBeta : text.changedSince;
+  return [message(version.user ?? text.anonymous, time(version.modified)), text.merge];
+}
+
+/** Shown while publishing the draft would overwrite a change that it lacks. */
+export function ConflictBand({ editing, conflict }: { editing: Editing; conflict: Conflict }): JSX.Element {
+  const { config, state, draft, change } = editing;
+  const isBeta = conflict === 'beta';
+  const { data, error } = useApi(
+    '/v3/admin/muster/config',
+    { ...config, version: draft.source?.name },
+    { enabled: isBeta },
+  );
+  // Only what the band describes may be merged.
+  const response = data && betasOf(data) === betasOf(state) ? data : undefined;
+  const [message, action] = describe(editing, conflict);
   const actions = (
     <div class="row">
-      <Button onClick={rebase}>{version ? text.merge : text.recreate}</Button>
+      <Button
+        disabled={isBeta && !response}
+        onClick={() => change(isBeta && response ? mergeBetas(draft, response) : mergePublished(draft, state))}
+      >
+        {action}
+      </Button>
       <DiscardButton config={config} />
     </div>
   );
   return (
-    <Notice tone="bad" action={actions}>
-      <strong>
-        {version ? text.changedSince(version.user ?? text.anonymous, time(version.modified)) : text.deletedSince}
-      </strong>{' '}
-      {text.draftKept}
-    </Notice>
+    <>
+      <Notice tone="bad" action={actions}>
+        <strong>{message}</strong> {text.draftKept}
+      </Notice>
+      {isBeta && <ErrorNotice error={error} />}
+    </>
   );
 }

@@ -7,9 +7,9 @@ import { hrefWith, useParam } from '../../../lib/router';
 import { Button } from '../../../ui/Button';
 import { Empty } from '../../../ui/Empty';
 import { Notice } from '../../../ui/Notice';
+import { findConflict } from '../conflict';
 import { withEndingOf } from '../editor/lines';
 import { published } from '../model';
-import { isOutdated } from '../publish';
 import { text } from '../text';
 import { BetaBand } from './BetaBand';
 import { ConflictBand } from './ConflictBand';
@@ -38,6 +38,7 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
     );
   }
   const version = published(state);
+  const conflict = findConflict(draft, state);
   const isReadOnly = isEncrypted || missing !== undefined;
   const note = version ? text.byAt(version.user ?? text.anonymous, time(version.modified)) : text.absent;
   return (
@@ -47,7 +48,7 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
           {text.encrypted}
         </Notice>
       )}
-      {isOutdated(draft, state) && <ConflictBand editing={editing} />}
+      {conflict && <ConflictBand editing={editing} conflict={conflict} />}
       {layout === 'edit' &&
         state.versions.map(
           (beta) => beta.rule && <BetaBand key={beta.name} editing={editing} beta={beta} rule={beta.rule} />,
@@ -62,7 +63,11 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
         problem={syntax.result?.error}
         viewRef={viewRef}
         onCursor={setCursor}
-        onChange={isReadOnly ? undefined : (value) => change({ content: withEndingOf(draft.base.content, value) })}
+        onChange={
+          isReadOnly
+            ? undefined
+            : (value) => change({ content: withEndingOf((draft.source ?? draft.base).content, value) })
+        }
       />
       <StatusBar editing={editing} cursor={cursor} isReadOnly={isReadOnly} viewRef={viewRef} />
     </>

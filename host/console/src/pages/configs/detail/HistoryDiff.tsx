@@ -4,7 +4,8 @@ import { call, type Schemas } from '../../../api/client';
 import { useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Segmented } from '../../../ui/Segmented';
-import type { ConfigKey, ConfigType } from '../model';
+import type { Draft } from '../draft';
+import { type BetaRule, type ConfigKey, type ConfigType, editable } from '../model';
 import { text } from '../text';
 import { Diff } from './Diff';
 import { StartDraftButton } from './StartDraftButton';
@@ -40,9 +41,9 @@ function useRevisions(config: ConfigKey, { version, before, after }: Change): Us
   });
 }
 
-function restorable(revision: Revision | undefined): Pick<Revision, 'content' | 'type'> | undefined {
+function restorable(revision: Revision | undefined, rule: BetaRule | undefined): Partial<Draft> | undefined {
   return revision && !revision.encrypted
-    ? { content: revision.content, type: revision.type === 'unset' ? 'text' : revision.type }
+    ? { content: revision.content, type: editable(revision.type), rule }
     : undefined;
 }
 
@@ -56,6 +57,8 @@ export function HistoryDiff({ editing, change }: { editing: Editing; change: Cha
   const [against, setAgainst] = useParam('against', change.rule && !change.before ? 'published' : 'previous');
   const query = useRevisions(editing.config, change);
   const [before, after] = query.data ?? [];
+  // A beta's content returns to that beta, whose addresses may have changed since.
+  const rule = editing.state.versions.find(({ name }) => name === change.version)?.rule ?? change.rule ?? undefined;
   const shown = after ?? before;
   const sides =
     against === 'published'
@@ -77,12 +80,12 @@ export function HistoryDiff({ editing, change }: { editing: Editing; change: Cha
         <Segmented label={text.compareWith} choices={COMPARISONS} value={against} onChange={setAgainst} />
         <div class="row">
           {change.before && (
-            <StartDraftButton editing={editing} from={restorable(before)}>
+            <StartDraftButton editing={editing} from={restorable(before, rule)}>
               {change.after ? text.undo : text.restore}
             </StartDraftButton>
           )}
           {change.after && (
-            <StartDraftButton editing={editing} from={restorable(after)}>
+            <StartDraftButton editing={editing} from={restorable(after, rule)}>
               {text.rollBack}
             </StartDraftButton>
           )}

@@ -8,12 +8,12 @@ import { hrefWith, useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Button } from '../../../ui/Button';
 import { Empty } from '../../../ui/Empty';
+import { MAX_CHANGES } from '../conflict';
 import { text } from '../text';
 import { HistoryDiff } from './HistoryDiff';
 import type { Editing } from './useEditing';
 
 const PAGE = 100;
-const MAX_CHANGES = 5000;
 
 function ChangeLink({ change, isSelected }: { change: Schemas['ConfigChange']; isSelected: boolean }): JSX.Element {
   const { id, operation, rule, at, user, ip } = change;

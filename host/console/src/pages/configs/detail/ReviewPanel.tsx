@@ -13,7 +13,6 @@ import { Panel, PanelSection } from '../../../ui/Panel';
 import { Status } from '../../../ui/Status';
 import { toast } from '../../../ui/Toasts';
 import { removePublishedDraft } from '../draft';
-import { ABSENT } from '../model';
 import { publish } from '../publish';
 import { text } from '../text';
 import { Audience } from './Audience';
@@ -41,7 +40,7 @@ export function ReviewPanel({ editing }: { editing: Editing }): JSX.Element {
 
   async function submit(): Promise<void> {
     const address = location.hash;
-    await publish(config, draft, draft.rule ? (replaced?.md5 ?? ABSENT) : draft.base.md5);
+    await publish(config, draft, (draft.rule && preview.data?.version) ?? '');
     removePublishedDraft(draft);
     if (location.hash === address) navigate(hrefWith({ view: null }), { replace: true });
     toast(text.wasPublished(config.dataId));
@@ -61,7 +60,7 @@ export function ReviewPanel({ editing }: { editing: Editing }): JSX.Element {
           disabled={!isReady || action.isPending}
           onClick={() => void action.run(submit)}
         >
-          {count ? text.publishTo(count) : draft.rule ? text.publishBeta : text.publishAll}
+          {!draft.rule ? text.publishAll : count ? text.publishBetaTo(count) : text.publishBeta}
         </Button>
       </div>
     </>
@@ -77,7 +76,7 @@ export function ReviewPanel({ editing }: { editing: Editing }): JSX.Element {
       </PanelSection>
       <PanelSection title={text.audience}>
         <Audience editing={editing} preview={preview} />
-        {replaced && (
+        {replaced && replaced.name !== draft.source?.name && (
           <Status tone="warning">{text.replacesBeta(replaced.user ?? text.anonymous, time(replaced.modified))}</Status>
         )}
         <Unanswered members={preview.data?.missingMembers?.map(({ member }) => member)} />
