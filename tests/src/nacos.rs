@@ -14,6 +14,10 @@ pub const PASSWORD: &str = "orchard-lantern-41";
 /// Replaces the placeholder in the recordings.
 const PASSWORD_HASH: &str = "$2a$04$MusterMockNacosSalt01udVfMCDVkAJmzqHWIpx84W.DbHzdrkK.";
 
+/// The id and body of a listing without items, which the recordings lack.
+const EMPTY_PAGE: (&str, &str) =
+    ("empty-page", r#"{"totalCount":0,"pageNumber":1,"pagesAvailable":0,"pageItems":[]}"#);
+
 /// A path, the query parameters that it requires, and the id of its response. The first match counts.
 type Route = (&'static str, &'static str, &'static str);
 
@@ -26,6 +30,7 @@ const ROUTES_2: &[Route] = &[
     ("/v1/auth/permissions", "search=accurate&pageNo=1", "permission.list"),
     ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=&pageNo=1", "v1.config.search.accurate"),
     ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=dev&pageNo=1", "v1.config.search.tenant"),
+    ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=public&pageNo=1", EMPTY_PAGE.0),
     ("/v1/cs/configs", "show=all&dataId=shop.yaml&group=DEFAULT_GROUP&tenant=", "v1.config.show-all"),
     ("/v1/cs/configs", "show=all", "v1.config.show-all.missing"),
     ("/v1/cs/configs", "beta=true&dataId=shop.yaml&group=DEFAULT_GROUP&tenant=", "v1.config.beta.query"),
@@ -101,7 +106,8 @@ pub const NACOS_3: Recording = Recording {
 struct State {
     recording: Recording,
     responses: HashMap<String, (u16, String)>,
-    overrides: HashMap<String, (u16, String)>,
+    /// By path, and the query parameters that they require.
+    overrides: HashMap<(String, String), (u16, String)>,
     logins: usize,
     /// The path whose next request finds the token expired.
     expires_at: Option<String>,
@@ -129,8 +135,9 @@ impl MockNacos {
             let status = line["status"].as_u64().and_then(|status| status.try_into().ok()).expect("a status");
             (text("id"), (status, text("body")))
         };
+        let empty_page = (EMPTY_PAGE.0.to_owned(), (200, EMPTY_PAGE.1.to_owned()));
         let state = Arc::new(Mutex::new(State {
-            responses: recording.lines.lines().map(response).collect(),
+            responses: recording.lines.lines().map(response).chain([empty_page]).collect(),
             recording,
             overrides: HashMap::new(),
             logins: 0,
@@ -159,9 +166,11 @@ impl MockNacos {
         format!("http://{}", self.address)
     }
 
-    /// Replaces the responses for `path`, which excludes `/nacos`.
-    pub fn respond(&self, path: &str, status: u16, body: &str) {
-        self.state().overrides.insert(path.to_owned(), (status, body.to_owned()));
+    /// Replaces the responses for `target`: a path without `/nacos`, and optionally the query parameters that a
+    /// request must have.
+    pub fn respond(&self, target: &str, status: u16, body: &str) {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        self.state().overrides.insert((path.to_owned(), query.to_owned()), (status, body.to_owned()));
     }
 
     /// Lets the token expire just before the next request for `path`.
@@ -216,7 +225,9 @@ impl State {
                 return (501, String::new());
             }
         };
-        self.overrides.get(path).unwrap_or(&self.responses[id]).clone()
+        let replaced =
+            self.overrides.iter().find(|(target, _)| target.0 == path && target.1.split('&').all(has));
+        replaced.map_or(&self.responses[id], |(_, response)| response).clone()
     }
 }
 

@@ -42,13 +42,13 @@ macro_rules! notice_kinds {
 
 notice_kinds! {
     TimeZone, "time-zone", false, "times in the dump have no time zone; if this is wrong, pass --time-zone";
-    WrongMd5, "wrong-md5", false, "contents that do not match their stored MD5, which is recomputed";
     LineEndsRestored, "line-ends-restored", false,
         "contents whose line ends were converted along with the file, and are restored to match their MD5";
     LineEndsUnverified, "line-ends-unverified", false,
         "contents whose CRLF line ends are kept, although no MD5 confirms them";
     DefaultNamespaceCopy, "default-namespace-copy", false,
         "identical copies under the namespaces '' and 'public', which are imported once";
+    Ambiguous, "ambiguous", true, "versions that differ between the namespaces '' and 'public', and are not copied";
     Superseded, "superseded", true, "versions that are left out because the dump has a later one with the same key";
     NullText, "null-text", false, "configurations with the text 'null' in a metadata field, which is read as empty";
     UndeclaredNamespace, "undeclared-namespace", false, "namespaces that are used but were never created";
@@ -76,6 +76,13 @@ notice_kinds! {
         "the API of Nacos 3 omits the rarely used fields use, effect and schema of configurations; a dump has them";
     HistoryOfDeleted, "history-of-deleted", true,
         "Nacos's API does not list the history of deleted configurations; a dump has it";
+}
+
+impl Notice {
+    /// Returns a notice about a single item.
+    pub fn one(kind: NoticeKind, item: impl fmt::Display) -> Self {
+        Self { kind, count: 1, example: item.to_string() }
+    }
 }
 
 impl fmt::Display for Notice {

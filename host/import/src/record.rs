@@ -38,6 +38,16 @@ pub enum Record {
     Notice(Notice),
 }
 
+impl Record {
+    /// Returns the version of a configuration or gray release.
+    pub const fn version(&self) -> Option<&Version> {
+        match self {
+            Self::Config(Config { version, .. }) | Self::Gray(Gray { version, .. }) => Some(version),
+            _ => None,
+        }
+    }
+}
+
 /// A namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Namespace {
@@ -60,6 +70,11 @@ pub struct Version {
     pub content: String,
     /// Computed from `content`, never taken from the source.
     pub md5: Md5,
+    /// Whether the source has stored another MD5, so that the content was edited by hand or damaged.
+    pub has_wrong_md5: bool,
+    /// Whether the source has a second content for this key, which is older. Nacos 2 keeps the namespaces `''`
+    /// and `public` apart, and Muster does not.
+    pub is_ambiguous: bool,
     /// Owning application.
     pub app: String,
     /// Data key of encrypted content.

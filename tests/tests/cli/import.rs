@@ -50,7 +50,7 @@ fn write_dump(node: &Node, text: &str) {
     std::fs::write(node.directory().join("dump.sql"), text).expect("written");
 }
 
-fn start(node: &Node, line: &str) -> Process {
+pub(super) fn start(node: &Node, line: &str) -> Process {
     let mut command = Command::new(binary());
     command.arg("import").args(line.split(' ')).args(["--server", &url(node)]);
     command.env("MUSTER_SOURCE_PASSWORD", admin_password()).env("TZ", "UTC").current_dir(node.directory());

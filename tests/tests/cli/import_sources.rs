@@ -1,8 +1,9 @@
 //! `muster import` from every shape of dump, from recorded responses of Nacos, and over TLS.
 
-use super::import::{count, import, import_json};
+use super::import::{count, import, import_json, start};
 use muster_tests::login::{log_in, token_of};
 use muster_tests::nacos::{MockNacos, NACOS_2, NACOS_3, PASSWORD};
+use muster_tests::process::wait_for_line;
 use muster_tests::tls::TlsFiles;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, Request, eventually};
@@ -55,7 +56,9 @@ fn every_sample_dump_gives_the_expected_contents() {
         let namespace = if name == "navicat" { "0b1c2d3e-0000-4000-8000-00000000000a" } else { "" };
         for (variant, bytes) in variants {
             write(&node, "dump.sql", bytes);
-            import(&node, 0, "dump.sql --apply --on-conflict overwrite");
+            // This sample has a stale MD5, which in UTF-16 looks like garbled text.
+            let flag = if (name, variant) == ("by-hand", "UTF-16") { " --allow-garbled" } else { "" };
+            import(&node, 0, &format!("dump.sql --apply --on-conflict overwrite{flag}"));
             for (data_id, namespace) in [("shop.yml", ""), ("routes", namespace)] {
                 let query = format!("dataId={data_id}&group=DEFAULT_GROUP&tenant={namespace}");
                 assert_eq!(
@@ -88,6 +91,30 @@ fn a_broken_dump_names_its_line_and_writes_nothing() {
     }
     assert_eq!(config_count(&node), 0);
     assert_eq!(node.get("/nacos/v3/admin/core/namespace/list").data().as_array().map(Vec::len), Some(1));
+}
+
+#[test]
+fn garbled_text_stops_the_import_and_never_counts_as_verified() {
+    let node = Node::start();
+    // The first MD5 is that of `title: 库存`, which PowerShell has decoded with code page 437.
+    let dump = "\u{feff}INSERT INTO config_info (data_id, group_id, content, md5) VALUES\r\n\
+                ('stock', 'G', 'title: σ║ôσ¡ÿ', '1d3ee5cb3a834eb5163f6b6fb407e0bc'),\r\n\
+                ('edited', 'G', 'b', '0cc175b9c0f1b6a831c399e269772661'),\r\n\
+                ('intact', 'G', 'a', '0cc175b9c0f1b6a831c399e269772661');\r\n";
+    write(&node, "dump.sql", dump.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
+    let output = import(&node, 1, "dump.sql --apply");
+    assert!(output.contains("line 2: the text is garbled") && output.contains("--result-file"), "{output}");
+    assert_eq!(config_count(&node), 0);
+
+    let output = import(&node, 0, "dump.sql --apply --allow-garbled");
+    let summary = "written: 3; MD5s verified: 1; not matching the source's MD5: 2";
+    for expected in ["public/G/stock: ", "public/G/edited: ", summary] {
+        assert!(output.contains(expected), "{output}");
+    }
+    assert_eq!(
+        import_json(&node, 0, "dump.sql --allow-garbled")["md5Mismatches"][1]["name"],
+        "public/G/edited"
+    );
 }
 
 /// Returns the arguments that name the mock and log in to it.
@@ -157,6 +184,60 @@ fn nacos_2_is_imported_although_the_token_expires() {
         &cluster,
     );
     assert_includes(&admin_get(&node, "/admin/ns/instance/list?serviceName=billing")[0], &instance);
+}
+
+/// Gives the mock these data IDs and contents under the tenant `public`, all later than the recorded ones.
+fn set_public_tenant(nacos: &MockNacos, configs: &[(&str, &str)]) {
+    let item = |(data_id, content): &(&str, &str)| {
+        let item = json!({
+            "dataId": data_id, "group": "DEFAULT_GROUP", "tenant": "public", "content": content,
+            "modifyTime": 1_797_606_200_000_u64,
+        });
+        nacos.respond(
+            &format!("/v1/cs/configs?show=all&tenant=public&dataId={data_id}"),
+            200,
+            &item.to_string(),
+        );
+        item
+    };
+    let page = json!({"totalCount": configs.len(), "pageItems": configs.iter().map(item).collect::<Value>()});
+    nacos.respond("/v1/cs/configs?search=accurate&tenant=public", 200, &page.to_string());
+}
+
+#[test]
+fn the_tenant_public_is_imported_and_a_differing_pair_is_a_conflict() {
+    let (node, nacos) = (Node::start(), MockNacos::start(NACOS_2));
+    set_public_tenant(&nacos, &[("only.yaml", "only: 1"), ("shop.yaml", "other: 1")]);
+    let line = format!("{} --apply --skip-users", source(&node, &nacos, PASSWORD));
+    // Unlike the client API, this one never returns the recorded beta release.
+    let read = |data_id: &str| {
+        let path = format!("/nacos/v3/admin/muster/config?dataId={data_id}&groupName=DEFAULT_GROUP");
+        node.get(path).data()["content"].take()
+    };
+    let plan = import_json(&node, 1, &line);
+    assert_eq!(plan["conflicts"][0]["name"], "public/DEFAULT_GROUP/shop.yaml", "{plan}");
+    assert_eq!((count(&plan, "configuration", "new"), config_count(&node)), (1, json!(0)), "{plan}");
+
+    import(&node, 0, &format!("{line} --on-conflict skip"));
+    assert_eq!((read("only.yaml"), read("shop.yaml")), (json!("only: 1"), Value::Null));
+    import(&node, 0, &format!("{line} --on-conflict overwrite"));
+    assert_eq!(read("shop.yaml"), "other: 1");
+}
+
+#[test]
+fn follow_copies_the_tenant_public_but_not_a_differing_pair() {
+    let (node, nacos) = (Node::start(), MockNacos::start(NACOS_2));
+    let line = format!("{} --follow --interval 100ms --skip-users", source(&node, &nacos, PASSWORD));
+    let follower = start(&node, &line);
+    wait_for_line(&follower.log, "caught up", super::DEADLINE);
+    let shop = || node.get(format!("/nacos/v3/admin/cs/config?{SHOP}")).data()["content"].take();
+    let before = shop();
+    set_public_tenant(&nacos, &[("only.yaml", "only: 1"), ("shop.yaml", "other: 1")]);
+    eventually(super::DEADLINE, || {
+        let (log, only) = (follower.log.text(), content(&node, "dataId=only.yaml&group=DEFAULT_GROUP"));
+        ensure(only.is_some() && log.contains("are not copied: 1 (public/DEFAULT_GROUP/shop.yaml)"), || log)
+    });
+    assert_eq!(shop(), before);
 }
 
 #[test]

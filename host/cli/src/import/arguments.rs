@@ -63,6 +63,9 @@ pub(crate) struct ImportArgs {
     /// SQL dialect of a dump's backslash escapes: mysql or standard [default: detected]
     #[arg(long, value_name = "DIALECT", value_parser = dialect)]
     dialect: Option<Dialect>,
+    /// Import a dump although its text was evidently decoded with the wrong code page
+    #[arg(long)]
+    allow_garbled: bool,
     /// Administrator of the source. The password comes from --source-password-file, MUSTER_SOURCE_PASSWORD or
     /// a prompt
     #[arg(long, value_name = "NAME", env = "MUSTER_SOURCE_USER")]
@@ -114,8 +117,8 @@ impl ImportArgs {
         if self.source.contains(['@', '?']) {
             return Err(usage("the source's URL must have no password and no query: use --source-user"));
         }
-        if self.time_zone.is_some() || self.dialect.is_some() {
-            return Err(usage("--time-zone and --dialect apply only to a dump"));
+        if self.time_zone.is_some() || self.dialect.is_some() || self.allow_garbled {
+            return Err(usage("--allow-garbled, --time-zone and --dialect apply only to a dump"));
         }
         let url =
             self.source.parse::<Uri>().ok().filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
@@ -139,7 +142,11 @@ impl ImportArgs {
 
     /// Reads and validates the whole dump.
     pub(super) fn open_dump(&self) -> Result<Dump, String> {
-        let options = DumpOptions { time_zone: self.time_zone.clone(), dialect: self.dialect };
+        let options = DumpOptions {
+            time_zone: self.time_zone.clone(),
+            dialect: self.dialect,
+            allow_garbled: self.allow_garbled,
+        };
         let mut progress = Progress::start();
         let mut report = |read: u64, size: u64| {
             progress.update(|| format!("reading: {} of {} MiB", read >> 20, size >> 20))

@@ -222,7 +222,7 @@ fn non_empty(text: String) -> Option<Box<str>> {
 }
 
 fn source_version(version: Version, gray: Option<GrayRule>) -> Box<SourceVersion> {
-    let Version { key, content, md5, app, encrypted_data_key, user, ip, created, modified } = version;
+    let Version { key, content, md5, app, encrypted_data_key, user, ip, created, modified, .. } = version;
     let metadata = PublishMetadata {
         kind: ConfigType::from_extension(key.data_id()),
         app: non_empty(app),

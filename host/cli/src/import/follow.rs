@@ -17,7 +17,7 @@ use muster_core::Millis;
 use muster_core::config::{BETA, ConfigKey, Md5, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::import::{ImportResult, ImportStatus};
-use muster_import::{Record, Selection, Server, ServiceName, Source, is_dubbo_metadata};
+use muster_import::{Notice, NoticeKind, Record, Selection, Server, ServiceName, Source, is_dubbo_metadata};
 use serde_json::json;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -211,6 +211,15 @@ impl Follower<'_> {
         Ok(())
     }
 
+    /// Returns the entry of a record, unless the source has two contents for it.
+    fn unambiguous_entry(&self, record: Record) -> Option<Entry> {
+        if let Some(version) = record.version().filter(|version| version.is_ambiguous) {
+            self.warn(Notice::one(NoticeKind::Ambiguous, &version.key).to_string());
+            return None;
+        }
+        Entry::from_record(record)
+    }
+
     /// Reads everything. Returns the changed entries and the ids of the deleted ones.
     async fn read_all(
         &self,
@@ -220,7 +229,7 @@ impl Follower<'_> {
         let mut records = Source::Server(self.source.clone()).read(selection);
         let (mut changed, mut absent) = (Vec::new(), lane.entries.keys().cloned().collect::<BTreeSet<_>>());
         while let Some(record) = records.next().await? {
-            if let Some(entry) = Entry::from_record(record) {
+            if let Some(entry) = self.unambiguous_entry(record) {
                 absent.remove(&entry.id);
                 changed.extend(lane.has_changed(&entry).then_some(entry));
             }
@@ -280,7 +289,7 @@ impl Follower<'_> {
                     deleted.push(EntryId::Version(key, String::new()));
                     continue;
                 }
-                Ok(Some(config)) => Entry::from_record(Record::Config(config)),
+                Ok(Some(config)) => self.unambiguous_entry(Record::Config(config)),
                 Err(muster_import::Error::Unusable(notice)) => {
                     self.warn(notice.to_string());
                     None

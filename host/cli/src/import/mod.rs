@@ -103,7 +103,11 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&String>
         let writes = plan.report.total(ImportStatus::New) + plan.report.total(ImportStatus::Changed);
         let conflicts = plan.report.conflicts.len();
         print_line(&if arguments.will_apply() {
-            format!("written: {}; MD5s verified: {}", plan.written, plan.verified)
+            let mismatches = match plan.report.md5_mismatches.len() {
+                0 => String::new(),
+                count => format!("; not matching the source's MD5: {count}"),
+            };
+            format!("written: {}; MD5s verified: {}{mismatches}", plan.written, plan.verified)
         } else {
             format!("to write: {writes}; conflicts: {conflicts}. This is only the plan: --apply writes it")
         });

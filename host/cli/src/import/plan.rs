@@ -16,6 +16,8 @@ use muster_core::import::{ImportResult, ImportStatus};
 use muster_import::{Record, Records, ServiceName};
 use std::collections::{BTreeMap, BTreeSet};
 
+const WRONG_MD5: &str = "it does not match the source's MD5, so it was edited by hand or damaged";
+
 /// An entry as the source last had it.
 pub(super) struct Seen {
     pub fingerprint: u64,
@@ -73,6 +75,8 @@ pub(super) struct Plan<'a> {
     /// The writes of namespaces and configurations, if they are to be applied.
     spool: Option<Spool>,
     access_writes: Vec<Entry>,
+    /// Versions that do not match the source's MD5, and therefore never count as verified.
+    unverifiable: BTreeSet<EntryId>,
     /// Counts of the writes and verifications so far.
     pub written: u64,
     pub verified: u64,
@@ -95,6 +99,7 @@ impl<'a> Plan<'a> {
             baseline: Baseline::default(),
             spool: will_apply.then(Spool::new).transpose()?,
             access_writes: Vec::new(),
+            unverifiable: BTreeSet::new(),
             written: 0,
             verified: 0,
             failed: Vec::new(),
@@ -109,10 +114,25 @@ impl<'a> Plan<'a> {
                 if notice.kind.is_loss() { &mut report.losses } else { &mut report.notes }
                     .push(notice.to_string());
             }
-            match services.take(record).and_then(Entry::from_record) {
-                Some(entry) if entry.id.is_access() => access.push(entry),
-                Some(entry) => plan.add(batcher.push(entry).await?)?,
-                None => {}
+            let (is_ambiguous, has_wrong_md5) = record
+                .version()
+                .map_or((false, false), |version| (version.is_ambiguous, version.has_wrong_md5));
+            let Some(entry) = services.take(record).and_then(Entry::from_record) else { continue };
+            if is_ambiguous {
+                if !mode.overwrites() {
+                    plan.report.add(entry.id.label(), &ImportStatus::Conflicting.because("ambiguous"));
+                    continue;
+                }
+                plan.report.note("later-of-two", entry.id.label().name);
+            }
+            if has_wrong_md5 {
+                plan.report.md5_mismatches.push((entry.id.label(), WRONG_MD5.to_owned()));
+                plan.unverifiable.insert(entry.id.clone());
+            }
+            if entry.id.is_access() {
+                access.push(entry);
+            } else {
+                plan.add(batcher.push(entry).await?)?;
             }
         }
         plan.add(batcher.flush().await?)?;
@@ -271,7 +291,9 @@ impl<'a> Plan<'a> {
             };
             for (entry, result) in sent {
                 match result.status {
-                    ImportStatus::Unchanged => self.verified += 1,
+                    ImportStatus::Unchanged => {
+                        self.verified += u64::from(!self.unverifiable.contains(&entry.id))
+                    }
                     _ => self.failed.push((entry.id.label(), reason(&result).to_owned())),
                 }
             }

@@ -26,6 +26,8 @@ pub(super) struct Report {
     counts: BTreeMap<(Kind, String), BTreeMap<ImportStatus, u64>>,
     pub conflicts: Vec<(Label, String)>,
     pub refused: Vec<(Label, String)>,
+    /// Versions whose content does not match the MD5 that the source has stored.
+    pub md5_mismatches: Vec<(Label, String)>,
     /// Notices about data that cannot be read from the source.
     pub losses: Vec<String>,
     pub notes: Vec<String>,
@@ -41,6 +43,13 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "deleted-here" => "it was deleted on Muster",
         "newer-here" => "an earlier import brought a newer version",
         "differs" => "it differs on Muster",
+        "ambiguous" => {
+            "the source has different contents under the namespaces '' and 'public', which are one on Muster. \
+             Make them equal or delete one; --on-conflict overwrite takes the later one"
+        }
+        "later-of-two" => {
+            "of different contents under the namespaces '' and 'public', the later one is taken"
+        }
         "default-password" => {
             "users with the password `nacos` are locked, so clients that use it could not log in. Before the \
              cut-over, change the password in Nacos and in those clients and import again; or set a new one with \
@@ -136,6 +145,7 @@ impl Report {
             "counts": counts.collect::<Value>(),
             "conflicts": list_json(&self.conflicts),
             "refused": list_json(&self.refused),
+            "md5Mismatches": list_json(&self.md5_mismatches),
             "unavailable": self.losses,
             "notes": self.all_notes(),
         })
@@ -155,6 +165,7 @@ impl Report {
         let sections = [
             ("Conflicts", listed(&self.conflicts)),
             ("Cannot be imported", [listed(&self.refused), self.losses.clone()].concat()),
+            ("Imported as they are, but not verified", listed(&self.md5_mismatches)),
             ("Notes", self.all_notes()),
         ];
         for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {

@@ -8,6 +8,7 @@ use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 
 /// The largest page that every listing allows.
 pub(super) const PAGE_SIZE: usize = 500;
@@ -17,6 +18,8 @@ pub(super) struct Api {
     /// Whether the server has the admin API of Nacos 3.
     pub(super) is_v3: bool,
     pub(super) version: String,
+    /// Whether a listing has shown configurations under the tenant `public` of a Nacos 1 or 2.
+    pub(super) has_public_tenant: AtomicBool,
 }
 
 /// Returns a string member, or empty text.
@@ -56,7 +59,7 @@ impl Api {
                 {
                     return Err(error);
                 }
-                return Ok(Self { session, is_v3, version });
+                return Ok(Self { session, is_v3, version, has_public_tenant: false.into() });
             }
         }
         Err(Error::Options(format!(

@@ -53,7 +53,7 @@ fn found<T>(key: &ConfigKey, fetched: Fetched<T>) -> Result<Option<T>, Error> {
     match fetched {
         Fetched::Found(version, _) => Ok(Some(version)),
         Fetched::Missing => Ok(None),
-        Fetched::Unusable(kind) => Err(Error::Unusable(Notice { kind, count: 1, example: key.to_string() })),
+        Fetched::Unusable(kind) => Err(Error::Unusable(Notice::one(kind, key))),
     }
 }
 

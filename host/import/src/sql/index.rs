@@ -99,9 +99,6 @@ impl Index {
             let place = format_args!("{key} at line {}", row.line);
             time_example = time_example.or_else(|| zone.example(row.text("gmt_modified")));
             if row.stored_md5() != Some(content.md5) {
-                if !row.text("md5").is_empty() {
-                    notices.add(NoticeKind::WrongMd5, place);
-                }
                 if content.has_crlf && content.line_ends == LineEnds::Unchanged {
                     notices.add(NoticeKind::LineEndsUnverified, place);
                 }
@@ -135,14 +132,23 @@ impl Index {
                 }
                 Entry::Occupied(entry) => {
                     let earlier = &mut self.versions[*entry.get()];
-                    if earlier.0.md5 != content.md5 {
+                    let (differs, is_formal) =
+                        (earlier.0.md5 != content.md5, matches!(pending, Pending::Config(_)));
+                    // No client has written the copies that Nacos 3 makes.
+                    let is_copy =
+                        [&earlier.1, &pending].iter().any(|one| one.version().user == MIGRATION_USER);
+                    let is_ambiguous = earlier.1.version().is_ambiguous || (differs && is_formal && !is_copy);
+                    if differs && !is_ambiguous {
                         notices.add(NoticeKind::Superseded, &key);
-                    } else if matches!(pending, Pending::Config(_)) {
+                    } else if !differs && is_formal {
                         notices.add(NoticeKind::DefaultNamespaceCopy, &key);
                     }
                     let rank = |version: &Version| (version.modified, version.user != MIGRATION_USER);
                     if rank(pending.version()) > rank(earlier.1.version()) {
                         *earlier = (content, pending);
+                    }
+                    if let Pending::Config(config) = &mut earlier.1 {
+                        config.version.is_ambiguous = is_ambiguous;
                     }
                 }
             }

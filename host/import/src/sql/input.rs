@@ -16,8 +16,15 @@ const OTHER_FORMATS: [(&[u8], &str); 6] = [
     (b"\xff\xfe\0\0", "encoded as UTF-32; save it as UTF-8"),
 ];
 
+/// An open dump.
+pub(super) struct Input<'a> {
+    /// Yields UTF-8.
+    pub(super) text: Box<dyn Read + 'a>,
+    pub(super) is_utf16: bool,
+}
+
 /// Opens `path`. `progress` receives the number of bytes read from the file.
-pub(super) fn open<'a>(path: &Path, progress: &'a mut dyn FnMut(u64)) -> Result<Box<dyn Read + 'a>, Error> {
+pub(super) fn open<'a>(path: &Path, progress: &'a mut dyn FnMut(u64)) -> Result<Input<'a>, Error> {
     let failed = |error: io::Error| Error::File(format!("cannot read {}: {error}", path.display()));
     let file = Counted { file: File::open(path).map_err(failed)?, total: 0, progress };
     let (mut head, mut rest) = split_head(Box::new(file)).map_err(failed)?;
@@ -31,16 +38,12 @@ pub(super) fn open<'a>(path: &Path, progress: &'a mut dyn FnMut(u64)) -> Result<
     let from_bytes: fn([u8; 2]) -> u16 = match head[..] {
         [0xff, 0xfe, ..] | [1..=255, 0, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] | [0, 1..=255, ..] => u16::from_be_bytes,
-        _ => return Ok(Box::new(Cursor::new(head).chain(rest))),
+        _ => return Ok(Input { text: Box::new(Cursor::new(head).chain(rest)), is_utf16: false }),
     };
     let input = Cursor::new(head).chain(rest);
-    Ok(Box::new(Utf16 {
-        input,
-        from_bytes,
-        undecoded: Vec::new(),
-        decoded: Cursor::default(),
-        is_invalid: false,
-    }))
+    let text =
+        Utf16 { input, from_bytes, undecoded: Vec::new(), decoded: Cursor::default(), is_invalid: false };
+    Ok(Input { text: Box::new(text), is_utf16: true })
 }
 
 fn split_head<'a>(mut input: Box<dyn Read + 'a>) -> io::Result<(Vec<u8>, Box<dyn Read + 'a>)> {

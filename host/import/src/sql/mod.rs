@@ -4,6 +4,7 @@
 //! pass therefore applies all statements to tables that hold everything but the contents. Each later pass
 //! parses the file again, and yields a record at the statement that has its final content.
 
+mod garbled;
 mod index;
 mod input;
 mod lexer;
@@ -41,6 +42,8 @@ pub struct DumpOptions {
     pub time_zone: Option<String>,
     /// The default is to detect it.
     pub dialect: Option<Dialect>,
+    /// Accepts text that was evidently decoded with the wrong code page.
+    pub allow_garbled: bool,
 }
 
 /// A validated SQL dump.
@@ -75,15 +78,21 @@ impl Dump {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Self, Error> {
         let (zone, stamp) = (Zone::new(options.time_zone.as_deref())?, stamp(path)?);
+        let mut is_utf16 = false;
         let scan = scan::detect(options.dialect, |dialect| {
             let mut progress = |done| progress(done, stamp.0);
-            Ok(Scan::run(input::open(path, &mut progress)?, dialect, &zone))
+            let input = input::open(path, &mut progress)?;
+            is_utf16 = input.is_utf16;
+            Ok(Scan::run(input.text, dialect, &zone))
         })?;
         if scan.tables.is_empty() {
             return Err(Error::File(format!(
                 "{} has none of Nacos's tables, such as config_info",
                 path.display()
             )));
+        }
+        if !options.allow_garbled {
+            scan.encoding.check(is_utf16)?;
         }
         let index = Arc::new(Index::build(scan, &zone)?);
         Ok(Self { path: path.to_owned(), stamp, zone, index })
@@ -146,7 +155,7 @@ impl Dump {
         let mut versions = index.versions.iter().peekable();
         let mut skipped_history = index.history.rows;
         let mut progress = |_| {};
-        let mut lexer = Lexer::new(input::open(&self.path, &mut progress)?, index.dialect);
+        let mut lexer = Lexer::new(input::open(&self.path, &mut progress)?.text, index.dialect);
         parser::parse(&mut lexer, &mut |Event { number, line, table, change }| {
             let value = match (&change, table.position("content")) {
                 (Change::Insert(values, _), _) if table.name == schema::HISTORY.name => {

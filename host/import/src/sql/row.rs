@@ -114,6 +114,8 @@ impl Row {
             key: self.key(),
             content: String::new(),
             md5,
+            has_wrong_md5: !self.text("md5").is_empty() && self.stored_md5() != Some(md5),
+            is_ambiguous: false,
             app: self.text("app_name").into(),
             encrypted_data_key: self.text("encrypted_data_key").into(),
             user: self.text("src_user").into(),

@@ -1,5 +1,6 @@
 //! The first pass: applies the dump's statements to tables in memory, and finds out its dialect.
 
+use super::garbled::EncodingEvidence;
 use super::lexer::Lexer;
 use super::parser::{self, Change, Event, OnConflict};
 use super::row::{Content, Row, matching_line_ends};
@@ -29,6 +30,7 @@ pub(super) struct Scan {
     pub(super) tables: HashMap<&'static str, Table>,
     pub(super) history: HistorySummary,
     pub(super) notices: Notices,
+    pub(super) encoding: EncodingEvidence,
     /// `None` if no string has a backslash.
     pub(super) dialect: Option<Dialect>,
     /// Whether the syntax of the dump suggests `dialect`.
@@ -143,6 +145,9 @@ impl Scan {
         let stored = row.stored_md5();
         let (content, text) = Content::read(value, event, stored)?;
         row.content = Some(content);
+        if let Some(stored) = stored {
+            self.encoding.add(value.line, &text, content.md5, stored);
+        }
         if let (Some(stored), Some(dialect), Syntax::Quoted(quote, _)) =
             (stored, value.dialect(), value.syntax)
         {

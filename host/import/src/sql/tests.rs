@@ -14,11 +14,19 @@ const HASH: &str = "$2a$10$abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUVWXYZ01234
 const INSERT: &str = "INSERT INTO config_info (id, data_id, content) VALUES";
 
 fn read_with(bytes: &[u8], dialect: Option<Dialect>, selection: &Selection) -> Result<Vec<Record>, Error> {
+    let options = DumpOptions { time_zone: Some("+08:00".into()), dialect, allow_garbled: false };
+    read_with_options(bytes, &options, selection)
+}
+
+fn read_with_options(
+    bytes: &[u8],
+    options: &DumpOptions,
+    selection: &Selection,
+) -> Result<Vec<Record>, Error> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();
-    let options = DumpOptions { time_zone: Some("+08:00".into()), dialect };
     let mut records = Vec::new();
-    Dump::open(file.path(), &options, &mut |_, _| {})?.for_each(selection, &mut |record| {
+    Dump::open(file.path(), options, &mut |_, _| {})?.for_each(selection, &mut |record| {
         records.push(record);
         Ok(())
     })?;
@@ -99,8 +107,10 @@ fn every_sample_gives_the_expected_contents_however_it_was_saved() {
             gzip(text.as_bytes()),
             crlf.into_bytes(),
         ];
+        // One sample has a stale MD5, which in UTF-16 looks like garbled text.
+        let options = DumpOptions { allow_garbled: name == "by-hand", ..DumpOptions::default() };
         for (variant, bytes) in variants.iter().enumerate() {
-            let records = read_with(bytes, None, &Selection::default());
+            let records = read_with_options(bytes, &options, &Selection::default());
             assert_eq!(records.map(|records| contents(&records)), Ok(expected.clone()), "{name}, {variant}");
         }
     }
@@ -121,10 +131,8 @@ fn a_truncated_sample_never_gives_part_of_a_content() {
 #[test]
 fn oddities_of_the_samples_are_reported() {
     let records = read(sample("by-hand.sql"));
-    assert_eq!(
-        (count(&records, NoticeKind::WrongMd5), count(&records, NoticeKind::NullText)),
-        (Some(1), Some(1))
-    );
+    let mismatches = select!(records, Config).iter().filter(|config| config.version.has_wrong_md5).count();
+    assert_eq!((mismatches, count(&records, NoticeKind::NullText)), (1, Some(1)));
     let config = select!(records, Config)[0];
     assert_eq!((config.usage.as_str(), config.kind), ("", ConfigType::Yaml));
     assert_eq!(config.version.md5.to_string(), "cf19903ef328c7c5232c55b133376ea8");
@@ -153,6 +161,27 @@ fn crlf_that_no_md5_confirms_is_kept_and_reported() {
         (&*contents(&records)["a"], count(&records, NoticeKind::LineEndsUnverified)),
         ("x\r\ny", Some(1))
     );
+}
+
+#[test]
+fn text_that_was_decoded_with_a_code_page_is_refused() {
+    let row = |id: &str, content: &str, original: &str| {
+        format!(
+            "\nINSERT INTO config_info (data_id, content, md5) VALUES ('{id}', '{content}', '{}');",
+            md5(original)
+        )
+    };
+    for (garbled, page) in [("σ║ôσ¡ÿ", 437), ("Õ║ôÕ¡ÿ", 850), ("搴撳瓨", 936), ("åº“å\u{ad}˜", 1252)]
+    {
+        let dump = row("a", &format!("{garbled}\r\nb"), "库存\nb");
+        assert_fails(&dump, 2, &format!("code page {page}."));
+        assert_fails(utf16(&dump), 2, &format!("code page {page}."));
+    }
+    // A lost byte leaves no proof, and looks like an edit by hand.
+    let lossy = row("a", "搴?", "库") + &row("b", "edited", "plain");
+    assert_fails(utf16(&lossy), 2, "probably garbled");
+    assert_eq!(contents(&read(&lossy)).len(), 2);
+    assert_eq!(contents(&read(utf16(&(lossy + &row("c", "库", "库"))))).len(), 3);
 }
 
 #[test]
@@ -281,7 +310,10 @@ fn the_later_of_two_versions_counts() {
         select!(records, Gray).iter().map(|gray| (&*gray.name, &*gray.version.content)).collect();
     assert_eq!(gray, [("beta", "beta"), ("tag_blue", "tagged")]);
     assert_eq!(Some(&select!(records, Gray)[0].rule), GrayRule::beta("127.0.0.2").as_ref());
-    assert_eq!(count(&records, NoticeKind::Superseded), Some(3));
+    assert_eq!(count(&records, NoticeKind::Superseded), Some(2));
+    let ambiguous: Vec<_> =
+        select!(records, Config).iter().map(|config| config.version.is_ambiguous).collect();
+    assert_eq!(ambiguous, [true, false]);
     assert_eq!(count(&records, NoticeKind::UnsupportedGrayRule), Some(1));
 }
 

@@ -27,7 +27,7 @@ DELIMITER ;
 
 fn read(file: &Path, bytes: &[u8]) -> Result<Vec<Record>, Error> {
     std::fs::write(file, bytes).expect("written");
-    let options = DumpOptions { time_zone: Some("+08:00".into()), dialect: None };
+    let options = DumpOptions { time_zone: Some("+08:00".into()), ..DumpOptions::default() };
     let dump = Dump::open(file, &options, &mut |_, _| {})?;
     let mut records = Vec::new();
     let mut sink = |record| {
