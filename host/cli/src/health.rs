@@ -1,13 +1,13 @@
 //! `muster health`: probes the node on this machine, for container runtimes and scripts.
 
+use super::local_node::Endpoint;
 use super::node_api::request_over;
-use super::{Failure, arguments, exit, local_node, print_line, runtime};
+use super::{Failure, arguments, exit, print_line, runtime};
 use crate::output::OutputArgs;
 use http::Request;
 use http::header::HOST;
 use http_body_util::Full;
 use hyper_util::rt::TokioIo;
-use muster_settings::Settings;
 use muster_trust::ship::connector;
 use rustls::ClientConfig;
 use serde_json::json;
@@ -50,11 +50,11 @@ pub(super) fn run(health: &HealthArgs) -> Result<u8, Failure> {
 
 impl HealthArgs {
     async fn probe(&self) -> Result<(), String> {
-        let settings = Settings::discover(self.config.as_deref()).map_err(|error| error.to_string())?;
-        let address = local_node::address(&settings)?;
-        let tls = local_node::requires_tls(&settings).then(|| self.connector(&settings)).transpose()?;
+        let endpoint = Endpoint::discover(self.config.as_deref())?;
+        let address = endpoint.address;
+        let tls = endpoint.requires_tls.then(|| self.connector(&endpoint)).transpose()?;
         let probe = if self.live { "liveness" } else { "readiness" };
-        let request = Request::get(format!("{}/v3/console/health/{probe}", settings.http.context_path));
+        let request = Request::get(format!("{}/v3/console/health/{probe}", endpoint.context_path));
         let request = request.header(HOST, address.to_string()).body(Full::default());
         let request = request.map_err(|error| error.to_string())?;
         let exchange = async {
@@ -68,8 +68,8 @@ impl HealthArgs {
         response.map(drop).map_err(|reason| format!("{address}: {reason}"))
     }
 
-    fn connector(&self, settings: &Settings) -> Result<TlsConnector, String> {
-        if settings.http.tls.mutual && self.cert.is_none() {
+    fn connector(&self, endpoint: &Endpoint) -> Result<TlsConnector, String> {
+        if endpoint.requires_certificate && self.cert.is_none() {
             return Err("the node accepts only mutual TLS; pass a client certificate with --cert".into());
         }
         let verifying = connector(None, self.cert.as_deref()).map_err(|error| error.to_string())?;

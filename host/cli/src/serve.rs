@@ -1,5 +1,6 @@
 //! `muster serve`.
 
+use super::local_node::EndpointFile;
 use super::log::LogControl;
 use super::signals::Signals;
 use super::systemd::Notifier;
@@ -57,10 +58,11 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
         let code = if error.is_caused_by_settings() { exit::USAGE } else { exit::FAILED };
         Failure::new(code, error)
     })?;
+    let endpoint = EndpointFile::create(&settings, node.http());
     print_line(node.ready_line());
     let (status, naming) = (node.status(), node.naming());
     systemd.ready(&status);
-    let mut reloader = Reloader { settings, log, tls: node.tls(), secrets: node.secrets() };
+    let mut reloader = Reloader { settings, log, tls: node.tls(), secrets: node.secrets(), endpoint };
     let (stop_tx, stop_rx) = tokio::sync::oneshot::channel();
     let running = node.run(async {
         // A dropped sender also stops the node.
@@ -98,6 +100,7 @@ struct Reloader {
     log: LogControl,
     tls: PortsTls,
     secrets: SecretStore,
+    endpoint: EndpointFile,
 }
 
 impl Reloader {
@@ -107,10 +110,13 @@ impl Reloader {
             Ok(settings) => self.settings = settings,
             Err(error) => tracing::error!(%error, "failed to reload settings; keeping the previous values"),
         }
-        for (current, read) in [
-            (&self.tls.grpc, muster_server::node::grpc_tls(&self.settings)),
-            (&self.tls.http, muster_server::node::http_tls(&self.settings)),
-        ] {
+        let http_tls = muster_server::node::http_tls(&self.settings);
+        if http_tls.is_ok() {
+            self.endpoint.update_tls(&self.settings);
+        }
+        for (current, read) in
+            [(&self.tls.grpc, muster_server::node::grpc_tls(&self.settings)), (&self.tls.http, http_tls)]
+        {
             match read {
                 Ok(tls) => current.replace(tls),
                 Err(error) => {

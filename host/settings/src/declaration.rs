@@ -239,18 +239,18 @@ weight = 2
     fn errors_name_their_line() {
         for (from, to, expected) in [
             ("weight", "wieght", "f:12: service.instance.wieght: unknown key; did you mean"),
-            ("[::1]:80", "::1:80", "f:10: service.instance.address: must be HOST:PORT"),
-            ("[::1]:80", "http://a:80", "f:10: service.instance.address: must be HOST:PORT"),
+            ("[::1]:80", "::1:80", "f:11: service.instance.address: must be HOST:PORT"),
+            ("[::1]:80", "http://a:80", "f:11: service.instance.address: must be HOST:PORT"),
             ("\"shop\"", "1.10", "f:5: service.metadata.team: must be a string"),
-            ("\"role\"", "\"a b\"", "f:2: service.facts: \"a b\" is not the name of a fact"),
+            ("\"role\"", "\"a b\"", "f:4: service.facts: \"a b\" is not the name of a fact"),
             ("\"orders\"", "\"a b\"", "f:3: service.name: \"a b\" has characters"),
-            ("facts =", "ephemeral = true\nfacts =", "f:11: service.instance.address: an ephemeral service"),
+            ("facts =", "ephemeral = true\nfacts =", "f:12: service.instance.address: an ephemeral service"),
             (
                 "weight = 2",
                 "[[service.instance]]\naddress = '[::1]:80'",
-                "f:12: service.instance.address: ::1:80 is",
+                "f:13: service.instance.address: ::1:80 is",
             ),
-            ("weight = 2", "[[service]]\nname = 'orders'", "f:12: service.name: orders is declared twice"),
+            ("weight = 2", "[[service]]\nname = 'orders'", "f:13: service.name: orders is declared twice"),
             (FILE, "", "f: service: the file declares no service"),
         ] {
             let error = parse("f", &FILE.replace(from, to)).unwrap_err().to_string();

@@ -194,6 +194,31 @@ fn user_data_dir(variables: &[(String, String)]) -> Option<PathBuf> {
     Some(directory("XDG_DATA_HOME").map(Path::to_owned).or_else(in_home)?.join("muster"))
 }
 
+/// Returns the process environment, with the default data directory of a node without a settings file.
+fn environment_without_file() -> Vec<(String, String)> {
+    const DATA_DIR: &str = "MUSTER_NODE__DATA_DIR";
+    let mut variables: Vec<_> = environment().collect();
+    if !container::is_enabled(&variables)
+        && !variables.iter().any(|(name, _)| name == DATA_DIR)
+        && let Some(directory) = user_data_dir(&variables)
+    {
+        variables.push((DATA_DIR.to_owned(), directory.display().to_string()));
+    }
+    variables
+}
+
+/// Returns the data directory that [`Settings::discover`] would, but disregards invalid settings and everything
+/// from a syntax error on. Returns `None` if the file is unreadable.
+pub fn discover_data_dir(file: Option<&Path>) -> Option<PathBuf> {
+    let ignored = ReadDiagnostics::default();
+    let Some(file) = file.map(Path::to_owned).or_else(default_file) else {
+        return Some(Settings::read("", environment_without_file(), &ignored).node.data_dir);
+    };
+    let text = read_text(&file).ok()?;
+    let settings = Settings::read(tree::valid_prefix(&text), environment(), &ignored);
+    Some(file.parent()?.join(settings.node.data_dir))
+}
+
 impl Settings {
     /// Reads `file`, or else [`default_file`], or else only the environment.
     ///
@@ -210,15 +235,7 @@ impl Settings {
     /// # Errors
     /// The settings are invalid.
     pub fn from_environment() -> Result<Self, SettingsError> {
-        const DATA_DIR: &str = "MUSTER_NODE__DATA_DIR";
-        let mut variables: Vec<_> = environment().collect();
-        if !container::is_enabled(&variables)
-            && !variables.iter().any(|(name, _)| name == DATA_DIR)
-            && let Some(directory) = user_data_dir(&variables)
-        {
-            variables.push((DATA_DIR.to_owned(), directory.display().to_string()));
-        }
-        let mut settings = Self::parse("environment", "", variables)?;
+        let mut settings = Self::parse("environment", "", environment_without_file())?;
         settings.resolve_paths(Path::new("."));
         settings.split_member_file();
         Ok(settings)
@@ -273,7 +290,7 @@ impl Settings {
         let variables: Vec<(String, String)> = variables.into_iter().collect();
         diagnostics.problems.borrow_mut().extend(tree::overlay(&mut table, &variables));
         diagnostics.problems.borrow_mut().extend(renamed::normalize(&mut table));
-        let (problems, hints) = container::apply(&mut table, &variables, &container::interface_addresses);
+        let (problems, hints) = container::apply(&mut table, &variables, &container::Machine::LOCAL);
         diagnostics.problems.borrow_mut().extend(problems);
         let mut root = SectionReader::root(table, diagnostics);
         let access = root.section("access", AccessSettings::read);

@@ -11,6 +11,19 @@ pub(super) fn hint(name: &str) -> Option<String> {
     })
 }
 
+/// Returns whether Spring takes `name` for `property`. It disregards case and separators.
+pub(super) fn is_spelling_of(name: &str, property: &str) -> bool {
+    fn letters(text: &str) -> impl Iterator<Item = u8> {
+        text.bytes().filter(u8::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase())
+    }
+    letters(name).eq(letters(property))
+}
+
+/// Returns the property with a counterpart that the variable `name` sets in Nacos, and what to use instead.
+pub(super) fn property_of_variable(name: &str) -> Option<(&'static str, &'static str)> {
+    RENAMED.iter().copied().find(|(property, _)| is_spelling_of(name, property))
+}
+
 /// Properties that have a counterpart. Source: Nacos `application.properties` and the docker image's variables.
 const RENAMED: &[(&str, &str)] = &[
     ("server.port", "write http.bind = \"IP:PORT\""),

@@ -27,12 +27,23 @@ pub(super) struct SectionReader<'a> {
     table: SettingTable,
     location: Option<SettingLocation>,
     known_keys: Vec<&'static str>,
+    /// Where the keys that have been read were written.
+    key_locations: BTreeMap<&'static str, SettingLocation>,
     diagnostics: &'a ReadDiagnostics,
 }
 
 impl<'a> SectionReader<'a> {
     pub(super) fn root(table: SettingTable, diagnostics: &'a ReadDiagnostics) -> Self {
-        Self { path: String::new(), table, location: None, known_keys: Vec::new(), diagnostics }
+        Self::new(String::new(), None, table, diagnostics)
+    }
+
+    const fn new(
+        path: String,
+        location: Option<SettingLocation>,
+        table: SettingTable,
+        diagnostics: &'a ReadDiagnostics,
+    ) -> Self {
+        Self { path, table, location, known_keys: Vec::new(), key_locations: BTreeMap::new(), diagnostics }
     }
 
     fn key(&self, key: &str) -> String {
@@ -42,7 +53,9 @@ impl<'a> SectionReader<'a> {
     fn remove(&mut self, key: &'static str) -> Option<SettingEntry> {
         self.known_keys.push(key);
         self.diagnostics.known.borrow_mut().insert(self.key(key));
-        self.table.remove(key)
+        let entry = self.table.remove(key)?;
+        self.key_locations.insert(key, entry.location.clone());
+        Some(entry)
     }
 
     /// Returns the value of `key`, or `None` if it is unset or invalid.
@@ -171,9 +184,10 @@ impl<'a> SectionReader<'a> {
         all
     }
 
-    /// Records a problem with a value that parsed but is invalid.
+    /// Records a problem with a value that parsed but is invalid. It is located at the section if `key` is unset.
     pub(super) fn problem(&self, key: &str, message: impl Into<String>) {
-        self.diagnostics.problem(self.location.clone(), self.key(key), message);
+        let location = self.key_locations.get(key).or(self.location.as_ref());
+        self.diagnostics.problem(location.cloned(), self.key(key), message);
     }
 
     /// Records a problem with an entry of [`SectionReader::free_form`].
@@ -188,8 +202,7 @@ impl<'a> SectionReader<'a> {
         table: SettingTable,
         read: impl FnOnce(&mut SectionReader<'_>) -> T,
     ) -> T {
-        let mut section =
-            SectionReader { path, table, location, known_keys: Vec::new(), diagnostics: self.diagnostics };
+        let mut section = Self::new(path, location, table, self.diagnostics);
         let value = read(&mut section);
         section.finish();
         value

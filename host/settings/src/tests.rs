@@ -166,7 +166,7 @@ fn errors_name_line_key_and_fix() {
         ),
         (
             "[health]\nflap-suppress = 1.0\nflap-reuse = 2.0",
-            "m.toml:1: health.flap-reuse: must be lower than flap-suppress",
+            "m.toml:3: health.flap-reuse: must be lower than flap-suppress",
         ),
         (
             "[[subscriber]]\ncidr = \"10.1.0.0/33\"",
@@ -179,11 +179,11 @@ fn errors_name_line_key_and_fix() {
         ("[health]\nrise = 0", "m.toml:2: health.rise: must be from 1 to 1000, is 0"),
         (
             "[health]\nmin-interval = \"5s\"\nmax-interval = \"1s\"",
-            "m.toml:1: health.min-interval: must not be longer than max-interval",
+            "m.toml:2: health.min-interval: must not be longer than max-interval",
         ),
         (
             "[http]\ncontext-path = \"nacos\"",
-            "m.toml:1: http.context-path: must be a path such as \"/nacos\", or \"\" for none",
+            "m.toml:2: http.context-path: must be a path such as \"/nacos\", or \"\" for none",
         ),
         (
             "[http]\nbind = ",
@@ -211,7 +211,7 @@ fn errors_name_line_key_and_fix() {
         ),
         (
             "[node]\naddress = \"10.0.0.1:8848\"",
-            "m.toml:1: node.address: must be an IP address or a host name, without a port",
+            "m.toml:2: node.address: must be an IP address or a host name, without a port",
         ),
     ];
     for (text, error) in table {

@@ -158,6 +158,14 @@ pub(super) fn parse(text: &str) -> Result<SettingTable, InvalidSetting> {
     Ok(convert_table(text, document.get_ref()))
 }
 
+/// Returns the longest run of lines from the start of `text` that is valid TOML.
+pub(super) fn valid_prefix(mut text: &str) -> &str {
+    while DeTable::parse(text).is_err() {
+        text = text.rsplit_once('\n').map_or("", |(before, _)| before);
+    }
+    text
+}
+
 /// Returns the line with its value quoted, if that makes it valid. Users of `.properties` or YAML omit
 /// quotes, and word processors insert curly ones.
 fn suggest_quotes(text: &str, line: usize) -> Option<String> {

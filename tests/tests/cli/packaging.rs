@@ -203,6 +203,45 @@ fn nacos_variables_start_a_cluster_that_local_commands_find() {
 }
 
 #[test]
+fn a_login_switch_of_nacos_stops_the_start_and_other_variables_are_named() {
+    let (_root, root) = directory();
+    let environment = [
+        ("MUSTER_CONTAINER", "true"),
+        ("MUSTER_NODE__DATA_DIR", root.as_str()),
+        ("MUSTER_HTTP__BIND", "127.0.0.1:0"),
+        ("NACOS_CORE_AUTH_ENABLED", "true"),
+        ("NACOS_SERVER_MAIN_PORT", "8850"),
+        ("MUSTER_ACCESS__CLIENTS", "open"),
+    ];
+    for command in ["check-config", "serve"] {
+        assert_outcome(&environment[..5], &[command], 2, "NACOS_CORE_AUTH_ENABLED: turns on logins in Nacos");
+    }
+    assert_outcome(&environment, &["check-config"], 0, "hint: ignoring NACOS_SERVER_MAIN_PORT");
+}
+
+#[test]
+fn health_and_local_commands_do_not_depend_on_newer_settings() {
+    let (_root, root) = directory();
+    let file = format!("{root}/muster.toml");
+    let write = |http: &str| {
+        let text = format!("[node]\ndata-dir = 'state'\n[http]\nbind = '127.0.0.1:0'\n{http}\n");
+        std::fs::write(&file, text).expect("written");
+    };
+    write("context-path = '/first'");
+    let environment = [("MUSTER_CONTAINER", "true"), ("MUSTER_CONFIG", file.as_str())];
+    let mut node = serve(&environment);
+    wait_for_success(&environment, &["health"]);
+    for newer in ["context-path = '/second'", "[log]\nlevl = 'debug'", "[log]\nlevel = [\n'debug"] {
+        write(newer);
+        assert_outcome(&environment, &["health", "--timeout", "60s"], 0, "ready");
+        assert_outcome(&environment, &["raft", "status"], 0, "leader");
+    }
+    node.terminate();
+    node.wait(DEADLINE);
+    assert_outcome(&environment, &["health", "--live"], 1, "not valid TOML");
+}
+
+#[test]
 fn health_uses_tls_where_the_node_requires_it() {
     let files = TlsFiles::new();
     let config = Config::new()

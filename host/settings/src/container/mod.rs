@@ -3,12 +3,15 @@
 //! Names like `MODE` are too common to read everywhere, so all of this is off unless [`SWITCH`] is set. A
 //! variable only fills a setting that the file and `MUSTER_SECTION__KEY` leave unset.
 
+mod logins;
 mod members;
 #[cfg(test)]
 mod tests;
+mod unused;
 
 use super::tree::{self, InvalidSetting, SettingLocation, SettingTable};
 use muster_base::secret::is_well_known;
+use std::io;
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 
@@ -17,32 +20,22 @@ const SWITCH: &str = "MUSTER_CONTAINER";
 const DATA_DIR: &str = "/var/lib/muster";
 const DEFAULT_PORT: u16 = 8848;
 
-/// Variables without an equivalent, and what to do instead. Memory sizes, `EMBEDDED_STORAGE` and
-/// `NACOS_AUTH_CACHE_ENABLE` need no replacement.
-const REPLACED: &[(&[&str], &str)] = &[
-    (
-        &["NACOS_AUTH_IDENTITY_KEY", "NACOS_AUTH_IDENTITY_VALUE"],
-        "members authenticate each other with MUSTER_CLUSTER__SECRET",
-    ),
-    (&["NACOS_AUTH_CONSOLE_ENABLE"], "the console needs a login once an administrator exists"),
-    (
-        &["SPRING_DATASOURCE_PLATFORM", "MYSQL_SERVICE_DB_NAME", "MYSQL_SERVICE_USER", "MYSQL_DATABASE_NUM"],
-        "Muster uses no database; copy its content with `muster import`, and mount a volume at /var/lib/muster",
-    ),
-    (&["IGNORED_INTERFACES", "USE_ONLY_SITE_INTERFACES"], "set PREFERRED_NETWORKS or NACOS_SERVER_IP"),
-    (&["FUNCTION_MODE"], "services and configurations are always served; restrict them with permissions"),
-    (
-        &["NACOS_CONSOLE_PORT", "NACOS_CONSOLE_CONTEXTPATH", "NACOS_DEPLOYMENT_TYPE"],
-        "the console is served on the main port, at the context path",
-    ),
-    (
-        &["JAVA_OPT", "JAVA_OPT_EXT", "CUSTOM_SEARCH_LOCATIONS"],
-        "write settings as MUSTER_SECTION__KEY, or mount a file at /etc/muster/muster.toml",
-    ),
-    (&["NACOS_DEBUG", "TOMCAT_ACCESSLOG_ENABLED"], "set MUSTER_LOG=debug for a detailed log"),
-    (&["NACOS_EXT_PLUGIN_DIRS"], "plugins are WebAssembly components in MUSTER_PLUGINS__DIRECTORY"),
-    (&["TIME_ZONE"], "logs are in UTC, and the console shows the reader's time zone"),
-];
+/// What the translation reads besides variables.
+pub(super) struct Machine<'a> {
+    /// Returns the addresses of the network interfaces.
+    addresses: &'a dyn Fn() -> Vec<IpAddr>,
+    read_file: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
+}
+
+impl Machine<'_> {
+    /// The machine that the process runs on.
+    pub(super) const LOCAL: Self = Self {
+        addresses: &|| {
+            if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).collect()
+        },
+        read_file: &|path| std::fs::read(path),
+    };
+}
 
 /// Returns whether the process runs in the container image.
 pub(super) fn is_enabled(variables: &[(String, String)]) -> bool {
@@ -53,27 +46,19 @@ pub(super) fn is_enabled(variables: &[(String, String)]) -> bool {
 pub(super) fn apply(
     table: &mut SettingTable,
     variables: &[(String, String)],
-    interfaces: &dyn Fn() -> Vec<IpAddr>,
+    machine: &Machine<'_>,
 ) -> (Vec<InvalidSetting>, Vec<String>) {
     let mut image = Translation { table, variables, problems: Vec::new(), hints: Vec::new() };
     if image.flag(SWITCH) == Some(true) {
         image.set_default(SWITCH, "node.data-dir", DATA_DIR);
-        let port = image.http();
+        let port = image.http((machine.addresses)().iter().any(IpAddr::is_ipv6));
+        let is_access_chosen = tree::get(image.table, "access.clients").is_some();
         image.access();
-        members::apply(&mut image, port, interfaces);
-        for (names, advice) in REPLACED {
-            let set: Vec<&str> = names.iter().copied().filter(|name| image.get(name).is_some()).collect();
-            if !set.is_empty() {
-                image.ignore(&set.join(", "), advice);
-            }
-        }
+        logins::check(&mut image, machine, is_access_chosen);
+        members::apply(&mut image, port, machine.addresses);
+        unused::report(&mut image);
     }
     (image.problems, image.hints)
-}
-
-/// Returns the addresses of this machine.
-pub(super) fn interface_addresses() -> Vec<IpAddr> {
-    if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).collect()
 }
 
 /// Returns a variable, unless it is blank or a link that Kubernetes injected for a Service of that name
@@ -149,13 +134,15 @@ impl<'a> Translation<'a> {
     }
 
     /// Returns the HTTP port.
-    fn http(&mut self) -> u16 {
+    fn http(&mut self, has_ipv6: bool) -> u16 {
+        // `[::]` accepts IPv4 too.
+        let any = if has_ipv6 { "[::]" } else { "0.0.0.0" };
         let names = ["NACOS_APPLICATION_PORT", "NACOS_SERVER_PORT"];
         let name = names.into_iter().find(|name| self.get(name).is_some()).unwrap_or(names[0]);
         if let Some(port) = self.parse(name, "a port", |text| text.parse::<NonZeroU16>().ok()) {
-            self.set(name, "http.bind", &format!("0.0.0.0:{port}"));
+            self.set(name, "http.bind", &format!("{any}:{port}"));
         }
-        self.set_default(SWITCH, "http.bind", &format!("0.0.0.0:{DEFAULT_PORT}"));
+        self.set_default(SWITCH, "http.bind", &format!("{any}:{DEFAULT_PORT}"));
         if let Some(path) = self.get("SERVER_SERVLET_CONTEXTPATH") {
             self.set("SERVER_SERVLET_CONTEXTPATH", "http.context-path", path.trim_end_matches('/'));
         }

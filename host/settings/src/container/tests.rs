@@ -1,3 +1,4 @@
+use super::unused::{KNOWN, REPLACED};
 use super::*;
 use crate::{AccessMode, Settings};
 use std::path::Path;
@@ -16,6 +17,10 @@ fn in_image(file: &str, environment: &str) -> Result<Settings, String> {
     Settings::parse("f", file, environment).map_err(|problems| problems.to_string())
 }
 
+/// A machine without addresses and files.
+const BARE: Machine<'_> =
+    Machine { addresses: &Vec::new, read_file: &|_| Err(io::ErrorKind::NotFound.into()) };
+
 #[test]
 fn variables_are_read_only_in_the_image() {
     let environment = variables("MODE=production;NACOS_AUTH_ENABLE=true;JAVA_OPT=-Dx");
@@ -27,7 +32,7 @@ fn image_is_standalone_and_reachable_by_default() {
     let injected = "NACOS_SERVER_PORT=tcp://10.96.0.7:8848;NACOS_CONSOLE_PORT=tcp://10.96.0.8:80;\
                     MUSTER_PORT=tcp://10.96.0.9:8848;MUSTER_SERVICE_HOST=10.96.0.9;MYSQL_SERVICE_HOST=10.96.0.3";
     let settings = in_image("", &format!("{injected};SERVICE_NAME=registry;MODE=;JVM_XMX=2g")).unwrap();
-    assert_eq!(settings.http.bind.to_string(), "0.0.0.0:8848");
+    assert!(settings.http.bind.ip().is_unspecified() && settings.http.bind.port() == 8848);
     assert_eq!(settings.node.data_dir, Path::new("/var/lib/muster"));
     assert_eq!((settings.is_clustered(), settings.hints), (false, Vec::new()));
 }
@@ -52,7 +57,7 @@ fn variables_fill_unset_settings() {
 #[test]
 fn own_token_secret_is_passed_on() {
     let mut table = SettingTable::new();
-    apply(&mut table, &variables(&format!("{SWITCH}=1;NACOS_AUTH_TOKEN=b3du")), &Vec::new);
+    apply(&mut table, &variables(&format!("{SWITCH}=1;NACOS_AUTH_TOKEN=b3du")), &BARE);
     assert_eq!(tree::get(&table, "access.nacos-token-secret").unwrap().text(), Some("b3du"));
 }
 
@@ -90,7 +95,7 @@ fn preferred_network_selects_an_interface() {
         let interfaces = || ["127.0.0.1", "172.17.0.2", "10.1.2.3"].map(|ip| ip.parse().unwrap()).to_vec();
         let mut table = SettingTable::new();
         let environment = variables(&format!("{SWITCH}=1;PREFERRED_NETWORKS={networks}"));
-        let (problems, _) = apply(&mut table, &environment, &interfaces);
+        let (problems, _) = apply(&mut table, &environment, &Machine { addresses: &interfaces, ..BARE });
         let address = tree::get(&table, "node.address").map(|address| address.flattened());
         address.unwrap_or_else(|| problems[0].message.clone())
     };
@@ -111,6 +116,8 @@ fn unsafe_and_invalid_values_are_refused_with_the_fix() {
         ("SERVICE_NAME=hs;MODE=cluster", "needs POD_NAMESPACE"),
         ("PREFER_HOST_MODE=hostname", "HOSTNAME is not set"),
         ("NACOS_APPLICATION_PORT=88480", "must be a port"),
+        ("NACOS_SERVER_IP=127.0.0.1:8848", "without a port"),
+        ("SERVER_SERVLET_CONTEXTPATH=nacos", "http.context-path"),
         ("NACOS_AUTH_ENABLE=ture", "must be true or false"),
         ("NACOS_AUTH_TOKEN_EXPIRE_SECONDS=5", "access.token-ttl: must be from"),
         ("NACOS_AUTH_SYSTEM_TYPE=ldap", "only \"nacos\""),
@@ -135,5 +142,96 @@ fn replaced_variables_get_one_hint_without_their_value_and_are_documented() {
             "{hints:?}"
         );
         assert!(page.contains(&format!("`{name}`")), "{name}");
+    }
+}
+
+#[test]
+fn ports_accept_ipv6_where_the_machine_has_it() {
+    for (address, expected) in [("10.1.2.3", "0.0.0.0:8848"), ("fd00::7", "[::]:8848")] {
+        let (mut table, addresses) = (SettingTable::new(), || vec![address.parse().unwrap()]);
+        apply(&mut table, &variables(&format!("{SWITCH}=1")), &Machine { addresses: &addresses, ..BARE });
+        assert_eq!(tree::get(&table, "http.bind").unwrap().text(), Some(expected));
+    }
+}
+
+#[test]
+fn a_variable_that_turns_on_logins_in_nacos_never_leaves_the_node_open_unasked() {
+    for variable in [
+        "NACOS_CORE_AUTH_ENABLED=true",
+        "nacos.core.auth.enabled=ON",
+        "Nacos_Core_Auth_Enabled=ture",
+        "NACOS_AUTH_ENABLED=true",
+        "nacos_auth_enable=1",
+        "RNACOS_ENABLE_OPEN_API_AUTH=true",
+        "JAVA_OPT=-Xmx1g -Dnacos.core.auth.enabled=true",
+        "JAVA_OPT_EXT=\"--nacos.core.auth.enabled=true\"",
+        r#"SPRING_APPLICATION_JSON={"nacos":{"core.auth":{"enabled":true}}}"#,
+    ] {
+        let expected = format!("variable {}: turns on logins", variable.split('=').next().unwrap());
+        for other in ["", "NACOS_AUTH_ENABLE=false"] {
+            let error = in_image("", &format!("{variable};{other}")).unwrap_err();
+            assert!(error.contains(&expected) && error.contains("MUSTER_ACCESS__CLIENTS=login"), "{error}");
+        }
+        for login in ["NACOS_AUTH_ENABLE=true", "MUSTER_ACCESS__CLIENTS=login"] {
+            assert_eq!(
+                in_image("", &format!("{variable};{login}")).unwrap().access.clients,
+                AccessMode::Login
+            );
+        }
+        let open = in_image("", &format!("{variable};MUSTER_ACCESS__CLIENTS=open")).unwrap();
+        assert!(
+            open.access.clients == AccessMode::Open && open.hints[0].contains(&expected),
+            "{:?}",
+            open.hints
+        );
+    }
+    in_image("", "NACOS_CORE_AUTH_ENABLED=false;NACOS_AUTH_ENABLED=;JAVA_OPT=-Dnacos.core.auth.enabled=no")
+        .unwrap();
+}
+
+#[test]
+fn a_mounted_file_is_named_and_stops_the_start_if_it_may_turn_on_logins() {
+    for (content, is_refused) in [
+        (Some("server.port=8848\r\nnacos.core.auth.enabled=true\r\n"), true),
+        (Some("  nacos.core.auth.enabled : true"), true),
+        (Some("nacos.core.auth.enabled=${UNSET:true}"), true),
+        (Some("nacos.core.auth.enabled=${AUTH:false}"), true),
+        (None, true),
+        (Some("nacos.core.auth.enabled=${NACOS_AUTH_ENABLE:false}"), false),
+        (Some("#nacos.core.auth.enabled=true\nnacos.core.auth.enabled = false"), false),
+    ] {
+        for file in logins::FILES {
+            let read_file = |path: &str| match content {
+                _ if path != file => Err(io::ErrorKind::NotFound.into()),
+                Some(content) => Ok(content.into()),
+                None => Err(io::ErrorKind::PermissionDenied.into()),
+            };
+            let environment = variables(&format!("{SWITCH}=1;AUTH=true"));
+            let (problems, hints) =
+                apply(&mut SettingTable::new(), &environment, &Machine { read_file: &read_file, ..BARE });
+            assert_eq!(
+                problems.iter().any(|problem| problem.message.contains(file)),
+                is_refused,
+                "{content:?}"
+            );
+            assert!(matches!(&hints[..], [hint] if hint.contains(file)), "{hints:?}");
+        }
+    }
+}
+
+#[test]
+fn unknown_variables_are_named_without_their_value() {
+    let links = "NACOS_CS_SERVICE_HOST=10.96.0.7;NACOS_CS_SERVICE_PORT_HTTP=8848;NACOS_CS_PORT=tcp://10.96.0.7:8848;\
+                 NACOS_CS_PORT_8848_TCP_PROTO=tcp";
+    let unknown = "SERVER_PORT=hunter2;NACOS_ODD=hunter2;nacos.odd=hunter2;RNACOS_HTTP_PORT=hunter2";
+    let file = "[secrets]\nadmin = { env = \"NACOS_PASSWORD\" }";
+    let hints = in_image(file, &format!("{links};NACOS_PASSWORD=x;NACOS_EMPTY=;{unknown}")).unwrap().hints;
+    assert!(hints[0].starts_with("ignoring SERVER_PORT: ") && hints[0].contains("http.bind"), "{hints:?}");
+    assert!(hints[1].starts_with("ignoring NACOS_ODD, nacos.odd, RNACOS_HTTP_PORT: "), "{hints:?}");
+    assert!(hints.len() == 2 && !hints.concat().contains("hunter2"), "{hints:?}");
+
+    let page = include_str!("../../../docs/reference/nacos-variables.md");
+    for name in KNOWN {
+        assert!(page.contains(&format!("`{name}")), "{name}");
     }
 }
