@@ -44,7 +44,12 @@ class Container:
     """A running container. It gets a new address, under which other containers find `name`."""
 
     def __init__(
-        self, name: str, env: Mapping[str, str], mounts: Mapping[str, tuple[Path, bool]], args: Sequence[str] = ()
+        self,
+        name: str,
+        env: Mapping[str, str],
+        mounts: Mapping[str, tuple[Path, bool]],
+        args: Sequence[str] = (),
+        stdin: Path = Path(os.devnull),
     ) -> None:
         """`mounts` maps each target to its source, and whether it is read-only."""
         config, _, root = image()
@@ -64,9 +69,9 @@ class Container:
         self.health_command = config["Healthcheck"]["Test"][1:]
         self.log_file = new_directory("log") / name
         reader, writer = os.pipe()
-        with self.log_file.open("w") as log:
+        with self.log_file.open("w") as log, stdin.open() as stream:
             command = [*self.sandbox, "--as-pid-1", "--info-fd", str(writer), *config["Entrypoint"], *(args or config["Cmd"])]
-            self.process = subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log, pass_fds=[writer])
+            self.process = subprocess.Popen(command, env=ENVIRONMENT, stdin=stream, stdout=log, stderr=log, pass_fds=[writer])
         os.close(writer)
         with os.fdopen(reader) as info:
             self.pid: int = json.load(info)["child-pid"]

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import re
 import shutil
 import ssl
@@ -13,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from containers import Container
-from support import DEPLOY, ENVIRONMENT, Command, eventually, new_directory, run, set_up_network
+from support import DEPLOY, ENVIRONMENT, TIMEOUT, Command, eventually, new_directory, run, set_up_network
 
 URL = "https://127.0.0.1:6443"
 TOKEN = "token-of-the-test"
@@ -67,8 +68,12 @@ class ApiServer:
 
     def request(self, method: str, path: str, body: object = None) -> tuple[int, str]:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        if isinstance(body, str):
+            kind, content = "application/yaml", body.encode()
+        else:
+            content = json.dumps(body).encode()
         headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind}
-        request = urllib.request.Request(URL + path, json.dumps(body).encode() if body else None, headers, method=method)
+        request = urllib.request.Request(URL + path, content if body else None, headers, method=method)
         tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=self.certificate))
         try:
             with urllib.request.build_opener(urllib.request.ProxyHandler({}), tls).open(request, timeout=60) as response:
@@ -109,6 +114,23 @@ class Release:
         settings = [f"--set={value}" for value in ("image.repository=registry.invalid/muster", *values)]
         return ["helm", "--kubeconfig", self.api.kubeconfig, "upgrade", "--install", self.name, DEPLOY / "chart", *settings]
 
+    def run_offline(self, ordinal: int, arguments: str, stdin: Path = Path(os.devnull)) -> str:
+        """Runs the chart's maintenance pod as the manual does, and returns its log."""
+        helm: list[Command] = ["helm", "--kubeconfig", self.api.kubeconfig]
+        values = run(*helm, "get", "values", self.name, "-o", "yaml")
+        options = ["--values=-", "--show-only=templates/maintenance.yaml"]
+        options.append(f"--set=maintenance.member={ordinal},maintenance.args={{{arguments}}}")
+        manifests = run(*helm, "template", self.name, DEPLOY / "chart", *options, stdin=values)
+        for manifest in filter(str.strip, manifests.split("---\n")):
+            resource = "pods" if "\nkind: Pod\n" in manifest else "persistentvolumeclaims"
+            pod = self.api.call("POST", f"{CORE}/{resource}?fieldValidation=Strict", manifest)
+        (container,) = pod["spec"]["containers"]
+        source = stdin if container.get("stdin") else Path(os.devnull)
+        command = Container(pod["metadata"]["name"], {}, self.mounts(pod), container["args"], source)
+        assert command.process.wait(TIMEOUT) == 0, command.log()
+        self.api.call("DELETE", f"{CORE}/pods/{pod['metadata']['name']}")
+        return command.log()
+
     def stateful_set(self) -> Any:
         selector = f"labelSelector=app.kubernetes.io/instance%3D{self.name}"
         (found,) = self.api.call("GET", f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets?{selector}")["items"]
@@ -127,20 +149,41 @@ class Release:
             pod["spec"]["volumes"].append({"name": claim, "persistentVolumeClaim": {"claimName": f"{claim}-{name}"}})
         return pod
 
-    def volume(self, volume: Any) -> Path:
+    def config_map(self, source: Any) -> dict[str, bytes]:
+        """Returns the files of a reference to a ConfigMap."""
+        data = self.api.call("GET", f"{CORE}/configmaps/{source['name']}")["data"]
+        items = source.get("items", [{"key": key, "path": key} for key in data])
+        return {item["path"]: data[item["key"]].encode() for item in items}
+
+    def volume(self, pod: Any, volume: Any) -> Path:
         """Creates or updates a pod's volume."""
         claim = volume.get("persistentVolumeClaim")
-        directory: Path = self.directory / (claim["claimName"] if claim else volume["name"])
+        directory: Path = self.directory / (claim["claimName"] if claim else f"{pod['metadata']['uid']}-{volume['name']}")
         directory.mkdir(exist_ok=True)
-        if "configMap" in volume:
-            files = self.api.call("GET", f"{CORE}/configmaps/{volume['configMap']['name']}")["data"]
-            project(directory, {name: text.encode() for name, text in files.items()})
-        elif "secret" in volume:
+        if "secret" in volume:
             project(directory, self.secret(volume["secret"]["secretName"]))
+        elif "projected" in volume or "configMap" in volume:
+            parts = [self.config_map(source["configMap"]) for source in volume.get("projected", {}).get("sources", [volume])]
+            project(directory, {name: content for part in parts for name, content in part.items()})
         return directory
 
+    def mounts(self, pod: Any) -> dict[str, tuple[Path, bool]]:
+        """Creates or updates a pod's volumes, and returns its container's mounts."""
+        volumes = {volume["name"]: self.volume(pod, volume) for volume in pod["spec"]["volumes"]}
+        (container,) = pod["spec"]["containers"]
+        return {item["mountPath"]: (volumes[item["name"]], item.get("readOnly", False)) for item in container["volumeMounts"]}
+
     def start(self, ordinal: int) -> None:
-        pod = self.api.call("POST", f"{CORE}/pods?fieldValidation=Strict", self.pod(ordinal))
+        self.start_container(ordinal, self.api.call("POST", f"{CORE}/pods?fieldValidation=Strict", self.pod(ordinal)))
+
+    def existing_pod(self, ordinal: int) -> Any:
+        return self.api.call("GET", f"{CORE}/pods/{self.pod(ordinal)['metadata']['name']}")
+
+    def restart_container(self, ordinal: int) -> None:
+        self.pods[ordinal].stop()
+        self.start_container(ordinal, self.existing_pod(ordinal))
+
+    def start_container(self, ordinal: int, pod: Any) -> None:
         spec = pod["spec"]
         (container,) = spec["containers"]
         env: dict[str, str] = {}
@@ -149,14 +192,12 @@ class Release:
                 env[variable["name"]] = pod["metadata"][variable["valueFrom"]["fieldRef"]["fieldPath"].removeprefix("metadata.")]
             else:
                 env[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], variable["value"])
-        volumes = {volume["name"]: self.volume(volume) for volume in spec["volumes"]}
-        mounts = {item["mountPath"]: (volumes[item["name"]], item.get("readOnly", False)) for item in container["volumeMounts"]}
         # Only such a Service gives a pod a name before it is ready.
         service = self.api.call("GET", f"{CORE}/services/{spec['subdomain']}")["spec"]
         assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"]
         assert service["selector"].items() <= pod["metadata"]["labels"].items()
         host = f"{spec['hostname']}.{spec['subdomain']}.{NAMESPACE}.svc.cluster.local"
-        self.pods[ordinal] = Container(host, env, mounts, container["args"])
+        self.pods[ordinal] = Container(host, env, self.mounts(pod), container["args"])
 
     def delete(self, ordinal: int) -> None:
         self.pods.pop(ordinal).stop()
@@ -182,8 +223,8 @@ class Release:
         count = self.stateful_set()["spec"]["replicas"]
         for ordinal in [ordinal for ordinal in self.pods if ordinal >= count]:
             self.delete(ordinal)
-        for volume in self.pod(0)["spec"]["volumes"]:
-            self.volume(volume)
+        for ordinal in self.pods:
+            self.mounts(self.existing_pod(ordinal))
         for ordinal in sorted(set(range(count)) - set(self.pods)):
             self.start(ordinal)
         for ordinal in range(count):

@@ -5,11 +5,16 @@ import unittest
 
 from containers import find_leader
 from kube import CORE, NAMESPACE, ApiServer, Release
-from support import DEPLOY, eventually, http, refusal, run, version
+from support import DEPLOY, TIMEOUT, eventually, http, refusal, run, version
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 MONITORS = f"/apis/monitoring.coreos.com/v1/namespaces/{NAMESPACE}/servicemonitors"
 BUDGETS = f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets"
+
+
+def settings_maps(api: ApiServer, release: str) -> list[str]:
+    items = api.call("GET", f"{CORE}/configmaps?labelSelector=app.kubernetes.io/instance%3D{release}")["items"]
+    return [item["metadata"]["name"] for item in items if item.get("immutable")]
 
 
 class Values(unittest.TestCase):
@@ -24,6 +29,7 @@ class Values(unittest.TestCase):
             "image.repository=": "set image.repository",
             "service.type=NodePort": "set service.nodePort",
             "metrics.serviceMonitor.enabled=true": "tokenSecret",
+            "maintenance.args={restore}": "member",
             "replicaCount=2,persistence.enabled=false": "lose their quorum",
         }.items():
             with self.subTest(values):
@@ -53,6 +59,7 @@ class Installed(unittest.TestCase):
             "service.type=NodePort,service.nodePort=30848,service.externalTrafficPolicy=Local,nacosService.enabled=true",
             "ingress.enabled=true,ingress.className=web,ingress.hosts={muster.example},ingress.tls[0].secretName=tls",
             "metrics.serviceMonitor.enabled=true,metrics.serviceMonitor.tokenSecret=key,metrics.serviceMonitor.labels.team=a",
+            "metrics.serviceMonitor.scheme=https,metrics.serviceMonitor.tlsConfig.serverName=muster",
             "imagePullSecrets[0].name=pull,nodeSelector.disk=ssd,tolerations[0].operator=Exists,podLabels.a=b,podAnnotations.c=d",
             "extraEnv[0].name=A,extraEnv[0].value=b,extraEnvFrom[0].secretRef.name=more,persistence.storageClass=fast",
             "extraVolumes[0].name=tls,extraVolumes[0].secret.secretName=tls",
@@ -70,7 +77,10 @@ class Installed(unittest.TestCase):
         self.assertEqual(self.api.call("GET", f"{BUDGETS}/full-muster")["spec"]["maxUnavailable"], 1)
         self.assertEqual(self.api.request("GET", f"{BUDGETS}/plain-muster")[0], 404)
         self.assertEqual(self.api.request("GET", f"{CORE}/secrets/plain-muster")[0], 404)
-        selector = self.api.call("GET", f"{MONITORS}/full-muster")["spec"]["selector"]["matchLabels"]
+        monitor = self.api.call("GET", f"{MONITORS}/full-muster")["spec"]
+        (endpoint,) = monitor["endpoints"]
+        self.assertEqual((endpoint["scheme"], endpoint["tlsConfig"]), ("https", {"serverName": "muster"}))
+        selector = monitor["selector"]["matchLabels"]
         services = [item["metadata"] for item in self.api.call("GET", f"{CORE}/services")["items"]]
         scraped = [service["name"] for service in services if selector.items() <= service["labels"].items()]
         self.assertEqual(scraped, ["full-muster-headless"])
@@ -126,3 +136,59 @@ class Installed(unittest.TestCase):
         during = dict.fromkeys(["without-1", "without-2"], "during the scale-down")
         for name, content in {"before": "three members", **during, "after": "one member"}.items():
             self.assertEqual(pods[2].run("muster", "config", "get", name).strip(), content)
+
+    def test_a_pod_keeps_its_settings_until_it_is_replaced(self):
+        release = Release(self.api, "typo")
+        run(*release.helm_upgrade("replicaCount=1", "settings=log.level = 'info'"))
+        release.reconcile()
+        self.addCleanup(lambda: release.pods[0].stop())
+        run(*release.helm_upgrade("replicaCount=1", "settings=log.levl = 'debug'"))
+        release.restart_container(0)
+        release.wait_ready(0)
+
+        release.delete(0)
+        release.start(0)
+        self.assertEqual(release.pods[0].process.wait(TIMEOUT), 2)
+        self.assertIn("log.levl", release.pods.pop(0).log())
+        self.api.call("DELETE", f"{CORE}/pods/typo-muster-0")
+        run("helm", "--kubeconfig", self.api.kubeconfig, "rollback", "typo")
+        release.reconcile()
+        self.assertEqual(len(settings_maps(self.api, "typo")), 1)
+
+    def test_a_pod_of_chart_0_3_keeps_its_settings(self):
+        release = Release(self.api, "old")
+        run(*release.helm_upgrade("settings=# first"))
+        pod = release.pod(0)
+        pod["spec"]["volumes"][0] = {"name": "settings", "configMap": {"name": "old-muster"}}
+        pod = self.api.call("POST", f"{CORE}/pods", pod)
+        run(*release.helm_upgrade("settings=# second"))
+        self.assertEqual((release.mounts(pod)["/etc/muster"][0] / "muster.toml").read_text(), "# first")
+        self.assertEqual(len(settings_maps(self.api, "old")), 1)
+
+    def test_the_maintenance_pod_recovers_a_quorum_and_restores_a_backup(self):
+        release = Release(self.api, "lost")
+        pods = release.pods
+        self.addCleanup(lambda: [pod.stop() for pod in pods.values()])
+        run(*release.helm_upgrade())
+        release.reconcile()
+        pods[2].run("muster", "config", "set", "orders", stdin="in the backup")
+        pods[2].run("muster", "backup", "--out", "/var/lib/muster/backup.jsonl")
+        backup = (release.directory / "data-lost-muster-2/backup.jsonl").rename(release.directory / "backup.jsonl")
+        pods[2].run("muster", "config", "set", "orders", stdin="after the backup")
+
+        for ordinal in range(3):
+            release.delete(ordinal)
+        self.assertIn("last entry", release.run_offline(2, "raft,doctor"))
+        release.run_offline(2, "raft,recover,--yes")
+        for ordinal in (0, 1):
+            release.delete_volume(ordinal)
+        release.reconcile()
+        self.assertEqual(pods[0].run("muster", "config", "get", "orders").strip(), "after the backup")
+
+        for ordinal in range(3):
+            release.delete(ordinal)
+            release.delete_volume(ordinal)
+        release.run_offline(0, "restore,-", backup)
+        self.api.call("GET", f"{CORE}/persistentvolumeclaims/data-lost-muster-0")
+        release.reconcile()
+        self.assertEqual(pods[2].run("muster", "config", "get", "orders").strip(), "in the backup")

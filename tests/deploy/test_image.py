@@ -29,8 +29,9 @@ class Image(unittest.TestCase):
         self.assertEqual(config["config"], image()[0])
 
     def test_a_node_runs_as_process_1_on_a_read_only_root(self):
-        volume = {"/var/lib/muster": (new_directory("volume"), False)}
-        node = Container("alone", {"MODE": "standalone", "JVM_XMX": "2g"}, volume)
+        volume = new_directory("volume")
+        environment = {"MODE": "standalone", "JVM_XMX": "2g", "TZ": "Asia/Shanghai"}
+        node = Container("alone", environment, {"/var/lib/muster": (volume, False)})
         self.addCleanup(node.stop)
         node.wait_healthy()
         process = Path(f"/proc/{node.pid}")
@@ -49,6 +50,13 @@ class Image(unittest.TestCase):
         self.assertEqual(http(f"{node.url}/v1/ns/instance", f"{instance}&healthy=false"), (200, "ok"))
         explain = ["muster", "explain", "instance", "own", "127.0.0.1:8848", "-o", "json"]
         eventually(lambda: re.search(r'"outcome": ?"passed"', node.run(*explain)), lambda: node.run(*explain))
+
+        # An import needs a temporary directory and time zones.
+        row = "INSERT INTO config_info (data_id, content, gmt_modified) VALUES ('a', 'b', '2024-03-01 10:00:00');"
+        (volume / "dump.sql").write_text(row)
+        for zone, time in {(): "02:00", ("--time-zone", "Europe/Berlin"): "09:00"}.items():
+            self.assertIn(f"is read as 2024-03-01T{time}:00Z", node.run("muster", "import", "dump.sql", "--apply", *zone))
+        self.assertEqual(node.run("muster", "config", "get", "a", "--server", "http://[::1]:8848").strip(), "b")
 
         node.stop()
         self.assertEqual(node.attempt(*node.health_command).returncode, 1)

@@ -70,6 +70,13 @@ metrics:
     labels: {}
     # A Secret whose key `token` is an API key that allows node/*=r. Required unless access.clients is "open".
     tokenSecret: ""
+    # "https" if the settings turn plaintext off. tlsConfig is passed to the Prometheus Operator as it is.
+    scheme: http
+    tlsConfig: {}
+
+# Only for `helm template --show-only templates/maintenance.yaml`: a pod that runs `muster ARGS` on the volume of a stopped
+# member, such as {member: 0, args: [raft, doctor]}. See host/docs/operations/containers.md.
+maintenance: {}
 
 serviceAccount:
   create: true

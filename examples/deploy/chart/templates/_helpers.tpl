@@ -35,10 +35,25 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
+{{/* Other settings get another ConfigMap, so that they reach only the pods that start with them. */}}
+{{- define "muster.settingsName" -}}
+{{ include "muster.fullname" . }}-settings-{{ sha256sum .Values.settings | trunc 10 }}
+{{- end }}
+
 {{- define "muster.secretName" -}}
 {{ .Values.existingSecret | default (include "muster.fullname" .) }}
 {{- end }}
 
 {{- define "muster.serviceAccountName" -}}
 {{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "muster.fullname" .) "default") }}
+{{- end }}
+
+{{- define "muster.claimSpec" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.persistence.storageClass }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.persistence.size }}
 {{- end }}

@@ -16,6 +16,10 @@ spec:
     - port: http
       path: /metrics
       interval: {{ $monitor.interval }}
+      scheme: {{ $monitor.scheme | default "http" }}
+      {{- with $monitor.tlsConfig }}
+      tlsConfig: {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- with $monitor.tokenSecret }}
       authorization:
         credentials: {name: {{ quote . }}, key: token}

@@ -16,11 +16,9 @@ spec:
   template:
     metadata:
       labels: {{- merge (include "muster.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
-      annotations:
-        checksum/settings: {{ sha256sum .Values.settings | quote }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       serviceAccountName: {{ include "muster.serviceAccountName" . }}
       automountServiceAccountToken: false
@@ -97,7 +95,12 @@ spec:
             {{- end }}
       volumes:
         - name: settings
-          configMap: {name: {{ include "muster.fullname" . }}}
+          projected:
+            sources:
+              - configMap: {name: {{ include "muster.settingsName" . }}}
+              - configMap:
+                  name: {{ include "muster.fullname" . }}
+                  items: [{key: cluster.conf, path: cluster.conf}]
         - name: secrets
           secret:
             secretName: {{ include "muster.secretName" . }}
@@ -114,12 +117,5 @@ spec:
       kind: PersistentVolumeClaim
       metadata:
         name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.persistence.size }}
+      spec: {{- include "muster.claimSpec" . | nindent 8 }}
   {{- end }}
