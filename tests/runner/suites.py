@@ -224,6 +224,7 @@ CPU_HEAVY = (
     "cli::host_limits::the_plugin_pool_fits*",
     "cli::import::a_killed_import_*",
     "clients::drills::*",
+    "cluster::forwarding::*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
     "servers::kubernetes::*",

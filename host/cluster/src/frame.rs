@@ -68,6 +68,10 @@ pub(super) mod own {
     pub(crate) const RAFT: &str = "raft";
     /// The response to an unknown call.
     pub(crate) const UNKNOWN: &str = "unknown";
+    /// The response to a call that was not handled because too many others are in progress.
+    pub(crate) const BUSY: &str = "busy";
+    /// The response to a call whose handler failed.
+    pub(crate) const FAILED: &str = "failed";
 }
 
 /// Status report of a member.

@@ -400,9 +400,10 @@ impl ClusterHub {
     /// Sends this node's report without waiting for a response.
     pub(super) fn send_report(&self, link: &MemberLink) {
         // The response is not needed: the peer sends its own report.
-        if let Ok(body) = CallBody::new(own::REPORT, &self.own_report()) {
-            // If the queue is full, the next report follows soon.
-            let _ = link.frames.try_send(MemberFrame::Call { call: u64::MAX, body });
+        if let Ok(body) = CallBody::new(own::REPORT, &self.own_report())
+            && link.queue.try_send_control(MemberFrame::Call { call: u64::MAX, body }).is_err()
+        {
+            self.links().remove(link);
         }
     }
 

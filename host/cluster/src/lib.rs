@@ -17,6 +17,7 @@ mod replication;
 mod request_handlers;
 mod roster;
 mod secure;
+mod send_queue;
 
 pub use group::{raft_address, raft_info};
 pub use hub::{ClusterHub, HubError, HubOptions};

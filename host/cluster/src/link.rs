@@ -1,11 +1,14 @@
 //! The read and write tasks of one member connection.
+//!
+//! The reader never waits for anything but the socket, so a slow handler or a full queue stalls no other message.
 
 use super::frame::{MemberFrame, StatusReport, own};
 use super::hub::ClusterHub;
-use super::links::{MemberLink, MemberLinks, SEND_QUEUE_CAPACITY};
+use super::links::{MemberLink, MemberLinks};
 use super::replication::DeliveryError;
 use super::request_handlers::CallBody;
 use super::secure::{SessionReader, SessionWriter};
+use super::send_queue::{FRAME_QUOTA, NotQueued, OutboundFrames};
 use muster_base::tasks::Tasks;
 use muster_core::cluster::{DistroMessage, NodeId};
 use std::io;
@@ -20,17 +23,19 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout for writing one message.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay before a Raft request is reported as failed. The caller retries at once.
+const RAFT_FAILURE_DELAY: Duration = Duration::from_millis(500);
 
 /// Spawns the tasks of a connection. They run until either direction ends.
 pub(super) fn start(
     tasks: &Tasks,
     hub: &Arc<ClusterHub>,
     link: &MemberLink,
-    outbound: mpsc::Receiver<MemberFrame>,
+    outbound: OutboundFrames,
     reader: SessionReader,
     writer: SessionWriter,
 ) {
-    let (data, received) = mpsc::channel(SEND_QUEUE_CAPACITY);
+    let (data, received) = mpsc::channel(FRAME_QUOTA);
     let (from, task_hub) = (link.id, hub.clone());
     tasks.spawn("member link distro", |_| async move {
         forward_distro(&task_hub, from, received).await; // Ends with the read task below.
@@ -71,9 +76,7 @@ async fn forward_distro(hub: &ClusterHub, from: NodeId, mut data: mpsc::Receiver
     while let Some(message) = data.recv().await {
         match hub.replication().receive(from, message).await {
             Ok(()) => {}
-            Err(DeliveryError::Overloaded) => {
-                tracing::debug!("naming loop is overloaded; dropped member message")
-            }
+            Err(DeliveryError::Overloaded) => hub.links().record_dropped(),
             Err(DeliveryError::Stopped) => return,
         }
     }
@@ -95,43 +98,56 @@ async fn read_loop(
                 hub.store().on_rejected(link.id.0, rejection);
                 return Err(io::Error::other("the peer rejected this node's identity claim"));
             }
-            // Dropped if the naming loop is behind; the sender retransmits what is needed.
-            MemberFrame::Distro(message) => drop(data.try_send(message)),
+            MemberFrame::Distro(message) => {
+                // The naming loop is behind; the sender retransmits what is needed.
+                if data.try_send(message).is_err() {
+                    hub.links().record_dropped();
+                }
+            }
             MemberFrame::Call { call, body } if body.name == own::REPORT => {
                 let report: StatusReport = body.read().map_err(io::Error::other)?;
                 link.presence.iter().for_each(|peer_guard| peer_guard.record_applied(report.applied));
                 link.record_capabilities(&report);
                 let response = CallBody::new(own::REPORT, &hub.own_report()).map_err(io::Error::other)?;
                 hub.on_report(link.id, report);
-                // If the queue is full, the peer rightly counts the report as failed.
-                let _ = link.frames.try_send(MemberFrame::Response { call, body: response });
+                let response = MemberFrame::Response { call, body: response };
+                link.queue.try_send_control(response).map_err(io::Error::other)?;
             }
-            MemberFrame::Call { call, body } => spawn_call_handler(hub, link, call, body),
+            MemberFrame::Call { call, body } => {
+                spawn_call_handler(hub, link, call, body).map_err(io::Error::other)?;
+            }
             MemberFrame::Response { call, body } => hub.links().complete_call(link.id, call, body),
         }
     }
 }
 
-/// Handles a call in its own task, so that the connection keeps reading.
-fn spawn_call_handler(hub: &Arc<ClusterHub>, link: &MemberLink, call: u64, request: CallBody) {
+/// Handles a call in its own task, so that the connection keeps reading, or refuses it if too many are in
+/// progress. Every call gets a response while the connection lasts.
+fn spawn_call_handler(
+    hub: &Arc<ClusterHub>,
+    link: &MemberLink,
+    call: u64,
+    request: CallBody,
+) -> Result<(), NotQueued> {
     let Ok(permit) = link.calls.clone().try_acquire_owned() else {
-        tracing::debug!(member = link.id.0, "too many concurrent calls from member; dropping one");
-        return;
+        return link.queue.try_send_control(MemberFrame::Response { call, body: CallBody::bare(own::BUSY) });
     };
     let (task_hub, link) = (hub.clone(), link.clone());
     hub.tasks().spawn("member call", |stop| async move {
         let _capacity = permit;
-        let response = tokio::select! {
-            response = handle_call(&task_hub, &link, request) => response,
-            () = link.closed.cancelled() => return Ok(()),
-            () = stop.cancelled() => return Ok(()),
+        let respond = async {
+            let response = handle_call(&task_hub, &link, request).await;
+            link.queue.send_response(call, response.unwrap_or_else(|| CallBody::bare(own::FAILED))).await
         };
-        if let Some(body) = response {
-            // The caller has a timeout.
-            drop(link.frames.try_send(MemberFrame::Response { call, body }));
+        tokio::select! {
+            // It fails only with the connection, which fails the call too.
+            _ = respond => {}
+            () = link.closed.cancelled() => {}
+            () = stop.cancelled() => {}
         }
         Ok(())
     });
+    Ok(())
 }
 
 async fn handle_call(hub: &ClusterHub, link: &MemberLink, request: CallBody) -> Option<CallBody> {
@@ -145,6 +161,7 @@ async fn handle_call(hub: &ClusterHub, link: &MemberLink, request: CallBody) -> 
         Ok(response) => Some(CallBody::raw(own::RAFT, response)),
         Err(error) => {
             tracing::warn!(member = link.id.0, %error, "failed to handle call from member");
+            sleep(RAFT_FAILURE_DELAY).await;
             None
         }
     }
@@ -153,7 +170,7 @@ async fn handle_call(hub: &ClusterHub, link: &MemberLink, request: CallBody) -> 
 async fn write_loop(
     links: &MemberLinks,
     mut writer: SessionWriter,
-    mut outbound: mpsc::Receiver<MemberFrame>,
+    mut outbound: OutboundFrames,
 ) -> io::Result<()> {
     loop {
         let frame = tokio::select! {

@@ -1,7 +1,8 @@
 //! The open connections, by member.
 
-use super::frame::{MemberFrame, StatusReport, own};
+use super::frame::{StatusReport, own};
 use super::request_handlers::{CallBody, RequestKind};
+use super::send_queue::{OutboundFrames, SendQueue};
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_raft::{CallError, CallFuture, PeerGuard, Transport};
 use serde::Serialize;
@@ -11,14 +12,11 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum number of messages queued for one member. Further ones are dropped; the protocol retransmits what
-/// is needed.
-pub(super) const SEND_QUEUE_CAPACITY: usize = 256;
-/// Maximum number of concurrent calls from one member. Further ones get no response.
+/// Maximum number of concurrent calls from one member. Further ones are refused at once.
 const MAX_CONCURRENT_CALLS: usize = 4_096;
 
 /// A connection to a member.
@@ -29,7 +27,7 @@ pub(super) struct MemberLink {
     pub(super) incarnation: u64,
     /// The node that opened the connection.
     pub(super) initiator: NodeId,
-    pub(super) frames: mpsc::Sender<MemberFrame>,
+    pub(super) queue: SendQueue,
     pub(super) closed: CancellationToken,
     /// Permits for inbound calls.
     pub(super) calls: Arc<Semaphore>,
@@ -65,6 +63,12 @@ pub enum PeerRequestError {
     /// The member's release does not support the request.
     #[error("runs an older release that does not support this request")]
     Unsupported,
+    /// Too many requests to the member are in progress. It has not handled this one.
+    #[error("overloaded: too many requests to it are in progress")]
+    Overloaded,
+    /// The member received the request, and could not handle it.
+    #[error("failed to handle the request; it may be overloaded or shutting down")]
+    Failed,
 }
 
 /// Traffic counters of all member connections.
@@ -76,7 +80,8 @@ pub struct LinkCounters {
     pub sent_bytes: u64,
     /// Bytes received, after decryption.
     pub received_bytes: u64,
-    /// Messages dropped because there was no connection or its queue was full.
+    /// Distro messages dropped for lack of a connection or of room, when sending or receiving. Distro
+    /// retransmits what is needed. No other message is dropped.
     pub dropped: u64,
 }
 
@@ -98,12 +103,10 @@ struct LinksInner {
 }
 
 impl MemberLinks {
-    /// Queues a message without waiting.
+    /// Queues a message without waiting. If that fails, it is dropped and counted.
     pub fn send(&self, to: NodeId, message: Box<DistroMessage>) {
-        let sent =
-            self.get(to).is_some_and(|link| link.frames.try_send(MemberFrame::Distro(message)).is_ok());
-        if !sent {
-            self.0.dropped.fetch_add(1, Ordering::Relaxed);
+        if self.get(to).is_none_or(|link| link.queue.try_send_distro(message).is_err()) {
+            self.record_dropped();
         }
     }
 
@@ -117,6 +120,10 @@ impl MemberLinks {
             received_bytes: read(received),
             dropped: read(dropped),
         }
+    }
+
+    pub(super) fn record_dropped(&self) {
+        self.0.dropped.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(super) fn record_sent(&self, bytes: usize) {
@@ -137,7 +144,7 @@ impl MemberLinks {
         self.0.loaded.notified().await;
     }
 
-    /// Calls another member. Cancel safe.
+    /// Calls another member. `call_timeout` includes the wait for room in the send queue. Cancel safe.
     pub(super) async fn call(
         &self,
         to: NodeId,
@@ -150,10 +157,21 @@ impl MemberLinks {
         let (sender, response) = oneshot::channel();
         self.pending().insert(call, (to, sender));
         let _waits = PendingCallGuard { links: self, call };
-        link.frames.try_send(MemberFrame::Call { call, body }).map_err(|_| CallError::NotSent)?;
-        match timeout(call_timeout, response).await {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(_)) | Err(_) => Err(CallError::NoResponse),
+        let mut deadline = std::pin::pin!(sleep(call_timeout));
+        tokio::select! {
+            biased;
+            () = link.closed.cancelled() => return Err(CallError::NotSent),
+            queued = link.queue.send_call(call, body) => queued.map_err(|_| CallError::NotSent)?,
+            () = &mut deadline => return Err(CallError::Overloaded),
+        }
+        tokio::select! {
+            biased;
+            Ok(response) = response => match response.name.as_str() {
+                own::BUSY => Err(CallError::Overloaded),
+                _ => Ok(response),
+            },
+            () = link.closed.cancelled() => Err(CallError::NoResponse),
+            () = deadline => Err(CallError::NoResponse),
         }
     }
 
@@ -179,8 +197,12 @@ impl MemberLinks {
         let mut body = CallBody::new(kind.name, request).map_err(|_| PeerRequestError::NoResponse)?;
         // A request without content is encoded as its name alone.
         body.content = body.content.filter(|content| content.get() != "null");
-        let response = self.call(to, body, call_timeout).await.map_err(|_| PeerRequestError::NoResponse)?;
+        let response = self.call(to, body, call_timeout).await.map_err(|error| match error {
+            CallError::NotSent | CallError::NoResponse => PeerRequestError::NoResponse,
+            CallError::Overloaded => PeerRequestError::Overloaded,
+        })?;
         match response.name.as_str() {
+            own::FAILED => Err(PeerRequestError::Failed),
             own::UNKNOWN => Err(PeerRequestError::Unsupported),
             name if name == kind.name => response.read().map_err(|_| PeerRequestError::NoResponse),
             _ => Err(PeerRequestError::NoResponse),
@@ -223,7 +245,7 @@ impl MemberLinks {
         incarnation: u64,
         initiator: NodeId,
         peer_guard: Option<PeerGuard>,
-    ) -> Option<(MemberLink, mpsc::Receiver<MemberFrame>)> {
+    ) -> Option<(MemberLink, OutboundFrames)> {
         let mut links = self.lock_links();
         if let Some(existing) = links.get(&id) {
             let is_preferred = existing.incarnation == incarnation
@@ -234,7 +256,7 @@ impl MemberLinks {
             }
             existing.closed.cancel();
         }
-        let (frames, outbound) = mpsc::channel(SEND_QUEUE_CAPACITY);
+        let (queue, outbound) = SendQueue::new();
         let calls = Arc::new(Semaphore::new(MAX_CONCURRENT_CALLS));
         let closed = CancellationToken::new();
         let (accepts_unknown_calls, accepts_attachments) = Default::default();
@@ -242,7 +264,7 @@ impl MemberLinks {
             id,
             incarnation,
             initiator,
-            frames,
+            queue,
             closed,
             calls,
             presence: peer_guard,
@@ -255,7 +277,7 @@ impl MemberLinks {
         Some((link, outbound))
     }
 
-    /// Closes and unregisters a connection.
+    /// Closes and unregisters a connection, which fails the calls that use it.
     pub(super) fn remove(&self, link: &MemberLink) {
         link.closed.cancel();
         let mut links = self.lock_links();
@@ -263,8 +285,6 @@ impl MemberLinks {
             links.remove(&link.id);
         }
         drop(links);
-        // Fail the pending calls to this member.
-        self.pending().retain(|_, (target, _)| *target != link.id);
         self.0.changed.notify_one();
     }
 
@@ -317,6 +337,9 @@ impl Drop for PendingCallGuard<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::frame::MemberFrame;
+    use crate::send_queue::FRAME_QUOTA;
+    use futures_util::FutureExt;
     use std::collections::BTreeMap;
 
     const OWN_ID: NodeId = NodeId(5);
@@ -348,7 +371,7 @@ mod tests {
     fn full_queue_drops_and_counts_messages() {
         let links = MemberLinks::default();
         let _queue = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
-        for seq in 0..=SEND_QUEUE_CAPACITY as u64 {
+        for seq in 0..=FRAME_QUOTA as u64 {
             links.send(NodeId(9), Box::new(DistroMessage::Ack { seq }));
         }
         links.send(NodeId(8), Box::new(DistroMessage::Ack { seq: 0 }));
@@ -410,7 +433,7 @@ mod tests {
         );
         let attached = links.call_attached(9, RawValue::NULL.to_owned(), vec![1], call_timeout).await;
         assert_eq!(attached.unwrap_err(), CallError::NotSent);
-        assert!(queue.try_recv().is_err(), "nothing was sent");
+        assert!(queue.recv().now_or_never().is_none(), "nothing was sent");
 
         let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, None).unwrap();
         link.record_capabilities(&report(true));
@@ -420,5 +443,40 @@ mod tests {
             links.complete_call(NodeId(9), call, CallBody::new("status", &"well").unwrap());
         });
         assert_eq!(status, Ok("well".to_owned()));
+    }
+
+    #[tokio::test]
+    async fn failed_call_names_its_cause() {
+        const KIND: RequestKind = RequestKind { name: "test", supported_by_all: true };
+        let links = MemberLinks::default();
+        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        let request = |call_timeout| links.request::<()>(NodeId(9), KIND, &(), call_timeout);
+        for (name, error) in
+            [(own::BUSY, PeerRequestError::Overloaded), (own::FAILED, PeerRequestError::Failed)]
+        {
+            let (result, ()) = tokio::join!(request(Duration::from_secs(30)), async {
+                let Some(MemberFrame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
+                links.complete_call(NodeId(9), call, CallBody::bare(name));
+            });
+            assert_eq!(result, Err(error));
+        }
+        for call in 0..FRAME_QUOTA as u64 {
+            link.queue.send_call(call, CallBody::bare("test")).await.unwrap();
+        }
+        assert_eq!(request(Duration::from_millis(1)).await, Err(PeerRequestError::Overloaded));
+    }
+
+    #[tokio::test]
+    async fn closing_a_replaced_connection_spares_the_calls_of_its_successor() {
+        let links = MemberLinks::default();
+        let (replaced, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        let (_, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, None).unwrap();
+        let call = links.call(NodeId(9), CallBody::bare("test"), Duration::from_secs(30));
+        let (response, ()) = tokio::join!(call, async {
+            let Some(MemberFrame::Call { call, body }) = queue.recv().await else { panic!("a call") };
+            links.remove(&replaced);
+            links.complete_call(NodeId(9), call, body);
+        });
+        assert_eq!(response.unwrap().name, "test");
     }
 }

@@ -42,6 +42,7 @@ impl MissingMember {
         let code = match error {
             PeerRequestError::NeverReached | PeerRequestError::NoResponse => "unreachable",
             PeerRequestError::Unsupported => "older-release",
+            PeerRequestError::Overloaded | PeerRequestError::Failed => "incomplete",
         };
         Self { code, ..Self::new(member, error) }
     }

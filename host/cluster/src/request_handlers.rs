@@ -87,7 +87,7 @@ impl<'de> Deserialize<'de> for CallBody {
     }
 }
 
-/// Produces a response. With `None`, nothing is sent and the caller times out.
+/// Produces a response. With `None`, the caller is told that the request failed.
 type RequestHandler = Arc<dyn Fn(CallBody) -> BoxFuture<'static, Option<CallBody>> + Send + Sync>;
 
 /// This node's handlers for requests from other members.
@@ -101,7 +101,7 @@ impl fmt::Debug for RequestHandlers {
 }
 
 impl RequestHandlers {
-    /// Registers the handler for `kind`. If it returns `None`, no response is sent.
+    /// Registers the handler for `kind`. If it returns `None`, the request fails.
     pub fn register<Q, A, F>(&mut self, kind: RequestKind, handler: impl Fn(Q) -> F + Send + Sync + 'static)
     where
         Q: DeserializeOwned,

@@ -164,6 +164,9 @@ pub enum ProposeError {
         /// The deadline.
         after: Duration,
     },
+    /// The leader takes no more requests from this member for now. Nothing was written. Never sent between members.
+    #[error("too many requests are waiting for the leader; nothing was written, try again later")]
+    Overloaded,
     /// The command was refused with a reply that its caller does not expect. Never sent between members.
     #[error(
         "the command was refused with an unexpected reply ({reply:?}); check that all members run compatible releases"

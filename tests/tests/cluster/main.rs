@@ -12,6 +12,7 @@ mod durable;
 mod ephemeral;
 mod facts;
 mod failover;
+mod forwarding;
 mod hook_installs;
 mod hooks;
 mod identity;

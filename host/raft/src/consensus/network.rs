@@ -64,6 +64,9 @@ pub enum CallError {
     /// The request may have arrived.
     #[error("no answer in time")]
     NoResponse,
+    /// Too many calls to the peer are in progress: it has not handled the request.
+    #[error("too many calls are in progress")]
+    Overloaded,
 }
 
 /// A request with its group id.

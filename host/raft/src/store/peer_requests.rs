@@ -1,7 +1,9 @@
 //! Serves peer requests, and forwards writes and read barriers to the leader.
 
 use crate::consensus::engine::RaftEngine;
-use crate::consensus::network::{CommittedWrite, RaftEnvelope, RaftRequest, RaftResponse};
+use crate::consensus::network::{
+    CallError, CommittedWrite, PeerCallError, RaftEnvelope, RaftRequest, RaftResponse,
+};
 use crate::consensus::snapshot_progress::Chunk;
 use crate::error::{ProposeError, ServeError};
 use crate::membership::group::RaftGroupId;
@@ -198,13 +200,16 @@ impl Store {
     ) -> Result<CommittedWrite, ProposeError> {
         let Some(leader) = self.remote_leader() else { return self.write_local(command.clone()).await };
         let after = self.0.context.options.propose_timeout;
+        let sent_at = Instant::now();
         match self.0.context.network.request(leader, RaftRequest::Write(command.clone()), after).await {
             Ok(RaftResponse::Write(written)) => written,
             Ok(_) => Err(ProposeError::LeaderLost),
+            Err(PeerCallError::Call { reason: CallError::Overloaded, .. }) => Err(ProposeError::Overloaded),
             Err(error) if error.had_no_effect() => {
                 tracing::debug!(%error, "the leader cannot be reached");
                 Err(ProposeError::NoLeader)
             }
+            Err(_) if sent_at.elapsed() >= after => Err(ProposeError::Timeout { after }),
             Err(_) => Err(ProposeError::LeaderLost),
         }
     }
@@ -235,6 +240,9 @@ impl Store {
                 Some(leader) => {
                     match self.0.context.network.request(leader, RaftRequest::ReadIndex, after).await {
                         Ok(RaftResponse::ReadIndex(index)) => index?,
+                        Err(PeerCallError::Call { reason: CallError::Overloaded, .. }) => {
+                            return Err(ProposeError::Overloaded);
+                        }
                         Ok(_) | Err(_) => return Err(ProposeError::NoLeader),
                     }
                 }

@@ -1,0 +1,64 @@
+//! Bursts of durable writes through a follower, which forwards each to the leader.
+
+use muster_tests::node::binary;
+use muster_tests::observe::wait_for_leader;
+use muster_tests::process::run;
+use muster_tests::{Cluster, Grpc, Node, grpc};
+use serde_json::json;
+use std::process::Command;
+use std::sync::Barrier;
+use std::time::Duration;
+
+const WRITES: usize = 1_000;
+
+fn follower(cluster: &Cluster) -> &Node {
+    cluster.node((wait_for_leader(cluster, 3) + 1) % 3)
+}
+
+fn count_configs(node: &Node) -> serde_json::Value {
+    node.get("/nacos/v1/cs/configs?search=accurate&dataId=&group=G&pageNo=1&pageSize=1").value()["totalCount"]
+        .clone()
+}
+
+#[test]
+fn a_thousand_concurrent_writes_through_a_follower_all_succeed() {
+    let cluster = Cluster::start_direct(3);
+    let follower = follower(&cluster);
+    // Streams instead of connections, to stay within the default limit of open files.
+    let clients: Vec<Grpc> = (0..20).map(|_| Grpc::connect(follower.grpc()).set_up(grpc::SETUP)).collect();
+    clients.iter().for_each(Grpc::wait_registered);
+    // Every write also proposes the history's format until one has succeeded, which would double the work.
+    follower.post("/nacos/v1/cs/configs?dataId=first&group=other&content=a").has(200, "true");
+    let start = Barrier::new(WRITES);
+    std::thread::scope(|scope| {
+        for (index, client) in clients.iter().cycle().take(WRITES).enumerate() {
+            let start = &start;
+            scope.spawn(move || {
+                let body =
+                    json!({"dataId": format!("item-{index}"), "group": "G", "tenant": "", "content": "a"});
+                start.wait();
+                client.call("ConfigPublishRequest", &body.to_string()).ok("ConfigPublishResponse");
+            });
+        }
+    });
+    assert_eq!(count_configs(follower), WRITES);
+}
+
+#[test]
+fn import_through_a_follower_succeeds() {
+    let cluster = Cluster::start_direct(3);
+    let follower = follower(&cluster);
+    let row = |id| {
+        format!(
+            "INSERT INTO config_info (id, data_id, group_id, tenant_id, content, gmt_create, gmt_modified) \
+             VALUES ({id}, 'item-{id}', 'G', '', 'a', '2020-01-01 00:00:00', '2020-01-01 00:00:00');\n"
+        )
+    };
+    let dump = follower.directory().join("dump.sql");
+    std::fs::write(&dump, (1..=WRITES).map(row).collect::<String>()).expect("the dump is written");
+
+    let mut import = Command::new(binary());
+    import.arg("import").arg(dump).args(["--apply", "--server", &format!("http://{}/nacos", follower.addr)]);
+    run(import.env("TZ", "UTC"), Duration::from_secs(120));
+    assert_eq!(count_configs(follower), WRITES);
+}
