@@ -301,6 +301,17 @@ impl Cluster {
         self.killed[index] = false;
     }
 
+    /// Like [`Cluster::revive`], after applying `customize` to the node's settings.
+    ///
+    /// # Panics
+    /// If it fails to start.
+    #[track_caller]
+    pub fn revive_with(&mut self, index: usize, customize: impl FnOnce(Config) -> Config) {
+        self.configs[index] = customize(self.configs[index].clone());
+        self.nodes[index].as_mut().expect("it was started").start_again_with(self.configs[index].clone());
+        self.killed[index] = false;
+    }
+
     /// Stops a node and restarts it with the binary under test.
     ///
     /// # Panics
@@ -340,6 +351,13 @@ impl Cluster {
                 proxy.cut();
             }
         }
+    }
+
+    /// Makes the address under which `from` lists `to` lead to `target`, like a changed DNS record. Open
+    /// connections stay.
+    pub fn repoint(&self, from: usize, to: usize, target: usize) {
+        let proxies = self.proxies.iter().filter(|proxy| (proxy.0, proxy.1) == (from, to));
+        proxies.for_each(|(_, _, proxy)| proxy.repoint(self.ports[target]));
     }
 
     /// Stops propagating connection closes between `index` and the others, until [`Cluster::heal`].

@@ -136,6 +136,8 @@ impl ProxyState {
     /// Tracks a connection for a later cut. Returns `false` if it must be closed now.
     fn track(&self, streams: [&TcpStream; 2]) -> bool {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        // Members check their addresses with short connections, whose copies would exhaust the open files.
+        open.retain(|stream| stream.peer_addr().is_ok());
         for stream in streams {
             open.extend(stream.try_clone());
         }

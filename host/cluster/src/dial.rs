@@ -1,10 +1,12 @@
 //! Connection management: one connection per member, opened by either side.
 
+use super::attempts::{DialError, RETRY_BACKOFF};
 use super::frame::MemberFrame;
-use super::hub::{CONNECT_TIMEOUT, ClusterHub, DialState};
+use super::group::to_raft_address;
+use super::hub::{CONNECT_TIMEOUT, ClusterHub};
 use super::link;
-use super::links::MemberLink;
-use super::secure::{self, PeerHello, SessionReader, SessionWriter};
+use super::links::{ConnectFailure, MemberLink};
+use super::secure::{self, HandshakeError, PeerHello, SessionReader, SessionWriter};
 use muster_base::member::PORT_OFFSET;
 use muster_core::cluster::{MemberState, NodeId};
 use muster_raft::{IdentityError, PeerGuard};
@@ -14,8 +16,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Initial and maximum delay before reconnecting to a member.
-const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 /// Time for the peer to verify this node's identity claim. Longer than it takes to detect that a previous
 /// connection is dead.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(8);
@@ -26,23 +26,26 @@ const MAX_CONCURRENT_HANDSHAKES: usize = 64;
 type Session = (PeerHello, SessionReader, SessionWriter);
 
 impl ClusterHub {
-    /// Opens a connection to every member that has none.
+    /// Opens a connection to every member that has none, and checks the addresses that may lead elsewhere by
+    /// now.
     pub(super) fn dial(self: &Arc<Self>) {
-        let now = Instant::now();
+        let (now, aliases) = (Instant::now(), self.options().members.aliases());
         let mut state = self.state();
-        let addresses: Vec<String> = state.members.peers().keys().cloned().collect();
+        let addresses: Vec<String> = state.members.peers().keys().chain(&aliases).cloned().collect();
         for address in addresses {
             let attempt = state.attempts.entry(address.clone()).or_default();
-            let is_connected = attempt.id.is_some_and(|id| self.options().links.get(id).is_some());
-            let backing_off = attempt.not_before.is_some_and(|at| at > now);
-            if is_connected || backing_off || !state.dialing.insert(address.clone()) {
+            let is_due = match self.link_of(attempt) {
+                _ if aliases.contains(&address) => attempt.is_check_due(now),
+                Some(link) => link.needs_check(&address) && attempt.is_check_due(now),
+                None => attempt.is_retry_due(now),
+            };
+            if !is_due || !state.dialing.insert(address.clone()) {
                 continue;
             }
             let hub = self.clone();
             self.tasks().spawn("member link dial", |stop| async move {
-                tokio::select! {
-                    () = hub.open(&address) => {}
-                    () = stop.cancelled() => {}
+                if let Some(Err(error)) = stop.run_until_cancelled(hub.open(&address)).await {
+                    hub.record_failure(&address, &error);
                 }
                 hub.state().dialing.remove(&address);
                 Ok(())
@@ -50,71 +53,112 @@ impl ClusterHub {
         }
     }
 
-    async fn open(self: &Arc<Self>, address: &str) {
-        let opened = timeout(CONNECT_TIMEOUT, self.connect(address)).await;
-        let opened =
-            opened.unwrap_or_else(|_| Err(format!("connection timed out after {CONNECT_TIMEOUT:?}")));
-        let registered = match opened {
-            Ok(session) if session.0.id == self.options().id.0 => {
-                self.handle_self_connection(address, &session.0);
-                return;
-            }
-            Ok(session) => self.verify_session(session, self.options().id).await,
-            Err(error) => Err(error),
-        };
-        match registered {
-            Ok(id) => self.record_success(address, id),
-            Err(error) => self.record_failure(address, &error),
-        }
-    }
-
-    /// Handles a peer with this node's id: either this node under another address, or a duplicate id.
-    fn handle_self_connection(&self, address: &str, hello: &PeerHello) {
-        if hello.incarnation == self.incarnation() {
-            self.options().members.add_alias(address);
-            tracing::info!(address, "member list address refers to this node");
-        } else {
-            self.record_failure(
-                address,
+    /// Finds out which node `address` leads to, and keeps the connection if that member has none.
+    async fn open(self: &Arc<Self>, address: &str) -> Result<(), DialError> {
+        let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
+        let session = timeout(CONNECT_TIMEOUT, self.connect(address)).await.map_err(timed_out)??;
+        let hello = session.0.clone();
+        let is_own_id = hello.id == self.options().id.0;
+        if is_own_id && hello.incarnation != self.incarnation() {
+            return Err(DialError::other(
                 "the peer has this node's id: one of the two runs on a copy of the other's data \
                  directory (or both were standalone nodes with the same node.id)",
-            );
+            ));
         }
+        if !is_own_id && !self.is_connected(&hello) {
+            self.verify_session(session, self.options().id).await.map_err(DialError::Other)?;
+            self.state().attempts.entry(address.to_owned()).or_default().record_connection(Instant::now());
+        }
+        if self.belongs_to_another_member(address, &hello) {
+            return Err(DialError::Misconfigured(ConnectFailure::WrongNode));
+        }
+        self.record_found(address, (!is_own_id).then_some(NodeId(hello.id)));
+        Ok(())
     }
 
-    async fn connect(&self, address: &str) -> Result<Session, String> {
-        let (host, port) = address.rsplit_once(':').ok_or("address has no port")?;
+    /// Returns whether the process that sent `hello` has a connection already.
+    fn is_connected(&self, hello: &PeerHello) -> bool {
+        self.links().get(NodeId(hello.id)).is_some_and(|link| link.incarnation == hello.incarnation)
+    }
+
+    /// Returns whether the Raft group knows `address` as that of another member than the one found there,
+    /// which has an entry of its own.
+    fn belongs_to_another_member(&self, address: &str, found: &PeerHello) -> bool {
+        let has_entry =
+            found.id == self.options().id.0 || self.state().members.peers().contains_key(&found.address);
+        let (members, name) = (self.store().status().members, to_raft_address(address));
+        has_entry
+            && found.address != address
+            && members.iter().any(|member| member.id != found.id && member.address == name)
+    }
+
+    async fn connect(&self, address: &str) -> Result<Session, DialError> {
+        let (host, port) = address.rsplit_once(':').ok_or_else(|| DialError::other("address has no port"))?;
         let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(PORT_OFFSET));
-        let port = port.ok_or("the member port for this address is out of range")?;
+        let port =
+            port.ok_or_else(|| DialError::other("the member port for this address is out of range"))?;
         let host = host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, port)).await.map_err(|error| error.to_string())?;
-        stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        let opened = secure::initiate(stream, &self.options().psk, &self.hello().await?).await;
-        opened.map_err(|error| error.to_string())
-    }
-
-    fn record_success(&self, address: &str, id: NodeId) {
-        let mut state = self.state();
-        let attempt = state.attempts.entry(address.to_owned()).or_default();
-        let not_before = Some(Instant::now() + RETRY_BACKOFF.1);
-        *attempt = DialState { id: Some(id), not_before, ..DialState::default() };
-    }
-
-    fn record_failure(&self, address: &str, error: &str) {
-        let mut state = self.state();
-        let attempt = state.attempts.entry(address.to_owned()).or_default();
-        attempt.failures = attempt.failures.saturating_add(1);
-        let backoff = RETRY_BACKOFF.0 * 2_u32.saturating_pow(attempt.failures.min(10) - 1);
-        attempt.not_before = Some(Instant::now() + backoff.min(RETRY_BACKOFF.1));
-        if attempt.error.as_deref() != Some(error) {
-            tracing::info!(member = address, error, "failed to connect to member");
+        let stream = TcpStream::connect((host, port)).await.map_err(DialError::other)?;
+        stream.set_nodelay(true).map_err(DialError::other)?;
+        let hello = self.hello().await.map_err(DialError::Other)?;
+        match secure::initiate(stream, &self.options().psk, &hello).await {
+            Err(HandshakeError::Secret) => Err(DialError::Misconfigured(ConnectFailure::SecretMismatch)),
+            opened => opened.map_err(DialError::other),
         }
-        attempt.error = Some(error.to_owned());
+    }
+
+    /// Records that `address` leads to the member `id`, or with `None` to this node.
+    fn record_found(self: &Arc<Self>, address: &str, id: Option<NodeId>) {
+        let previous = {
+            let mut state = self.state();
+            let attempt = state.attempts.entry(address.to_owned()).or_default();
+            let previous = attempt.id;
+            attempt.record_found(Instant::now(), id);
+            previous
+        };
+        self.set_alias(address, id.is_none());
+        if id.is_some() && id != previous {
+            self.report(address.to_owned());
+        }
+    }
+
+    fn set_alias(&self, address: &str, is_alias: bool) {
+        match (self.options().members.set_alias(address, is_alias), is_alias) {
+            (true, true) => tracing::info!(address, "member list address refers to this node"),
+            (true, false) => tracing::info!(address, "member list address no longer refers to this node"),
+            (false, _) => {}
+        }
+    }
+
+    fn record_failure(&self, address: &str, error: &DialError) {
+        let mut state = self.state();
+        let attempt = state.attempts.entry(address.to_owned()).or_default();
+        match (attempt.record_failure(Instant::now(), error), error) {
+            (true, DialError::Other(_)) => {
+                tracing::info!(member = address, %error, "failed to connect to member")
+            }
+            (true, _) => tracing::warn!(member = address, %error, "failed to connect to member"),
+            (false, _) => {}
+        }
+        let (is_overturned, link) = (attempt.is_overturned(), self.link_of(attempt));
+        // A member's only entry outlasts failed checks, so that a DNS outage disconnects nobody.
+        let advertised = link.as_ref().and_then(MemberLink::advertised_address);
+        let is_second_name =
+            advertised.is_some_and(|own| own != address && state.members.peers().contains_key(own));
+        if is_overturned && is_second_name {
+            state.attempts.entry(address.to_owned()).or_default().id = None;
+            state.reports.remove(address);
+            state.members.forget_id(address);
+        }
         let member_state = state.members.peers().get(address).map(|peer| peer.state);
         drop(state);
+        if is_overturned {
+            self.set_alias(address, false);
+        }
+        let error = error.to_string();
         let refused = error.to_ascii_lowercase().contains("connection refused");
-        if refused && member_state != Some(MemberState::Down) {
-            self.mark_failed(address, error);
+        if refused && link.is_none() && member_state != Some(MemberState::Down) {
+            self.mark_failed(address, &error);
         }
     }
 
@@ -149,8 +193,12 @@ impl ClusterHub {
             // Same id: the initiator diagnoses the cause.
             Ok(Ok(session)) if session.0.id == self.options().id.0 => return,
             Ok(Ok(session)) => {
-                let initiator = NodeId(session.0.id);
-                self.verify_session(session, initiator).await.map(drop)
+                let hello = session.0.clone();
+                match self.verify_session(session, NodeId(hello.id)).await {
+                    // A connected member closes the connection once it has seen where the address leads.
+                    Err(_) if self.is_connected(&hello) => return,
+                    registered => registered,
+                }
             }
             Ok(Err(error)) => Err(error),
             Err(_) => Err("handshake timed out".into()),
@@ -174,7 +222,7 @@ impl ClusterHub {
     ///
     /// Each side reports the outcome in its first encrypted message, which only the real peer can have
     /// produced.
-    async fn verify_session(self: &Arc<Self>, session: Session, initiator: NodeId) -> Result<NodeId, String> {
+    async fn verify_session(self: &Arc<Self>, session: Session, initiator: NodeId) -> Result<(), String> {
         let (hello, mut reader, mut writer) = session;
         let verified = match &hello.claim {
             Some(claim) => self.store().verify_peer(claim).await.map(Some),
@@ -206,7 +254,7 @@ impl ClusterHub {
             self.store().on_accepted(hello.id);
         }
         self.register_link(&hello, initiator, peer_guard, reader, writer);
-        Ok(NodeId(hello.id))
+        Ok(())
     }
 
     /// Registers the connection for its member, unless a preferred one exists.

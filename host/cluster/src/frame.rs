@@ -99,6 +99,9 @@ pub(super) struct StatusReport {
     #[serde(default)]
     #[serde(rename = "takes_attachments")]
     pub(super) accepts_attachments: bool,
+    /// Whether it expects handshakes that only check an address. Older releases log a warning for each.
+    #[serde(default)]
+    pub(super) accepts_address_checks: bool,
 }
 
 #[cfg(test)]

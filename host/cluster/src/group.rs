@@ -3,7 +3,7 @@
 //! The member with the lowest id bootstraps the group once, when all listed members are reachable, none
 //! belongs to a group, and all see the same members. The leader then admits listed members one at a time. A
 //! node with an empty data directory at the address of another member (after a disk replacement) replaces
-//! that member. Otherwise only an operator removes members: an absent member may return, and a group that
+//! that member; a voter that moves there does not. Otherwise only an operator removes members: an absent member may return, and a group that
 //! shrinks automatically can split in two. A removed member that still runs is disconnected, and refused when it
 //! reconnects.
 
@@ -52,6 +52,8 @@ enum MembershipAction {
     /// Bootstrap the group with these members (id to address).
     Bootstrap(BTreeMap<u64, String>),
     Admit(NodeId, String),
+    /// Record the new addresses of these voters.
+    Move(BTreeMap<u64, String>),
     /// A listed member belongs to another group.
     ForeignGroup(NodeId, RaftGroupId),
 }
@@ -110,25 +112,56 @@ impl MembershipSnapshot<'_> {
     }
 
     fn admission_action(&self, group: RaftGroupId) -> MembershipAction {
-        for peer in self.others.iter().flatten() {
+        let moves = self.possible_moves(group);
+        if !moves.is_empty() {
+            return MembershipAction::Move(moves);
+        }
+        for peer in self.available_peers(group) {
             let address = to_raft_address(&peer.report.address);
             let known = self.status.members.iter().find(|member| member.id == peer.id.0);
             let mut previous =
                 self.status.members.iter().filter(|item| item.address == address && item.id != peer.id.0);
-            let is_voter = known.is_some_and(|member| member.voter && member.address == address);
-            let compatible = peer.report.group.is_none_or(|theirs| theirs == group);
+            let voter = known.filter(|member| member.voter);
             // A previous member that is still connected has moved and will report its new address soon.
             let address_is_free = previous.clone().all(|previous| !self.linked.contains(&previous.id));
-            if peer.linked
-                && peer.up
-                && compatible
-                && address_is_free
-                && (!is_voter || previous.next().is_some())
+            // A voter only completes a replacement that was interrupted.
+            if address_is_free
+                && voter.is_none_or(|voter| voter.address == address && previous.next().is_some())
             {
                 return MembershipAction::Admit(peer.id, address);
             }
         }
         self.find_foreign_group(group).unwrap_or(MembershipAction::Nothing)
+    }
+
+    /// Returns the connected members that belong to `group` or to none.
+    fn available_peers(&self, group: RaftGroupId) -> impl Iterator<Item = &PeerObservation> {
+        let peers = self.others.iter().flatten();
+        peers.filter(move |peer| {
+            peer.linked && peer.up && peer.report.group.is_none_or(|theirs| theirs == group)
+        })
+    }
+
+    /// Returns the new addresses of the voters that have moved, as far as no two members would then share one.
+    ///
+    /// A shared address marks a replacement, which removes the other member for good. But that member may
+    /// only be slower to return, as when two pods swap addresses.
+    fn possible_moves(&self, group: RaftGroupId) -> BTreeMap<u64, String> {
+        let members = &self.status.members;
+        let peers =
+            self.available_peers(group).map(|peer| (peer.id.0, to_raft_address(&peer.report.address)));
+        let mut moves: BTreeMap<u64, String> = peers.chain([(self.own_id.0, self.address.clone())]).collect();
+        moves.retain(|id, new| {
+            members.iter().any(|member| member.id == *id && member.voter && member.address != *new)
+        });
+        loop {
+            let is_taken = |(id, new): &(&u64, &String)| {
+                let mut others = members.iter().filter(|member| member.id != **id);
+                others.any(|member| moves.get(&member.id).unwrap_or(&member.address) == *new)
+            };
+            let Some(blocked) = moves.iter().find(is_taken).map(|(id, _)| *id) else { return moves };
+            moves.remove(&blocked);
+        }
     }
 
     fn find_foreign_group(&self, group: RaftGroupId) -> Option<MembershipAction> {
@@ -141,7 +174,7 @@ impl MembershipSnapshot<'_> {
 }
 
 /// Converts a member's main address to its displayed Raft address.
-fn to_raft_address(address: &str) -> String {
+pub(super) fn to_raft_address(address: &str) -> String {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     parts.map_or_else(|| address.to_owned(), |(host, port)| raft_address(host, port))
 }
@@ -182,6 +215,12 @@ impl ClusterHub {
                     }
                     Err(error) => {
                         tracing::warn!(member = id.0, %error, "failed to add member as a voter; retrying")
+                    }
+                },
+                MembershipAction::Move(moves) => match self.store().move_members(moves.clone()).await {
+                    Ok(()) => tracing::info!(?moves, "recorded the new addresses of members"),
+                    Err(error) => {
+                        tracing::warn!(?moves, %error, "failed to record the new addresses of members; retrying")
                     }
                 },
                 MembershipAction::ForeignGroup(id, group) if action != last_action => {
@@ -286,6 +325,7 @@ mod tests {
             info: BTreeMap::new(),
             accepts_unknown_calls: true,
             accepts_attachments: true,
+            accepts_address_checks: true,
         };
         Some(PeerObservation { id: NodeId(id), linked: true, up: true, report })
     }
@@ -360,13 +400,32 @@ mod tests {
         moved.as_mut().unwrap().report.address = "10.0.7.2:8848".into();
         assert_eq!(
             membership_snapshot(ours, vec![moved], &leader_status).next_action(),
-            MembershipAction::Admit(NodeId(2), "10.0.7.2:7848".into())
+            MembershipAction::Move(BTreeMap::from([(2, "10.0.7.2:7848".into())]))
         );
         let foreign = vec![peer(4, RaftGroupId::new(6), &[])];
         assert_eq!(
             membership_snapshot(ours, foreign, &leader_status).next_action(),
             MembershipAction::ForeignGroup(NodeId(4), RaftGroupId::new(6).unwrap())
         );
+    }
+
+    #[test]
+    fn voters_that_swap_addresses_move_together_and_replace_nobody() {
+        let ours = RaftGroupId::new(5);
+        let leader_status = status(RaftRole::Leader, &[1, 2, 3]);
+        let at = |id, host| {
+            let mut observation = peer(id, ours, &[]);
+            observation.as_mut().unwrap().report.address = format!("10.0.0.{host}:8848");
+            observation
+        };
+        let moves = |pairs: [(u64, u64); 2]| {
+            MembershipAction::Move(pairs.map(|(id, host)| (id, format!("10.0.0.{host}:7848"))).into())
+        };
+        let snapshot = |others| membership_snapshot(ours, others, &leader_status);
+        assert_eq!(snapshot(vec![at(2, 3), None]).next_action(), MembershipAction::Nothing);
+        assert_eq!(snapshot(vec![at(2, 3), at(3, 2)]).next_action(), moves([(2, 3), (3, 2)]));
+        let moved_leader = MembershipSnapshot { address: "10.0.0.2:7848".into(), ..snapshot(vec![at(2, 1)]) };
+        assert_eq!(moved_leader.next_action(), moves([(1, 2), (2, 1)]));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Maintains a connection to every member, exchanges status reports, and notifies the naming loop of
 //! membership changes.
 
+use super::attempts::DialState;
 use super::frame::{MemberFrame, StatusReport, own};
 use super::links::{MemberLink, MemberLinks};
 use super::list;
@@ -65,17 +66,6 @@ pub struct HubOptions {
     pub bootstrap_expect: Option<usize>,
     /// Handlers for other requests from members.
     pub handlers: RequestHandlers,
-}
-
-/// State of the connection attempts to one address.
-#[derive(Default)]
-pub(super) struct DialState {
-    /// The member found at the address.
-    pub(super) id: Option<NodeId>,
-    /// Error of the last failed attempt.
-    pub(super) error: Option<String>,
-    pub(super) failures: u32,
-    pub(super) not_before: Option<Instant>,
 }
 
 /// Manages this node's connections to the other members.
@@ -266,6 +256,7 @@ impl ClusterHub {
             info,
             accepts_unknown_calls: true,
             accepts_attachments: true,
+            accepts_address_checks: true,
         }
     }
 
@@ -307,11 +298,12 @@ impl ClusterHub {
     /// Adopts the latest member list, publishes the members' states and notifies the naming loop.
     async fn sync_members(self: &Arc<Self>) -> Result<(), DeliveryError> {
         let _in_order = self.sync_lock.lock().await;
-        let addresses = self.listed_addresses();
+        let (addresses, aliases) = (self.listed_addresses(), self.options.members.aliases());
         let view = {
             let mut state = self.state();
             state.members.set_addresses(&addresses);
-            state.attempts.retain(|address, _| addresses.contains(address));
+            state.attempts.retain(|address, _| addresses.contains(address) || aliases.contains(address));
+            self.publish_connect_failures(&state);
             state.reports.retain(|address, _| addresses.contains(address));
             let info = state.reports.iter().map(|(address, report)| (address.as_str(), &report.info));
             self.options.members.update(state.members.peers(), &info.collect());
@@ -328,6 +320,19 @@ impl ClusterHub {
             self.report_to_all();
         }
         self.replication.update_view(view).await
+    }
+
+    fn publish_connect_failures(&self, state: &HubState) {
+        let failures = state.attempts.iter().filter_map(|(address, attempt)| {
+            let failure = attempt.connect_failure().filter(|_| self.link_of(attempt).is_none())?;
+            Some((address.clone(), failure))
+        });
+        self.links().set_connect_failures(failures.collect());
+    }
+
+    /// Returns the connection to the member that was found at an address.
+    pub(super) fn link_of(&self, attempt: &DialState) -> Option<MemberLink> {
+        self.links().get(attempt.id?)
     }
 
     /// Lets the other members reject this node's identity before it votes or acknowledges entries.
@@ -366,7 +371,7 @@ impl ClusterHub {
     }
 
     /// Exchanges status reports with the member at `address`.
-    fn report(self: &Arc<Self>, address: String) {
+    pub(super) fn report(self: &Arc<Self>, address: String) {
         let hub = self.clone();
         self.tasks.spawn("member report", |stop| async move {
             let outcome = tokio::select! {
@@ -388,7 +393,7 @@ impl ClusterHub {
             (attempt.and_then(|attempt| attempt.id), attempt.and_then(|attempt| attempt.error.clone()))
         };
         let Some(id) = id.filter(|id| self.options.links.get(*id).is_some()) else {
-            return Err(error.unwrap_or_else(|| "not connected".into()));
+            return Err(error.map_or_else(|| "not connected".into(), |error| error.to_string()));
         };
         let body = CallBody::new(own::REPORT, &self.own_report()).map_err(|error| error.to_string())?;
         let response = self.options.links.call(id, body, REPORT_TIMEOUT).await;
@@ -410,10 +415,11 @@ impl ClusterHub {
     /// Handles a report from a member.
     pub(super) fn on_report(&self, id: NodeId, report: StatusReport) {
         let address = {
-            let state = self.state();
+            let mut state = self.state();
             let has_id = |(_, attempt): &(&String, &DialState)| attempt.id == Some(id);
             let known = state.attempts.iter().find(has_id).map(|(address, _)| address.clone());
             if state.members.peers().contains_key(&report.address) {
+                state.attempts.entry(report.address.clone()).or_default().id = Some(id);
                 report.address.clone()
             } else {
                 known.unwrap_or_default()
@@ -432,10 +438,13 @@ impl ClusterHub {
 
     fn mark_reached(&self, address: &str, id: NodeId, report: StatusReport) {
         let mut state = self.state();
+        if state.attempts.get(address).is_none_or(|attempt| attempt.id != Some(id)) {
+            // The address has led elsewhere since the report was requested.
+            return;
+        }
         let changed = state.members.record_success(address, id, report.starting);
         let is_new_report = state.reports.get(address) != Some(&report);
         state.reports.insert(address.to_owned(), report);
-        state.attempts.entry(address.to_owned()).or_default().id = Some(id);
         drop(state);
         self.options.members.record_report(address, self.clock.date());
         if changed || is_new_report {

@@ -5,6 +5,7 @@
 //! provides mutual authentication, encryption, replay protection and forward secrecy. Members use a dedicated
 //! port; no other port accepts member traffic.
 
+mod attempts;
 mod dial;
 mod frame;
 mod group;
@@ -21,7 +22,7 @@ mod send_queue;
 
 pub use group::{raft_address, raft_info};
 pub use hub::{ClusterHub, HubError, HubOptions};
-pub use links::{LinkCounters, MemberLinks, PeerRequestError};
+pub use links::{ConnectFailure, LinkCounters, MemberLinks, PeerRequestError};
 pub use list::MemberList;
 pub use peers::{Aggregated, BoundedList, MemberClient, MissingMember, PeerResponse, fits_in_response};
 pub use replication::{DeliveryError, DeliveryFuture, ReplicationHandler};

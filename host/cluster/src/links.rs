@@ -33,22 +33,42 @@ pub(super) struct MemberLink {
     pub(super) calls: Arc<Semaphore>,
     /// The peer's verified identity, held while the connection lasts. `None` for older releases.
     pub(super) presence: Option<PeerGuard>,
-    /// [`StatusReport::accepts_unknown_calls`] of the peer, once it has reported.
-    accepts_unknown_calls: Arc<OnceLock<bool>>,
-    /// [`StatusReport::accepts_attachments`] of the peer, once it has reported.
-    accepts_attachments: Arc<OnceLock<bool>>,
+    /// The peer's first report. Its address and capabilities cannot change during a connection.
+    first_report: Arc<OnceLock<StatusReport>>,
 }
 
 impl MemberLink {
-    /// Records the peer's capabilities. They cannot change during a connection.
+    /// Records the peer's address and capabilities.
     pub(super) fn record_capabilities(&self, report: &StatusReport) {
-        self.accepts_unknown_calls.get_or_init(|| report.accepts_unknown_calls);
-        self.accepts_attachments.get_or_init(|| report.accepts_attachments);
+        self.first_report.get_or_init(|| report.clone());
+    }
+
+    /// Returns the address that the peer advertises, once it has reported.
+    pub(super) fn advertised_address(&self) -> Option<&str> {
+        self.first_report.get().map(|report| report.address.as_str())
+    }
+
+    /// Returns whether to check from time to time that `address` still leads to this peer.
+    pub(super) fn needs_check(&self, address: &str) -> bool {
+        self.first_report
+            .get()
+            .is_some_and(|report| report.accepts_address_checks && report.address != address)
     }
 
     fn accepts_attachments(&self) -> bool {
-        self.accepts_attachments.get() == Some(&true)
+        self.first_report.get().is_some_and(|report| report.accepts_attachments)
     }
+}
+
+/// Why a listed member cannot be connected, if an operator must fix the cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConnectFailure {
+    /// The two members have no secret in common.
+    #[error("the handshake fails because the two members do not have the same cluster.secret")]
+    SecretMismatch,
+    /// The address is that of a member of the Raft group, but leads to this node or to another member.
+    #[error("its address leads to a different member; check its DNS record")]
+    WrongNode,
 }
 
 /// Error returned when a request to another member fails.
@@ -94,6 +114,8 @@ struct LinksInner {
     links: Mutex<HashMap<NodeId, MemberLink>>,
     /// Outbound calls that await a response, with their targets.
     pending: Mutex<HashMap<u64, (NodeId, oneshot::Sender<CallBody>)>>,
+    /// By address in the member list.
+    connect_failures: Mutex<HashMap<String, ConnectFailure>>,
     calls: AtomicU64,
     dropped: AtomicU64,
     sent: AtomicU64,
@@ -188,7 +210,7 @@ impl MemberLinks {
     ) -> Result<A, PeerRequestError> {
         let link = self.get(to).ok_or(PeerRequestError::NoResponse)?;
         if !kind.supported_by_all {
-            match link.accepts_unknown_calls.get() {
+            match link.first_report.get().map(|report| report.accepts_unknown_calls) {
                 Some(true) => {}
                 Some(false) => return Err(PeerRequestError::Unsupported),
                 None => return Err(PeerRequestError::NoResponse),
@@ -212,6 +234,15 @@ impl MemberLinks {
     /// Returns the connected members.
     pub fn connected(&self) -> BTreeSet<u64> {
         self.lock_links().keys().map(|id| id.0).collect()
+    }
+
+    /// Returns why the member listed at `address` is not connected, if an operator must fix the cause.
+    pub fn connect_failure(&self, address: &str) -> Option<ConnectFailure> {
+        self.0.connect_failures.lock().unwrap_or_else(PoisonError::into_inner).get(address).copied()
+    }
+
+    pub(super) fn set_connect_failures(&self, failures: HashMap<String, ConnectFailure>) {
+        *self.0.connect_failures.lock().unwrap_or_else(PoisonError::into_inner) = failures;
     }
 
     /// Delivers a response to its caller.
@@ -259,7 +290,6 @@ impl MemberLinks {
         let (queue, outbound) = SendQueue::new();
         let calls = Arc::new(Semaphore::new(MAX_CONCURRENT_CALLS));
         let closed = CancellationToken::new();
-        let (accepts_unknown_calls, accepts_attachments) = Default::default();
         let link = MemberLink {
             id,
             incarnation,
@@ -268,8 +298,7 @@ impl MemberLinks {
             closed,
             calls,
             presence: peer_guard,
-            accepts_unknown_calls,
-            accepts_attachments,
+            first_report: Arc::default(),
         };
         links.insert(id, link.clone());
         drop(links);
@@ -425,6 +454,7 @@ mod tests {
             applied: None,
             accepts_unknown_calls,
             accepts_attachments: accepts_unknown_calls,
+            accepts_address_checks: accepts_unknown_calls,
         };
         link.record_capabilities(&report(false));
         assert_eq!(

@@ -17,8 +17,17 @@ pub(super) const LAST_REFRESH_TIME: &str = "lastRefreshTime";
 pub struct MemberList {
     list: Arc<ArcSwap<Vec<Member>>>,
     own_member: Arc<Mutex<Member>>,
-    /// Other addresses under which this node has been listed.
-    aliases: Arc<Mutex<BTreeSet<String>>>,
+    /// Locked after `own_member`.
+    listing: Arc<Mutex<Listing>>,
+}
+
+/// What the other members are derived from.
+#[derive(Debug, Default)]
+struct Listing {
+    /// The last result of the lookup.
+    found: Vec<Member>,
+    /// Those of its addresses that lead to this node, although it does not advertise them.
+    aliases: BTreeSet<String>,
 }
 
 impl MemberList {
@@ -26,7 +35,7 @@ impl MemberList {
     pub fn new(host: &str, port: u16) -> Self {
         let this = Member::new(host, port, MemberState::Starting);
         let list = Arc::new(ArcSwap::from_pointee(vec![this.clone()]));
-        Self { list, own_member: Arc::new(Mutex::new(this)), aliases: Arc::default() }
+        Self { list, own_member: Arc::new(Mutex::new(this)), listing: Arc::default() }
     }
 
     /// Returns the shared list for readers.
@@ -64,42 +73,51 @@ impl MemberList {
         self.list.store(Arc::new(members));
     }
 
-    /// Records that `address` refers to this node, and removes it from the other members.
-    pub fn add_alias(&self, address: &str) {
-        let _writing = self.lock_own_member();
-        self.aliases().insert(address.to_owned());
-        let mut members = Vec::clone(&self.list.load());
-        let this = members.remove(0);
-        members.retain(|member| member.address != address);
-        members.insert(0, this);
-        self.list.store(Arc::new(members));
+    /// Records whether the listed `address` leads to this node, and so is not another member. Returns whether
+    /// that is a change.
+    pub(super) fn set_alias(&self, address: &str, is_alias: bool) -> bool {
+        let (this, mut listing) = (self.lock_own_member(), self.lock_listing());
+        let changed = if is_alias && listing.found.iter().any(|member| member.address == address) {
+            listing.aliases.insert(address.to_owned())
+        } else {
+            listing.aliases.remove(address)
+        };
+        if changed {
+            self.publish(&this, &listing);
+        }
+        changed
+    }
+
+    /// Returns the listed addresses that lead to this node, although it does not advertise them.
+    pub(super) fn aliases(&self) -> BTreeSet<String> {
+        self.lock_listing().aliases.clone()
     }
 
     /// Replaces the list with a lookup result. Remaining members keep their state.
     ///
     /// Returns whether the result included this node, which stays a member either way.
     pub fn replace_from_lookup(&self, found: &[FoundMember]) -> bool {
-        let this = self.lock_own_member();
-        let known: BTreeMap<String, Member> =
-            self.list.load().iter().map(|member| (member.address.clone(), member.clone())).collect();
-        let mut seen = self.aliases().clone();
-        seen.insert(this.address.clone());
-        let own_addresses = seen.clone();
-        let mut members = vec![this.clone()];
-        let mut includes_self = false;
-        for item in found {
-            let member = to_member(item, this.port);
-            includes_self |= own_addresses.contains(&member.address);
-            if seen.insert(member.address.clone()) {
-                let known = known.get(&member.address);
-                members.push(known.cloned().unwrap_or(member));
-            }
-        }
+        let (this, mut listing) = (self.lock_own_member(), self.lock_listing());
+        let found: Vec<Member> = found.iter().map(|item| to_member(item, this.port)).collect();
+        let is_listed = |address: &String| found.iter().any(|member| member.address == *address);
+        listing.aliases.retain(is_listed);
+        let includes_self = is_listed(&this.address) || !listing.aliases.is_empty();
+        listing.found = found;
+        self.publish(&this, &listing);
+        includes_self
+    }
+
+    fn publish(&self, this: &Member, listing: &Listing) {
+        let list = self.list.load();
+        let known: BTreeMap<&String, &Member> = list.iter().map(|member| (&member.address, member)).collect();
+        let mut seen: BTreeSet<&String> = listing.aliases.iter().chain([&this.address]).collect();
+        let others = listing.found.iter().filter(|member| seen.insert(&member.address));
+        let others = others.map(|member| known.get(&member.address).copied().unwrap_or(member));
+        let mut members: Vec<Member> = std::iter::once(this).chain(others).cloned().collect();
         members[1..].sort_by(|a, b| a.address.cmp(&b.address));
-        if *self.list.load().as_slice() != members {
+        if **list != members {
             self.list.store(Arc::new(members));
         }
-        includes_self
     }
 
     /// Returns the number of members in `found` other than this node.
@@ -148,8 +166,8 @@ impl MemberList {
         }
     }
 
-    fn aliases(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
-        self.aliases.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_listing(&self) -> std::sync::MutexGuard<'_, Listing> {
+        self.listing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_own_member(&self) -> std::sync::MutexGuard<'_, Member> {
@@ -195,10 +213,25 @@ mod tests {
         let listed = [found_member("localhost", Some(8848)), found_member("localhost", Some(8849))];
         assert!(!members.replace_from_lookup(&listed));
         assert_eq!(addresses(&members).len(), 3);
-        members.add_alias("localhost:8848");
+        assert!(members.set_alias("localhost:8848", true));
         assert_eq!(addresses(&members), ["127.0.0.1:8848", "localhost:8849"]);
         assert!(members.replace_from_lookup(&listed));
         assert_eq!((addresses(&members).len(), members.count_others(&listed)), (2, 1));
+    }
+
+    #[test]
+    fn alias_ends_when_withdrawn_or_no_longer_listed() {
+        let members = MemberList::new("n1", 8848);
+        let listed = [found_member("n2", None)];
+        members.replace_from_lookup(&listed);
+        assert!(members.set_alias("n2:8848", true) && members.set_alias("n2:8848", false));
+        assert_eq!(addresses(&members), ["n1:8848", "n2:8848"]);
+
+        members.set_alias("n2:8848", true);
+        members.replace_from_lookup(&[found_member("n3", None)]);
+        assert!(!members.set_alias("n2:8848", true), "the result of a dial that was in progress");
+        members.replace_from_lookup(&listed);
+        assert_eq!(addresses(&members), ["n1:8848", "n2:8848"]);
     }
 
     #[test]

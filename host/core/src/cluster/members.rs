@@ -151,6 +151,13 @@ impl MemberList {
         changed
     }
 
+    /// Records that `address` no longer leads to the member that was reached there.
+    pub fn forget_id(&mut self, address: &str) {
+        if let Some(peer) = self.peers.get_mut(address) {
+            peer.id = None;
+        }
+    }
+
     /// Records a failed report, and returns whether the member's state changed. A refused connection marks it
     /// DOWN at once.
     pub fn record_failure(&mut self, address: &str, reason: &str) -> bool {

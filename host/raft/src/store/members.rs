@@ -96,6 +96,18 @@ impl Store {
         })
     }
 
+    /// Changes the addresses of members in one step, so that they can swap them.
+    ///
+    /// # Errors
+    /// Returns [`MembershipError`] if the change is not committed.
+    pub fn move_members(
+        &self,
+        addresses: BTreeMap<u64, String>,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
+        let nodes = addresses.into_iter().map(|(id, address)| (id, Node::new(address))).collect();
+        Box::pin(self.change_membership(ChangeMembers::SetNodes(nodes)))
+    }
+
     fn has_member(&self, id: u64) -> bool {
         self.status().members.iter().any(|member| member.id == id)
     }

@@ -325,6 +325,7 @@ impl<M: SourceFactory> LookupTask<M> {
                 let lookup = &self.schedule.name;
                 tracing::warn!(lookup, error = reason, "member lookup failed; starting with the last list");
                 self.publish(&members);
+                self.last = Some(members);
                 self.progress.record_cached_start();
                 true
             }

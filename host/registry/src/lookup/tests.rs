@@ -139,7 +139,8 @@ async fn startup_without_source_uses_cached_list() {
     lookup.initial_lookup().await.unwrap();
     assert_eq!(restarted.addresses(), ["n1", "n2"]);
     assert!(lookup.progress.is_from_cache() && lookup.progress.failures() == 1);
-    restarted.script.responses.lock().unwrap().push_back(list(&["n1", "n3"], 50));
+    restarted.script.responses.lock().unwrap().extend([list(&[], 50), list(&["n1", "n3"], 50)]);
+    assert!(lookup.poll().await.is_err() && restarted.addresses() == ["n1", "n2"], "an empty list");
     lookup.poll().await.unwrap();
     assert!(!lookup.progress.is_from_cache() && restarted.addresses() == ["n1", "n3"]);
 }

@@ -1,0 +1,112 @@
+//! What this node has learned by dialing one address of the member list, and when it dials again.
+//!
+//! An address that is not the one that its node advertises leads there through DNS or a proxy, which may
+//! change at any time. Such an address is therefore checked again even while the node is connected.
+
+use super::links::ConnectFailure;
+use muster_core::cluster::NodeId;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Initial and maximum delay before reconnecting to a member.
+pub(super) const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+/// Interval between checks of an address that its node does not advertise.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Consecutive failed checks after which an address no longer counts as a second name of a node.
+const MAX_FAILED_CHECKS: u32 = 3;
+
+/// Error returned when dialing an address fails.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum DialError {
+    /// An operator must fix the cause.
+    #[error(transparent)]
+    Misconfigured(ConnectFailure),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl DialError {
+    pub(super) fn other(cause: impl std::fmt::Display) -> Self {
+        Self::Other(cause.to_string())
+    }
+}
+
+/// State of the connection attempts to one address.
+#[derive(Default)]
+pub(super) struct DialState {
+    /// The other member found at the address.
+    pub(super) id: Option<NodeId>,
+    /// Error of the last attempt.
+    pub(super) error: Option<DialError>,
+    failures: u32,
+    retry_at: Option<Instant>,
+    check_at: Option<Instant>,
+}
+
+impl DialState {
+    /// Returns whether to dial the address if its member is not connected.
+    pub(super) fn is_retry_due(&self, now: Instant) -> bool {
+        self.retry_at.is_none_or(|at| at <= now)
+    }
+
+    /// Returns whether to check where the address leads.
+    pub(super) fn is_check_due(&self, now: Instant) -> bool {
+        self.check_at.is_none_or(|at| at <= now)
+    }
+
+    /// Records that the address leads to the member `id`, or to this node.
+    pub(super) fn record_found(&mut self, now: Instant, id: Option<NodeId>) {
+        (self.id, self.error, self.failures) = (id, None, 0);
+        self.check_at = Some(now + CHECK_INTERVAL);
+    }
+
+    /// Delays the next connection, so that one that ends at once is not reopened in a loop.
+    pub(super) fn record_connection(&mut self, now: Instant) {
+        self.retry_at = Some(now + RETRY_BACKOFF.1);
+    }
+
+    /// Records a failed attempt. Returns whether its error differs from the previous one.
+    pub(super) fn record_failure(&mut self, now: Instant, error: &DialError) -> bool {
+        self.failures = self.failures.saturating_add(1);
+        let backoff = RETRY_BACKOFF.0 * 2_u32.pow(self.failures.min(10) - 1);
+        self.retry_at = Some(now + backoff.min(RETRY_BACKOFF.1));
+        self.check_at = Some(now + CHECK_INTERVAL);
+        self.error.replace(error.clone()).as_ref() != Some(error)
+    }
+
+    /// Returns whether the address must no longer count as a second name of the node once found there.
+    pub(super) fn is_overturned(&self) -> bool {
+        self.failures >= MAX_FAILED_CHECKS || self.connect_failure() == Some(ConnectFailure::WrongNode)
+    }
+
+    pub(super) fn connect_failure(&self) -> Option<ConnectFailure> {
+        match self.error {
+            Some(DialError::Misconfigured(failure)) => Some(failure),
+            Some(DialError::Other(_)) | None => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_does_not_delay_a_reconnection() {
+        let (mut state, now) = (DialState::default(), Instant::now());
+        state.record_found(now, Some(NodeId(2)));
+        assert!(state.is_retry_due(now) && !state.is_check_due(now));
+        assert!(state.is_check_due(now + CHECK_INTERVAL));
+    }
+
+    #[test]
+    fn second_name_is_overturned_by_repeated_failures_or_by_a_wrong_node() {
+        let (mut state, now) = (DialState::default(), Instant::now());
+        let fail = |_| (state.record_failure(now, &DialError::other("timeout")), state.is_overturned());
+        assert_eq!([(); 3].map(fail), [(true, false), (false, false), (false, true)]);
+        state.record_found(now, None);
+        assert!(!state.is_overturned());
+        state.record_failure(now, &DialError::Misconfigured(ConnectFailure::WrongNode));
+        assert!(state.is_overturned());
+    }
+}
