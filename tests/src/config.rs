@@ -35,6 +35,13 @@ impl Config {
         self.set(table, key, &serde_json::Value::from(value).to_string())
     }
 
+    /// Removes a key.
+    #[must_use]
+    pub fn unset(mut self, table: &str, key: &str) -> Self {
+        self.tables.entry(table.into()).or_default().remove(key);
+        self
+    }
+
     /// Replaces port 0 with a fixed port. With an OS-assigned port, the gRPC port derived from it may be in
     /// use, and either could be reassigned during a restart.
     #[must_use]

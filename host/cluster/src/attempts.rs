@@ -38,6 +38,8 @@ pub(super) struct DialState {
     pub(super) id: Option<NodeId>,
     /// Error of the last attempt.
     pub(super) error: Option<DialError>,
+    /// Position of the key that the node there last accepted.
+    pub(super) key: usize,
     failures: u32,
     retry_at: Option<Instant>,
     check_at: Option<Instant>,

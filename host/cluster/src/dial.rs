@@ -92,19 +92,28 @@ impl ClusterHub {
             && members.iter().any(|member| member.id != found.id && member.address == name)
     }
 
+    /// Connects and performs the handshake. The peer may know only one of this node's secrets.
     async fn connect(&self, address: &str) -> Result<Session, DialError> {
         let (host, port) = address.rsplit_once(':').ok_or_else(|| DialError::other("address has no port"))?;
         let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(PORT_OFFSET));
         let port =
             port.ok_or_else(|| DialError::other("the member port for this address is out of range"))?;
         let host = host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, port)).await.map_err(DialError::other)?;
-        stream.set_nodelay(true).map_err(DialError::other)?;
-        let hello = self.hello().await.map_err(DialError::Other)?;
-        match secure::initiate(stream, &self.options().psk, &hello).await {
-            Err(HandshakeError::Secret) => Err(DialError::Misconfigured(ConnectFailure::SecretMismatch)),
-            opened => opened.map_err(DialError::other),
+        let first = self.state().attempts.get(address).map_or(0, |attempt| attempt.key);
+        for (position, key) in self.options().psk.keys_from(first) {
+            let stream = TcpStream::connect((host, port)).await.map_err(DialError::other)?;
+            stream.set_nodelay(true).map_err(DialError::other)?;
+            let hello = self.hello().await.map_err(DialError::Other)?;
+            match secure::initiate(stream, key, &hello).await {
+                Ok(session) => {
+                    self.state().attempts.entry(address.to_owned()).or_default().key = position;
+                    return Ok(session);
+                }
+                Err(HandshakeError::Secret) => {}
+                Err(error) => return Err(DialError::other(error)),
+            }
         }
+        Err(DialError::Misconfigured(ConnectFailure::SecretMismatch))
     }
 
     /// Records that `address` leads to the member `id`, or with `None` to this node.

@@ -53,7 +53,7 @@ pub struct HubOptions {
     pub id: NodeId,
     /// This node's `ip:port` in the member list.
     pub address: String,
-    /// Pre-shared key for sessions.
+    /// Pre-shared keys for sessions.
     pub psk: Psk,
     /// Connections to the other members.
     pub links: MemberLinks,

@@ -28,25 +28,25 @@ const MIN_SECRET_BYTES: usize = 16;
 /// Maximum size of a reassembled message.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
-/// Error returned for an insecure shared secret.
+/// Error returned for an insecure shared secret. Names the setting.
 #[derive(Debug, thiserror::Error)]
 pub enum WeakSecret {
     /// The secret is short enough to guess.
     #[error(
-        "cluster.secret: must have at least {MIN_SECRET_BYTES} characters; generate one with `openssl \
-         rand -base64 32`"
+        "{0}: must have at least {MIN_SECRET_BYTES} characters; generate one with `openssl rand -base64 32`"
     )]
-    Short,
+    Short(&'static str),
     /// The secret is a published example.
-    #[error(
-        "cluster.secret: this value is a published example; generate a new one with `openssl rand -base64 32`"
-    )]
-    Sample,
+    #[error("{0}: this value is a published example; generate a new one with `openssl rand -base64 32`")]
+    Sample(&'static str),
 }
 
-/// The pre-shared key of all sessions.
+/// The key derived from one secret.
+pub(super) type Key = [u8; 32];
+
+/// The pre-shared keys of all sessions: that of the secret, and during a rotation that of the previous one.
 #[derive(Clone)]
-pub struct Psk(Arc<[u8; 32]>);
+pub struct Psk(Arc<[Key]>);
 
 impl std::fmt::Debug for Psk {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -55,21 +55,31 @@ impl std::fmt::Debug for Psk {
 }
 
 impl Psk {
-    /// Derives the key from the shared secret.
+    /// Derives the keys from the shared secrets.
     ///
     /// # Errors
     /// See [`WeakSecret`].
-    pub fn new(secret: &Secret) -> Result<Self, WeakSecret> {
-        let text = secret.reveal();
-        if text.len() < MIN_SECRET_BYTES {
-            return Err(WeakSecret::Short);
-        }
-        if is_well_known(text) {
-            return Err(WeakSecret::Sample);
-        }
-        let digest = Sha256::new().chain_update(b"muster member link\0").chain_update(text).finalize();
-        Ok(Self(Arc::new(digest.into())))
+    pub fn new(secret: &Secret, previous: Option<&Secret>) -> Result<Self, WeakSecret> {
+        let previous = previous.map(|previous| derive_key("cluster.previous-secret", previous));
+        let keys = std::iter::once(derive_key("cluster.secret", secret)).chain(previous);
+        keys.collect::<Result<_, _>>().map(Self)
     }
+
+    /// Returns all keys with their positions, beginning at position `first`.
+    pub(super) fn keys_from(&self, first: usize) -> impl Iterator<Item = (usize, &Key)> {
+        self.0.iter().enumerate().cycle().skip(first).take(self.0.len())
+    }
+}
+
+fn derive_key(setting: &'static str, secret: &Secret) -> Result<Key, WeakSecret> {
+    let text = secret.reveal();
+    if text.len() < MIN_SECRET_BYTES {
+        return Err(WeakSecret::Short(setting));
+    }
+    if is_well_known(text) {
+        return Err(WeakSecret::Sample(setting));
+    }
+    Ok(Sha256::new().chain_update(b"muster member link\0").chain_update(text).finalize().into())
 }
 
 /// The identity that each side sends in the handshake.
@@ -105,10 +115,10 @@ pub(super) enum HandshakeError {
 /// Performs the handshake on an outbound connection.
 pub(super) async fn initiate(
     mut stream: TcpStream,
-    psk: &Psk,
+    key: &Key,
     own_hello: &PeerHello,
 ) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
-    let mut noise = handshake_state(psk, true)?;
+    let mut noise = handshake_state(key, true)?;
     let mut buffer = vec![0; MAX_CHUNK_BYTES];
     let hello = serde_json::to_vec(own_hello).map_err(HandshakeError::PeerHello)?;
     let length = noise.write_message(&hello, &mut buffer).map_err(HandshakeError::Noise)?;
@@ -123,19 +133,18 @@ pub(super) async fn initiate(
     finish(stream, noise, &response)
 }
 
-/// Performs the handshake on an inbound connection.
+/// Performs the handshake on an inbound connection, with whichever key the peer uses.
 pub(super) async fn respond(
     mut stream: TcpStream,
     psk: &Psk,
     own_hello: &PeerHello,
 ) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
-    let mut noise = handshake_state(psk, false)?;
     let mut buffer = vec![0; MAX_CHUNK_BYTES];
     read_preamble(&mut stream).await?;
     stream.write_all(&PREAMBLE).await?;
     let first = read_chunk(&mut stream, &mut buffer).await?;
     let mut payload = vec![0; MAX_CHUNK_BYTES];
-    let length = noise.read_message(&first, &mut payload).map_err(|_| HandshakeError::Secret)?;
+    let (mut noise, length) = read_first_message(psk, &first, &mut payload)?;
     let hello: PeerHello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
     let own_hello = serde_json::to_vec(own_hello).map_err(HandshakeError::PeerHello)?;
     let length = noise.write_message(&own_hello, &mut buffer).map_err(HandshakeError::Noise)?;
@@ -144,9 +153,24 @@ pub(super) async fn respond(
     Ok((hello, reader, writer))
 }
 
-fn handshake_state(psk: &Psk, initiator: bool) -> Result<HandshakeState, HandshakeError> {
+/// Decrypts the initiator's message into `payload`. Returns the state of the key that fits, and the length.
+fn read_first_message(
+    psk: &Psk,
+    message: &[u8],
+    payload: &mut [u8],
+) -> Result<(HandshakeState, usize), HandshakeError> {
+    for key in psk.0.iter() {
+        let mut noise = handshake_state(key, false)?;
+        if let Ok(length) = noise.read_message(message, payload) {
+            return Ok((noise, length));
+        }
+    }
+    Err(HandshakeError::Secret)
+}
+
+fn handshake_state(key: &Key, initiator: bool) -> Result<HandshakeState, HandshakeError> {
     let build = || {
-        let builder = Builder::new(NOISE_PARAMS.parse()?).prologue(&PREAMBLE)?.psk(0, &psk.0)?;
+        let builder = Builder::new(NOISE_PARAMS.parse()?).prologue(&PREAMBLE)?.psk(0, key)?;
         if initiator { builder.build_initiator() } else { builder.build_responder() }
     };
     build().map_err(HandshakeError::Noise)
@@ -262,7 +286,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     fn psk(text: &str) -> Psk {
-        Psk::new(&Secret::new(text)).unwrap()
+        Psk::new(&Secret::new(text), None).unwrap()
     }
 
     fn hello(id: u64) -> PeerHello {
@@ -277,7 +301,7 @@ mod tests {
         let (first, other) = (psk(first), psk(other));
         let (own_hello, peer_hello) = (hello(1), hello(2));
         tokio::join!(
-            async { initiate(TcpStream::connect(address).await.unwrap(), &first, &own_hello).await },
+            async { initiate(TcpStream::connect(address).await.unwrap(), &first.0[0], &own_hello).await },
             async { respond(listener.accept().await.unwrap().0, &other, &peer_hello).await },
         )
     }
@@ -332,7 +356,10 @@ mod tests {
 
     #[test]
     fn short_secret_is_rejected() {
-        assert!(Psk::new(&Secret::new("short")).is_err());
+        let (short, long) = (Secret::new("short"), Secret::new("a secret of some length"));
+        let error = |secret, previous| Psk::new(secret, previous).unwrap_err().to_string();
+        assert!(error(&short, None).starts_with("cluster.secret: must have"));
+        assert!(error(&long, Some(&short)).starts_with("cluster.previous-secret: must have"));
         assert_eq!(format!("{:?}", psk("a secret of some length")), "Psk(hidden)");
     }
 }

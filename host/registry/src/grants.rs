@@ -200,8 +200,12 @@ impl PluginGrants {
 /// Returns the secrets referenced by the node's settings: those of the cluster, of access control, and of
 /// lookups and filters. API callers must not be able to send these to their own services.
 fn reserved_secrets(settings: &settings::Settings) -> BTreeSet<String> {
-    let own =
-        [&settings.cluster.secret, &settings.access.nacos_token_secret, &settings.access.bootstrap_password];
+    let own = [
+        &settings.cluster.secret,
+        &settings.cluster.previous_secret,
+        &settings.access.nacos_token_secret,
+        &settings.access.bootstrap_password,
+    ];
     let filters = settings.filters.iter().flat_map(|filter| filter.settings.values());
     let values = settings.lookup.settings.values().chain(filters).cloned();
     own.into_iter()

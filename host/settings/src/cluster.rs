@@ -10,6 +10,8 @@ use std::num::NonZeroUsize;
 pub struct MembershipSettings {
     /// The secret shared by all members: a literal or `secret:NAME`.
     pub secret: Option<Secret>,
+    /// A second secret, accepted and tried while the members change to a new one.
+    pub previous_secret: Option<Secret>,
     /// Address of the member port. Defaults to `http.bind` with its port plus 1001. Source: Nacos
     /// `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
     pub bind: Option<SocketAddr>,
@@ -21,8 +23,10 @@ pub struct MembershipSettings {
 impl MembershipSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let secret: Option<String> = section.optional("secret");
+        let previous_secret: Option<String> = section.optional("previous-secret");
         Self {
             secret: secret.as_deref().map(Secret::new),
+            previous_secret: previous_secret.as_deref().map(Secret::new),
             bind: section.optional("bind"),
             bootstrap_expect: section.optional("bootstrap-expect"),
         }

@@ -28,5 +28,6 @@ mod overview;
 mod plugin_restarts;
 mod plugins;
 mod rollouts;
+mod secret_rotation;
 mod seeds;
 mod snapshots;

@@ -39,10 +39,12 @@ pub(super) fn is_clustered(settings: &Settings) -> bool {
     settings.is_clustered()
 }
 
-/// Returns the key shared by the members; `None` on a standalone node.
+/// Returns the keys shared by the members; `None` on a standalone node.
 pub fn member_key(settings: &Settings, secrets: &SecretStore) -> Result<Option<Psk>, StartError> {
-    let secret = settings.cluster.secret.as_ref().filter(|_| is_clustered(settings));
-    secret.map(|secret| Ok(Psk::new(&secrets.resolve_reference(secret)?)?)).transpose()
+    let cluster = &settings.cluster;
+    let Some(secret) = cluster.secret.as_ref().filter(|_| is_clustered(settings)) else { return Ok(None) };
+    let previous = cluster.previous_secret.as_ref().map(|previous| secrets.resolve_reference(previous));
+    Ok(Some(Psk::new(&secrets.resolve_reference(secret)?, previous.transpose()?.as_ref())?))
 }
 
 /// Shared inputs of the startup steps.
