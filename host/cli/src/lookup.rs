@@ -1,7 +1,7 @@
 //! `muster lookup`: tries the lookup in each member's settings file, and switches to it.
 
 use super::node_api::NodeClient;
-use super::{Failure, escaped, exit, print_line, runtime};
+use super::{Failure, eprint_line, escaped, exit, print_line, runtime};
 use crate::output::{OutputArgs, rows};
 use http::Method;
 use serde_json::Value;
@@ -54,6 +54,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     if !output.print(&report).map_err(failed)? {
         print_members(members, kind.as_deref());
     }
+    warn_of_missing_files(members);
     match problem(&shown["refused"], members, kind.as_deref()) {
         Some(message) => Err(failed(message)),
         None => Ok(exit::OK),
@@ -77,6 +78,18 @@ fn print_members(members: &[Value], requested: Option<&str>) {
     let switched = members.iter().filter(|member| member["switched"] == true).count();
     if let Some(kind) = requested.filter(|_| switched > 0) {
         print_line(&format!("\nSwitched {switched} of {} members to {kind}.", members.len()));
+    }
+}
+
+fn warn_of_missing_files(members: &[Value]) {
+    let lacking = members.iter().filter(|member| member["lookup"]["lacksPluginFile"] == true);
+    let lacking: Vec<String> = lacking.map(|member| text(&member["member"])).collect();
+    if !lacking.is_empty() {
+        eprint_line(&format!(
+            "warning: the lookup's plugin is not in plugins.directory on {}. Copy its files there: without \
+             them, a member cannot start with an empty data directory.",
+            lacking.join(", ")
+        ));
     }
 }
 

@@ -124,6 +124,9 @@ components:
         running: {description: The lookup in use before the request., type: string}
         consecutiveFailures: {type: integer}
         configured: {description: The lookup in the settings file; null if that is invalid., type: [string, 'null']}
+        lacksPluginFile:
+          description: Whether the configured lookup is neither bundled nor in `plugins.directory`, so that the member could not start with an empty data directory.
+          type: boolean
         members: {description: The member list before the request., type: array, items: {type: string}}
         change:
           type: [object, 'null']

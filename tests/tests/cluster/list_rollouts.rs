@@ -1,6 +1,6 @@
 //! Rollouts of filters and lookups: a version that would change a list waits for an operator.
 
-use crate::lookup::{member_config, unused_address, wait_members};
+use crate::lookup::{fails_to_start, lookup_command, member_config, unused_address, wait_members};
 use muster_test_guests::component;
 use muster_tests::grpc::Grpc;
 use muster_tests::observe::listed_members;
@@ -222,4 +222,37 @@ fn lookup_that_changes_the_members_goes_live_only_when_accepted() {
     rollouts.command("accept");
     rollouts.wait_active(&accepted);
     nodes.iter().for_each(|node| wait_members(node, &[&all[0], &all[1], &all[2]], TIMEOUT));
+}
+
+#[test]
+fn installed_lookup_must_be_copied_for_a_start_with_an_empty_data_directory() {
+    let (source, (config, address)) = (HttpTarget::open(200), member_config());
+    source.set_body(&address);
+    let dir = TempDir::with_prefix("muster-lists-").expect("a temporary directory");
+    let config = with_plugins(config, &dir, "1s")
+        .set("cluster", "bootstrap-expect", "1")
+        .text("lookup", "type", "address-server")
+        .text("lookup.settings", "url", &format!("http://127.0.0.1:{}/", source.port));
+    let mut node = Node::with(config.clone());
+    let expect = |node: &Node, args: &[&str], warns: bool| {
+        let (code, text) = lookup_command(node, args);
+        let warning = format!("not in plugins.directory on {address}");
+        assert!(code == Some(0) && text.contains(&warning) == warns, "{args:?}: {code:?} {text}");
+    };
+    expect(&node, &["show"], false);
+    let rollouts = Rollouts { nodes: vec![&node], manifest: LOOKUP };
+    rollouts.wait_active(&rollouts.install("fetches_members"));
+
+    let config = config.text("lookup", "type", "guest");
+    node.write_settings(config.clone());
+    expect(&node, &["switch", "guest"], true);
+    let (_, log) = fails_to_start(&config.text("http", "bind", &unused_address()));
+    assert!(log.contains("copy its files into plugins.directory"), "{log}");
+
+    std::fs::write(dir.path().join("guest.toml"), LOOKUP).expect("written");
+    std::fs::write(dir.path().join("guest.wasm"), component("fetches_members")).expect("written");
+    expect(&node, &["show"], false);
+    node.stop();
+    node.delete_data();
+    node.start_again();
 }

@@ -72,7 +72,7 @@ fn temp_member_file() -> (TempDir, PathBuf) {
 }
 
 /// Starts a node that is expected to exit, and returns its exit code and output.
-fn fails_to_start(config: &Config) -> (Option<i32>, String) {
+pub(crate) fn fails_to_start(config: &Config) -> (Option<i32>, String) {
     let dir = TempDir::with_prefix("muster-node-").expect("a temporary directory");
     let mut process = Process::start(&mut command(config, dir.path()), None);
     let status = process.wait(START_DEADLINE);
@@ -316,7 +316,7 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
 }
 
 /// Runs `muster lookup` against `node`, and returns its exit code and all output.
-fn lookup_command(node: &Node, args: &[&str]) -> (Option<i32>, String) {
+pub(crate) fn lookup_command(node: &Node, args: &[&str]) -> (Option<i32>, String) {
     let mut command = std::process::Command::new(muster_tests::node::binary());
     command.arg("lookup").args(args).env("MUSTER_SERVER", format!("http://{}", node.addr));
     let output = command.output().expect("muster runs");

@@ -19,7 +19,11 @@ use tokio::time::Instant;
 #[derive(Debug, thiserror::Error)]
 pub enum LookupError {
     /// No such plugin.
-    #[error("lookup.type: unknown member lookup {kind:?}{hint}; available: {available}")]
+    #[error(
+        "lookup.type: unknown member lookup {kind:?}{hint}; available: {available}. If it is a plugin of \
+         your own, copy its files into plugins.directory: a node needs its lookup before it can fetch \
+         plugins from other members"
+    )]
     Unknown {
         /// The configured name.
         kind: String,

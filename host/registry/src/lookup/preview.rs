@@ -3,7 +3,7 @@
 use super::factory::read_settings;
 use super::plugin::{LookupGrants, LookupInput, member_address, unknown_lookup_error};
 use super::switch::{SWITCH_TIMEOUT, SwitchError};
-use crate::plugins::{PluginComponent, PluginsError};
+use crate::plugins::{self, PluginComponent, PluginsError};
 use crate::rollout::PluginSelection;
 use crate::secrets::SecretStore;
 use muster_base::member::{Member, MemberState};
@@ -28,6 +28,8 @@ pub(crate) struct LookupPreview {
     pub(super) consecutive_failures: u32,
     /// The lookup in the settings file; `None` if that is invalid.
     pub(super) configured: Option<String>,
+    /// Whether its plugin is only in the data directory, so that the member could not start with an empty one.
+    lacks_plugin_file: bool,
     /// The current member list.
     members: Vec<String>,
     /// How the configured lookup would change it; `None` if it failed.
@@ -99,12 +101,16 @@ impl LookupPreviewer {
 
     /// Reads the settings file and calls the lookup that it names.
     pub(super) async fn preview(&self) -> LookupPreview {
-        let mut configured = None;
+        let (mut configured, mut lacks_plugin_file) = (None, false);
         let attempt = async {
             let _running = self.running.lock().await;
             let (settings, secrets, selection) = read_settings(self.file.as_deref()).await?;
             configured = Some(settings.lookup.kind.clone());
-            self.try_lookup(&settings, &secrets, &selection).await
+            let change = self.try_lookup(&settings, &secrets, &selection).await?;
+            let identity = (PluginKind::MemberLookup, settings.lookup.kind);
+            let is_bundled = plugins::bundled()?.iter().any(|plugin| plugin.identity() == identity);
+            lacks_plugin_file = !is_bundled && !selection.has_file(&identity);
+            Ok(change)
         };
         let result = tokio::time::timeout(SWITCH_TIMEOUT, attempt).await;
         let result = result.unwrap_or(Err(SwitchError::TimedOut { after: SWITCH_TIMEOUT }));
@@ -113,6 +119,7 @@ impl LookupPreviewer {
         }
         LookupPreview {
             configured,
+            lacks_plugin_file,
             members: self.members.list().load().iter().map(|member| member.address.clone()).collect(),
             failure: result.as_ref().err().map(SwitchError::public_message),
             change: result.ok(),

@@ -69,7 +69,8 @@ async fn unknown_lookup_error_lists_the_known_ones() {
     let error = Node::start(&settings, &[]).await.unwrap_err().to_string();
     assert_eq!(
         error,
-        "lookup.type: unknown member lookup \"standalon\", did you mean \"standalone\"?; available: address-server, dns, file, kubernetes, standalone"
+        "lookup.type: unknown member lookup \"standalon\", did you mean \"standalone\"?; available: address-server, dns, file, kubernetes, standalone. \
+         If it is a plugin of your own, copy its files into plugins.directory: a node needs its lookup before it can fetch plugins from other members"
     );
 }
 
