@@ -121,6 +121,9 @@ impl Authenticator for AccessControl {
                 Err(AccessDenied::InvalidSignature)
             });
         }
+        if inner.store.is_withdrawn() {
+            return Some(Err(AccessDenied::Unverifiable));
+        }
         if let Some(token) = credentials.token {
             return Some(
                 self.authenticate_token(token).map(|owner| self.principal(owner.account, Some(owner.login))),
@@ -158,6 +161,10 @@ impl Authenticator for AccessControl {
 
     fn resume(&self, login: &Login, address: IpAddr) -> Result<Principal, LoginEnded> {
         let (inner, date) = (&*self.0, self.0.clock.date());
+        if inner.store.is_withdrawn() {
+            // It may have been revoked meanwhile. The client presents it again, at another member.
+            return Err(LoginEnded::Expired);
+        }
         let account = match &login.credential {
             Credential::Key(digest) => {
                 let entry = inner.accounts.key(digest).filter(|entry| !entry.is_expired(date));

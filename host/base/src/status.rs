@@ -6,10 +6,12 @@
 
 use crate::plugin_failures::PluginFailures;
 use arc_swap::ArcSwapOption;
+use muster_core::cluster::lag::Lag;
 use muster_core::switches::Switches;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use tokio::sync::watch;
 
 /// The status of a node. Source: Nacos `ServerStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,14 +65,9 @@ const NOT_READY_MESSAGE: &str = "naming not in readiness";
 pub struct StatusCondition(ArcSwapOption<String>);
 
 impl StatusCondition {
-    /// Marks the condition as met.
-    pub fn set_ok(&self) {
-        self.0.store(None);
-    }
-
-    /// Marks the condition as failed. `reason` is shown to operators.
-    pub fn set_failed(&self, reason: impl Into<String>) {
-        self.0.store(Some(Arc::new(reason.into())));
+    /// Marks the condition as failed if there is a `failure`, which is shown to operators, and as met otherwise.
+    pub fn set(&self, failure: Option<String>) {
+        self.0.store(failure.map(Arc::new));
     }
 
     /// Returns the failure reason, if any.
@@ -84,11 +81,14 @@ impl StatusCondition {
 pub struct NodeStatus {
     computed: AtomicU8,
     reason: ArcSwapOption<String>,
-    /// The durable data are complete and intact, though possibly stale. Otherwise the front ends reject
-    /// requests that need them.
+    lag: watch::Sender<Lag>,
+    /// The durable data are complete and intact, and the node has not withdrawn. Otherwise the front ends
+    /// reject requests that need them.
     pub data_loaded: StatusCondition,
-    /// The durable data have been up to date at least once since startup.
+    /// The durable data are loaded, and have been up to date at least once since startup.
     pub data_current: StatusCondition,
+    /// Nothing suggests that the durable data are stale now. Otherwise HTTP reads are marked.
+    pub data_fresh: StatusCondition,
     /// Durable writes are possible now.
     pub writes_possible: StatusCondition,
     /// Plugins that keep failing.
@@ -119,6 +119,27 @@ impl NodeStatus {
         self.reason.load_full()
     }
 
+    /// Sets whether the node is stuck behind the other members.
+    pub fn set_lag(&self, lag: Lag) {
+        self.lag.send_if_modified(|current| std::mem::replace(current, lag) != lag);
+    }
+
+    /// Returns whether the node is stuck behind the other members.
+    pub fn lag(&self) -> Lag {
+        *self.lag.borrow()
+    }
+
+    /// Returns whether the node leaves all its clients to the other members.
+    pub fn is_withdrawn(&self) -> bool {
+        self.lag() == Lag::Withdrawn
+    }
+
+    /// Waits until the node withdraws.
+    pub async fn withdrawn(&self) {
+        // The sender outlives this borrow, so waiting cannot fail.
+        let _ = self.lag.subscribe().wait_for(|lag| *lag == Lag::Withdrawn).await;
+    }
+
     /// Returns the readiness error, or `None` if the node is ready for clients.
     pub fn readiness_error(&self) -> Option<String> {
         if self.computed() != ServerStatus::Up {
@@ -130,7 +151,8 @@ impl NodeStatus {
     /// Returns the error for requests that need durable data, or `None` if the data are loaded.
     pub fn not_loaded_error(&self) -> Option<String> {
         let reason = self.data_loaded.failure()?;
-        Some(format!("the durable data of this node is not loaded: {reason}. Ask another member"))
+        let state = if self.is_withdrawn() { "out of date" } else { "not loaded" };
+        Some(format!("the durable data of this node is {state}: {reason}. Ask another member"))
     }
 
     /// Returns the status for operators, with each condition as `{"ok":BOOL,"reason":TEXT}`.
@@ -146,6 +168,8 @@ impl NodeStatus {
             "ready": condition(readiness_error),
             "dataLoaded": condition_json(&self.data_loaded),
             "dataCurrent": condition_json(&self.data_current),
+            "dataFresh": condition_json(&self.data_fresh),
+            "lag": self.lag(),
             "writesPossible": condition_json(&self.writes_possible),
         })
     }
@@ -180,10 +204,10 @@ mod tests {
         );
         assert_eq!((&report["dataCurrent"], &report["writesPossible"]), (&yes, &yes));
         status.set(ServerStatus::Up, None);
-        status.writes_possible.set_failed("no leader");
+        status.writes_possible.set(Some("no leader".into()));
         let report = status.to_json();
         assert_eq!((&report["ready"], &report["writesPossible"]), (&yes, &no("no leader")));
-        status.writes_possible.set_ok();
+        status.writes_possible.set(None);
         status.set(ServerStatus::Down, Some("no data".into()));
         assert_eq!(status.to_json()["ready"], no("no data"));
         assert_eq!(status.readiness_error().as_deref(), Some("naming not in readiness"));

@@ -1,7 +1,7 @@
 //! Client for a node's admin API.
 
 use super::identity::{self, CliIdentity};
-use super::{local_node, print_line};
+use super::{eprint_line, local_node, print_line};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
@@ -9,10 +9,12 @@ use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::SendRequest;
 use hyper::rt::{Read, Write};
 use hyper_util::rt::TokioIo;
+use muster_protocols::http::STALE_HEADER;
 use muster_trust::ship::{connector, http_client};
 use rustls::pki_types::ServerName;
 use serde_json::Value;
 use std::path::PathBuf;
+use std::sync::Once;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
@@ -279,6 +281,7 @@ async fn read_response<T>(
     (sender, connection): OpenConnection,
     read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, String>,
 ) -> Result<T, String> {
+    warn_if_stale(&response);
     let reading = async move {
         let value = read(response).await;
         drop(sender);
@@ -286,6 +289,17 @@ async fn read_response<T>(
     };
     let (value, ()) = tokio::join!(reading, connection);
     value
+}
+
+/// Warns once per command, however many requests it makes.
+fn warn_if_stale(response: &Response<Incoming>) {
+    static WARNED: Once = Once::new();
+    if let Some(reason) = response.headers().get(STALE_HEADER) {
+        let reason = excerpt(reason.as_bytes());
+        WARNED.call_once(|| {
+            eprint_line(&format!("muster: warning: this node's data may be out of date: {reason}"))
+        });
+    }
 }
 
 async fn send(

@@ -86,6 +86,9 @@ pub enum AccessDenied {
     /// A change has the session cookie, but not the header that proves its origin.
     #[error("a change that uses the session cookie needs the header X-Muster-Console: 1")]
     MissingConsoleHeader,
+    /// The node has withdrawn, so its users and keys may be out of date.
+    #[error("this node cannot verify credentials while its durable data is out of date. Ask another member")]
+    Unverifiable,
 }
 
 impl AccessDenied {
@@ -112,7 +115,8 @@ impl AccessDenied {
             | Self::RateLimited(_)
             | Self::NoAdministrator
             | Self::ForeignOrigin
-            | Self::MissingConsoleHeader => self.to_string(),
+            | Self::MissingConsoleHeader
+            | Self::Unverifiable => self.to_string(),
         }
     }
 
@@ -128,6 +132,7 @@ impl AccessDenied {
             Self::NoAdministrator => "no-administrator",
             Self::ForeignOrigin => "foreign-origin",
             Self::MissingConsoleHeader => "missing-header",
+            Self::Unverifiable => "unverifiable",
         }
     }
 }
@@ -220,6 +225,7 @@ fn lockout(
             authenticator.verify_later(credentials);
             None
         }
+        (Some(Err(AccessDenied::Unverifiable)), _) => None,
         (Some(Err(_)), _) => {
             let token = credentials.token.filter(|token| !token.starts_with(ANONYMOUS_TOKEN_PREFIX));
             token.map(|_| Lockout::InvalidToken)

@@ -167,6 +167,12 @@ pub enum ProposeError {
     /// The leader takes no more requests from this member for now. Nothing was written. Never sent between members.
     #[error("too many requests are waiting for the leader; nothing was written, try again later")]
     Overloaded,
+    /// The command was written, but this member lags and would not return it. Never sent between members.
+    #[error("committed as entry {index}, but this node lags and has not applied it; ask another member")]
+    NotApplied {
+        /// Log index.
+        index: u64,
+    },
     /// The command was refused with a reply that its caller does not expect. Never sent between members.
     #[error(
         "the command was refused with an unexpected reply ({reply:?}); check that all members run compatible releases"

@@ -63,6 +63,7 @@
 //!   leave only through [`Store::remove_member`]. A node with its own rows never joins another group.
 //! - Elections use pre-vote, and a leader that shuts down transfers leadership.
 //! - [`Store::join_state`] reports whether a node has caught up with the group since it joined.
+//! - [`Store::stall`] reports whether a node is behind the others and makes no progress.
 //! - On a follower, [`Store::propose`] forwards to the leader and waits until the write is applied locally.
 //!   Without a leader it returns [`ProposeError::NoLeader`] at its deadline.
 //! - Reads are local. After [`Store::read_barrier`] they include every acknowledged write.
@@ -101,5 +102,5 @@ pub use storage::file::fsyncs;
 pub use store::audit::AuditContext;
 pub use store::read::{GetError, HistoryPage, RowCheck};
 pub use store::{
-    Corruption, JoinState, MeasureError, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Store,
+    Corruption, JoinState, MeasureError, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Stall, Store,
 };

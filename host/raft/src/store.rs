@@ -7,6 +7,7 @@ mod audit_budget;
 mod cleanup;
 mod corruption;
 mod execute;
+mod lag;
 mod load_state;
 pub(crate) mod members;
 mod participation;
@@ -16,6 +17,7 @@ mod status;
 mod supervisor;
 
 pub use corruption::Corruption;
+pub use lag::Stall;
 pub use load_state::NotLoaded;
 pub use participation::JoinState;
 pub use status::{MeasureError, RaftRole, RaftStatus, ReplicationStatus};
@@ -40,6 +42,7 @@ use futures_util::future::BoxFuture;
 use muster_core::persist::{Command, Reply};
 use openraft::ChangeMembers;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -67,6 +70,10 @@ pub(crate) struct StoreInner {
     /// Set on permanent failure.
     pub(crate) failed: watch::Sender<Option<StoreFailure>>,
     pub(crate) join_state: watch::Sender<JoinState>,
+    /// Set while this member is stuck behind the others.
+    stall: ArcSwapOption<Stall>,
+    /// See [`Store::set_ready`].
+    is_ready: AtomicBool,
     pub(crate) install_space: InstallSpace,
     /// Background tasks; empty once shutting down.
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -134,6 +141,8 @@ impl Store {
                 fault: ArcSwapOption::empty(),
                 failed: watch::Sender::new(None),
                 join_state: watch::Sender::new(JoinState::NoGroup),
+                stall: ArcSwapOption::empty(),
+                is_ready: AtomicBool::new(false),
                 install_space: InstallSpace::default(),
                 tasks: Mutex::default(),
             }));
@@ -156,6 +165,7 @@ impl Store {
             let tasks = vec![
                 tokio::spawn(supervisor::supervise(Arc::downgrade(&store.0))),
                 tokio::spawn(supervisor::maintain(Arc::downgrade(&store.0))),
+                tokio::spawn(lag::watch(Arc::downgrade(&store.0), store.0.context.options.stall_timeout)),
                 tokio::spawn(abandoned_uploads::collect(Arc::downgrade(&store.0))),
                 tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),
                 tokio::spawn(audit_budget::run(Arc::downgrade(&store.0))),
@@ -177,8 +187,7 @@ impl Store {
 
     /// Writes `command`, forwarding it to the leader if needed.
     ///
-    /// On return the write is durable on a quorum, applied locally and published. A node that lags by more
-    /// than three seconds returns before applying it.
+    /// On return the write is durable on a quorum, applied locally and published.
     ///
     /// # Errors
     /// Each [`ProposeError`] variant says whether the command may have been written.
@@ -198,7 +207,10 @@ impl Store {
                 },
                 None => self.write_with_retry(&plain, started_at).await,
             }?;
-            self.wait_for_applied(written.index).await;
+            let remaining = self.0.context.options.propose_timeout.saturating_sub(started_at.elapsed());
+            if !self.wait_for_applied(written.index, remaining.max(peer_requests::CATCH_UP_TIMEOUT)).await {
+                return Err(ProposeError::NotApplied { index: written.index });
+            }
             Ok(written.reply)
         })
     }

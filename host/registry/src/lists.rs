@@ -4,7 +4,7 @@
 use crate::catalog::ServiceCatalog;
 use crate::encoded::{EncodedHosts, EncodedLists, InstanceIndices, apply_selection};
 use crate::filters::{FilterExplanation, PushFilters, SubscriberInfo};
-use crate::naming::PublishedServices;
+use crate::naming::{PublishedService, PublishedServices};
 use crate::wire;
 use muster_base::status::NodeStatus;
 use muster_core::ServiceKey;
@@ -55,6 +55,17 @@ impl ListBuilder {
         let is_live = |found: &ServiceSnapshot| found.ephemeral && !found.instances.is_empty();
         let is_served = self.published.get(key).is_some_and(|found| is_live(&found.snapshot));
         if is_served { Ok(()) } else { Err(NotCurrent(reason)) }
+    }
+
+    /// Like [`ListBuilder::ensure_current`], for all services.
+    pub(crate) fn ensure_all_current(&self) -> Result<(), NotCurrent> {
+        self.status.data_current.failure().map_or(Ok(()), |reason| Err(NotCurrent(reason)))
+    }
+
+    /// Returns a service whose instances are all known, or `None` if it is known not to exist.
+    pub(crate) fn current(&self, key: &ServiceKey) -> Result<Option<Arc<PublishedService>>, NotCurrent> {
+        self.ensure_current(key)?;
+        Ok(self.published.get(key))
     }
 
     /// Returns when the protection threshold applies.

@@ -1,8 +1,8 @@
-//! The requests that a member serves before its durable data is loaded.
+//! The requests that a member serves before its durable data is loaded, or after it has withdrawn.
 //!
-//! The front ends refuse every other request until then, so that a member with a new disk or with corrupt
-//! data never reports that something does not exist. A new route or gRPC request is also refused unless it is
-//! added here.
+//! The front ends refuse every other request, so that a member with a new disk, or with corrupt or stale data,
+//! never reports that something does not exist. A new route or gRPC request is also refused unless it is added
+//! here.
 
 use muster_core::access::{AccessRequirement, ResourceKind};
 

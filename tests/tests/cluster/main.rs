@@ -31,3 +31,4 @@ mod rollouts;
 mod secret_rotation;
 mod seeds;
 mod snapshots;
+mod stale;

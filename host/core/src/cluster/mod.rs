@@ -10,6 +10,7 @@
 //! the members end up equal.
 
 pub mod agreement;
+pub mod lag;
 pub mod ledger;
 pub mod members;
 pub mod message;

@@ -29,11 +29,19 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 impl GrpcServer {
     /// Periodically retries unacknowledged requests and closes dead connections.
     pub(super) async fn sweep_connections(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
+        let mut was_withdrawn = false;
         loop {
             tokio::select! {
                 () = tokio::time::sleep(SWEEP_INTERVAL) => {}
                 () = stop.cancelled() => return Ok(()),
             }
+            let is_withdrawn = self.status.is_withdrawn();
+            if is_withdrawn && !was_withdrawn {
+                // Unlike closing, this lets a client keep its instances here until another member takes it.
+                let clients = self.reload(0, None);
+                tracing::info!(clients, "asked all clients to reconnect to other members");
+            }
+            was_withdrawn = is_withdrawn;
             let (now, is_loaded) = (self.clock.now(), self.status.data_loaded.failure().is_none());
             for connection in self.connections.all() {
                 for sent in connection.take_overdue(now, ACK_TIMEOUT) {

@@ -113,6 +113,10 @@ async fn dispatch(
         return Err(HandlerError::Generic(failure));
     }
     let Some(route) = route else {
+        // An SDK whose server check fails connects to the next member.
+        if let Some(reason) = server.status.not_loaded_error().filter(|_| server.status.is_withdrawn()) {
+            return Err(HandlerError::Generic(GrpcFailure::with_error_code(codes::STARTING, reason)));
+        }
         let check = ServerCheck { connection_id: &connection.id, support_ability_negotiation: true };
         return Ok(Payload::json("ServerCheckResponse", &SuccessBody::new(check)).into());
     };

@@ -14,12 +14,13 @@ use super::router::{
     ApiVersion, HttpFuture, Invocation, LongPollFuture, Route, RouteFamily, RouteMatch, Router,
 };
 use super::settings::FrontendSettings;
+use super::staleness;
 use crate::access::{self, AccessDenied};
 use crate::rate_limit;
 use bytes::Bytes;
 use http::header::{ALLOW, RETRY_AFTER};
 use http::request::Parts;
-use http::{Request, StatusCode};
+use http::{Method, Request, StatusCode};
 use muster_base::status::NodeStatus;
 use muster_core::access::{AccessRequirement, Lockout, Principal};
 use std::net::{IpAddr, SocketAddr};
@@ -132,7 +133,7 @@ impl HttpFrontend {
                 let Some(reply) = reply else {
                     return Err(Box::new(PendingRequest { route: route.clone(), peer, head, body, started }));
                 };
-                (&route.stats, reply)
+                (&route.stats, staleness::mark(&self.status, route, head.method == Method::GET, reply))
             }
             RouteMatch::WrongMethod(family) => {
                 let mut reply =
@@ -158,7 +159,9 @@ impl HttpFrontend {
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let (route, started) = (pending.route.clone(), pending.started);
+        let is_read = pending.head.method == Method::GET;
         let record = |reply: HttpResponse| {
+            let reply = staleness::mark(&self.status, &route, is_read, reply);
             route.stats.record(reply.status(), started.elapsed());
             reply
         };
@@ -181,7 +184,11 @@ impl HttpFrontend {
             HandlerOutput::LongPoll(long_poll) => long_poll,
         };
         owed.set(false);
-        record(long_poll.await)
+        record(tokio::select! {
+            biased;
+            reply = long_poll => reply,
+            reply = staleness::refuse_on_withdrawal(&self.status, &route) => reply,
+        })
     }
 
     /// Strips the context path. Returns `None` for a path outside it.
@@ -210,9 +217,13 @@ impl HttpFrontend {
     }
 
     /// Converts a denial to an error. Users and keys are durable data: until they are loaded, an unknown
-    /// caller may be valid.
+    /// caller may be valid. A withdrawn node still asks an anonymous caller to authenticate, upon which the
+    /// local CLI signs with the key file.
     fn denial(&self, denied: AccessDenied, route: &Route) -> ApiError {
-        self.not_loaded().unwrap_or_else(|| ApiError::unmet(denied, route.requirement))
+        let is_certain = self.status.is_withdrawn() && denied == AccessDenied::Unauthenticated;
+        self.not_loaded()
+            .filter(|_| !is_certain)
+            .unwrap_or_else(|| ApiError::unmet(denied, route.requirement))
     }
 
     /// Handles a request without a body, unless the handler or password verification must wait.

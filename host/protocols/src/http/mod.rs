@@ -23,6 +23,7 @@ pub mod reply;
 pub mod router;
 mod server;
 mod settings;
+mod staleness;
 pub mod stream;
 
 pub use auditor::{Auditor, Unchanged};
@@ -37,6 +38,7 @@ pub use page::{PageRequest, page, required_page};
 pub use router::{HttpFuture, HttpResult, HttpRouteTable, HttpRoutes, RouteHandler, Router};
 pub use server::serve;
 pub use settings::{ApiCompatibility, FrontendSettings, HttpLimits};
+pub use staleness::STALE_HEADER;
 
 /// Creates a [`RouteHandler`] from an async function that takes a [`HttpCall`] and any extra arguments.
 #[macro_export]

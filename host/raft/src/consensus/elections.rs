@@ -156,8 +156,9 @@ impl ElectionDriver {
             }
             let (network, node_state) = (self.network.clone(), self.node_state.clone());
             heartbeats.spawn(async move {
-                if let Ok(RaftResponse::Heartbeat(report)) =
-                    network.request(id, RaftRequest::Heartbeat { term }, ELECTION_TIMEOUT).await
+                if let Ok(RaftResponse::Heartbeat(report)) = network
+                    .request(id, RaftRequest::Heartbeat { term, progress: None }, ELECTION_TIMEOUT)
+                    .await
                 {
                     node_state.record_report(id, report);
                 }
@@ -225,7 +226,7 @@ impl ElectionDriver {
             let metrics = self.metrics.borrow();
             (metrics.current_term, metrics.last_applied.map(|id| id.index))
         };
-        if term >= current_term {
+        if term >= current_term.max(1) {
             self.node_state.record_leader_contact();
         }
         MemberReport {
@@ -233,6 +234,7 @@ impl ElectionDriver {
             applied,
             level: MAX_COMMAND_LEVEL,
             spare: Some(self.node_state.spare_bytes()),
+            is_current: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Shared state of this member and the latest reports of its peers, readable without querying Raft.
 
+use crate::consensus::peer_progress::PeerProgress;
 use crate::consensus::snapshot_progress::TransferLog;
 use crate::consensus::tie_break::Candidacy;
 use crate::membership::identity::IdentityRejection;
@@ -39,6 +40,9 @@ pub(crate) struct MemberReport {
     /// Free bytes above the reserve; older releases omit it.
     #[serde(default)]
     pub(crate) spare: Option<u64>,
+    /// Set in the response to a progress report, except by older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) is_current: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -50,6 +54,9 @@ pub(crate) struct NodeState {
     candidacy: Mutex<Candidacy>,
     /// Progress of the incoming snapshot.
     snapshot_transfer: Mutex<TransferLog>,
+    peer_progress: PeerProgress,
+    /// Whether the latest entries or snapshot chunk from the leader did not fit on the disk.
+    declined_data: AtomicBool,
     /// Peers that reject this member. It does not participate while there are any.
     rejections: Mutex<BTreeMap<NodeId, IdentityRejection>>,
     /// Whether peers have had the chance to reject this member.
@@ -78,6 +85,8 @@ impl NodeState {
             last_leader_contact: Mutex::new(Instant::now()),
             candidacy: Mutex::default(),
             snapshot_transfer: Mutex::default(),
+            peer_progress: PeerProgress::default(),
+            declined_data: AtomicBool::new(false),
             rejections: Mutex::default(),
             introduced: AtomicBool::new(introduced),
             loaded: AtomicBool::new(false),
@@ -109,6 +118,20 @@ impl NodeState {
 
     pub(crate) fn snapshot_transfer(&self) -> MutexGuard<'_, TransferLog> {
         self.snapshot_transfer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn peer_progress(&self) -> &PeerProgress {
+        &self.peer_progress
+    }
+
+    /// Records whether data from the leader `fits` on the disk, and returns that.
+    pub(crate) fn accept_data_if(&self, fits: bool) -> bool {
+        self.declined_data.store(!fits, Ordering::Release);
+        fits
+    }
+
+    pub(crate) fn has_declined_data(&self) -> bool {
+        self.declined_data.load(Ordering::Acquire)
     }
 
     pub(crate) fn record_report(&self, member: NodeId, report: MemberReport) {

@@ -5,6 +5,7 @@ pub(crate) mod engine;
 pub(crate) mod member_state;
 pub(crate) mod network;
 pub(crate) mod options;
+pub(crate) mod peer_progress;
 pub(crate) mod proposer;
 pub(crate) mod snapshot_progress;
 pub(crate) mod state_machine;

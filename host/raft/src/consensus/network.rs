@@ -6,6 +6,7 @@
 #![allow(clippy::result_large_err, reason = "openraft's error type")]
 
 use crate::consensus::member_state::MemberReport;
+use crate::consensus::peer_progress::ProgressReport;
 use crate::consensus::snapshot_progress::{Chunk, TransferLog};
 use crate::error::ProposeError;
 use crate::failures::FailureKind;
@@ -91,10 +92,13 @@ pub(crate) enum RaftRequest {
     Write(EncodedCommand),
     /// Asks for the index that a linearizable read must wait for.
     ReadIndex,
-    /// Heartbeat of the leader of that term; see `elections`.
+    /// Heartbeat of the leader of that term; see `elections`. Any member may send one with term 0.
     #[serde(rename = "sign")]
     Heartbeat {
         term: u64,
+        /// The sender's progress; older releases ignore it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        progress: Option<ProgressReport>,
     },
     /// Asks whether the receiver would vote for a log ending at `last`.
     #[serde(rename = "canvass")]
@@ -215,7 +219,11 @@ impl Network {
     pub(crate) async fn ping(&self, target: NodeId, timeout: Duration) -> bool {
         // No leader has term 0, so this changes nothing there.
         let group = self.group.get().unwrap_or_else(RaftGroupId::generate);
-        let request = RaftEnvelope { group, body: RaftRequest::Heartbeat { term: 0 }, snapshot_bytes: None };
+        let request = RaftEnvelope {
+            group,
+            body: RaftRequest::Heartbeat { term: 0, progress: None },
+            snapshot_bytes: None,
+        };
         let (Some(transport), Ok(request)) = (&self.transport, serde_json::value::to_raw_value(&request))
         else {
             return false;

@@ -18,7 +18,7 @@ pub(crate) struct Chunk {
 }
 
 impl Chunk {
-    fn end(self) -> u64 {
+    pub(crate) fn end(self) -> u64 {
         self.offset.saturating_add(self.len as u64)
     }
 }

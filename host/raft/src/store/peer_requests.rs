@@ -1,6 +1,7 @@
 //! Serves peer requests, and forwards writes and read barriers to the leader.
 
 use crate::consensus::engine::RaftEngine;
+use crate::consensus::member_state::MemberReport;
 use crate::consensus::network::{
     CallError, CommittedWrite, PeerCallError, RaftEnvelope, RaftRequest, RaftResponse,
 };
@@ -16,8 +17,8 @@ use serde_json::value::RawValue;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Maximum wait for a committed write to be applied locally. After that the caller may read stale rows.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for a committed entry to be applied locally.
+pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for the leader to confirm its leadership.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -115,18 +116,15 @@ impl Store {
                 let total =
                     snapshot_bytes.unwrap_or(request.offset.saturating_add(request.data.len() as u64));
                 let path = &self.0.context.options.path;
-                if node_state.is_low_on_space()
-                    || !self.0.install_space.snapshot_fits(path, request.offset, total)
-                {
+                let fits = !node_state.is_low_on_space()
+                    && self.0.install_space.snapshot_fits(path, request.offset, total);
+                if !node_state.accept_data_if(fits) {
                     return RaftResponse::DiskFull;
                 }
                 let (offset, len) = (request.offset, request.data.len());
-                node_state.snapshot_transfer().received(Chunk {
-                    offset,
-                    len,
-                    is_last: request.done,
-                    total: snapshot_bytes,
-                });
+                let chunk = Chunk { offset, len, is_last: request.done, total: snapshot_bytes };
+                node_state.snapshot_transfer().received(chunk);
+                node_state.peer_progress().record_chunk(chunk);
                 RaftResponse::Snapshot(raft.install_snapshot(request).await)
             }
             RaftRequest::Write(command) => {
@@ -144,8 +142,15 @@ impl Store {
                 })
             }
             RaftRequest::ReadIndex => RaftResponse::ReadIndex(self.local_read_index().await),
-            RaftRequest::Heartbeat { term } => {
-                RaftResponse::Heartbeat(engine.elections.handle_heartbeat(term))
+            RaftRequest::Heartbeat { term, progress } => {
+                let is_current = progress.map(|progress| {
+                    node_state.peer_progress().record_report(progress);
+                    self.progress_report().is_current
+                });
+                RaftResponse::Heartbeat(MemberReport {
+                    is_current,
+                    ..engine.elections.handle_heartbeat(term)
+                })
             }
             RaftRequest::PreVote { last, by } => {
                 RaftResponse::PreVote(engine.elections.handle_pre_vote(last, by))
@@ -167,7 +172,8 @@ impl Store {
         request: AppendEntriesRequest<TypeConfig>,
         size: usize,
     ) -> RaftResponse {
-        if request.entries.is_empty() || self.0.context.node_state.has_space_for(size) {
+        let node_state = &self.0.context.node_state;
+        if request.entries.is_empty() || node_state.accept_data_if(node_state.has_space_for(size)) {
             return RaftResponse::Append(engine.raft.append_entries(request).await);
         }
         let prev_log_id = request.prev_log_id;
@@ -214,17 +220,15 @@ impl Store {
         }
     }
 
-    /// Waits, with a timeout, until entry `index` is applied locally.
-    pub(crate) async fn wait_for_applied(&self, index: u64) -> bool {
-        if self.0.context.node_state.is_low_on_space() || self.0.fault.load().is_some() {
-            // Freeing disk space may take arbitrarily long.
-            return self.status().last_applied >= Some(index);
-        }
+    /// Waits until entry `index` is applied locally, and returns whether it is. A withdrawn member does not
+    /// wait.
+    pub(crate) async fn wait_for_applied(&self, index: u64, timeout: Duration) -> bool {
         let mut metrics = self.0.engine.load().metrics.clone();
-        let applied = metrics.wait_for(|metrics| {
-            metrics.running_state.is_err() || metrics.last_applied.map(|id| id.index) >= Some(index)
-        });
-        tokio::time::timeout(CATCH_UP_TIMEOUT, applied).await.is_ok_and(|waited| waited.is_ok())
+        let applied = metrics.wait_for(|metrics| metrics.last_applied.map(|id| id.index) >= Some(index));
+        let timeout = if self.is_withdrawn() { Duration::ZERO } else { timeout };
+        // If Raft has stopped, its metrics may lack the last entries that it published.
+        tokio::time::timeout(timeout, applied).await.is_ok_and(|waited| waited.is_ok())
+            || self.0.context.publisher.last() >= index
     }
 
     /// Waits until this node has applied every write acknowledged on any node before the call.
@@ -248,7 +252,9 @@ impl Store {
                 }
             };
             match index {
-                Some(index) if !self.wait_for_applied(index).await => Err(ProposeError::Timeout { after }),
+                Some(index) if !self.wait_for_applied(index, CATCH_UP_TIMEOUT).await => {
+                    Err(ProposeError::Timeout { after })
+                }
                 _ => Ok(()),
             }
         })

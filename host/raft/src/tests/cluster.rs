@@ -2,7 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "a sleeping thread simulates a disk stall")]
 
 use super::mock_network::{ConnectTask, TestNetwork, TestTransport};
-use crate::{CommittedChanges, ProposeError, RaftOptions, RaftRole, Store};
+use crate::{CommittedChanges, NotLoaded, ProposeError, RaftOptions, RaftRole, Store};
 use muster_core::persist::{Command, MemoryRows, Row, RowChange, RowKey};
 use muster_core::{Instance, ServiceKey};
 use std::collections::BTreeMap;
@@ -34,6 +34,17 @@ pub(super) struct Member {
 
 impl Member {
     pub(super) async fn start(network: &MemoryNetwork, directory: &Path, id: u64) -> Self {
+        Self::start_with(network, directory, id, RaftOptions::default(), 1_000).await
+    }
+
+    /// Starts a member that stops applying entries once `capacity` changes are unread.
+    async fn start_with(
+        network: &MemoryNetwork,
+        directory: &Path,
+        id: u64,
+        options: RaftOptions,
+        capacity: usize,
+    ) -> Self {
         let options = RaftOptions {
             path: directory.join(format!("{id}.redb")),
             node_id: Some(id),
@@ -41,9 +52,9 @@ impl Member {
             bootstrap: id == 1,
             snapshot_after: 20,
             keep_entries: 3,
-            ..RaftOptions::default()
+            ..options
         };
-        let (sender, committed) = mpsc::channel(1_000);
+        let (sender, committed) = mpsc::channel(capacity);
         let transport = Arc::new(TestTransport(network.net.clone(), id));
         let (store, initial) = Store::open_with_transport(Some(transport), options, sender).await.unwrap();
         network.net.add_store(id, &store);
@@ -427,6 +438,43 @@ async fn short_disk_stall_causes_no_election() {
     let terms = members.iter().map(|member| member.store.status().term);
     assert_eq!(terms.collect::<Vec<_>>(), [term; 3]);
     for member in members {
+        member.stop(&network).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_that_cannot_apply_entries_withdraws_and_acknowledges_no_write() {
+    let directory = tempfile::tempdir().unwrap();
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
+    let first = Member::start(&network, directory.path(), 1).await;
+    let second = Member::start(&network, directory.path(), 2).await;
+    let options = RaftOptions { stall_timeout: Duration::from_secs(2), ..RaftOptions::default() };
+    let mut stuck = Member::start_with(&network, directory.path(), 3, options, 1).await;
+    for id in [2, 3] {
+        first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
+    }
+    let wait_until = async |what: &str, is_met: &dyn Fn() -> bool| {
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+        while !is_met() {
+            assert!(tokio::time::Instant::now() < deadline, "the member never {what}");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let store = stuck.store.clone();
+    wait_until("loads", &|| store.check_loaded().is_ok()).await;
+    write(&first.store, &mut model, "unread").await;
+    wait_until("stalls", &|| store.stall().is_some()).await;
+    assert_eq!(store.check_loaded(), Ok(()), "no other member is ready");
+
+    second.store.set_ready(true);
+    wait_until("withdraws", &|| matches!(store.check_loaded(), Err(NotLoaded::Withdrawn(_)))).await;
+    let command = Command::DeleteService { service: ServiceKey::new("", "", "none") };
+    let response = store.propose(command).await;
+    assert!(matches!(response, Err(ProposeError::NotApplied { .. })), "{response:?}");
+
+    stuck.wait_for_rows(&model).await;
+    wait_until("recovers", &|| store.stall().is_none()).await;
+    for member in [first, second, stuck] {
         member.stop(&network).await;
     }
 }

@@ -229,6 +229,7 @@ fn catalog_instances(call: &Call<'_>) -> HttpResult {
     let page = forms::required_page(call)?;
     let healthy = call.params.flag("healthyOnly", call.bool_syntax())?;
     let enabled = call.params.flag("enabledOnly", call.bool_syntax())?;
+    call.app.lists.ensure_current(&key)?;
     let snapshot = service::existing(call, &key)?;
     let matches = |expected: Option<bool>, actual: bool| expected.is_none_or(|expected| expected == actual);
     let mut found: Vec<_> = snapshot.instances.iter().cloned().collect();

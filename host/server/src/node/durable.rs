@@ -2,6 +2,7 @@
 
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
+use muster_core::cluster::lag::Lag;
 use muster_raft::{JoinState, ProposeError, RaftRole, RaftStatus, Store};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,21 +26,21 @@ pub(super) fn spawn_status_updates(tasks: &Tasks, store: Store, status: Arc<Node
 }
 
 pub(super) fn update_status(store: &Store, status: &NodeStatus) {
+    let (raft, stall) = (store.status(), store.stall());
+    let lag = stall.as_ref().map(|stall| stall.lag).unwrap_or_default();
     // Read in this order, because current data is always loaded.
     let not_current = not_current_reason(&store.join_state().borrow());
     let not_loaded = store.check_loaded().err().map(|error| error.to_string());
-    match &not_loaded {
-        None => status.data_loaded.set_ok(),
-        Some(reason) => status.data_loaded.set_failed(reason),
-    }
-    match not_current.or(not_loaded) {
-        None => status.data_current.set_ok(),
-        Some(reason) => status.data_current.set_failed(reason),
-    }
-    match unwritable_reason(store.is_writable().err(), &store.status()) {
-        None => status.writes_possible.set_ok(),
-        Some(reason) => status.writes_possible.set_failed(reason),
-    }
+    // A withdrawn node knows better why it has not caught up.
+    let not_current = not_current.filter(|_| lag != Lag::Withdrawn).or_else(|| not_loaded.clone());
+    let stuck = || stall.as_ref().map(ToString::to_string);
+    let no_leader = || raft.leader.is_none().then(|| "it is not in contact with a leader".to_owned());
+    status.data_fresh.set(stuck().or_else(|| not_current.clone()).or_else(no_leader));
+    status.data_current.set(not_current);
+    status.data_loaded.set(not_loaded);
+    status.writes_possible.set(unwritable_reason(store.is_writable().err(), &raft).or_else(stuck));
+    status.set_lag(lag);
+    store.set_ready(status.readiness_error().is_none());
 }
 
 /// Explains to operators why writes fail, with more detail than clients get.

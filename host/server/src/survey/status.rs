@@ -1,6 +1,7 @@
 //! A member's report, and the parts of its status that the survey reads. Older releases omit some.
 
 use muster_core::Millis;
+use muster_core::cluster::lag::Lag;
 use muster_core::cluster::{MemberState, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -114,15 +115,6 @@ pub(crate) struct PluginFailures {
     pub(crate) total: usize,
     /// Parsed one by one, since a newer release may have further kinds.
     pub(crate) items: Vec<Value>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Lag {
-    #[default]
-    None,
-    Serving,
-    Withdrawn,
 }
 
 /// The server certificate of a port.

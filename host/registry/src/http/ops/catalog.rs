@@ -60,13 +60,16 @@ fn is_protection_triggered(snapshot: &ServiceSnapshot) -> bool {
 /// Returns a page of the services of a namespace that match the name parameters (N143).
 ///
 /// # Errors
-/// A name parameter is not a valid pattern, or the node is too busy to search.
+/// A name parameter is not a valid pattern, the node is too busy to search, or its instances are not up to date.
 pub(crate) async fn services(
     call: &Call<'_>,
     page: PageRequest,
     skip_empty: bool,
     with_hosts: bool,
 ) -> Result<(usize, ServiceList), ApiError> {
+    if with_hosts {
+        call.app.lists.ensure_all_current()?;
+    }
     let search = ServiceSearch {
         namespace: Some(forms::namespace(call).to_owned()),
         group: None,
@@ -229,7 +232,7 @@ pub(crate) fn instances_of_cluster(
     cluster: &str,
 ) -> Result<Vec<Arc<Instance>>, ApiError> {
     let missing = |text| ApiError::coded(StatusCode::NOT_FOUND, codes::SERVER_ERROR, text);
-    let published = call.app.published().get(service);
+    let published = call.app.lists.current(service)?;
     let published =
         published.ok_or_else(|| missing(format!("service {} is not found!", service.grouped())))?;
     let is_in_cluster = |instance: &&Arc<Instance>| *instance.cluster == *cluster;

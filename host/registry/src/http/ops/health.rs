@@ -14,7 +14,7 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
     let (ip, port) = forms::address(call)?;
     let healthy = healthy(call)?;
     let cluster = forms::cluster(call);
-    let published = call.app.published().get(&service);
+    let published = call.app.lists.current(&service)?;
     let metadata = published.as_ref().and_then(|published| published.snapshot.metadata.as_ref());
     let check = call.app.published().check_rules().select(&service, cluster, metadata.map(AsRef::as_ref));
     if published.is_none() || !check.settings.checker.is_none() {

@@ -60,7 +60,7 @@ pub(crate) async fn deregister(call: &Call<'_>) -> Result<(), ApiError> {
 /// Fails for an unknown service (N067), and for a new persistent instance at a denied address.
 pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
     let (service, instance) = forms::instance(call)?;
-    let Some(published) = call.app.published().get(&service) else {
+    let Some(published) = call.app.lists.current(&service)? else {
         let text =
             format!("service not found, namespace: {}, service: {}", service.namespace(), service.grouped());
         return Err(ApiError::bad_request(codes::INSTANCE_ERROR, text));
@@ -98,8 +98,7 @@ pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), Ap
 pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Instance>, ApiError> {
     let (ip, port) = forms::address(call)?;
     let cluster = forms::cluster(call);
-    let published = call.app.published().get(service);
-    call.app.lists.ensure_current(service)?;
+    let published = call.app.lists.current(service)?;
     let Some(published) = published.filter(|published| !published.snapshot.instances.is_empty()) else {
         let text = format!("no ips found for cluster {cluster} in service {}", service.grouped());
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
@@ -325,7 +324,7 @@ pub(crate) enum BatchEdit {
 pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<BatchResult, ApiError> {
     let service = forms::service(call)?;
     let metadata = forms::metadata(Some(call.params.required("metadata")?))?;
-    let published = call.app.published().get(&service);
+    let published = call.app.lists.current(&service)?;
     let entries = forms::batch_entries(call)?;
     let instances =
         published.map(|published| select_instances(call, &published.snapshot, &entries)).unwrap_or_default();
@@ -377,7 +376,7 @@ pub(crate) fn statuses(call: &Call<'_>, key: &str) -> Result<InstanceStatuses, A
     let (namespace, grouped) = key.split_once("##").unwrap_or((muster_core::ids::PUBLIC, key));
     let service = ServiceKey::from_grouped(namespace, grouped);
     call.authorize(&service)?;
-    let published = call.app.published().get(&service);
+    let published = call.app.lists.current(&service)?;
     let line = |i: &Arc<Instance>| format!("{}:{}_{}", i.ip, i.port, i.healthy);
     let ips = published.map(|published| published.snapshot.instances.iter().map(line).collect());
     Ok(InstanceStatuses { ips: ips.unwrap_or_default() })

@@ -57,16 +57,18 @@ pub(crate) fn existing(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Serv
         let text = format!("service not found, namespace: {namespace}, serviceName: {grouped}");
         ApiError::bad_request(codes::SERVICE_NOT_EXIST, text)
     };
-    call.app.published().get(service).map(|published| published.snapshot.clone()).ok_or_else(missing)
-}
-
-/// Returns a service, or 404.
-pub(crate) fn found(app: &NamingApi, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
-    if let Some(published) = app.published().get(service) {
+    if let Some(published) = call.app.published().get(service) {
         return Ok(published.snapshot.clone());
     }
-    app.lists.ensure_current(service)?;
-    Err(ApiError::not_found(codes::SERVICE_NOT_EXIST, format!("service {} not found!", service.grouped())))
+    call.app.lists.ensure_current(service)?;
+    Err(missing())
+}
+
+/// Returns a service whose instances are all known, or 404.
+pub(crate) fn found(app: &NamingApi, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
+    let missing =
+        || ApiError::not_found(codes::SERVICE_NOT_EXIST, format!("service {} not found!", service.grouped()));
+    Ok(app.lists.current(service)?.ok_or_else(missing)?.snapshot.clone())
 }
 
 /// A service's stored settings, with defaults.
@@ -130,7 +132,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     let use_instance_port = call.params.flag("useInstancePort4Check", call.bool_syntax())?.unwrap_or(true);
     call.params.required("healthChecker")?;
     let metadata = forms::metadata(call.params.get("metadata"))?;
-    let Some(published) = call.app.published().get(&service) else {
+    let Some(published) = call.app.lists.current(&service)? else {
         let (group, name) = (service.group(), service.name());
         let text = format!("service not found groupName: {group},serviceName: {name}");
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));

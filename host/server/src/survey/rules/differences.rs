@@ -2,8 +2,8 @@
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Code, Problem};
-use crate::survey::status::Lag;
 use muster_core::cluster::agreement::{Difference, Topic};
+use muster_core::cluster::lag::Lag;
 
 pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<Problem> {
     let status = member.status.as_ref();

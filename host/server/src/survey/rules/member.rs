@@ -2,9 +2,9 @@
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Code, Finding, Problem};
-use crate::survey::status::Lag;
 use crate::survey::status::{Certificate, Condition, Corruption, Status};
 use muster_base::date::format_utc;
+use muster_core::cluster::lag::Lag;
 
 /// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
 /// snapshot transfer.

@@ -199,7 +199,7 @@ async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<Value,
             format!("service {} not found!", list.service.grouped()),
         )
     };
-    let published = app.published().get(&list.service).ok_or_else(missing)?;
+    let published = app.lists.current(&list.service)?.ok_or_else(missing)?;
     let query = app.lists.query(&list.clusters, list.healthy_only);
     let connection = match &list.client {
         Some(ClientId::Connection(id)) => app.grpc.connection(id),

@@ -1,0 +1,174 @@
+//! A member that is stuck behind the others leaves its clients to them, and marks what may be stale.
+
+use muster_tests::grpc::SETUP;
+use muster_tests::login::{UserSession, bootstrap_admin};
+use muster_tests::node::binary;
+use muster_tests::observe::{ELECTION_TIMEOUT, wait_for_leader};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Grpc, Node, Request, eventually};
+use std::process::Command;
+use std::time::Duration;
+
+const CONFIGS: &str = "/nacos/v1/cs/configs";
+const READINESS: &str = "/nacos/actuator/health/readiness";
+const OUT_OF_DATE: &str = "the durable data of this node is out of date";
+/// The bound in the manual is 15 s; the rest allows for a busy machine.
+const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(60);
+
+fn config(id: &str) -> String {
+    format!("{CONFIGS}?dataId={id}&group=G")
+}
+
+fn persistent_instance(service: &str) -> String {
+    format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.9&port=1&ephemeral=false")
+}
+
+#[track_caller]
+fn wait_for_readiness(node: &Node, status: u16) {
+    eventually(WITHDRAWAL_TIMEOUT, || {
+        let reply = node.get(READINESS);
+        ensure(reply.status == status, || format!("{} {}", reply.status, reply.body))
+    });
+}
+
+#[test]
+fn follower_with_a_full_disk_accepts_no_credentials_until_it_has_caught_up() {
+    let cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
+    let leader = wait_for_leader(&cluster, 3);
+    let (leader, full) = (cluster.node(leader), cluster.node((leader + 1) % 3));
+    bootstrap_admin(leader);
+    let admin = UserSession::admin(leader);
+    let admin_at_full = UserSession { node: full, token: admin.token.clone() };
+    let key =
+        admin.send("POST", "/nacos/v3/admin/muster/access/key?name=ci&permissions=public:*:*%3Drw").data();
+    let key = UserSession { node: full, token: key["key"].as_str().unwrap().to_owned() };
+    admin.send("POST", &format!("{}&content=old", config("app"))).is(200, "true");
+    eventually(ELECTION_TIMEOUT, || {
+        ensure(key.send("GET", &config("app")).body == "old", || "not yet".into())
+    });
+
+    full.limit_file_growth(Some(1 << 20));
+    let large = format!("accessToken={}&content={}", admin.token, "x".repeat(2 << 20));
+    leader.send(&Request::new("POST", config("large")).form(large).long_poll()).is(200, "true");
+    admin.send("POST", &format!("{}&content=new", config("app"))).is(200, "true");
+    admin.send("DELETE", "/nacos/v3/admin/muster/access/key?name=ci").data();
+    let through = Request::new("POST", format!("{}&accessToken={}", persistent_instance("db"), admin.token));
+    let reply = full.send(&through.long_poll());
+    assert!(reply.status >= 500, "acknowledged, but not readable: {}", reply.body);
+
+    wait_for_readiness(full, 503);
+    for id in ["app", "large"] {
+        admin_at_full.send("GET", &config(id)).has(503, OUT_OF_DATE).has(503, "its disk is full");
+    }
+    let ephemeral = "/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=80";
+    key.send("POST", ephemeral).has(503, OUT_OF_DATE);
+    key.send("GET", "/nacos/v1/ns/operator/metrics?onlyStatus=false").has(503, "cannot verify");
+    // The CLI signs with the node's key file, which is not durable data.
+    let (code, output, errors) = muster(full, &["status"]);
+    assert!(code == Some(1) && output.contains("is stale and has sent its clients"), "{output}{errors}");
+    assert_eq!(leader.get(READINESS).status, 200);
+
+    full.limit_file_growth(None);
+    wait_for_readiness(full, 200);
+    admin_at_full.send("GET", &config("app")).is(200, "new");
+    assert_eq!(key.send("POST", ephemeral).status, 403);
+}
+
+#[test]
+fn member_cut_off_from_the_leader_sends_its_clients_away_unless_it_is_isolated() {
+    let cluster = Cluster::start(3);
+    let leader = wait_for_leader(&cluster, 3);
+    let cut = (leader + 1) % 3;
+    let node = cluster.node(cut);
+    node.post(format!("{}&content=old", config("app"))).is(200, "true");
+    assert_eq!(node.get(config("app")).header("muster-stale"), None);
+    let naming = Grpc::connect(node.grpc()).set_up(SETUP);
+    let listener = Grpc::connect(node.grpc()).set_up(&SETUP.replace("naming", "config"));
+
+    cluster.cut_link(leader, cut);
+    cluster.node(leader).post(format!("{}&content=new", config("app"))).is(200, "true");
+    let poll = Request::new("POST", format!("{CONFIGS}/listener")).header("Long-Pulling-Timeout", "60000");
+    node.send(&poll.form("Listening-Configs=other%02G%02%01").long_poll()).has(503, OUT_OF_DATE);
+    assert_eq!(node.get(READINESS).status, 503);
+    node.get(config("app")).has(503, "does not hear from the leader");
+    assert_eq!(node.get("/nacos/v3/admin/muster/status").data()["lag"], "withdrawn");
+    naming.wait_for(ELECTION_TIMEOUT, |message| message.kind == "ConnectResetRequest");
+    eventually(ELECTION_TIMEOUT, || ensure(listener.is_stream_closed(), || "it is still connected".into()));
+    Grpc::connect(node.grpc()).call("ServerCheckRequest", "{}").fails("ErrorResponse", 500, 300);
+
+    cluster.isolate(cut);
+    wait_for_readiness(node, 200);
+    let reply = node.get(config("app"));
+    assert!(reply.is(200, "old").header("muster-stale").is_some_and(|reason| reason.contains("stuck")));
+    assert_eq!(node.get("/nacos/v3/admin/muster/status").data()["lag"], "serving");
+
+    cluster.heal(cut);
+    eventually(ELECTION_TIMEOUT, || {
+        let reply = node.get(config("app"));
+        ensure(reply.body == "new" && reply.header("muster-stale").is_none(), || reply.body.clone())
+    });
+}
+
+/// Runs the CLI against `node`. Returns the exit code, standard output and standard error.
+fn muster(node: &Node, arguments: &[&str]) -> (Option<i32>, String, String) {
+    let server = format!("http://127.0.0.1:{}", node.port());
+    let output =
+        Command::new(binary()).args(arguments).args(["--server", &server]).output().expect("muster starts");
+    (
+        output.status.code(),
+        String::from_utf8(output.stdout).expect("text"),
+        String::from_utf8(output.stderr).expect("text"),
+    )
+}
+
+#[test]
+fn restarted_member_without_quorum_refuses_instance_lists_and_marks_other_reads() {
+    let mut cluster = Cluster::start(3);
+    wait_for_leader(&cluster, 3);
+    cluster.node(2).post(persistent_instance("before")).ok();
+    cluster.node(2).post(format!("{CONFIGS}?dataId=app&group=DEFAULT_GROUP&content=old")).is(200, "true");
+    assert_eq!(muster(cluster.node(2), &["config", "get", "app"]).2, "");
+    cluster.stop(2);
+    wait_for_leader(&cluster, 3);
+    cluster.node(0).delete(persistent_instance("before")).ok();
+    cluster.node(0).post(persistent_instance("meanwhile")).ok();
+    cluster.isolate(2);
+    cluster.revive(2);
+    let node = cluster.node(2);
+
+    let get = |path: &str, service: &str| {
+        let names = format!("serviceName={service}&key={service}&clusterName=DEFAULT&ip=127.0.0.9&port=1");
+        node.get(format!("/nacos{path}?{names}&pageNo=1&pageSize=9&withInstances=true"))
+    };
+    let instance_lists = [
+        "/v1/ns/catalog/instances",
+        "/v1/ns/catalog/services",
+        "/v1/ns/instance/statuses",
+        "/v2/ns/catalog/instances",
+        "/v3/admin/ns/instance/list",
+        "/v3/admin/ns/service/list",
+        "/v3/admin/muster/services/detail",
+        "/v3/admin/muster/explain/subscriber",
+    ];
+    let lookups =
+        ["/v1/ns/service", "/v1/ns/catalog/service", "/v3/admin/ns/service", "/v3/admin/muster/explain"];
+    let requests = instance_lists.iter().map(|path| (path, "before"));
+    for (path, service) in
+        requests.chain(instance_lists.iter().chain(&lookups).map(|path| (path, "meanwhile")))
+    {
+        let reply = get(path, service);
+        assert_eq!(reply.status, 503, "{path} of {service}: {}", reply.body);
+    }
+    node.put(persistent_instance("meanwhile")).has(503, "not up to date");
+    node.get("/nacos/v3/admin/cs/config?dataId=none&groupName=G").has(503, "may exist");
+
+    for path in ["/v1/ns/service/list", "/v1/ns/service", "/v1/console/namespaces"] {
+        let reply = get(path, "before");
+        assert!(reply.status == 200 && reply.header("muster-stale").is_some(), "{path}: {}", reply.body);
+    }
+    for command in [&["config", "get", "app"][..], &["config", "list"], &["service", "list"]] {
+        let (code, output, errors) = muster(node, command);
+        assert!(code == Some(0) && !output.contains("warning"), "{command:?}: {output}{errors}");
+        assert_eq!(errors.matches("may be out of date").count(), 1, "{command:?}: {errors}");
+    }
+}
